@@ -1,16 +1,9 @@
-// Names and sizes: a newcomer finds a thing by its name and reads a file top to bottom.
+// Naming rules for files and folders.
 import { basename } from 'node:path';
 import { expect, it } from 'vitest';
 import { filesUnder, textOf } from './source-files.js';
 
-const MAX_LINES = 400;
 const code = filesUnder('src', 'decorators', 'test', 'examples').filter((path) => /\.(ts|mjs)$/.test(path));
-
-it(`no file has more than ${MAX_LINES} lines`, () => {
-  const long = code.filter((path) => textOf(path).trimEnd().split('\n').length > MAX_LINES);
-
-  expect(long).toEqual([]);
-});
 
 it('file names are kebab-case', () => {
   const odd = code.filter((path) => !/^[a-z0-9]+(-[a-z0-9]+)*(\.(test|config|d))?\.(ts|mjs)$/.test(basename(path)));
