@@ -55,13 +55,6 @@ const BASE = {
   managedLedgerCacheSizeMB: 64,
   systemTopicEnabled: true,
   topicLevelPoliciesEnabled: true,
-  acknowledgmentAtBatchIndexLevelEnabled: true,
-  // Without these a message delayed by 1 s arrives at once.
-  delayedDeliveryTickTimeMillis: 100,
-  isDelayedDeliveryDeliverAtTimeStrict: true,
-  // Each receipted acknowledgement is on disk at once; with the default (once a second) a kill loses the last ones.
-  managedLedgerDefaultMarkDeleteRateLimit: 0,
-  brokerDeleteInactiveTopicsEnabled: false,
   forceDeleteNamespaceAllowed: true,
   forceDeleteTenantAllowed: true,
 };
