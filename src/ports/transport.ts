@@ -4,6 +4,7 @@ import type { EncodedMessage, ReceivedMessage } from '../core/message.js';
 import type { MessageId } from '../core/message-id.js';
 import type { SubscriptionSpec } from '../core/subscription-spec.js';
 import type { Clock } from './clock.js';
+import type { Logger } from './logger.js';
 import type { InTransaction, Transaction, TransactionOptions } from './transaction.js';
 
 /** What a transport can do beyond the minimum. The runtime checks handlers against it at start: no silent downgrade. */
@@ -45,8 +46,44 @@ export interface Transport {
    *   BROKER_ERROR (retriable), also when the broker has too many; ALREADY_CLOSED.
    */
   newTransaction?(options?: TransactionOptions): Promise<Transaction>;
-  /** Closes what is still open, subscriptions included. Calling it twice is allowed. */
+  /** The runtime calls this once, before it opens anything, to receive the transport's log lines and stalls. */
+  observe?(observer: TransportObserver): void;
+  /** Closes everything that is still open, subscriptions included. Calling it twice is allowed. */
   close(): Promise<void>;
+  /**
+   * Closes at once, without waiting for the broker. Pending calls end, and nothing keeps the process alive afterwards. The
+   * runtime calls this when a shutdown runs out of time, possibly while `close()` is pending.
+   */
+  destroy?(): void;
+}
+
+/** How a transport reports to the runtime that uses it. */
+export interface TransportObserver {
+  /** The runtime's logger. A transport uses it unless the user gave the transport its own. */
+  readonly logger: Logger;
+  /**
+   * Reports a condition that stops progress. If it lasts, the runtime logs it and shows it in health and metrics.
+   * @returns the function to call when the condition has ended. Calling it twice is allowed.
+   */
+  stalled(stall: Stall): () => void;
+}
+
+/** A condition that stops messages from being received, acknowledged or published. */
+export interface Stall {
+  /**
+   * - `connection`: a broker is unreachable or silent, or rejects the consumer.
+   * - `publish`: a topic does not accept messages, for example because it is missing or its backlog quota is exceeded.
+   * - `unacked-limit`: the broker delivers nothing because too many messages are unacknowledged.
+   * - `unreadable-entry`: an entry cannot be read and remains unacknowledged.
+   * - `storage`: a disk or a store fails.
+   */
+  readonly kind: 'connection' | 'publish' | 'unacked-limit' | 'unreadable-entry' | 'storage';
+  /** The cause. Its message says what happened and what to do. */
+  readonly error: Error;
+  /** Full name of the affected topic or partition. Omitted if every topic is affected. */
+  readonly topic?: string | undefined;
+  /** Name of the affected subscription. Omitted if the condition is not specific to one. */
+  readonly subscription?: string | undefined;
 }
 
 export interface PublisherRequest {
