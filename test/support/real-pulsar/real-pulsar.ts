@@ -12,7 +12,7 @@ import { freePorts } from './free-ports.js';
 import { PulsarAdmin } from './pulsar-admin.js';
 
 export interface PulsarOptions extends BrokerSettingsOptions {
-  /** How many proxies can stand in front of the broker at once, see `faulty-proxy.ts`. @default 4 */
+  /** How many proxies can stand in front of the broker at once, see `faulty-proxy.ts`. @default 12 */
   readonly proxies?: number | undefined;
   /** Megabytes of heap, and again of direct memory. @default 320; 512 for runs of many minutes */
   readonly memoryMb?: number | undefined;
@@ -28,7 +28,7 @@ export interface PulsarPlacement {
 
 /** Ports are chosen before they are bound, so another process can be quicker. */
 const PORT_TRIES = 3;
-const DEFAULT_PROXIES = 4;
+const DEFAULT_PROXIES = 12;
 /** Enough for the gate's suites side by side, with messages of 6 MB cut into chunks. */
 const DEFAULT_MEMORY_MB = 320;
 
