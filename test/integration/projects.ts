@@ -16,8 +16,6 @@ const shared = {
     // As in the framework project: files of one worker share what it has loaded, and the outside clients it has started.
     isolate: false,
     globalSetup: [support('global-setup.ts')],
-    // A real broker on a busy machine is late at times. A second try is shown in the report, and is a fault to look into.
-    retry: 1,
     // They wait for the broker more than they work.
     maxWorkers: 4,
     testTimeout: 90_000,
