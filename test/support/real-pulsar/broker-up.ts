@@ -1,6 +1,6 @@
 // `npm run pulsar:up`: the broker that stays until `npm run pulsar:down`. Its folder is in the clone, so that each
 // clone has its own; a clone that is removed takes its broker with it.
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { BrokerFolder } from './broker-folder.js';
@@ -14,7 +14,12 @@ export interface PulsarAddress {
   readonly proxies: readonly ProxyPorts[];
 }
 
-export const UP_FOLDER = new BrokerFolder(fileURLToPath(new URL('../../../.pulsar/up', import.meta.url)));
+const STATE_FOLDER = fileURLToPath(new URL('../../../.pulsar', import.meta.url));
+
+/** The broker is recognised by the path on its command line, so a symbolic link has to be resolved. */
+export const UP_FOLDER = new BrokerFolder(
+  join(existsSync(STATE_FOLDER) ? realpathSync(STATE_FOLDER) : STATE_FOLDER, 'up'),
+);
 
 const ADDRESS_FILE = join(UP_FOLDER.path, 'address.json');
 
