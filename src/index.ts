@@ -95,6 +95,7 @@ export type {
   PauseReason,
   RuntimeControl,
   RuntimeView,
+  StallHealth,
   SubscriptionHealth,
 } from './ports/runtime-view.js';
 export type {
@@ -117,9 +118,11 @@ export type {
   Capability,
   Publisher,
   PublisherRequest,
+  Stall,
   Subscription,
   SubscriptionState,
   Transport,
+  TransportObserver,
 } from './ports/transport.js';
 export { consoleLogger } from './system/console-logger.js';
 export { pinoLogger } from './system/pino-logger.js';

@@ -3,6 +3,7 @@ import type { DeadLetterCause } from '../core/dead-letter.js';
 import type { MessageKey } from '../core/message.js';
 import type { Clock } from './clock.js';
 import type { Logger } from './logger.js';
+import type { Stall } from './transport.js';
 
 /**
  * Why a subscription takes no new messages. `operator`: asked for. `outage`: a dependency is down. `held-full`: as many
@@ -95,6 +96,14 @@ export interface OutboxHealth {
   readonly oldestMs: number | undefined;
 }
 
+/** A condition that has stopped progress for at least 5 seconds. */
+export interface StallHealth extends Omit<Stall, 'error'> {
+  /** The most recent cause. */
+  readonly reason: string;
+  /** Milliseconds since the condition was detected. */
+  readonly durationMs: number;
+}
+
 export interface RuntimeView {
   readonly clock: Clock;
   readonly logger: Logger;
@@ -103,6 +112,8 @@ export interface RuntimeView {
   health(): readonly SubscriptionHealth[];
   /** Undefined without the option `outbox`. */
   outboxHealth?(): OutboxHealth | undefined;
+  /** The conditions that currently stop progress, oldest first. */
+  stalls?(): readonly StallHealth[];
 }
 
 /** What a plugin gets at start. */

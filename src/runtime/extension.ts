@@ -1,6 +1,7 @@
 // What a layer on top of the runtime adds to one that runs: handlers of its own, and a share in its end. Not for users: they
 // give their handlers to `Runtime.start`.
 import type { GlobalGuard } from '../ports/global-guard.js';
+import type { StallReporter } from '../ports/stall-slot.js';
 import type { RuntimeOptions } from './runtime-options.js';
 import type { ResolvedRuntimeOptions } from './runtime-options.js';
 import type { Publishers } from './publishers.js';
@@ -22,6 +23,7 @@ export interface ExtensionGround {
   readonly options: ResolvedRuntimeOptions;
   readonly publishers: Publishers;
   readonly telemetry: TelemetryHost;
+  readonly stalls: StallReporter;
   readonly globalGuard: GlobalGuard;
   readonly fullName: (name: string) => string;
 }

@@ -2,15 +2,19 @@
 // caller repeats the call. A late answer is ignored.
 import { PulseworkError, toError } from '../core/errors.js';
 import type { Clock } from '../ports/clock.js';
+import type { StallReporter } from '../ports/stall-slot.js';
 import { Deadlines } from './deadlines.js';
 
 export class PortCalls {
+  /** Where callers report a port that keeps failing. */
+  readonly stalls: StallReporter;
   readonly #deadlines: Deadlines;
   readonly #timeoutMs: number;
 
   #closed = false;
 
-  constructor(clock: Clock, timeoutMs: number) {
+  constructor(clock: Clock, timeoutMs: number, stalls: StallReporter) {
+    this.stalls = stalls;
     this.#deadlines = new Deadlines(clock, timeoutMs);
     this.#timeoutMs = timeoutMs;
   }

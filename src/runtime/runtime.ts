@@ -6,9 +6,10 @@ import { sourceText } from '../core/subscription-spec.js';
 import type { Topic } from '../core/topic.js';
 import type { TransactionalOptions } from '../core/transactional-options.js';
 import { takesFrom } from '../core/topic-pattern.js';
-import type { OutboxHealth, RuntimeControl, SubscriptionHealth } from '../ports/runtime-view.js';
+import type { OutboxHealth, RuntimeControl, StallHealth, SubscriptionHealth } from '../ports/runtime-view.js';
 import type { Subscription } from '../ports/transport.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
+import { StallRegistry } from '../system/stall-registry.js';
 import { explain, explainable } from './explain.js';
 import type { ExtensionGround, RuntimeExtension } from './extension.js';
 import { extensible } from './extension.js';
@@ -59,6 +60,7 @@ export class Runtime {
   #plan: StartPlan;
   readonly #resolver: ReturnType<typeof resolverOf>;
   readonly #lifecycle = new Lifecycle();
+  readonly #stalls: StallRegistry;
   readonly #calls: PortCalls;
   readonly #plugins: PluginHost;
   readonly #telemetry: TelemetryHost;
@@ -80,7 +82,8 @@ export class Runtime {
     extensible(this, (extensionOf) => this.#extend(extensionOf));
     explainable(this, plan.plans, { recordsAttempts: plan.options.attemptStore !== undefined });
     this.#resolver = resolverOf(resolver);
-    this.#calls = new PortCalls(clock, callTimeoutMs);
+    this.#stalls = new StallRegistry(clock, logger);
+    this.#calls = new PortCalls(clock, callTimeoutMs, this.#stalls);
     this.#plugins = new PluginHost(plan.plugins, { logger, clock, closeLimitMs: callTimeoutMs });
     this.#telemetry = new TelemetryHost(plan.options.telemetry, logger);
     const parts = { calls: this.#calls, plugins: this.#plugins, telemetry: this.#telemetry };
@@ -109,6 +112,11 @@ export class Runtime {
 
   health(): readonly SubscriptionHealth[] {
     return this.#runners.map((runner) => runner.health());
+  }
+
+  /** The conditions that currently stop progress, oldest first. Also covers a runtime without handlers. */
+  stalls(): readonly StallHealth[] {
+    return this.#stalls.list();
   }
 
   /** Undefined without the option `outbox`. */
@@ -182,6 +190,8 @@ export class Runtime {
   async #start(): Promise<void> {
     this.#lifecycle.move('starting');
     try {
+      const { transport, logger } = this.#plan.options;
+      transport.observe?.({ logger, stalled: (stall) => this.#stalls.stalled(stall) });
       await this.#bindClasses();
       await this.#openAttemptStore();
       await this.#openTables();
@@ -213,7 +223,7 @@ export class Runtime {
     this.#lifecycle.require('an extension', 'running');
     const { options, fullName } = this.#plan;
     const ground = { options, publishers: this.#publishers, telemetry: this.#telemetry, fullName };
-    const extension = extensionOf({ ...ground, globalGuard: systemGlobalGuard });
+    const extension = extensionOf({ ...ground, stalls: this.#stalls, globalGuard: systemGlobalGuard });
     const { plan, added } = planMore(this.#plan, extension.handlers);
     const before = this.#runners.length;
     try {
@@ -281,6 +291,7 @@ export class Runtime {
         telemetry: this.#telemetry,
         publishers: this.#publishers,
         calls: this.#calls,
+        stalls: this.#stalls,
       };
       const shared = { options, ...parts, dependencies: this.#dependencies, fullName };
       this.#runners.push(
@@ -302,6 +313,7 @@ export class Runtime {
       transport: transport.name,
       health: () => this.health(),
       outboxHealth: () => this.outboxHealth(),
+      stalls: () => this.stalls(),
       drain: async () => this.drain(),
       close: async () => this.close(),
     };
@@ -354,6 +366,7 @@ export class Runtime {
   /** Closes what is open, in the reverse order of opening. What fails to close is logged and passed over. */
   async #closeAll(): Promise<void> {
     const { transport } = this.#plan.options;
+    this.#stalls.close();
     await Promise.all(
       this.#runners.map((runner) =>
         this.#closing(`subscription ${runner.plan.spec.subscription}`, () => runner.close()),

@@ -5,6 +5,7 @@ import type { Clock } from '../ports/clock.js';
 import type { BlockedKey, SubscriptionHealth } from '../ports/runtime-view.js';
 import type { Subscription } from '../ports/transport.js';
 import { AckTimeoutTracker } from '../redelivery/ack-timeout-tracker.js';
+import type { StallRegistry } from '../system/stall-registry.js';
 import { ConsumerLoop } from './consumer-loop.js';
 import { DeadLetterPublisher } from './dead-letter-publisher.js';
 import type { Dependencies } from './dependencies.js';
@@ -38,6 +39,7 @@ export interface RunnerContext {
   readonly telemetry: TelemetryHost;
   readonly publishers: Publishers;
   readonly calls: PortCalls;
+  readonly stalls: StallRegistry;
   readonly dependencies: Dependencies;
   readonly fullName: (name: string) => string;
   readonly onFatal: (error: Error) => void;
@@ -59,6 +61,7 @@ export class SubscriptionRunner {
   readonly #log: HandlerLog;
   readonly #loop: ConsumerLoop;
   readonly #calls: PortCalls;
+  readonly #stalls: StallRegistry;
   readonly #ackTimeouts: AckTimeoutTracker | undefined;
   #drained: Promise<void> | undefined;
 
@@ -72,6 +75,7 @@ export class SubscriptionRunner {
     this.plan = plan;
     this.#subscription = subscription;
     this.#calls = calls;
+    this.#stalls = shared.stalls;
     this.#clock = clock;
     this.pauses = new Pauses(plan.name, logger, subscription);
     this.#outage = this.#newOutage(context);
@@ -366,7 +370,10 @@ export class SubscriptionRunner {
     if (connections.suspended.length > 0)
       return `the broker of ${connections.suspended.join(', ')} cannot keep the order of a key that failed ("orderedNegativeAck: required"): nothing is taken from there`;
     if (blocked > 0) return `given up and waiting for a person: ${blocked}`;
-    return this.#deadLetters.degraded;
+    const own = this.plan.spec.subscription;
+    return (
+      this.#deadLetters.degraded ?? this.#stalls.list().find(({ subscription = own }) => subscription === own)?.reason
+    );
   }
 
   /** More handlers that did not end than may run at a time: taking more would only add to them. */

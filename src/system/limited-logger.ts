@@ -70,6 +70,7 @@ export class LimitedLogger implements Logger {
   }
 
   #write(level: LineLevel, message: string, fields?: LogFields): void {
+    if (!this.isEnabled(level)) return;
     const { kindOf = (text) => text } = this.#options;
     // A message of this library, the name of a class and a code: what tells one fault from another without its details.
     const kind = `${level} ${kindOf(message)} ${faultOf(fields?.['error'])}`;

@@ -3,7 +3,7 @@
 import { TransportError } from '../core/errors.js';
 import type { Clock } from '../ports/clock.js';
 import type { InTransaction, Transaction, TransactionOptions } from '../ports/transaction.js';
-import type { Publisher, PublisherRequest, Subscription, Transport } from '../ports/transport.js';
+import type { Publisher, PublisherRequest, Subscription, Transport, TransportObserver } from '../ports/transport.js';
 import { subscriptionWith } from './subscription-with.js';
 
 /**
@@ -122,6 +122,14 @@ export class FaultyTransport implements Transport {
     if (begin === undefined) throw new Error(`${this.#inner.name} has no transactions`);
     const inner = await this.#call('begin', () => begin(options));
     return new FaultyTransaction(inner, (call, run) => this.#call(call, run));
+  }
+
+  observe(observer: TransportObserver): void {
+    this.#inner.observe?.(observer);
+  }
+
+  destroy(): void {
+    this.#inner.destroy?.();
   }
 
   close(): Promise<void> {

@@ -71,7 +71,7 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
     const watch = methodWatch(options.determinismGuard, guard, logger);
     this.#bound = watch === undefined ? bound : watched(bound, watch);
     if (watch !== undefined) this.#releaseGlobals = guard.install();
-    this.#calls = new PortCalls(clock, callTimeoutMs);
+    this.#calls = new PortCalls(clock, callTimeoutMs, ground.stalls);
     this.#relay = new Relay({ parts: this, publish: (pending) => ground.publishers.publishAll([pending], undefined) });
     const { names } = this;
     this.#counts = new WorkflowCounts({

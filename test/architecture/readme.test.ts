@@ -338,6 +338,7 @@ const RUNTIME_MEMBERS = names<Runtime>({
   topology: true,
   health: true,
   outboxHealth: true,
+  stalls: true,
   subscription: true,
   publisher: true,
   transaction: true,

@@ -3,9 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect } from 'vitest';
 import { TransactionCoordinators } from '../../src/transports/wire/transaction-coordinators.js';
-import { ConnectionPool } from '../../src/transports/wire/connection-pool.js';
-import { Lookup } from '../../src/transports/wire/lookup.js';
-import { PendingBytes } from '../../src/transports/wire/pending-message.js';
+import { createWireContext } from '../../src/transports/wire/wire-context.js';
 import { resolveWireOptions } from '../../src/transports/wire/wire-options.js';
 import { WireClient, wire } from '../../src/wire.js';
 import type { WireConsumer, WireConsumerOptions } from '../../src/wire.js';
@@ -41,10 +39,9 @@ async function connected(broker: RealPulsar) {
 /** What a client asks coordinators for, without a client that knows better. */
 async function coordinatorsOf(broker: RealPulsar) {
   const options = resolveWireOptions({ serviceUrl: broker.serviceUrl });
-  const pool = new ConnectionPool(options);
-  let lastId = 0;
-  const shared = { options, pool, lookup: new Lookup(pool, options), pendingBytes: new PendingBytes(1) };
-  const coordinators = new TransactionCoordinators({ ...shared, nextId: () => ++lastId });
+  const context = createWireContext(options);
+  const { pool } = context;
+  const coordinators = new TransactionCoordinators(context);
   const begin = (timeoutMs: number) => coordinators.begin(timeoutMs, () => undefined);
   return { coordinators, begin, [Symbol.asyncDispose]: () => pool.close() };
 }

@@ -9,6 +9,8 @@ export function transportWith(inner: Transport, change: Partial<Transport>): Tra
     subscribe: (spec) => inner.subscribe(spec),
     publisher: (topic, options) => inner.publisher(topic, options),
     close: () => inner.close(),
+    observe: (observer) => inner.observe?.(observer),
+    destroy: () => inner.destroy?.(),
     ...change,
   };
 }

@@ -9,12 +9,13 @@ import { SUBSCRIPTION_FIELDS, checkSubscriptionFields, sourceText } from '../../
 import { topicPattern } from '../../core/topic-pattern.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
-import type { Capability, PublisherRequest, Transport } from '../../ports/transport.js';
+import type { Capability, PublisherRequest, Transport, TransportObserver } from '../../ports/transport.js';
 import type { MetadataStore } from '../../ports/metadata-store.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import { keepAlive } from '../../system/keep-alive.js';
 import { safeLogger } from '../../system/safe-logger.js';
 import { systemClock } from '../../system/system-clock.js';
+import { TransportReports } from '../../system/transport-reports.js';
 import { notSupported } from '../../broker/broker-errors.js';
 import type { BrokerOptions } from '../../broker/broker-options.js';
 import type { BrokerStore, DurableBrokerStore } from '../../broker/broker-store.js';
@@ -121,7 +122,7 @@ export class EmbeddedTransport implements Transport {
   /** With 'ordered-negative-ack' unless the broker's `keySharedNegativeAckOrdering` is off, with 'transactions' where it has them. */
   readonly capabilities: ReadonlySet<Capability>;
   readonly broker: EmbeddedBroker;
-  readonly #logger: Logger | undefined;
+  readonly #reports: TransportReports;
   readonly #closeBroker: () => Promise<void>;
   readonly #open = new Set<{ close(): Promise<void> }>();
   /** Until they end. */
@@ -132,7 +133,7 @@ export class EmbeddedTransport implements Transport {
 
   /** @param closeBroker of a broker that nobody else has. */
   constructor(broker: EmbeddedBroker, logger?: Logger, closeBroker: () => Promise<void> = () => Promise.resolve()) {
-    this.#logger = logger;
+    this.#reports = new TransportReports(broker.clock, logger);
     this.#closeBroker = closeBroker;
     const { keySharedNegativeAckOrdering } = broker.options;
     this.broker = broker;
@@ -174,7 +175,7 @@ export class EmbeddedTransport implements Transport {
     const source = checkedSource(this.broker, spec);
     const forget = (): void => void this.#open.delete(subscription);
     const subscription = new EmbeddedSubscription({
-      ...{ broker: this.broker, spec: { ...spec }, source, logger: this.#logger, forget },
+      ...{ broker: this.broker, spec: { ...spec }, source, logger: this.#reports.logger, forget },
     });
     this.#open.add(subscription);
     if (this.broker.clock === systemClock) this.#letProcessEnd ??= keepAlive();
@@ -201,8 +202,13 @@ export class EmbeddedTransport implements Transport {
     return publisher;
   }
 
+  observe(observer: TransportObserver): void {
+    this.#reports.observe(observer);
+  }
+
   async close(): Promise<void> {
     this.#closed = true;
+    this.#reports.close();
     // First: who reads on is not kept waiting for what nobody can end any more.
     if (this.#transactions.size > 0)
       await Promise.all([...this.#transactions].map((transaction) => transaction.close()));
@@ -210,6 +216,11 @@ export class EmbeddedTransport implements Transport {
     this.#letProcessEnd?.();
     this.#letProcessEnd = undefined;
     await this.#closeBroker();
+  }
+
+  destroy(): void {
+    this.#letProcessEnd?.();
+    if (!this.#closed) this.close().catch(() => undefined);
   }
 
   async #openBroker(call: string): Promise<void> {

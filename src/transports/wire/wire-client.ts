@@ -3,10 +3,8 @@
 import { fullTopicName } from '../../core/topic-name.js';
 import { redeliversSingly } from '../../core/subscription-spec.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
-import { ConnectionPool } from './connection-pool.js';
-import { Lookup } from './lookup.js';
+import type { TransportObserver } from '../../ports/transport.js';
 import { repeatPassing } from './repeat-passing.js';
-import { PendingBytes } from './pending-message.js';
 import { resolvePublisherOptions } from './publisher-options.js';
 import type { WirePublisherOptions } from './publisher-options.js';
 import { alreadyClosed } from './server-errors.js';
@@ -25,6 +23,7 @@ import type {
   WireConsumerOptions,
 } from './wire-consumer-options.js';
 import { ConsumerRedelivery } from './wire-consumer-redelivery.js';
+import { createWireContext } from './wire-context.js';
 import type { WireContext } from './wire-context.js';
 import { resolveWireOptions } from './wire-options.js';
 import type { WireOptions } from './wire-options.js';
@@ -46,16 +45,7 @@ export class WireClient {
 
   /** Nothing is connected before it is needed. @throws ConfigurationError. */
   constructor(options: WireOptions) {
-    const resolved = resolveWireOptions(options);
-    const pool = new ConnectionPool(resolved);
-    let lastId = 0;
-    this.#context = {
-      options: resolved,
-      pool,
-      lookup: new Lookup(pool, resolved),
-      pendingBytes: new PendingBytes(resolved.maxPendingBytes),
-      nextId: () => ++lastId,
-    };
+    this.#context = createWireContext(resolveWireOptions(options));
     this.#coordinators = new TransactionCoordinators(this.#context);
   }
 
@@ -67,6 +57,11 @@ export class WireClient {
   /** Whether `experimentalOrderedNegativeAck` is set; whether a broker has it is in the states of a subscription. */
   get speaksOrderedNegativeAck(): boolean {
     return this.#context.options.experimentalOrderedNegativeAck;
+  }
+
+  /** Sends stalls to `observer`, and log lines too unless the client has its own logger. */
+  observe(observer: TransportObserver): void {
+    this.#context.reports.observe(observer);
   }
 
   /**
@@ -139,6 +134,7 @@ export class WireClient {
   /** Aborts transactions that are open, closes what is still open, then the connections. Calling it twice is allowed. */
   async close(): Promise<void> {
     this.#closed = true;
+    this.#context.reports.close();
     await Promise.all([...this.#open].map((opened) => opened.close()));
     await this.#context.pool.close();
     this.#context.options.logger?.close();

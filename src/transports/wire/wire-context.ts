@@ -1,15 +1,33 @@
 // What every producer and consumer of one client shares.
-import type { ConnectionPool } from './connection-pool.js';
-import type { Lookup } from './lookup.js';
-import type { PendingBytes } from './pending-message.js';
+import { TransportReports } from '../../system/transport-reports.js';
+import { ConnectionPool } from './connection-pool.js';
+import { Lookup } from './lookup.js';
+import { PendingBytes } from './pending-message.js';
+import { limitedLog } from './wire-log.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 
 export interface WireContext {
   readonly options: ResolvedWireOptions;
+  readonly reports: TransportReports;
   readonly pool: ConnectionPool;
   readonly lookup: Lookup;
   /** What all its publishers may have without a receipt. */
   readonly pendingBytes: PendingBytes;
   /** Producer and consumer ids: one counter for the client, so that they are unique on each of its connections. */
   nextId(): number;
+}
+
+export function createWireContext(given: ResolvedWireOptions): WireContext {
+  const reports = new TransportReports(given.clock, given.logger);
+  const options = { ...given, logger: given.logger ?? limitedLog(reports.logger, given.clock) };
+  const pool = new ConnectionPool(options);
+  let lastId = 0;
+  return {
+    options,
+    reports,
+    pool,
+    lookup: new Lookup(pool, options),
+    pendingBytes: new PendingBytes(options.maxPendingBytes),
+    nextId: () => ++lastId,
+  };
 }

@@ -1,6 +1,13 @@
 // The Transport port over Pulsar's binary protocol: the wire client as the runtime sees it.
 import type { SubscriptionSpec } from '../../core/subscription-spec.js';
-import type { Capability, Publisher, PublisherRequest, Subscription, Transport } from '../../ports/transport.js';
+import type {
+  Capability,
+  Publisher,
+  PublisherRequest,
+  Subscription,
+  Transport,
+  TransportObserver,
+} from '../../ports/transport.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import { WireClient } from './wire-client.js';
 import type { WireOptions } from './wire-options.js';
@@ -49,6 +56,10 @@ export class WireTransport implements Transport {
 
   newTransaction(options?: TransactionOptions): Promise<Transaction> {
     return this.client.newTransaction(options);
+  }
+
+  observe(observer: TransportObserver): void {
+    this.client.observe(observer);
   }
 
   close(): Promise<void> {

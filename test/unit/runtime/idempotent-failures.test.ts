@@ -90,7 +90,10 @@ describe('a store that fails', () => {
   it('by never answering: the run fails when the time for calls is over', async () => {
     world.store = brokenStore('claim', () => new Promise(() => undefined));
     const idempotency = idempotent({ key: () => 'order-1', store: world.store, ttlMs: TTL_MS });
-    const limited = { ...world.context(), calls: new PortCalls(world.clock, 30_000) };
+    const limited = {
+      ...world.context(),
+      calls: new PortCalls(world.clock, 30_000, { stalled: () => () => undefined }),
+    };
     const result = idempotency.around(world.deliveryOf('x'), () => success(), limited).catch((error: unknown) => error);
     await world.clock.advanceBy(30_000);
 

@@ -1,0 +1,42 @@
+// Routes a transport's log lines and stalls: to the runtime that observes it, or else to the transport's own logger.
+import type { Clock } from '../ports/clock.js';
+import type { Logger } from '../ports/logger.js';
+import type { Stall, TransportObserver } from '../ports/transport.js';
+import { StallRegistry } from './stall-registry.js';
+
+export class TransportReports implements TransportObserver {
+  /** Writes to the transport's own logger if it has one, otherwise to the runtime's. */
+  readonly logger: Logger = {
+    isEnabled: (level) => this.#destination !== undefined && (this.#destination.isEnabled?.(level) ?? true),
+    debug: (message, fields) => this.#destination?.debug(message, fields),
+    info: (message, fields) => this.#destination?.info(message, fields),
+    warn: (message, fields) => this.#destination?.warn(message, fields),
+    error: (message, fields) => this.#destination?.error(message, fields),
+  };
+  readonly #ownLogger: Logger | undefined;
+  readonly #ownStalls: StallRegistry | undefined;
+  #observer: TransportObserver | undefined;
+
+  /** @param ownLogger the logger that the user gave the transport. It must not throw. */
+  constructor(clock: Clock, ownLogger: Logger | undefined) {
+    this.#ownLogger = ownLogger;
+    this.#ownStalls = ownLogger && new StallRegistry(clock, ownLogger);
+  }
+
+  observe(observer: TransportObserver): void {
+    this.#observer = observer;
+  }
+
+  stalled(stall: Stall): () => void {
+    return (this.#observer ?? this.#ownStalls)?.stalled(stall) ?? (() => undefined);
+  }
+
+  /** Call this before closing consumers and producers, so that closing them is not logged as a recovery. */
+  close(): void {
+    this.#ownStalls?.close();
+  }
+
+  get #destination(): Logger | undefined {
+    return this.#ownLogger ?? this.#observer?.logger;
+  }
+}
