@@ -156,8 +156,9 @@ export interface HandlerOptions {
   /** Added to `ackTimeoutMs` by the broker's redelivery count (A-06). @default nothing */
   readonly ackTimeoutBackoff?: Backoff | undefined;
   /**
-   * Who keeps a message until its `deliverAt`: the broker (`broker`), which may be early by its tick; this process
-   * (`client`), never early; or the broker where it and the subscription type can (`auto`). @default 'auto'
+   * Where a message waits until its `deliverAt`: at the broker (`broker`), in this process (`client`), or at the broker
+   * if it and the subscription type support delays (`auto`). If the broker releases a delayed message early, the message
+   * waits in memory for the remaining time. @default 'auto'
    */
   readonly delayedDelivery?: DelayedDelivery | undefined;
   /** Deliveries waiting unacknowledged for a due time; at the limit the subscription pauses. @default 1000 */

@@ -1,7 +1,7 @@
 // Who keeps a message until its time has come: the broker, or this client for brokers, subscription types and clients
 // that cannot (Y-20 to Y-26). The time travels in the message.
 import type { DelayedDelivery } from '../core/handler-definition.js';
-import type { EncodedMessage } from '../core/message.js';
+import type { EncodedMessage, ReceivedMessage } from '../core/message.js';
 import { copyProperties } from '../core/properties.js';
 import type { SubscriptionType } from '../core/subscription-spec.js';
 import { redeliversSingly } from '../core/subscription-spec.js';
@@ -25,6 +25,16 @@ export function deliverAtMsOf({ deliverAtMs, properties }: EncodedMessage): numb
   if (deliverAtMs !== undefined) return deliverAtMs;
   const written = properties[DELIVER_AT];
   return written !== undefined && /^\d{1,15}$/.test(written) ? Number(written) : 0;
+}
+
+/**
+ * The delivery time of a message that the broker was expected to delay, or 0. By default, Pulsar releases such a message
+ * up to one second early.
+ */
+export function brokerDeliverAtMsOf({ deliverAtMs, id }: ReceivedMessage, type: SubscriptionType): number {
+  return deliverAtMs !== undefined && redeliversSingly(type) && !id.topic.startsWith('non-persistent:')
+    ? deliverAtMs
+    : 0;
 }
 
 /** The message as it is published over a transport that cannot set the time by itself. */
