@@ -1,13 +1,11 @@
-// The conformance suite on the adapter for the official client: over its stand-in, and over the real package where its addon
-// loads. What the official client cannot do, whoever defends it, is listed by name.
+// The conformance suite on the adapter for the official client, with the real addon. Cases that the client cannot pass are
+// listed with the reason.
 import { conformanceCases } from 'pulsework/testing';
 import type { ConformanceCase } from 'pulsework/testing';
 import type { OfficialModule } from 'pulsework/pulsar';
 import { pulsar as pulsarTransport } from 'pulsework/pulsar';
 import { describe, expect } from 'vitest';
-import { realModule } from '../support/pulsar-client-stand-in/official-modules.js';
-import { pulsarClientStandIn } from '../support/pulsar-client-stand-in/stand-in.js';
-import { test } from '../support/real-pulsar/integration-test.js';
+import { test } from '../support/pulsar-client/addon-test.js';
 import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
 import { realBrokerHarness, runOnRealBroker } from './real-broker-harness.js';
 
@@ -73,43 +71,30 @@ const BEYOND_THE_CLIENT: Readonly<Record<string, string>> = {
     'a property called __proto__ is lost in the array that it gives properties in',
 };
 
-function suite(name: string, moduleOf: () => { module: OfficialModule; check: () => void }): void {
-  const run = async (
-    conformanceCase: ConformanceCase,
-    pulsar: SharedPulsar,
-    java: Parameters<typeof realBrokerHarness>[2],
-    skip: Parameters<typeof runOnRealBroker>[2],
-  ): Promise<void> => {
-    const { module, check } = moduleOf();
-    const { serviceUrl } = pulsar;
-    const newTransport = async () => pulsarTransport({ module, serviceUrl });
-    await runOnRealBroker(conformanceCase, realBrokerHarness(pulsar, newTransport, java), skip);
-    check();
-  };
-  describe.concurrent(name, () => {
-    for (const conformanceCase of conformanceCases) {
-      const { title, needs = [], realTime = 'gate' } = conformanceCase;
-      const beyond = BEYOND_THE_CLIENT[title];
-      if (realTime !== 'gate') test(title, ({ skip }) => skip(`${realTime.only}: ${realTime.reason}`));
-      else if (beyond !== undefined) test(title, ({ skip }) => skip(`the official client cannot: ${beyond}`));
-      else if (needs.includes('producer-batches'))
-        test(title, ({ pulsar, java, skip }) => run(conformanceCase, pulsar, java, skip));
-      else test(title, ({ pulsar, skip }) => run(conformanceCase, pulsar, undefined, skip));
-    }
-  });
+async function run(
+  conformanceCase: ConformanceCase,
+  {
+    module,
+    pulsar,
+    java,
+  }: { module: OfficialModule; pulsar: SharedPulsar; java?: Parameters<typeof realBrokerHarness>[2] },
+  skip: Parameters<typeof runOnRealBroker>[2],
+): Promise<void> {
+  const newTransport = async () => pulsarTransport({ module, serviceUrl: pulsar.serviceUrl });
+  await runOnRealBroker(conformanceCase, realBrokerHarness(pulsar, newTransport, java), skip);
 }
 
-suite('pulsar, on the stand-in', () => {
-  const standIn = pulsarClientStandIn();
-  return { module: standIn.module, check: () => expect(standIn.violations).toEqual([]) };
+describe.concurrent('pulsar, on the real addon', () => {
+  for (const conformanceCase of conformanceCases) {
+    const { title, needs = [], realTime = 'gate' } = conformanceCase;
+    const beyond = BEYOND_THE_CLIENT[title];
+    if (realTime !== 'gate') test(title, ({ skip }) => skip(`${realTime.only}: ${realTime.reason}`));
+    else if (beyond !== undefined) test(title, ({ skip }) => skip(`the official client cannot: ${beyond}`));
+    else if (needs.includes('producer-batches'))
+      test(title, ({ module, pulsar, java, skip }) => run(conformanceCase, { module, pulsar, java }, skip));
+    else test(title, ({ module, pulsar, skip }) => run(conformanceCase, { module, pulsar }, skip));
+  }
 });
-
-const real = realModule;
-if (typeof real === 'string') {
-  test('the conformance suite on the real addon', ({ skip }) => skip(real));
-} else {
-  suite('pulsar, on the real addon', () => ({ module: real, check: () => undefined }));
-}
 
 test('what is left out is in the suite', () => {
   const titles = conformanceCases.map(({ title }) => title);

@@ -6,13 +6,11 @@ import { runInNewContext } from 'node:vm';
 import type { Clock } from 'pulsework';
 import { systemClock } from 'pulsework';
 import { pulsar as pulsarTransport } from 'pulsework/pulsar';
-import type { OfficialModule } from 'pulsework/pulsar';
 import { expect } from 'vitest';
-import { specOf } from '../support/pulsar-client-stand-in/official-modules.js';
-import { ScriptedClient, moduleMaking } from '../support/pulsar-client-stand-in/scripted-client.js';
-import type { PulsarClientStandIn } from '../support/pulsar-client-stand-in/stand-in.js';
-import { pulsarClientStandIn } from '../support/pulsar-client-stand-in/stand-in.js';
-import { test } from '../support/real-pulsar/integration-test.js';
+import type { Addon } from '../support/pulsar-client/addon.js';
+import { specOf } from '../support/pulsar-client/message-kit.js';
+import { ScriptedClient, moduleMaking } from '../support/pulsar-client/scripted-client.js';
+import { test } from '../support/pulsar-client/addon-test.js';
 
 setFlagsFromString('--expose_gc');
 const collect = runInNewContext('gc') as () => void;
@@ -28,49 +26,55 @@ async function collectGarbage(): Promise<void> {
 /** Timers refer to what they call: with this clock none of them keeps anything. */
 const FORGETFUL_CLOCK: Clock = { ...systemClock, now: () => 0, setTimer: () => ({ cancel: () => undefined }) };
 
-async function open(standIn: PulsarClientStandIn, serviceUrl: string, topic: string, clock = systemClock) {
-  const transport = pulsarTransport({ module: standIn.module, serviceUrl, clock });
-  return { transport, subscription: await transport.subscribe(specOf(topic)) };
+/** The addon, with weak references to the native clients that are created through it. */
+function watched(addon: Addon) {
+  const clients: WeakRef<{ close(): Promise<unknown> }>[] = [];
+  class Client extends addon.Client {
+    constructor(config: ConstructorParameters<Addon['Client']>[0]) {
+      super(config);
+      clients.push(new WeakRef(this));
+    }
+  }
+  return { module: { ...addon, Client }, clients };
 }
 
-/** The first client of a module stays anyway. */
-async function openAndCloseFirst(module: OfficialModule, serviceUrl: string, topic: string): Promise<void> {
-  const transport = pulsarTransport({ module, serviceUrl });
-  await transport.publisher(topic);
-  await transport.close();
-}
-
-test('client and producer stay open when nobody refers to them any more (R1)', async ({ pulsar }) => {
-  const standIn = pulsarClientStandIn();
-  const { module } = standIn;
+test('an unreferenced client, consumer and producer stay open, and the first client is never collected (R1, R11)', async ({
+  module: addon,
+  pulsar,
+}) => {
+  const { module, clients } = watched(addon);
   const topic = pulsar.newTopic();
-  await openAndCloseFirst(module, pulsar.serviceUrl, topic);
   await (async () => {
-    const publisher = await pulsarTransport({ module, serviceUrl: pulsar.serviceUrl }).publisher(topic);
-    await publisher.publish({ payload: Buffer.from('a'), properties: {} }, 0);
+    const options = { module, serviceUrl: pulsar.serviceUrl, clock: FORGETFUL_CLOCK };
+    const first = pulsarTransport(options);
+    await first.publisher(topic);
+    await first.close();
+    const dropped = pulsarTransport(options);
+    await dropped.publisher(topic);
+    await dropped.subscribe(specOf(topic));
   })();
   await collectGarbage();
-  expect(standIn.collected).toEqual([]);
-  await standIn.exit();
+  expect(await pulsar.admin.stats(topic)).toMatchObject({
+    publishers: [{}],
+    subscriptions: { s: { consumers: [{}] } },
+  });
+  expect(clients[0]!.deref()).toBeDefined();
+  await clients.at(-1)!.deref()!.close();
 });
 
-test('client and consumer stay open when nobody refers to them any more (R1)', async ({ pulsar }) => {
-  const standIn = pulsarClientStandIn();
+test('collecting a consumer that was closed during a receive does not crash the process (R1)', async ({
+  module,
+  pulsar,
+}) => {
   const topic = pulsar.newTopic();
-  await openAndCloseFirst(standIn.module, pulsar.serviceUrl, topic);
-  await open(standIn, pulsar.serviceUrl, topic, FORGETFUL_CLOCK);
+  await (async () => {
+    const transport = pulsarTransport({ module, serviceUrl: pulsar.serviceUrl });
+    const subscription = await transport.subscribe(specOf(topic));
+    expect(await subscription.receive(AbortSignal.timeout(50))).toBeUndefined();
+    await transport.close();
+  })();
   await collectGarbage();
-  expect([standIn.collected, standIn.violations]).toEqual([[], []]);
-  await standIn.exit();
-});
-
-test('a consumer that closes while it receives ends nothing but itself (R1)', async ({ pulsar }) => {
-  const standIn = pulsarClientStandIn();
-  const { transport, subscription } = await open(standIn, pulsar.serviceUrl, pulsar.newTopic());
-  expect(await subscription.receive(AbortSignal.timeout(50))).toBeUndefined();
-  await transport.close();
-  await collectGarbage();
-  expect([standIn.collected, standIn.violations, standIn.openClients()]).toEqual([[], [], 0]);
+  expect((await pulsar.admin.stats(topic)).subscriptions['s']?.consumers).toEqual([]);
 });
 
 test('what is closed goes, but no consumer before its last receive() has ended (R1)', async () => {
@@ -92,16 +96,4 @@ test('what is closed goes, but no consumer before its last receive() has ended (
   made.receives.pop()?.reject(new Error('Failed to receive message: AlreadyClosed'));
   await collectGarbage();
   expect(made.consumer.deref()).toBeUndefined();
-});
-
-test('the first client of the process stays for its log level, also when it was closed (R11)', async ({ pulsar }) => {
-  const standIn = pulsarClientStandIn();
-  const logger = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
-  await (async () => {
-    const transport = pulsarTransport({ module: standIn.module, serviceUrl: pulsar.serviceUrl, logger });
-    await transport.publisher(pulsar.newTopic());
-    await transport.close();
-  })();
-  await collectGarbage();
-  expect(standIn.violations).toEqual([]);
 });

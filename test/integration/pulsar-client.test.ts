@@ -1,35 +1,15 @@
 // The adapter for the official client against what is odd about it: each test fails when the defence it names is taken away.
-// On the stand-in, and on the real package where its addon loads.
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { SubscriptionState } from 'pulsework';
 import { Runtime, defineHandler, fixedBackoff, retry, success } from 'pulsework';
-import type { OfficialModule } from 'pulsework/pulsar';
 import { pulsar as pulsarTransport } from 'pulsework/pulsar';
 import { wire } from 'pulsework/wire';
 import { describe, expect } from 'vitest';
-import { SILENT, leftOn, message, numbers, publishAll, take } from '../support/pulsar-client-stand-in/message-kit.js';
+import { SILENT, leftOn, message, numbers, publishAll, specOf, take } from '../support/pulsar-client/message-kit.js';
 import { eventually, textOf } from '../support/received.js';
-import { realModule, specOf } from '../support/pulsar-client-stand-in/official-modules.js';
-import { pulsarClientStandIn } from '../support/pulsar-client-stand-in/stand-in.js';
-import { test } from '../support/real-pulsar/integration-test.js';
+import { test } from '../support/pulsar-client/addon-test.js';
 
-interface OfficialFixture {
-  /** What the adapter is given as the official package. */
-  readonly module: OfficialModule;
-}
-
-/** When a test ends, nothing has ended the process and no client is left open. */
-const onStandIn = test.extend<OfficialFixture>({
-  // oxlint-disable-next-line no-empty-pattern -- fixtures are recognised by the names that they take apart
-  module: async ({}, use) => {
-    const standIn = pulsarClientStandIn();
-    await use(standIn.module);
-    expect([standIn.violations, standIn.openClients()]).toEqual([[], 0]);
-  },
-});
-
-/** Tests that look at the adapter alone: the same on either module. */
-function adapterTests(test: typeof onStandIn): void {
+describe.concurrent('the adapter on the real addon', () => {
   test('messages come in order, however many are ready at once (R2)', async ({ module, pulsar }) => {
     const transport = pulsarTransport({ module, serviceUrl: pulsar.serviceUrl });
     const topic = pulsar.newTopic();
@@ -327,13 +307,4 @@ function adapterTests(test: typeof onStandIn): void {
       expect(runs).toEqual(['0:1:0', '0:2:0', '0:3:0', '1:1:0', '2:1:0']);
     });
   }
-}
-
-describe.concurrent('pulsar, on the stand-in', () => adapterTests(onStandIn));
-
-const real = realModule;
-if (typeof real === 'string') {
-  test('the same on the real addon', ({ skip }) => skip(real));
-} else {
-  describe.concurrent('pulsar, on the real addon', () => adapterTests(test.extend<OfficialFixture>({ module: real })));
-}
+});

@@ -6,9 +6,7 @@ import { Runtime, defineHandler, success } from 'pulsework';
 import { pulsar as pulsarTransport } from 'pulsework/pulsar';
 import { wire } from 'pulsework/wire';
 import { describe, expect } from 'vitest';
-import { realModule } from '../support/pulsar-client-stand-in/official-modules.js';
-import { pulsarClientStandIn } from '../support/pulsar-client-stand-in/stand-in.js';
-import { test } from '../support/real-pulsar/integration-test.js';
+import { test } from '../support/pulsar-client/addon-test.js';
 import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
 
 const MESSAGES = 600;
@@ -70,15 +68,7 @@ describe.concurrent('600 messages with 4 unloads are handled once each, and noth
     await runWithUnloads(pulsar, wire({ serviceUrl: pulsar.serviceUrl }));
   });
 
-  test('over the official client, on its stand-in (R7)', async ({ pulsar }) => {
-    const standIn = pulsarClientStandIn();
-    await runWithUnloads(pulsar, pulsarTransport({ module: standIn.module, serviceUrl: pulsar.serviceUrl }));
-    expect(standIn.violations).toEqual([]);
-  });
-
-  const real = realModule;
-  test('over the official client, on the real addon (R7)', async ({ pulsar, skip }) => {
-    if (typeof real === 'string') return skip(real);
-    await runWithUnloads(pulsar, pulsarTransport({ module: real, serviceUrl: pulsar.serviceUrl }));
+  test('over the official client (R7)', async ({ module, pulsar }) => {
+    await runWithUnloads(pulsar, pulsarTransport({ module, serviceUrl: pulsar.serviceUrl }));
   });
 });

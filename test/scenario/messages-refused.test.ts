@@ -5,7 +5,7 @@ import { embedded } from 'pulsework/embedded';
 import { pulsar } from 'pulsework/pulsar';
 import { wire } from 'pulsework/wire';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { ScriptedClient, moduleMaking } from '../support/pulsar-client-stand-in/scripted-client.js';
+import { ScriptedClient, moduleMaking } from '../support/pulsar-client/scripted-client.js';
 import { WireServer } from '../support/wire-server.js';
 import { GOOD, WRONG_MESSAGES } from '../support/wrong-messages.js';
 

@@ -6,34 +6,26 @@ import {
   NEGATIVE_ACK_DELAY_MS,
   NegativeAckQueue,
 } from '../../../src/transports/pulsar/negative-ack-queue.js';
-import type { OfficialMessageId } from '../../../src/transports/pulsar/official-client.js';
-import { ALL_ODD } from '../../support/pulsar-client-stand-in/odd-behaviours.js';
-import { StandInMessageId } from '../../support/pulsar-client-stand-in/stand-in-messages.js';
-import { StandInNacks } from '../../support/pulsar-client-stand-in/stand-in-nacks.js';
+import { ScriptedId } from '../../support/pulsar-client/scripted-id.js';
+import { NackTracker } from '../../support/pulsar-client/nack-tracker.js';
 
-const idOf = (entryId: number): StandInMessageId =>
-  new StandInMessageId(
-    { ledgerId: 1, entryId, partition: -1, batchIndex: -1, batchSize: 0, topic: 't' },
-    true,
-    ALL_ODD,
-  );
+const idOf = (entryId: number): ScriptedId => new ScriptedId({ entryId });
 
 function world() {
   const clock = new FakeClock();
   const begunMs = clock.now();
   const backAtMs = new Map<number, number>();
-  const tracker = new StandInNacks(
+  const tracker = new NackTracker(
     NEGATIVE_ACK_DELAY_MS,
-    true,
     (ids) => {
-      for (const { known } of ids) if (typeof known === 'object') backAtMs.set(known.entryId, clock.now() - begunMs);
+      for (const { fields } of ids) backAtMs.set(fields.entryId, clock.now() - begunMs);
     },
     clock,
   );
   const handedOver: string[] = [];
   const queue = new NegativeAckQueue(clock, (entry, id) => {
     handedOver.push(entry);
-    tracker.add(id as StandInMessageId);
+    tracker.add(id as ScriptedId);
   });
   return { clock, tracker, queue, backAtMs, handedOver };
 }
@@ -108,7 +100,3 @@ it('nothing is handed over after a close, and who waits is told', async () => {
   await clock.advanceBy(1_000);
   expect(handedOver).toEqual([]);
 });
-
-// The port's type is the client's own.
-const _fits: OfficialMessageId = idOf(0);
-void _fits;

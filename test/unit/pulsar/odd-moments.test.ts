@@ -6,9 +6,8 @@ import { pulsar } from 'pulsework/pulsar';
 import { FakeClock } from 'pulsework/testing';
 import { expect, it, onTestFinished } from 'vitest';
 import { LOOK_INTERVAL_MS } from '../../../src/transports/pulsar/pulsar-subscription.js';
-import { SILENT, message } from '../../support/pulsar-client-stand-in/message-kit.js';
-import { specOf } from '../../support/pulsar-client-stand-in/official-modules.js';
-import { ScriptedClient, moduleMaking, turn } from '../../support/pulsar-client-stand-in/scripted-client.js';
+import { SILENT, message, specOf } from '../../support/pulsar-client/message-kit.js';
+import { ScriptedClient, moduleMaking, turn } from '../../support/pulsar-client/scripted-client.js';
 import { textOf } from '../../support/received.js';
 
 const TOPIC = 'persistent://public/default/t';

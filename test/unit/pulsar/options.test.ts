@@ -7,9 +7,8 @@ import type { OfficialClient, OfficialModule, PulsarOptions } from 'pulsework/pu
 import { expect, it } from 'vitest';
 import { safeTokenSupplier } from '../../../src/transports/pulsar/safe-callbacks.js';
 import { loadOfficialModule } from '../../../src/transports/pulsar/official-client.js';
-import { SILENT } from '../../support/pulsar-client-stand-in/message-kit.js';
-import { turn } from '../../support/pulsar-client-stand-in/scripted-client.js';
-import { pulsarClientStandIn } from '../../support/pulsar-client-stand-in/stand-in.js';
+import { SILENT } from '../../support/pulsar-client/message-kit.js';
+import { ScriptedClient, moduleMaking, turn } from '../../support/pulsar-client/scripted-client.js';
 
 const serviceUrl = 'pulsar://localhost:6650';
 const problemsOf = (options: unknown): readonly string[] => {
@@ -105,30 +104,32 @@ it.each([
   ['a NUL in the topic', { topics: ['a\0b'] }, 'NOT_SUPPORTED'],
   ['a prefetch of 0', { prefetch: 0 }, 'NOT_SUPPORTED'],
 ])('subscribe with %s never reaches the addon (R3, R11)', async (_, more, code) => {
-  const standIn = pulsarClientStandIn();
-  const transport = pulsar({ serviceUrl, module: standIn.module });
+  const client = new ScriptedClient();
+  client.letGo();
+  const transport = pulsar({ serviceUrl, module: moduleMaking(client) });
   await expect(transport.subscribe({ ...spec, ...more } as SubscriptionSpec)).rejects.toMatchObject({ code });
   await transport.close();
-  expect([standIn.configs, standIn.violations]).toEqual([[], []]);
+  expect(client.consumers).toEqual([]);
 });
 
 it.each([
   ['in the name of its subscription', { initialSubscription: 'a\0b' }],
   ['in its own name', { producerName: 'a\0b' }],
 ])('a publisher with a NUL %s never reaches the addon (R11)', async (_where, request) => {
-  const standIn = pulsarClientStandIn();
-  const transport = pulsar({ serviceUrl, module: standIn.module });
+  const client = new ScriptedClient();
+  client.letGo();
+  const transport = pulsar({ serviceUrl, module: moduleMaking(client) });
   const opening = transport.publisher('t', request);
   await expect(opening).rejects.toMatchObject({ code: 'CONFIGURATION_INVALID' });
   await transport.close();
-  expect(standIn.configs).toEqual([]);
+  expect([...client.consumers, ...client.producers]).toEqual([]);
 });
 
 it('a closed transport opens nothing, also when it never opened anything; no client is made before it is needed (R12)', async () => {
-  const standIn = pulsarClientStandIn();
-  const transport = pulsar({ serviceUrl, module: standIn.module });
+  const client = new ScriptedClient();
+  const transport = pulsar({ serviceUrl, module: moduleMaking(client) });
   await turn();
-  expect(standIn.openClients()).toBe(0);
+  expect(client.constructed).toBe(false);
   await transport.close();
   await transport.close();
   await expect(transport.subscribe(spec)).rejects.toMatchObject({ code: 'ALREADY_CLOSED' });
@@ -143,7 +144,7 @@ it('a client that was given stays open when the transport closes', async () => {
     getPartitionsForTopic: (topic: string) => Promise.resolve([topic]),
     close: async () => void (closed += 1),
   } satisfies OfficialClient;
-  const transport = pulsar({ client, module: pulsarClientStandIn().module });
+  const transport = pulsar({ client, module: moduleMaking(new ScriptedClient()) });
   await expect(transport.subscribe(spec)).rejects.toMatchObject({ code: 'CONSUMER_BUSY' });
   await expect(transport.publisher('t')).rejects.toMatchObject({ code: 'PRODUCER_BUSY' });
   await transport.close();
@@ -167,7 +168,7 @@ it('a package that is not installed is told from one whose addon is not there (R
 });
 
 it('a package that lacks a function is refused with its name, before anything fails in the middle (R12)', async () => {
-  const { module } = pulsarClientStandIn();
+  const module = moduleMaking(new ScriptedClient());
   const statics = { latest: () => undefined, deserialize: () => undefined };
   const old = { ...module, MessageId: Object.assign(() => undefined, statics) };
   const message = expect.stringContaining('MessageId.earliest: install version 1.18') as string;
@@ -181,7 +182,7 @@ it('a package that lacks a function is refused with its name, before anything fa
 });
 
 it('a package of CommonJS is found under its default export too', async () => {
-  const { module } = pulsarClientStandIn();
+  const module = moduleMaking(new ScriptedClient());
   expect(await loadOfficialModule(() => Promise.resolve({ default: module }))).toBe(module);
 });
 

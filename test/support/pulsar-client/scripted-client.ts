@@ -8,9 +8,7 @@ import type {
   OfficialModule,
   OfficialProducer,
 } from '../../../src/transports/pulsar/official-client.js';
-import { ALL_ODD } from './odd-behaviours.js';
-import { pulsarClientStandIn } from './stand-in.js';
-import { StandInMessageId } from './stand-in-messages.js';
+import { ScriptedId } from './scripted-id.js';
 
 interface Call<T> {
   readonly resolve: (value: T) => void;
@@ -36,8 +34,7 @@ class Calls<T> {
 
 /** The message `text`, alone in entry `entryId` of ledger 1. */
 export function arrival(entryId: number, text: string, redeliveryCount = 0): OfficialMessage {
-  const known = { ledgerId: 1, entryId, partition: -1, batchIndex: -1, batchSize: 0, topic: '' };
-  const id = new StandInMessageId(known, true, ALL_ODD);
+  const id = new ScriptedId({ entryId });
   return {
     getTopicName: () => '',
     getProperties: () => [],
@@ -132,6 +129,7 @@ export class ScriptedClient implements OfficialClient {
   readonly consumers: ScriptedConsumer[] = [];
   readonly producers: ScriptedProducer[] = [];
   readonly closes = new Calls<unknown>();
+  constructed = false;
   /** Until it resolves nothing is opened. */
   opens: Promise<unknown> = Promise.resolve();
 
@@ -168,11 +166,19 @@ export class ScriptedClient implements OfficialClient {
 /** A module whose `new Client(...)` is `client`. */
 export function moduleMaking(client: ScriptedClient): OfficialModule {
   function Client(): ScriptedClient {
+    client.constructed = true;
     return client;
   }
   Client.prototype = ScriptedClient.prototype;
   Client.setLogHandler = (): void => undefined;
-  return { ...pulsarClientStandIn().module, Client: Client as unknown as OfficialModule['Client'] };
+  return {
+    Client: Client as unknown as OfficialModule['Client'],
+    MessageId: ScriptedId,
+    AuthenticationToken: Object,
+    AuthenticationTls: Object,
+    AuthenticationBasic: Object,
+    AuthenticationOauth2: Object,
+  };
 }
 
 /** Everything that follows from what is settled now has happened. */

@@ -1,13 +1,25 @@
 // Publishing and taking messages in tests of the adapter for the official client.
-import type { EncodedMessage, Publisher, ReceivedMessage, Subscription } from 'pulsework';
+import type { EncodedMessage, Publisher, ReceivedMessage, Subscription, SubscriptionSpec } from 'pulsework';
 import { wire } from 'pulsework/wire';
 import type { SharedPulsar } from '../real-pulsar/integration-test.js';
 import { receive, textOf } from '../received.js';
-import { specOf } from './official-modules.js';
 
 /** How long nothing must come for a test to believe that nothing will. */
 const QUIET_MS = 300;
 export const SILENT = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
+
+/** A Shared subscription `s` that starts at the earliest message. */
+export function specOf(topic: string, more: Partial<SubscriptionSpec> = {}): SubscriptionSpec {
+  return {
+    topics: [topic],
+    subscription: 's',
+    type: 'shared',
+    initialPosition: 'earliest',
+    prefetch: 100,
+    consumerName: 'c',
+    ...more,
+  };
+}
 
 export const message = (text: string, more: Partial<EncodedMessage> = {}): EncodedMessage => ({
   payload: Buffer.from(text),
