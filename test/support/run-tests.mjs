@@ -22,7 +22,7 @@ await startVitest('test', filter, { ...options, watch: false, reporters: ['defau
 const problems = summary.problems({ wholeSuite });
 if (!typesHold) problems.push('the type check failed: see the top of this output');
 for (const name of await checking) problems.push(`${name} failed: see where it ended in this output`);
-const skips = ['no broker', 'no postgres'].reduce(oneForAllWithout, summary.skipLines());
+const skips = summary.skipLines();
 const failures = [...summary.failureLines(), ...problems.map((problem) => `failed: ${problem}`)];
 for (const line of [...skips, ...failures]) console.log(line);
 
@@ -30,12 +30,3 @@ for (const line of [...skips, ...failures]) console.log(line);
 const { passed, failed, skipped } = summary.counts;
 console.log(`${passed} passed, ${failed + problems.length} failed, ${skipped} skipped`);
 if (problems.length > 0 || failed > 0) process.exitCode = 1;
-
-/** Whatever needs a server that is not there is skipped for one reason: one line tells it. */
-function oneForAllWithout(lines, missing) {
-  const without = lines.filter((line) => line.includes(`: ${missing}: `));
-  if (without.length < 2) return lines;
-  const reason = without[0].split(`: ${missing}: `)[1];
-  const told = `skipped: ${without.length} tests: ${missing}: ${reason}`;
-  return [...lines.filter((line) => !without.includes(line)), told];
-}

@@ -8,8 +8,6 @@ export class SummaryReporter {
   #skips = [];
   /** @type {string[]} */
   #failures = [];
-  /** @type {string[]} */
-  #secondTries = [];
 
   onTestRunEnd(testModules, unhandledErrors) {
     this.#ended = true;
@@ -25,13 +23,19 @@ export class SummaryReporter {
     return { passed: this.#passed, failed: this.#failures.length, skipped: this.#skips.length };
   }
 
+  /** One line per reason, the most frequent first. */
   skipLines() {
-    return this.#skips.map(({ name, reason }) => `skipped: ${name}: ${reason ?? 'no reason given'}`);
+    const counts = new Map();
+    for (const { name, reason = `no reason given: ${name}` } of this.#skips)
+      counts.set(reason, (counts.get(reason) ?? 0) + 1);
+    return [...counts]
+      .sort(([, a], [, b]) => b - a)
+      .map(([reason, count]) => `skipped: ${count} ${count === 1 ? 'test' : 'tests'}: ${reason}`);
   }
 
-  /** What passed at its second try only, and what failed: the last lines of a long output are those that are read. */
+  /** One line per failure, for the end of the output. */
   failureLines() {
-    return [...this.#secondTries, ...this.#failures];
+    return this.#failures;
   }
 
   /** What makes a run fail although no test did. With a filter, tests are left out without a reason of their own. */
@@ -53,12 +57,8 @@ export class SummaryReporter {
     const result = test.result();
     const name = nameOf(testModule, test);
     if (result.state === 'skipped') this.#skips.push({ name, reason: result.note });
-    else if (result.state === 'passed') {
-      this.#passed += 1;
-      if ((test.diagnostic()?.retryCount ?? 0) > 0)
-        this.#secondTries.push(`second try: ${name}: ${firstLines(result.errors?.[0])}`);
-    }
-    // A test that never ended (its worker died) is not a passed one. One test is one failure, whatever it was tried.
+    else if (result.state === 'passed') this.#passed += 1;
+    // A test that never ended (its worker died) is not a passed one.
     else this.#fail(name, [result.errors?.at(-1)]);
   }
 }
