@@ -24,6 +24,8 @@ export interface ConsumerSink {
   disconnected(): void;
   /** The topic was terminated and this subscription has acknowledged all of it (G-13). May be told more than once. */
   endOfTopic?(): void;
+  /** A limit on unacknowledged messages was reached or left. Unlike the others, may be called inside a client call. */
+  unackedLimit?(scope: 'consumer' | 'subscription', reached: boolean): void;
 }
 
 export interface ConsumerFacts {
@@ -129,10 +131,12 @@ export class BrokerConsumer {
     this.#unacked += by;
     if (!this.#blocked) {
       this.#blocked = this.#unacked >= this.#maxUnacked;
+      if (this.#blocked) this.sink.unackedLimit?.('consumer', true);
     } else if (this.#unacked <= this.#maxUnacked / 2) {
       this.#blocked = false;
       this.#permits += this.#parkedPermits;
       this.#parkedPermits = 0;
+      this.sink.unackedLimit?.('consumer', false);
     }
   }
 }

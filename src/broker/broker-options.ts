@@ -53,6 +53,19 @@ export interface BrokerOptions {
    * @default 0, as delayedDeliveryMaxDelayInMillis
    */
   readonly maxDeliveryDelayMs?: number | undefined;
+  /**
+   * Whether the broker remembers acknowledgements of single messages in a producer batch. If false, the next consumer
+   * receives a partly acknowledged batch in full (A-11). Pulsar 4.0's acknowledgmentAtBatchIndexLevelEnabled is false.
+   * @default true
+   */
+  readonly batchIndexAck?: boolean | undefined;
+  /** Precision of delayed delivery; 0 is exact. Pulsar's delayedDeliveryTickTimeMillis is 1,000. @default 0 */
+  readonly delayedDeliveryTickMs?: number | undefined;
+  /**
+   * If true, a delayed message is up to one tick late. If false, it is one tick early. Pulsar's
+   * isDelayedDeliveryDeliverAtTimeStrict is false. @default true
+   */
+  readonly delayedDeliveryStrict?: boolean | undefined;
 }
 
 export type ResolvedBrokerOptions = { readonly [K in keyof BrokerOptions]-?: NonNullable<BrokerOptions[K]> };
@@ -73,10 +86,24 @@ export const DEFAULT_BROKER_OPTIONS: ResolvedBrokerOptions = {
   deduplication: false,
   messageTtlMs: 0,
   maxDeliveryDelayMs: 0,
+  batchIndexAck: true,
+  delayedDeliveryTickMs: 0,
+  delayedDeliveryStrict: true,
 };
 
-const SWITCHES: readonly string[] = ['keySharedConsistentHashing', 'keySharedNegativeAckOrdering', 'deduplication'];
-const DURATIONS: readonly string[] = ['activeConsumerFailoverDelayMs', 'messageTtlMs', 'maxDeliveryDelayMs'];
+const SWITCHES: readonly string[] = [
+  'keySharedConsistentHashing',
+  'keySharedNegativeAckOrdering',
+  'deduplication',
+  'batchIndexAck',
+  'delayedDeliveryStrict',
+];
+const DURATIONS: readonly string[] = [
+  'activeConsumerFailoverDelayMs',
+  'messageTtlMs',
+  'maxDeliveryDelayMs',
+  'delayedDeliveryTickMs',
+];
 
 /** What a store can number with a ledger in one integer of JavaScript. */
 const MAX_LEDGER_ENTRIES = 2 ** 24;

@@ -81,6 +81,10 @@ export class ConsumerConnection implements ConsumerSink {
     if (!this.#silent) this.#pass(0, () => this.#sink.endOfTopic?.());
   }
 
+  unackedLimit(scope: 'consumer' | 'subscription', reached: boolean): void {
+    this.#sink.unackedLimit?.(scope, reached);
+  }
+
   disconnected(): void {
     this.closed();
     this.#sink.disconnected();

@@ -34,6 +34,11 @@ export class ConsumerHandle {
     this.#connection = connection;
   }
 
+  /** If false, the client has to track batches and acknowledge each one as a whole. */
+  get batchIndexAck(): boolean {
+    return this.#subscription.batchIndexAck;
+  }
+
   /** Lets the broker send this many more messages. @throws PulseworkError CONFIGURATION_INVALID unless positive (S-13). */
   flow(permits: number): void {
     if (!Number.isSafeInteger(permits) || permits < 1) {
@@ -63,7 +68,7 @@ export class ConsumerHandle {
 
   /**
    * In a transaction, which is named by its key: all of them or none. They are not sent again while it is open, count once it
-   * commits, and come again after an abort: on Shared and Key_Shared by themselves, else by `redeliver` (T-10 to T-17).
+   * commits, and are redelivered after an abort (T-10 to T-17).
    * @throws TransportError TRANSACTION_CONFLICT; TRANSACTION_ENDED; NOT_ALLOWED where the broker has no transactions;
    *   BROKER_ERROR, retriable. What the store throws may have happened: then abort.
    */

@@ -71,13 +71,13 @@ export interface Dispatcher {
   negativeAcknowledgeOrdered(consumer: BrokerConsumer, nacked: Iterable<number>, returned: Iterable<number>): void;
   /** The whole entry was acknowledged by `consumer`, by someone else on its behalf (A-14) or, undefined, by a commit. */
   acknowledged(consumer: BrokerConsumer | undefined, position: number): void;
-  /** One message of a batch was acknowledged. */
+  /** One message of a batch was acknowledged. Without a `consumer`, only the redelivery count is reset. */
   acknowledgedOne(consumer: BrokerConsumer | undefined, position: number): void;
   /** Acknowledged in a transaction: whoever holds it does so no more (T-19). What waits for its key still waits. */
   left(part: EntryPart): void;
   /**
    * A transaction aborted, these were acknowledged in it: sent again with their count raised (T-17). On Exclusive and Failover
-   * what the active consumer was sent is not sent again by itself, but what was withheld from it is.
+   * every unacknowledged message is sent again. `positions` is empty for a cumulative acknowledgement.
    */
   freed(positions: readonly number[]): void;
   /** Everything in `from` to `to`, both included, was acknowledged; what lies before was already. */

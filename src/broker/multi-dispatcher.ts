@@ -51,6 +51,7 @@ export abstract class MultiDispatcher implements Dispatcher {
     this.consumerAdded(consumer);
     const later = this.#consumers.findIndex((other) => other.priority > consumer.priority);
     this.#consumers.splice(later < 0 ? this.#consumers.length : later, 0, consumer);
+    if (this.#blocked) consumer.sink.unackedLimit?.('subscription', true);
     this.context.schedule();
   }
 
@@ -169,16 +170,14 @@ export abstract class MultiDispatcher implements Dispatcher {
 
   /** The next entry that was not read yet; undefined when there is none, or none may be read now (S-12). */
   protected nextNew(): number | undefined {
-    const { cursor, log, clock, honoursDelays } = this.context;
+    const { cursor, log, honoursDelays } = this.context;
     while (!this.#blocked) {
       const position = cursor.nextUnacked(this.#readPosition);
       if (position >= log.readEnd) return undefined;
       this.#readPosition = position + 1;
       const entry = log.entryAt(position);
       if (entry === undefined) this.context.skip(position);
-      else if (honoursDelays && entry.deliverAtMs > 0 && entry.deliverAtMs > clock.now())
-        this.#delayed.add(position, entry.deliverAtMs);
-      else return position;
+      else if (!honoursDelays || entry.deliverAtMs <= 0 || !this.#delay(position, entry.deliverAtMs)) return position;
     }
     return undefined;
   }
@@ -198,6 +197,15 @@ export abstract class MultiDispatcher implements Dispatcher {
       redeliveryCount: this.#counts.size === 0 ? 0 : (this.#counts.get(position) ?? 0),
     });
     this.#changeUnacked(messages);
+    return true;
+  }
+
+  /** Parks the entry until its delivery time. Returns false if it is due now. */
+  #delay(position: number, deliverAtMs: number): boolean {
+    const { delayedDeliveryStrict: isStrict, delayedDeliveryTickMs: tickMs } = this.context.options;
+    const dueMs = isStrict ? deliverAtMs : deliverAtMs - tickMs;
+    if (dueMs <= this.context.clock.now()) return false;
+    this.#delayed.add(position, isStrict && tickMs > 0 ? Math.ceil(dueMs / tickMs) * tickMs : dueMs);
     return true;
   }
 
@@ -253,11 +261,10 @@ export abstract class MultiDispatcher implements Dispatcher {
   #changeUnacked(by: number): void {
     const limit = this.context.options.maxUnackedPerSubscription;
     this.#unacked += by;
-    if (!this.#blocked) {
-      this.#blocked = this.#unacked >= limit;
-    } else if (this.#unacked < limit / 2) {
-      this.#blocked = false;
-      this.context.schedule();
-    }
+    const blocked = this.#unacked >= (this.#blocked ? limit / 2 : limit);
+    if (blocked === this.#blocked) return;
+    this.#blocked = blocked;
+    for (const { sink } of this.#consumers) sink.unackedLimit?.('subscription', blocked);
+    if (!blocked) this.context.schedule();
   }
 }

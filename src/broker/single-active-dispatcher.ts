@@ -89,7 +89,9 @@ export class SingleActiveDispatcher implements Dispatcher {
     if (indexes === undefined || consumer?.pending.get(position) === 0) consumer?.forget(position);
   }
 
-  freed(): void {
+  freed(positions: readonly number[]): void {
+    if (positions.length > 0) return this.reset();
+    // An aborted cumulative acknowledgement rewinds only for messages that the active consumer never received.
     const { cursor } = this.#context;
     for (const [position, sent] of this.#withheld) {
       if (this.#context.withholds(position)) continue;

@@ -86,6 +86,10 @@ export class TopicSubscription {
     return this.#topic.log.end - 1 - this.cursor.markDelete - this.cursor.ackedBeyond;
   }
 
+  get batchIndexAck(): boolean {
+    return this.#topic.options.batchIndexAck;
+  }
+
   get dispatcherStats(): DispatcherStats | undefined {
     return this.#dispatcher?.stats();
   }
@@ -168,6 +172,11 @@ export class TopicSubscription {
     const { position } = place;
     const batchSize = this.#topic.log.entryAt(position)?.batchSize ?? 0;
     const single = place.batchIndex >= 0 && place.batchIndex < batchSize;
+    // Without batch index acknowledgement, only a commit or a seek makes the broker track the messages of a batch.
+    if (single && !this.batchIndexAck && consumer !== undefined && this.cursor.unackedOf(position) === undefined) {
+      this.#dispatcher?.acknowledgedOne(undefined, position);
+      return this.cursor.isAcked(position) ? this.#record(position, -1, false) : undefined;
+    }
     const effect = single
       ? this.cursor.acknowledgeIndex(position, place.batchIndex, batchSize)
       : this.cursor.acknowledge(position);

@@ -30,7 +30,7 @@ export interface PendingAckSubscription extends PendingFacts {
   acknowledgeUpTo(place: MessagePlace): Stored;
   /**
    * Aborted: whoever holds the rest of such an entry does so no more, and it is sent again with its count raised on Shared
-   * and Key_Shared. On Exclusive and Failover the active consumer asks for it (T-17). What was withheld from a consumer that
+   * and Key_Shared. On Exclusive and Failover the subscription rewinds (T-17). What was withheld from a consumer that
    * it was never sent to is sent everywhere, so it is called without positions too.
    */
   redeliver(positions: readonly number[]): void;

@@ -1,5 +1,6 @@
 // One topic, or partition, of an embedded subscription over one connection: its consumer at the broker, how many
 // permits it may have, the messages that come in, and what settles them.
+import { containRejection } from '../../core/errors.js';
 import type { ReceivedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';
 import type { ConsumerSink, DeliveredEntry } from '../../broker/broker-consumer.js';
@@ -11,6 +12,7 @@ import { partitionOf } from '../../core/topic-name.js';
 import type { SeekTarget } from '../../core/topic-parts.js';
 import { transactionKey } from '../../core/transaction-id.js';
 import type { OpenTransaction } from '../../transactions/open-transaction.js';
+import { BatchProgress } from './batch-progress.js';
 import type { ChunkedMessages } from './chunked-messages.js';
 
 /** What a link tells its subscription. */
@@ -35,6 +37,8 @@ export class TopicLink implements ConsumerSink {
   readonly #partition: number;
   readonly #pool = new BytePool();
   #handle: ConsumerHandle | undefined;
+  /** Undefined if the broker tracks batches itself. */
+  #batches: BatchProgress | undefined;
   /** Messages that arrived and were not handed on yet. */
   #queued = 0;
   /** Permits granted less messages arrived: below zero after a batch (S-11). */
@@ -54,6 +58,7 @@ export class TopicLink implements ConsumerSink {
 
   connected(handle: ConsumerHandle): void {
     this.#handle = handle;
+    if (!handle.batchIndexAck) this.#batches = new BatchProgress();
   }
 
   /** Whether the broker may send more now. */
@@ -62,7 +67,8 @@ export class TopicLink implements ConsumerSink {
   }
 
   /** Undefined when it is stored already. Of a message in chunks all entries, as in all that follows. */
-  acknowledge(ids: readonly MessageId[]): Stored {
+  acknowledge(given: readonly MessageId[]): Stored {
+    const ids = this.#batches === undefined ? given : [...given, ...this.#batches.acknowledge(given)];
     const { chunks } = this.#owner;
     const messages = chunks.among(ids);
     if (messages.length === 0) return this.handle.acknowledge(ids);
@@ -84,12 +90,18 @@ export class TopicLink implements ConsumerSink {
     const single = ids.filter((id) => chunks.among([id]).length === 0);
     sending();
     await this.handle.acknowledgeIn(transactionKey(transaction.id), [...single, ...chunks.idsOf(entries)]);
-    transaction.join({ committed: () => chunks.confirmed(messages), aborted: () => undefined });
+    const committed = (): void => {
+      chunks.confirmed(messages);
+      // If this fails, the batch is redelivered.
+      containRejection(this.#completeBatches(single));
+    };
+    transaction.join({ committed, aborted: () => undefined });
   }
 
   /** @throws TransportError NOT_SUPPORTED on Shared and Key_Shared. */
   acknowledgeCumulative(id: MessageId): Stored {
-    const stored = this.handle.acknowledgeCumulative(id);
+    const [completed] = this.#batches?.acknowledgeThrough(id) ?? [];
+    const stored = this.handle.acknowledgeCumulative(completed ?? id);
     this.#owner.chunks.acknowledgedThrough(id);
     return stored;
   }
@@ -134,10 +146,11 @@ export class TopicLink implements ConsumerSink {
     const { entry, unacked } = delivered;
     if (entry.chunk !== undefined) return this.#deliverChunk(delivered, entry.chunk);
     const messages: ReceivedMessage[] = [];
+    const left = this.#batches?.unacknowledged(delivered);
     for (let index = 0; index < entry.messageCount; index++) {
-      if (unacked === undefined || unacked.has(index)) messages.push(this.#received(delivered, index));
+      if (unacked?.has(index) !== false && left?.has(index) !== false) messages.push(this.#received(delivered, index));
     }
-    this.#permits -= messages.length;
+    this.#permits -= unacked?.count ?? entry.messageCount;
     this.#queued += messages.length;
     this.#owner.arrived(this, messages);
   }
@@ -153,6 +166,11 @@ export class TopicLink implements ConsumerSink {
 
   endOfTopic(): void {
     this.hasReachedEnd = true;
+  }
+
+  async #completeBatches(ids: readonly MessageId[]): Promise<void> {
+    const completed = this.#batches?.acknowledge(ids) ?? [];
+    if (completed.length > 0) await this.handle.acknowledge(completed);
   }
 
   /** Only the last one takes a place here. */

@@ -95,7 +95,7 @@ describe.each<SubscriptionType>(['shared', 'key-shared'])('on %s', (type) => {
 });
 
 describe.each<SubscriptionType>(['exclusive', 'failover'])('on %s', (type) => {
-  it('an abort sends nothing by itself; asked for, all of it comes (T-17)', async () => {
+  it('an abort redelivers every unacknowledged message, and so does a later request (T-17)', async () => {
     const { test, begin } = world();
     const subscription = await test.subscribe({ type });
     await test.clock.advanceBy(2_000);
@@ -105,7 +105,7 @@ describe.each<SubscriptionType>(['exclusive', 'failover'])('on %s', (type) => {
     await subscription.acknowledge([a.id], { transaction });
     await transaction.abort();
     await settlePromises();
-    expect(await nextOrNone(subscription)).toBeUndefined();
+    expect(await texts(subscription)).toBe('a b');
     await subscription.redeliver([a.id]);
     await settlePromises();
     expect(await texts(subscription)).toBe('a b');

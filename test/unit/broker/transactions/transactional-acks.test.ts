@@ -121,16 +121,13 @@ describe.each(SINGLE_TYPES)('on %s', (type) => {
     return client;
   };
 
-  it('an abort sends nothing again by itself: the consumer asks for it (T-17)', async () => {
+  it('an abort redelivers every unacknowledged message (T-17)', async () => {
     const { broker, end } = await worldWith();
     const client = await connect(broker);
     await broker.publish('a', 'b');
     await ackIn(A, client, 'a');
     client.take();
     await end(A, 'ABORTED');
-    expect(client.take()).toBe('');
-    client.handle.redeliverAll();
-    await settlePromises();
     expect(client.take()).toBe('a b');
   });
 
