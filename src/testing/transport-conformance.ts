@@ -64,7 +64,7 @@ export const conformanceCases: readonly ConformanceCase[] = [
  * @throws ConformanceFailure saying what was expected and what came; what the transport itself throws is passed on.
  */
 export async function runConformanceCase(conformanceCase: ConformanceCase, harness: ConformanceHarness): Promise<void> {
-  const world = new ConformanceWorld(harness);
+  const world = new ConformanceWorld(harness, await harness.brokerBehaviour?.());
   try {
     await conformanceCase.run(world);
   } finally {

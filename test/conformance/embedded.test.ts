@@ -4,15 +4,25 @@ import { FakeClock, conformanceCases, missingFor, runConformanceCase } from 'pul
 import type { EmbeddedTransport } from 'pulsework/embedded';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from 'pulsework/embedded';
 import { TransportError, deadLetterTopicName } from 'pulsework';
-import { test } from 'vitest';
+import { describe, test } from 'vitest';
+import { STOCK_BROKER } from '../support/stock-broker.js';
 import { readAll } from './read-all.js';
 
-function embeddedHarness(deduplication: boolean): ConformanceHarness {
+function embeddedHarness(isStock: boolean, deduplication: boolean): ConformanceHarness {
   const clock = new FakeClock();
-  const broker = new EmbeddedBroker({ clock, deduplication, transactions: { store: memoryMetadataStore() } });
+  const broker = new EmbeddedBroker({
+    ...(isStock ? STOCK_BROKER : {}),
+    clock,
+    deduplication,
+    transactions: { store: memoryMetadataStore() },
+  });
   let topics = 0;
   return {
     clock,
+    brokerBehaviour: async () => ({
+      ...(isStock ? { batchIndexAck: false, earlyDeliveryMs: STOCK_BROKER.delayedDeliveryTickMs } : {}),
+      rewindsOnAbort: true,
+    }),
     newTransport: async () => embedded({ broker }),
     newTopic: async (partitions) => {
       topics += 1;
@@ -63,12 +73,17 @@ function embeddedHarness(deduplication: boolean): ConformanceHarness {
   };
 }
 
-for (const conformanceCase of conformanceCases) {
-  test(conformanceCase.title, async ({ skip }) => {
-    const harness = embeddedHarness(conformanceCase.needs?.includes('deduplicate') === true);
-    const { capabilities } = await harness.newTransport();
-    const missing = missingFor(conformanceCase, capabilities, harness);
-    skip(missing !== undefined, missing);
-    await runConformanceCase(conformanceCase, harness);
-  });
-}
+describe.each([
+  ['default options', false],
+  ["Pulsar's defaults", true],
+])('with %s', (_, isStock) => {
+  for (const conformanceCase of conformanceCases) {
+    test(conformanceCase.title, async ({ skip }) => {
+      const harness = embeddedHarness(isStock, conformanceCase.needs?.includes('deduplicate') === true);
+      const { capabilities } = await harness.newTransport();
+      const missing = missingFor(conformanceCase, capabilities, harness);
+      skip(missing !== undefined, missing);
+      await runConformanceCase(conformanceCase, harness);
+    });
+  }
+});

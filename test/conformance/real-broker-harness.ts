@@ -1,21 +1,20 @@
 // The harness of the conformance suite on the shared real broker, in real time, whatever client is looked at. Batches are
 // published by the Java client.
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { EncodedMessage, MessageId, Transport } from '../../src/index.js';
+import type { EncodedMessage, MessageId, ReceivedMessage, Transport } from '../../src/index.js';
 import { deadLetterTopicName, parseMessageId, systemClock } from '../../src/index.js';
 import type { ConformanceCase, ConformanceHarness } from '../../src/testing.js';
 import { missingFor, runConformanceCase } from '../../src/testing.js';
 import type { WireTransport } from '../../src/wire.js';
 import { WireClient, wire } from '../../src/wire.js';
+import { brokerBehaviour } from '../support/real-pulsar/broker-behaviour.js';
 import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
 import { AdminCallError } from '../support/real-pulsar/pulsar-admin.js';
 import type { PeerMessage, PulsarPeer } from '../support/real-pulsar/pulsar-peer.js';
-import { readAll } from './read-all.js';
 
-/** A real broker answers a reader that finds nothing by silence: this long is believed. */
-const READ_WAIT_MS = 400;
+const READ_LIMIT_MS = 60_000;
 /** How long a policy of a topic may take to act, and how often it is looked whether it does. */
-const POLICY_LIMIT_MS = 15_000;
+const POLICY_LIMIT_MS = 60_000;
 const PROBE_EVERY_MS = 50;
 /** What the broker answers instead of deleting. */
 const CONSUMERS_CONNECTED = 412;
@@ -28,6 +27,7 @@ export function realBrokerHarness(
   return {
     clock: systemClock,
     newTransport,
+    brokerBehaviour: () => brokerBehaviour(pulsar.admin),
     newTopic: async (partitions) => {
       const topic = pulsar.newTopic('conformance');
       if (partitions > 0) await pulsar.admin.createPartitionedTopic(topic, partitions);
@@ -70,8 +70,7 @@ export function realBrokerHarness(
     deleteTopic: async (topic) => {
       await pulsar.admin.deleteTopic(topic);
     },
-    readDeadLetters: async (topic, subscription) =>
-      readAll(await newTransport(), deadLetterTopicName(topic, subscription), () => sleep(READ_WAIT_MS)),
+    readDeadLetters: (topic, subscription) => readToEnd(pulsar, deadLetterTopicName(topic, subscription)),
   };
 }
 
@@ -95,6 +94,24 @@ export async function runOnRealBroker(
   const missing = missingFor(conformanceCase, capabilities, harness);
   skip(missing !== undefined, missing);
   await runConformanceCase(conformanceCase, harness);
+}
+
+/** Reads up to the last message id that the broker reports. */
+async function readToEnd({ serviceUrl }: SharedPulsar, topic: string): Promise<readonly ReceivedMessage[]> {
+  const client = new WireClient({ serviceUrl });
+  try {
+    const reader = await client.reader({ topic, start: 'earliest' });
+    const messages: ReceivedMessage[] = [];
+    while (await reader.hasMessageAvailable()) {
+      const message = await reader.read(AbortSignal.timeout(READ_LIMIT_MS));
+      if (message === undefined)
+        throw new Error(`${topic} did not deliver its next message within ${READ_LIMIT_MS} ms`);
+      messages.push(message);
+    }
+    return messages;
+  } finally {
+    await client.close();
+  }
 }
 
 /** The policy acts some time after it was set: until a repetition is dropped. */

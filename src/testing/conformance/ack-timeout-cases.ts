@@ -15,7 +15,7 @@ const MULTI = ['shared', 'key-shared'] as const;
 /** The smallest that there is. */
 const TIMEOUT_MS = 1_000;
 /** More than lie in a client with one slot and a prefetch of 1. */
-const FILLERS = ['0', '1', '2', '3', '4'].map((text) => json(`filler${text}-`));
+const FILLERS = ['0', '1', '2', '3', '4'].map((text) => `filler${text}-`);
 
 interface Reclaimed {
   /** What the other consumer got, the message that was asked back last. */
@@ -42,14 +42,16 @@ async function reclaim(
   const handler = await WatchedHandler.start(world, topic, { concurrency: 1, prefetch: 1, ...options }, hang);
   await publish(topic);
   await handler.until('slow1');
-  await world.publish(topic, ...FILLERS);
+  await world.publish(topic, ...FILLERS.map((text) => json(text)));
   await world.elapse(100);
   const other = await world.subscribe(topic, { subscription: SUBSCRIPTION });
   const taken = await other.takeThrough('"slow"');
   const afterMs = world.clock.now() - handler.atMs('slow1');
   await other.acknowledge(...taken);
   end.open();
-  await other.acknowledge(...(await other.takeUntilQuiet()));
+  await other.close();
+  const isDone = (text: string): boolean => handler.names.includes(`${text}1`) || textsOf(taken).includes(`"${text}"`);
+  await world.eventually(() => FILLERS.every(isDone), 'the remaining messages are handled');
   await handler.drain();
   expectEqual(handler.names.length, new Set(handler.names).size, 'runs, and names of runs');
   await expectSettled(world, topic);
@@ -136,7 +138,8 @@ const batches: readonly ConformanceCase[] = [
       const { taken } = await reclaim(world, options, (topic) =>
         world.publishBatch(topic, json('quick'), json('slow')),
       );
-      expectTrue(!textsOf(taken).includes('"quick"'), 'the message of the batch that was done came again');
+      const isRepeated = textsOf(taken).includes('"quick"');
+      expectEqual(isRepeated, !world.broker.batchIndexAck, 'whether the other consumer received the finished message');
       expectEqual(taken.at(-1)?.redeliveryCount, 1, 'the redelivery count');
     },
   },

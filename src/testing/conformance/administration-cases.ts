@@ -140,13 +140,14 @@ const expiry: readonly ConformanceCase[] = [
     async run(world) {
       const topic = await world.newTopic();
       const subscription = await world.subscribe(topic);
-      const deliverAtMs = world.clock.now() + 3_000;
+      await world.publisher(topic);
+      const deliverAtMs = world.heldFor(10_000);
       await world.publish(topic, { ...message('late'), deliverAtMs }, 'now');
       await subscription.acknowledge(...(await subscription.expectTexts('now')));
       await world.elapse(EXPIRED_MS);
       await world.expire(topic, TIME_TO_LIVE_MS);
       await world.eventually(async () => (await world.figures(topic)).backlog === 0, 'the backlog is 0');
-      await subscription.expectQuiet(2_000);
+      await subscription.expectQuiet(deliverAtMs - world.clock.now() + 500);
     },
   },
 ];

@@ -20,10 +20,12 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       await first.acknowledge(...messages.filter((_, index) => index % 2 === 0));
       await first.close();
       const second = await world.subscribe(topic, { type });
-      const left = await second.expectTexts('1', '3', '5', '7', '9');
+      // Without batch index acknowledgement, only the first consumer knew which messages were acknowledged.
+      const expected = world.broker.batchIndexAck ? ['1', '3', '5', '7', '9'] : TEXTS;
+      const left = await second.expectTexts(...expected);
       expectEqual(
         left.map(({ id }) => [id.batchIndex, id.batchSize]),
-        [1, 3, 5, 7, 9].map((index) => [index, 10]),
+        expected.map((text) => [Number(text), 10]),
         'index and size of what was left',
       );
     },
@@ -63,7 +65,7 @@ const cumulative: readonly ConformanceCase[] = forTypes(['exclusive', 'failover'
     await first.acknowledgeCumulative(messages[6]);
     await first.close();
     const second = await world.subscribe(topic, { type });
-    await second.expectTexts('6', '7', '8', '9');
+    await second.expectTexts(...TEXTS.slice(world.broker.batchIndexAck ? 6 : 0));
     await second.expectQuiet();
   },
 }));
@@ -226,7 +228,11 @@ const others: readonly ConformanceCase[] = [
       expectEqual([before.backlog, before.unacknowledged], [1, 4], 'backlog and unacknowledged before');
       await subscription.acknowledge(a);
       const after = await world.figures(topic);
-      expectEqual([after.backlog, after.unacknowledged], [1, 3], 'backlog and unacknowledged after');
+      expectEqual(
+        [after.backlog, after.unacknowledged],
+        [1, world.broker.batchIndexAck ? 3 : 4],
+        'backlog and unacknowledged after',
+      );
     },
   },
 ];

@@ -7,9 +7,11 @@ import type { EncodedMessage } from '../../core/message.js';
 import type { ConformanceCase } from './conformance-case.js';
 import { forTypes } from './conformance-case.js';
 import { expectEqual, expectTrue } from './expectations.js';
-import { WatchedHandler, expectSettled, json } from './watched-handler.js';
+import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-handler.js';
 
 const DELAY_MS = 1_500;
+/** Outlasts the case, so that the order of the runs does not depend on the speed of the machine. */
+const FOREVER_MS = 600_000;
 
 /** A message that the broker hands out at once and this client must keep: the time travels as a property. */
 function delayed(text: string, deliverAtMs: number, key = text): Partial<EncodedMessage> {
@@ -64,20 +66,19 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     async run(world) {
       const topic = await world.newTopic();
       const handler = await WatchedHandler.start(world, topic, { ...options(type), prefetch: 1 });
-      // Opening a publisher takes a while on a busy machine: not of the time that is looked at.
-      await world.publish(topic, json('first', { key: 'other' }));
-      await handler.until('first1');
       const now = world.clock.now();
       await world.publish(
         topic,
-        delayed('late', now + 3_000, 'same'),
-        delayed('soon', now + 1_500, 'same'),
+        delayed('never', now + FOREVER_MS, 'same'),
         json('now', { key: 'same' }),
+        delayed('soon', now + DELAY_MS, 'same'),
       );
-      await handler.until('late1');
+      await handler.until('now1', 'soon1');
       await handler.drain();
-      expectEqual(handler.names, ['first1', 'now1', 'soon1', 'late1'], 'the order of the runs');
-      await expectSettled(world, topic, { type });
+      expectEqual(handler.names, ['now1', 'soon1'], 'the order of the runs');
+      const next = await world.subscribe(topic, { type, subscription: SUBSCRIPTION });
+      await next.expectTexts('"never"');
+      await next.expectQuiet();
     },
   }),
   (type) => ({
@@ -86,14 +87,16 @@ const forEachType: readonly ConformanceCase[] = forTypes(
     async run(world) {
       const topic = await world.newTopic();
       const first = await WatchedHandler.start(world, topic, options(type));
-      const deliverAtMs = world.clock.now() + 3_000;
+      await world.publish(topic, json('ready'));
+      await first.until('ready1');
+      const deliverAtMs = world.clock.now() + 5_000;
       await world.publish(topic, delayed('late', deliverAtMs));
       await world.eventually(() => first.waiting === 1, 'it waits');
       await first.drain();
       const second = await WatchedHandler.start(world, topic, options(type));
       await second.until('late1');
       await second.drain();
-      first.expectRuns();
+      first.expectRuns('ready1');
       second.expectRuns('late1');
       const earlyMs = deliverAtMs - second.atMs('late1');
       expectTrue(earlyMs <= 0, `it ran ${earlyMs} ms early`);
@@ -109,15 +112,43 @@ const onSingleActive: readonly ConformanceCase[] = forTypes(['exclusive', 'failo
     const topic = await world.newTopic();
     const handler = await WatchedHandler.start(world, topic, { type });
     const deliverAtMs = world.clock.now() + DELAY_MS;
-    await world.publish(topic, json('late', { deliverAtMs }), json('now'));
+    await world.publish(
+      topic,
+      json('never', { deliverAtMs: deliverAtMs + FOREVER_MS }),
+      json('now'),
+      json('late', { deliverAtMs }),
+    );
     await handler.until('now1', 'late1');
     await handler.drain();
     expectEqual(handler.names, ['now1', 'late1'], 'the order of the runs');
     const earlyMs = deliverAtMs - handler.atMs('late1');
     expectTrue(earlyMs <= 0, `it ran ${earlyMs} ms early`);
     expectEqual(handler.runs[1]?.delivery.redeliveryCount, 0, "the broker's count: nothing was asked for");
+    const next = await world.subscribe(topic, { type, subscription: SUBSCRIPTION });
+    await next.expectTexts('"never"');
+    await next.expectQuiet();
+  },
+}));
+
+const onMulti: readonly ConformanceCase[] = forTypes(['shared', 'key-shared'], (type) => ({
+  title: `runtime, ${type}: a message that the broker releases early does not run before its delivery time`,
+  rules: ['Y-20: a message that is not due yet is not handed on before its time'],
+  needs: ['delayed-delivery'],
+  async run(world) {
+    const topic = await world.newTopic();
+    const handler = await WatchedHandler.start(world, topic, { type, redelivery: { maxDeliveries: 1 } });
+    await world.publisher(topic);
+    const times = [900, 1_900].map((ms) => world.clock.now() + ms);
+    await world.publish(topic, ...times.map((deliverAtMs) => json(deliverAtMs, { deliverAtMs })));
+    await handler.until(...times.map((ms) => `${ms}1`));
+    await handler.drain();
+    for (const { atMs, delivery } of handler.runs) {
+      const earlyMs = Number(delivery.payload) - atMs;
+      expectTrue(earlyMs <= 0, `the handler ran ${earlyMs} ms early`);
+      expectEqual(delivery.redeliveryCount, 0, 'the redelivery count');
+    }
     await expectSettled(world, topic, { type });
   },
 }));
 
-export const clientDelayCases: readonly ConformanceCase[] = [...forEachType, ...onSingleActive];
+export const clientDelayCases: readonly ConformanceCase[] = [...forEachType, ...onSingleActive, ...onMulti];

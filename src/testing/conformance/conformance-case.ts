@@ -42,12 +42,24 @@ export interface ConformanceCase {
 /** `gate`: takes at most some seconds. Else where it runs instead, and why. */
 export type RealTimeLimit = 'gate' | { readonly only: 'campaign' | 'never'; readonly reason: string };
 
+/** Behaviour that differs between brokers or depends on their settings. Cases expect the results that it implies. */
+export interface BrokerBehaviour {
+  /** Whether the broker remembers acknowledgements of single messages in a batch. False on a default Pulsar 4.0. @default true */
+  readonly batchIndexAck: boolean;
+  /** How early the broker may release a delayed message. 1,000 on a default Pulsar. @default 0 */
+  readonly earlyDeliveryMs: number;
+  /** Whether an abort rewinds Exclusive and Failover subscriptions, as on Pulsar. If false, that is optional. @default false */
+  readonly rewindsOnAbort: boolean;
+}
+
 /** What a case needs of the outside. One harness per case. */
 export interface ConformanceHarness {
   /** Another client of the same broker, as another process would have it. The case closes it. */
   newTransport(): Promise<Transport>;
   /** The clock of the transports: virtual or the system's. */
   readonly clock: Clock;
+  /** Describes the broker. Called once, before the case runs. */
+  readonly brokerBehaviour?: (() => Promise<Partial<BrokerBehaviour>>) | undefined;
   /** A topic that nobody else uses, by its full name. @param partitions 0 for a topic without partitions. */
   newTopic(partitions: number): Promise<string>;
   /** Lets `ms` milliseconds pass, and everything that can happen in them happen. */

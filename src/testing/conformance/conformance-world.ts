@@ -7,8 +7,8 @@ import type { SubscriptionSpec } from '../../core/subscription-spec.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { Publisher, Transport } from '../../ports/transport.js';
-import type { ConformanceHarness, OptionalMember, SubscriptionFigures } from './conformance-case.js';
-import { ConformanceFailure } from './expectations.js';
+import type { BrokerBehaviour, ConformanceHarness, OptionalMember, SubscriptionFigures } from './conformance-case.js';
+import { ConformanceFailure, expectTrue } from './expectations.js';
 import { TestSubscription } from './test-subscription.js';
 
 /** How long something that must happen may take: three times what an overloaded machine needed. */
@@ -29,13 +29,16 @@ export type TestSubscriptionOptions = Partial<Omit<SubscriptionSpec, 'topics'>> 
 };
 
 export class ConformanceWorld {
+  readonly broker: BrokerBehaviour;
   readonly #harness: ConformanceHarness;
   readonly #transports: Transport[] = [];
   readonly #publishers = new Map<string, Promise<Publisher>>();
   #main: Promise<Transport> | undefined;
   #consumers = 0;
 
-  constructor(harness: ConformanceHarness) {
+  constructor(harness: ConformanceHarness, broker: Partial<BrokerBehaviour> = {}) {
+    const { batchIndexAck = true, earlyDeliveryMs = 0, rewindsOnAbort = false } = broker;
+    this.broker = { batchIndexAck, earlyDeliveryMs, rewindsOnAbort };
     this.#harness = harness;
   }
 
@@ -61,6 +64,17 @@ export class ConformanceWorld {
 
   elapse(ms: number): Promise<void> {
     return this.#harness.elapse(ms);
+  }
+
+  /** A delivery time that makes the broker hold a message for at least `ms` from now. */
+  heldFor(ms: number): number {
+    return this.clock.now() + ms + this.broker.earlyDeliveryMs;
+  }
+
+  /** Checks that the broker may have released a message with this delivery time by now. */
+  expectDue(deliverAtMs: number): void {
+    const earlyMs = deliverAtMs - this.clock.now();
+    expectTrue(earlyMs <= this.broker.earlyDeliveryMs, `the delayed message arrived ${earlyMs} ms early`);
   }
 
   /** Publishes one after the other and gives the receipts. */

@@ -1,10 +1,11 @@
 // Delayed delivery by the broker.
 import type { ConformanceCase } from './conformance-case.js';
 import { forTypes } from './conformance-case.js';
-import { countsOf, expectEqual, expectTrue, textOf } from './expectations.js';
+import { countsOf, expectEqual, textOf } from './expectations.js';
 
-/** Long enough to be told from the time that a busy machine needs for anything. */
 const DELAY_MS = 1_500;
+/** Outlasts the case, so that the order of arrival does not depend on the speed of the machine. */
+const FOREVER_MS = 600_000;
 
 const onMulti: readonly ConformanceCase[] = forTypes(
   ['shared', 'key-shared'],
@@ -15,11 +16,10 @@ const onMulti: readonly ConformanceCase[] = forTypes(
     async run(world) {
       const topic = await world.newTopic();
       const subscription = await world.subscribe(topic, { type });
-      const deliverAtMs = world.clock.now() + DELAY_MS;
+      const deliverAtMs = world.heldFor(DELAY_MS);
       await world.publish(topic, { payload: new TextEncoder().encode('late'), deliverAtMs });
       const [message] = await subscription.expectTexts('late');
-      const early = deliverAtMs - world.clock.now();
-      expectTrue(early <= 0, `it came ${early} ms early`);
+      world.expectDue(deliverAtMs);
       expectEqual([message?.redeliveryCount, message?.deliverAtMs], [0, deliverAtMs], 'count and delivery time');
     },
   }),
@@ -30,13 +30,14 @@ const onMulti: readonly ConformanceCase[] = forTypes(
     async run(world) {
       const topic = await world.newTopic();
       const subscription = await world.subscribe(topic, { type, prefetch: 1 });
-      // Opening takes a while on a busy machine: not of the time that is looked at.
-      await world.publish(topic, 'first');
-      await subscription.expectTexts('first');
-      const deliverAtMs = world.clock.now() + DELAY_MS;
-      const delayed = { key: 'k', payload: new TextEncoder().encode('late'), deliverAtMs };
-      await world.publish(topic, delayed, 'a', 'b', 'c');
-      await subscription.expectTexts('a', 'b', 'c', 'late');
+      await world.publish(topic, { key: 'k', deliverAtMs: world.heldFor(FOREVER_MS) }, 'a', 'b', 'c');
+      await subscription.expectTexts('a', 'b', 'c');
+      await world.publish(topic, {
+        key: 'k',
+        payload: new TextEncoder().encode('late'),
+        deliverAtMs: world.heldFor(500),
+      });
+      await subscription.expectTexts('late');
     },
   }),
   (type) => ({
@@ -48,10 +49,19 @@ const onMulti: readonly ConformanceCase[] = forTypes(
       const subscription = await world.subscribe(topic, { type });
       const at = (text: string, ms: number) => ({
         payload: new TextEncoder().encode(text),
-        deliverAtMs: world.clock.now() + ms,
+        deliverAtMs: world.heldFor(ms),
       });
-      await world.publish(topic, at('third', 2_500), at('first', 500), at('second', 1_500));
-      await subscription.expectTexts('first', 'second', 'third');
+      await world.publisher(topic);
+      const due = [at('third', 2_500), at('first', 500), at('second', 1_500)];
+      await world.publish(topic, at('never', FOREVER_MS), ...due);
+      // A busy broker releases overdue messages together, in publish order. So each one is checked against its own time.
+      const texts: string[] = [];
+      while (texts.length < due.length) {
+        const message = await subscription.takeOne();
+        world.expectDue(message.deliverAtMs ?? Infinity);
+        texts.push(textOf(message));
+      }
+      expectEqual(texts.toSorted(), ['first', 'second', 'third'], 'the messages that arrived');
     },
   }),
   (type) => ({
@@ -73,12 +83,11 @@ const onMulti: readonly ConformanceCase[] = forTypes(
     async run(world) {
       const topic = await world.newTopic();
       const subscription = await world.subscribe(topic, { type });
-      await world.publish(topic, { deliverAtMs: world.clock.now() + DELAY_MS });
+      await world.publish(topic, { deliverAtMs: world.heldFor(DELAY_MS) });
       await subscription.redeliver(await subscription.takeOne());
-      const begunMs = world.clock.now();
-      const again = await subscription.takeOne();
-      expectEqual(countsOf([again]), [1], 'the redelivery count');
-      expectTrue(world.clock.now() - begunMs < DELAY_MS, 'it was delayed again');
+      // A second delay would let this message overtake the redelivery.
+      await world.publish(topic, { deliverAtMs: world.heldFor(DELAY_MS - 100) });
+      expectEqual(countsOf(await subscription.take(2)), [1, 0], 'the redelivery counts');
     },
   }),
   (type) => ({
@@ -88,13 +97,13 @@ const onMulti: readonly ConformanceCase[] = forTypes(
     async run(world) {
       const topic = await world.newTopic();
       const first = await world.subscribe(topic, { type });
-      const deliverAtMs = world.clock.now() + DELAY_MS;
+      const deliverAtMs = world.heldFor(DELAY_MS);
       await world.publish(topic, { deliverAtMs });
       await world.elapse(200);
       await first.close();
       const second = await world.subscribe(topic, { type });
       await second.takeOne();
-      expectTrue(world.clock.now() >= deliverAtMs, `it came ${deliverAtMs - world.clock.now()} ms early`);
+      world.expectDue(deliverAtMs);
       await second.expectQuiet();
     },
   }),
@@ -126,16 +135,16 @@ const others: readonly ConformanceCase[] = [
       const topic = await world.newTopic();
       const subscription = await world.subscribe(topic, { type });
       const publisher = await world.publisher(topic);
-      const nowMs = world.clock.now();
+      const dueMs = world.heldFor(DELAY_MS);
       const publish = (text: string, deliverAtMs: number) =>
         publisher.publish(
           { payload: new TextEncoder().encode(text), properties: {}, deliverAtMs },
           publisher.nextSequenceId(),
         );
       const texts = Array.from({ length: 10 }, (_, i) => String(i));
-      const publishing = [publish('last', nowMs + 2_800), ...texts.map((text) => publish(text, nowMs + 1_500))];
+      const publishing = [publish('never', dueMs + FOREVER_MS), ...texts.map((text) => publish(text, dueMs))];
       await world.until(Promise.all(publishing), 'the receipts');
-      await subscription.expectTexts(...texts, 'last');
+      await subscription.expectTexts(...texts);
     },
   })),
   {
@@ -159,11 +168,11 @@ const others: readonly ConformanceCase[] = [
       const topic = await world.newTopic();
       const exclusive = await world.subscribe(topic, { subscription: 'exclusive', type: 'exclusive' });
       const shared = await world.subscribe(topic, { subscription: 'shared' });
-      const deliverAtMs = world.clock.now() + DELAY_MS;
+      const deliverAtMs = world.heldFor(DELAY_MS);
       await world.publish(topic, { payload: new TextEncoder().encode('a'), deliverAtMs });
       await exclusive.expectTexts('a');
       expectEqual(textOf(await shared.takeOne()), 'a', 'the message of the shared subscription');
-      expectTrue(world.clock.now() >= deliverAtMs, 'the shared subscription got it early');
+      world.expectDue(deliverAtMs);
     },
   },
 ];

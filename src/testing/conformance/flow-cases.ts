@@ -155,8 +155,9 @@ const pauses: readonly ConformanceCase[] = [
         port.pause();
         port.resume();
       }
-      await world.elapse(200);
-      expectEqual((await world.figures(topic)).permits['c'], 10, 'permits');
+      // The message uses one of the 10 permits.
+      await world.publish(topic, 'a');
+      await world.eventually(async () => (await world.figures(topic)).permits['c'] === 9, '9 permits are left');
     },
   },
 ];

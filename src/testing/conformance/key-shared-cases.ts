@@ -203,10 +203,12 @@ const changes: readonly ConformanceCase[] = [
       const c2 = await openKeyShared(world, topic, 'c2');
       await publishRounds(world, topic, keys(20), [1]);
       await c2.expectQuiet();
-      const stayed = await c1.takeUntilQuiet();
+      const stayed = [await c1.takeOne(), ...(await c1.takeUntilQuiet())];
       expectTrue(stayed.length > 0 && stayed.length < 20, `of 20 keys some move, ${stayed.length} stayed`);
       await c1.acknowledge(...held);
-      const moved = await c2.take(20 - stayed.length);
+      const [late = [], moved = []] = await takeFromAny(world, [c1, c2], 20 - stayed.length);
+      stayed.push(...late);
+      expectTrue(moved.length > 0, 'no key moved');
       expectApart(stayed, moved, 'in the second round');
       expectEqual(keysOf([...stayed, ...moved]), keys(20).sort(), 'keys of the second round');
     },

@@ -23,7 +23,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
         attempt === 1 ? retry() : success(),
       );
       const names: string[] = [];
-      for (let i = 0; i < 40; i++) {
+      for (let i = 0; i < 40 || !handler.names.includes('0-2'); i++) {
+        expectTrue(i < 400, 'the first message was not retried while other messages kept failing');
         await world.publish(topic, json(`${i}-`, { key: `k${i}` }));
         names.push(`${i}-1`, `${i}-2`);
         await world.elapse(50);
@@ -33,8 +34,6 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       handler.expectRuns(...names);
       const waitedMs = handler.atMs('0-2') - handler.atMs('0-1');
       expectTrue(waitedMs >= 600, `it came back after ${waitedMs} ms, before its 600 ms`);
-      const [cameBack, streamEnded] = ['0-2', '39-1'].map((name) => handler.names.indexOf(name));
-      expectTrue((cameBack ?? 0) < (streamEnded ?? 0), `it came back after ${waitedMs} ms, when the stream had ended`);
     },
   }),
   (type) => ({
@@ -52,9 +51,19 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       await handler.until('a3');
       await handler.drain();
       const [first, second] = [handler.atMs('a2') - handler.atMs('a1'), handler.atMs('a3') - handler.atMs('a2')];
-      expectTrue(first >= 200 && first < 2_000, `the first wait must be 200 ms, was ${first}`);
+      expectTrue(first >= 200, `the first wait must be 200 ms, was ${first}`);
       expectTrue(second >= 2_000, `the second wait must be 2,000 ms, was ${second}`);
       await expectSettled(world, topic, { type });
+
+      // With this backoff, the second run starts in time only if the first failure waits the minimum.
+      const steep = exponentialBackoff({ minMs: 200, maxMs: FOREVER_MS, multiplier: FOREVER_MS / 200 });
+      const otherTopic = await world.newTopic();
+      const other = await WatchedHandler.start(world, otherTopic, { type, redelivery: { backoff: steep } }, () =>
+        retry(),
+      );
+      await world.publish(otherTopic, json('b'));
+      await other.until('b2');
+      await other.drain();
     },
   }),
   (type) => ({

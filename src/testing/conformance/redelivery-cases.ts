@@ -232,9 +232,12 @@ const forEachType: readonly ConformanceCase[] = forTypes(
         await world.elapse(10);
       }
       // A copy that was on its way when it was asked back may come beside the new one.
-      const messages = await subscription.takeUntilQuiet();
+      const messages = [await subscription.takeOne()];
+      while (new Set(textsOf(messages)).size < ids.length) messages.push(await subscription.takeOne());
       expectEqual([...new Set(textsOf(messages))].sort(), ['a', 'b', 'c', 'd'], 'the messages that came');
       await subscription.acknowledge(...messages);
+      await world.publish(topic, 'last');
+      await subscription.takeThrough('last');
       await subscription.expectQuiet();
     },
   }),

@@ -81,7 +81,7 @@ const others: readonly ConformanceCase[] = [
       await world.restart();
       await world.elapse(Math.max(0, deliverAtMs - world.clock.now() - 5_000));
       await subscription.takeOne();
-      expectTrue(world.clock.now() >= deliverAtMs, `it came ${deliverAtMs - world.clock.now()} ms early`);
+      world.expectDue(deliverAtMs);
       await subscription.expectQuiet();
     },
   },

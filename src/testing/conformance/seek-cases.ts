@@ -202,7 +202,7 @@ const effects: readonly ConformanceCase[] = [
     async run(world) {
       const topic = await world.newTopic();
       const subscription = await world.subscribe(topic, { prefetch: 1 });
-      const deliverAtMs = world.clock.now() + 800;
+      const deliverAtMs = world.heldFor(800);
       const late = { payload: new TextEncoder().encode('late'), deliverAtMs };
       await world.publish(topic, late, 'a', 'b', 'c');
       await subscription.redeliver(await subscription.takeOne());

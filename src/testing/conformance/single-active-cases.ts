@@ -227,8 +227,10 @@ const failover: readonly ConformanceCase[] = [
       });
       await world.elapse(1_500);
       await world.publish(topic, 'd');
-      const ofFirst = await first.takeUntilQuiet();
-      const ofSecond = await second.takeUntilQuiet();
+      const [ofFirst = [], begun = []] = await takeFromAny(world, [first, second], 1);
+      const ofSecond = begun.length === 0 ? [] : [...begun, ...(await second.take(2))];
+      await first.expectQuiet();
+      await second.expectQuiet();
       // Which of the two is active hangs on the name of the topic; both ways are right.
       const [toFirst, toSecond] = ofSecond.length === 0 ? [['d'], []] : [[], ['b', 'c', 'd']];
       expectEqual(

@@ -2,6 +2,7 @@
 import type { SubscriptionState } from '../../ports/transport.js';
 import type { ConformanceCase } from './conformance-case.js';
 import { expectEqual, expectRefused, expectTrue, textsOf } from './expectations.js';
+import { takeFromAny } from './test-subscription.js';
 
 const textBytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 /** A message whose text is its key. Java's hash of a one-letter key is its code. */
@@ -131,10 +132,9 @@ const partitioned: readonly ConformanceCase[] = [
       const slow = await world.subscribe(topic, { prefetch: 8 });
       const quick = await world.subscribe(topic, { transport: await world.newTransport() });
       await world.publish(topic, ...Array.from({ length: 80 }, (_, i) => String(i)));
-      const others = await quick.takeUntilQuiet();
-      const held = 80 - others.length;
-      expectTrue(held <= 8, `a client with a prefetch of 8 holds ${held}`);
-      await slow.take(held);
+      // The idle consumer may hold at most its prefetch of 8.
+      await quick.take(72);
+      await takeFromAny(world, [slow, quick], 8);
     },
   },
 ];

@@ -3,7 +3,7 @@
 import { SUBSCRIPTION_TYPES } from '../../core/subscription-spec.js';
 import type { ConformanceCase } from './conformance-case.js';
 import { forTypes } from './conformance-case.js';
-import { expectEqual, expectRefused, expectTrue, textsOf } from './expectations.js';
+import { expectEqual, expectRefused, textsOf } from './expectations.js';
 
 const NEEDS = ['transactions'] as const;
 
@@ -130,12 +130,12 @@ const visibility: readonly ConformanceCase[] = [
       const topic = await world.newTopic();
       const subscription = await world.subscribe(topic);
       const transaction = await world.begin();
-      const deliverAtMs = world.clock.now() + 2_000;
-      await world.publishIn(transaction, topic, { payload: new TextEncoder().encode('late'), deliverAtMs }, 'at once');
+      const deliverAtMs = world.heldFor(2_000);
+      await world.publishIn(transaction, topic, { deliverAtMs: world.heldFor(600_000) }, 'at once');
+      await world.publishIn(transaction, topic, { payload: new TextEncoder().encode('late'), deliverAtMs });
       await world.commit(transaction);
-      await subscription.expectTexts('at once');
-      await subscription.expectTexts('late');
-      expectTrue(world.clock.now() >= deliverAtMs, 'the message came before its time');
+      await subscription.expectTexts('at once', 'late');
+      world.expectDue(deliverAtMs);
     },
   },
   {

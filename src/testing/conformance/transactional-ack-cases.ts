@@ -71,7 +71,7 @@ const multi: readonly ConformanceCase[] = forTypes(['shared', 'key-shared'], (ty
 }));
 
 const single: readonly ConformanceCase[] = forTypes(['exclusive', 'failover'], (type) => ({
-  title: `${type}: after an abort what was acknowledged comes again when it is asked for`,
+  title: `${type}: after an abort every unacknowledged message is redelivered in order`,
   rules: ['T-17: positions are freed; on Exclusive and Failover everything unacknowledged is read again'],
   needs: NEEDS,
   async run(world) {
@@ -82,8 +82,10 @@ const single: readonly ConformanceCase[] = forTypes(['exclusive', 'failover'], (
     const transaction = await world.begin();
     await subscription.acknowledgeIn(transaction, a);
     await world.abort(transaction);
-    // Moments later: brokers of Pulsar 4.0.7 send everything again by themselves, too.
-    await subscription.takeUntilQuiet();
+    if (world.broker.rewindsOnAbort) {
+      expectEqual(countsOf(await subscription.expectTexts('a', 'b', 'c')), [0, 0, 0], 'the counts after the abort');
+      await subscription.expectQuiet();
+    } else await subscription.takeUntilQuiet();
     await subscription.redeliver(a);
     await subscription.expectTexts('a', 'b', 'c');
     await subscription.expectQuiet();

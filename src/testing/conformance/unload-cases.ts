@@ -98,12 +98,12 @@ const others: readonly ConformanceCase[] = [
     async run(world) {
       const topic = await world.newTopic();
       const subscription = await world.subscribe(topic);
-      const deliverAtMs = world.clock.now() + 2_000;
+      const deliverAtMs = world.heldFor(2_000);
       await world.publish(topic, { deliverAtMs });
       await world.elapse(100);
       await world.unload(topic);
       await subscription.takeOne();
-      expectTrue(world.clock.now() >= deliverAtMs, `it came ${deliverAtMs - world.clock.now()} ms early`);
+      world.expectDue(deliverAtMs);
       await subscription.expectQuiet();
     },
   },
