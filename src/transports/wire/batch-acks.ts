@@ -6,6 +6,7 @@ import { PulseworkError } from '../../core/errors.js';
 import { EntryMap } from '../../core/entry-map.js';
 import type { EntryPosition, MessageId } from '../../core/message-id.js';
 import { formatMessageId } from '../../core/message-id.js';
+import type { SeekTarget } from '../../core/topic-parts.js';
 import { AckSet, MAX_BATCH_SIZE } from './ack-set.js';
 import type { MessageIdData } from './protocol/message-metadata.js';
 
@@ -55,6 +56,8 @@ export class BatchAcks {
   readonly #here = new EntryMap<BatchEntry>();
   /** By position as text, the oldest first. */
   readonly #elsewhere = new Map<string, BatchEntry>();
+  /** Applies to the next registration only: after that, somebody else may have moved the cursor. */
+  #seekTarget: MessageId | undefined;
 
   /**
    * A batch arrived. @param left what the broker says is left. @param gone what nobody will ever acknowledge. Gives what may be
@@ -129,9 +132,20 @@ export class BatchAcks {
     for (const { position } of this.#here.values()) this.gaveBack(position);
   }
 
+  /** Call after a seek. A broker without batch index acknowledgement also sends the part of a batch before the target. */
+  movedTo(to: SeekTarget, partition: number): void {
+    const isInBatch =
+      typeof to === 'object' && !(to instanceof Date) && to.batchIndex > 0 && to.batchIndex < to.batchSize;
+    this.#seekTarget = isInBatch ? { ...to, partition } : undefined;
+  }
+
+  /** Starts a new registration. */
   clear(): void {
     this.#here.clear();
     this.#elsewhere.clear();
+    if (this.#seekTarget !== undefined)
+      this.#known(this.#seekTarget).acknowledgeThrough(this.#seekTarget.batchIndex - 1);
+    this.#seekTarget = undefined;
   }
 
   #find(position: EntryPosition): BatchEntry | undefined {
