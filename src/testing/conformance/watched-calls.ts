@@ -26,7 +26,9 @@ export class WatchedCalls {
       maxMessageBytes: inner.maxMessageBytes,
       subscribe: async (spec) => this.#subscription(await inner.subscribe(spec)),
       publisher: async (name, options) => this.#publisher(await inner.publisher(name, options)),
+      observe: (observer) => inner.observe?.(observer),
       close: () => inner.close(),
+      destroy: () => inner.destroy?.(),
     };
   }
 
