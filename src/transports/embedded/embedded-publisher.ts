@@ -122,7 +122,9 @@ export class EmbeddedPublisher implements Publisher {
     if (copy.key === undefined) this.#turn += 1;
     const producer = this.#producers[index] as ProducerHandle;
     const send = async (): Promise<MessageId> => {
-      const attached = producer.isDisconnected ? await this.#admitted(index) : producer;
+      // Send in this turn if possible. If a later message overtook this one, deduplication would drop it.
+      const current = producer.isDisconnected ? this.#reconnected(index) : producer;
+      const attached = current === producer || current.isAttached ? current : await this.#admitted(index);
       return this.#send(attached, copy, sequenceId, transaction && transactionKey(transaction.id));
     };
     return this.#inOrder(producer, transaction, send);
@@ -191,9 +193,15 @@ export class EmbeddedPublisher implements Publisher {
       } catch (error) {
         if (!producer.isDisconnected) throw error;
       }
-      const { topic, producerName } = producer;
-      if (this.#producers[index] === producer) this.#producers[index] = this.#connect(topic, producerName);
+      this.#reconnected(index);
     }
+  }
+
+  /** The partition's producer, replaced first if the broker has disconnected it. @throws TransportError */
+  #reconnected(index: number): ProducerHandle {
+    const { topic, producerName, isDisconnected } = this.#producers[index] as ProducerHandle;
+    if (isDisconnected) this.#producers[index] = this.#connect(topic, producerName);
+    return this.#producers[index] as ProducerHandle;
   }
 
   async #take(topic: string): Promise<void> {
@@ -214,6 +222,7 @@ export class EmbeddedPublisher implements Publisher {
         this.#joining = producer;
         await producer.admitted();
         this.#producers.push(producer);
+        this.#lastSequenceId = Math.max(this.#lastSequenceId, producer.lastSequenceId);
       }
     } catch {
       if (this.#closed) return;

@@ -17,6 +17,10 @@ export interface PendingEntry {
   readonly chunk?: OutgoingChunk;
   /** Its sequence id was sent more than once: a receipt of it does not say that no socket reads this frame any more. */
   sentBefore: boolean;
+  /** The frame was queued while the producer was disconnected, and no broker has seen it yet. */
+  isUnsent?: boolean;
+  /** The broker may have stored a higher sequence id without this entry. */
+  mayBeSkipped?: boolean;
   readonly transaction?: OpenTransaction | undefined;
 }
 
@@ -83,13 +87,21 @@ export class PendingEntries {
     return this.toArray().filter((entry) => entry.sequenceId === sequenceId);
   }
 
-  /** Takes out those of transactions that have ended: sent again they would block their topic. One for each message. */
-  takeEnded(): PendingEntry[] {
-    const hasEnded = ({ transaction }: PendingEntry): boolean => transaction?.mayChange === false;
-    const ended = this.toArray().filter(hasEnded);
-    if (ended.length > 0) this.#entries.removeAll((entry) => ended.includes(entry));
+  /**
+   * Takes out the transactional entries that must not be sent, and returns one per message. A second copy would be committed
+   * too, and an entry of a finished transaction would block its topic.
+   */
+  takeUnsendable(): PendingEntry[] {
+    const isUnsendable = ({ transaction, isUnsent }: PendingEntry): boolean =>
+      transaction !== undefined && (isUnsent !== true || !transaction.mayChange);
+    const taken = new Map(
+      this.toArray()
+        .filter(isUnsendable)
+        .map((entry) => [entry.receipts, entry]),
+    );
+    if (taken.size > 0) this.#entries.removeAll(({ receipts }) => taken.has(receipts));
     this.#tellEmpty();
-    return ended.filter(({ receipts }, at) => ended.findIndex((entry) => entry.receipts === receipts) === at);
+    return [...taken.values()];
   }
 
   toArray(): PendingEntry[] {

@@ -1,10 +1,25 @@
-// Why a message, or a producer, is refused by this client before or after the broker has seen it. All are final.
+// Why a message, or a producer, is refused by this client before or after the broker has seen it.
 import { TransportError } from '../../core/errors.js';
 
-/** Of a transaction that ended before the connection was back. */
+/** The transaction ended before the connection was back. */
 export function endedUnsent(topic: string): TransportError {
   const text = `SEND to ${topic}: its transaction ended before it had a receipt`;
   return new TransportError('TRANSACTION_ENDED', text, { retriable: false });
+}
+
+/** Resending could commit the message twice. */
+export function receiptLostInTransaction(topic: string): TransportError {
+  const text = `SEND to ${topic}: the producer reconnected before the receipt arrived; abort the transaction and start a new one`;
+  return new TransportError('CONNECTION_LOST', text, { retriable: true });
+}
+
+/** @param cause why the producer is not connected, if it is not. */
+export function sendTimedOut(topic: string, timeoutMs: number, cause: Error | undefined): TransportError {
+  const text = `SEND to ${topic}: no receipt within ${timeoutMs} ms; whether it was stored is unknown`;
+  return new TransportError('CALL_TIMED_OUT', cause === undefined ? text : `${text} (${cause.message})`, {
+    retriable: true,
+    cause,
+  });
 }
 
 export function messageTooLarge(topic: string, bytes: number, limit: number): TransportError {
@@ -12,9 +27,9 @@ export function messageTooLarge(topic: string, bytes: number, limit: number): Tr
   return new TransportError('MESSAGE_TOO_LARGE', text, { retriable: false });
 }
 
-/** A broker that deduplicates has stored what came behind it, and takes what is before that for a repetition. */
+/** The broker answered "duplicate", but that may be because of a later message. */
 export function overtaken(topic: string): TransportError {
-  const text = `a message for "${topic}" was changed on its way and is not stored: later ones were, so the broker drops it as a repetition; publish it with a new sequence id`;
+  const text = `a message for "${topic}" may not be stored: the broker dropped it as a duplicate, possibly because a later message overtook it; publish it with a new sequence id`;
   return new TransportError('BROKER_ERROR', text, { retriable: false });
 }
 

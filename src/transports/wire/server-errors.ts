@@ -56,6 +56,11 @@ export function serverError(subject: string, number: number, message: string | u
   return new TransportError(meaning.code, text, { retriable: meaning.retriable });
 }
 
+/** Whether `serverError` created the error for a backlog quota with the policy `producer_exception`. */
+export function isQuotaException(error: Error): boolean {
+  return error.message.includes('the broker answered ProducerBlockedQuotaExceededException');
+}
+
 export function connectionLost(reason: string, cause?: unknown): TransportError {
   return new TransportError('CONNECTION_LOST', reason, { retriable: true, cause });
 }

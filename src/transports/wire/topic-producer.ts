@@ -1,8 +1,10 @@
 // The producer of one topic or partition: its registration at the broker over all reconnects, and the entries without a
-// receipt, which are sent again in order, unchanged, after each new registration.
-import { TransportError } from '../../core/errors.js';
+// receipt, which are sent again in order, unchanged, after each new registration. Transactional entries are never resent.
+import { TransportError, toError } from '../../core/errors.js';
+import type { ErrorCode } from '../../core/errors.js';
 import type { MessageId } from '../../core/message-id.js';
 import { partitionOf } from '../../core/topic-name.js';
+import { StallSlot } from '../../ports/stall-slot.js';
 import { Attachment } from './attachment.js';
 import { Batcher } from './batcher.js';
 import type { BrokerAddress, Connection, ProducerSide } from './connection.js';
@@ -10,24 +12,38 @@ import { entryOf } from './entry-encoder.js';
 import type { EntryOrigin } from './entry-encoder.js';
 import type { OutgoingBatch } from './outgoing-batch.js';
 import { chunkEntriesOf } from './outgoing-chunks.js';
-import { PendingEntries, isEndOfMessage } from './pending-entries.js';
+import { PendingEntries } from './pending-entries.js';
 import type { PendingEntry } from './pending-entries.js';
 import type { PendingMessage } from './pending-message.js';
 import type { EntryPlace, PendingReceipts } from './pending-receipts.js';
 import type { CommandBody } from './protocol/commands.js';
 import { freeFrameMemory } from './protocol/frame-memory.js';
 import { isIntactSend, sectionBytesOf } from './protocol/frames.js';
-import { endedUnsent, messageTooLarge, nameUsedUp, overtaken, storedOutOfReach } from './publish-errors.js';
+import {
+  endedUnsent,
+  messageTooLarge,
+  nameUsedUp,
+  overtaken,
+  receiptLostInTransaction,
+  sendTimedOut,
+  storedOutOfReach,
+} from './publish-errors.js';
 import { ACCESS_MODE_NUMBERS } from './publisher-options.js';
 import type { ResolvedPublisherOptions } from './publisher-options.js';
 import { SendTimeout } from './send-timeout.js';
-import { SERVER_ERROR, alreadyClosed, connectionLost, serverError } from './server-errors.js';
+import { SERVER_ERROR, alreadyClosed, connectionLost, isQuotaException, serverError } from './server-errors.js';
 import type { HostPort } from './service-url.js';
 import { TopicPlace } from './topic-place.js';
 import type { WireContext } from './wire-context.js';
 
 /** The place of an entry that the broker had before, under another receipt. */
 const NOWHERE = { ledgerId: -1, entryId: -1 } as const;
+
+/** After these rejections the producer can never register again. */
+const PERMANENT_REJECTIONS: readonly ErrorCode[] = ['PRODUCER_FENCED', 'TOPIC_TERMINATED', 'ALREADY_CLOSED'];
+
+/** A deduplicating broker gives this answer while it is still writing an earlier copy of the entry. */
+const STILL_WRITING = 'Cannot determine whether the message is a duplicate';
 
 export interface TopicProducerParts {
   readonly options: ResolvedPublisherOptions;
@@ -55,8 +71,13 @@ export class TopicProducer implements ProducerSide {
   #connection: Connection | undefined;
   /** Asked for, or given by the broker at the first registration and asked for again at the others. */
   #name: string | undefined;
-  /** Of entries that were changed on their way and go there once more. */
-  readonly #refused = new Set<number>();
+  readonly #stall: StallSlot;
+  /** Why the last registration failed; undefined after a successful one. */
+  #attachError: Error | undefined;
+  /** The broker rejected the last registration. The next publish tries again. */
+  #isRejected = false;
+  /** The highest sequence id of any entry so far. */
+  #highestQueued = -1;
   #registered = false;
   /** The broker has it in line behind the producer that has the topic for itself. */
   #queued = false;
@@ -64,7 +85,7 @@ export class TopicProducer implements ProducerSide {
   #topicEpoch: number | undefined;
   #schemaVersion: Uint8Array | undefined;
   #lastSequenceId = -1;
-  /** The highest sequence id whose entry failed without a receipt: who publishes it again sends it a second time. */
+  /** Sequence ids up to this one may have failed without a receipt. */
   #givenUpTo = -1;
   #closing = false;
   /** Why no more can be published, ever. */
@@ -77,6 +98,7 @@ export class TopicProducer implements ProducerSide {
     this.#id = context.nextId();
     this.#partition = partitionOf(topic);
     this.#place = new TopicPlace(context, topic);
+    this.#stall = new StallSlot(context.reports, { kind: 'publish', topic });
     this.#name = parts.options.producerName;
     this.#byKey = parts.options.batching?.byKey === true;
     this.#batcher = new Batcher(parts.options.batching, context.options.clock, (batch) => this.#send(batch));
@@ -84,9 +106,9 @@ export class TopicProducer implements ProducerSide {
     this.#timeout = new SendTimeout(this.#pending, context.options.clock, sendTimeoutMs, () => this.#overdue());
     const attachmentParts = {
       subject: `producer of ${topic}`,
-      attach: () => this.#attach(),
+      attach: () => this.#attach().catch((error: unknown) => this.#attachFailed(toError(error))),
       givesUp: (error: unknown) => error instanceof TransportError && !error.retriable,
-      failed: (error: unknown) => this.#die(error as Error),
+      failed: (error: unknown) => this.#rejected(error as TransportError),
     };
     this.#attachment = new Attachment(attachmentParts, context.options);
   }
@@ -127,6 +149,10 @@ export class TopicProducer implements ProducerSide {
   publish(message: PendingMessage): Promise<MessageId> {
     try {
       if (this.#dead !== undefined) throw this.#dead;
+      if (this.#isRejected) {
+        this.#isRejected = false;
+        this.#attachment.lost();
+      }
       return this.#batcher.add(message);
     } catch (error) {
       const failure = error as Error;
@@ -146,18 +172,29 @@ export class TopicProducer implements ProducerSide {
     // That it had the entry before the broker says at once, ahead of receipts for what it is still storing.
     const entry = ledgerId < 0 ? this.#pending.repeated(sequenceId) : this.#pending.receipt(sequenceId);
     if (entry === undefined || entry === 'late') return;
-    if (entry === 'gap') return this.#registerAgain();
+    if (entry === 'gap') return this.#skippedBefore(sequenceId);
     this.#attachment.worked();
     if (!entry.sentBefore) freeFrameMemory(entry.frame);
     this.#stored(entry, { ledgerId, entryId, partition: this.#partition, topic: this.topic });
   }
 
+  /** A receipt arrived ahead of the receipts of earlier entries. */
+  #skippedBefore(sequenceId: number): void {
+    // Already reconnecting after a SEND_ERROR, which named the affected entry.
+    if (this.#connection === undefined) return;
+    for (const entry of this.#pending.toArray()) if (entry.sequenceId < sequenceId) entry.mayBeSkipped = true;
+    this.#registerAgain();
+  }
+
+  /** The answer "duplicate" only says that the broker has this sequence id or a higher one. */
+  #duplicateProvesStored({ sequenceId, mayBeSkipped, transaction }: PendingEntry): boolean {
+    return transaction === undefined && (mayBeSkipped !== true || sequenceId === this.#highestQueued);
+  }
+
   #stored(entry: PendingEntry, place: EntryPlace): void {
-    const { sequenceId, receipts, chunk } = entry;
+    const { receipts, chunk } = entry;
     const { ledgerId, entryId } = place;
-    // Of a message in chunks the last one tells: the broker does not look for the others.
-    const wasRefused = isEndOfMessage(entry) && this.#refused.delete(sequenceId);
-    if (wasRefused && ledgerId < 0) return this.#failWhole(entry, overtaken(this.topic));
+    if (ledgerId < 0 && !this.#duplicateProvesStored(entry)) return this.#failWhole(entry, overtaken(this.topic));
     if (!Number.isSafeInteger(ledgerId) || !Number.isSafeInteger(entryId)) {
       return this.#failWhole(entry, storedOutOfReach(this.topic));
     }
@@ -175,9 +212,9 @@ export class TopicProducer implements ProducerSide {
     return this.#connection === undefined && this.#pending.withId(sequenceId)[0]?.chunk !== undefined;
   }
 
-  #failWhole({ receipts, chunk }: PendingEntry, error: Error): void {
-    if (chunk !== undefined) this.#pending.removeChunks(receipts);
-    this.#fail(receipts, error);
+  #failWhole(entry: PendingEntry, error: Error): void {
+    if (entry.chunk !== undefined) this.#pending.removeChunks(entry.receipts);
+    this.#giveUp(entry, error);
   }
 
   sendFailed({ sequenceId, error, message }: CommandBody<'SEND_ERROR'>): void {
@@ -188,7 +225,8 @@ export class TopicProducer implements ProducerSide {
       return refused === undefined ? undefined : this.#giveUp(refused, failure);
     }
     if (error === SERVER_ERROR.quotaExceeded) this.#failAll(failure);
-    if (error === SERVER_ERROR.checksum) this.#refused.add(sequenceId);
+    if (!failure.message.includes(STILL_WRITING))
+      for (const entry of this.#pending.withId(sequenceId)) entry.mayBeSkipped = true;
     // For all others sending again is the way out: over the same connection, which others use as well.
     this.#registerAgain();
   }
@@ -211,6 +249,7 @@ export class TopicProducer implements ProducerSide {
    */
   async close(): Promise<void> {
     this.#closing = true;
+    this.#stall.clear();
     this.#batcher.flush();
     if (this.#connection !== undefined) await this.#pending.empty();
     this.#batcher.close();
@@ -237,12 +276,36 @@ export class TopicProducer implements ProducerSide {
     if (!connection.isOpen || connection.producers.get(this.#id) !== this) {
       throw connectionLost(`producer of ${this.topic}: closed while it was registered`);
     }
+    // Failing these only now keeps the abort behind any frame that the old connection still delivers.
+    const unsendable = this.#pending.takeUnsendable();
     this.#connection = connection;
-    for (const entry of this.#pending.takeEnded()) this.#giveUp(entry, endedUnsent(this.topic));
+    this.#attachError = undefined;
+    this.#stall.clear();
     for (const entry of this.#pending.toArray()) {
       entry.sentBefore = true;
+      entry.isUnsent = false;
       connection.sendFrame(entry.frame);
     }
+    // A failure makes room for waiting messages, which must follow the resent ones.
+    for (const entry of unsendable) {
+      const isOpen = entry.transaction?.mayChange === true;
+      this.#giveUp(entry, isOpen ? receiptLostInTransaction(this.topic) : endedUnsent(this.topic));
+    }
+  }
+
+  #attachFailed(error: Error): never {
+    this.#attachError = error;
+    if (!this.#closing && this.#dead === undefined) this.#stall.set(error);
+    if (isQuotaException(error)) this.#failAll(error);
+    throw error;
+  }
+
+  /** A missing topic, permission or token may be back later, so most rejections fail only the pending messages. */
+  #rejected(error: TransportError): void {
+    if (PERMANENT_REJECTIONS.includes(error.code)) return this.#die(error);
+    this.#stall.clear();
+    this.#isRejected = true;
+    this.#failAll(error);
   }
 
   async #register(connection: Connection): Promise<void> {
@@ -307,7 +370,7 @@ export class TopicProducer implements ProducerSide {
   }
 
   /** Its entry on its way, or its chunks. */
-  #send(batch: OutgoingBatch): void {
+  #send(batch: OutgoingBatch, isSplit = false): void {
     let entries: readonly PendingEntry[];
     try {
       entries = this.#chunksOf(batch) ?? [entryOf(batch, this.#byKey, this.#origin(batch))];
@@ -319,6 +382,10 @@ export class TopicProducer implements ProducerSide {
       const bytes = sectionBytesOf(entry.frame);
       if (bytes > limit) return this.#tooLarge(batch, bytes, limit);
       entry.sentBefore = entry.sequenceId <= this.#givenUpTo;
+      // Splitting a batch of one key can put its first half behind higher ids of other keys.
+      if (entry.sentBefore || (isSplit && entry.sequenceId < this.#highestQueued)) entry.mayBeSkipped = true;
+      if (this.#connection === undefined) entry.isUnsent = true;
+      this.#highestQueued = Math.max(this.#highestQueued, batch.highestId);
       this.#pending.push(entry);
       this.#timeout.watch();
       this.#connection?.sendFrame(entry.frame);
@@ -344,7 +411,7 @@ export class TopicProducer implements ProducerSide {
 
   /** Beyond the limit the broker closes the connection without a word, for everybody on it. */
   #tooLarge(batch: OutgoingBatch, bytes: number, limit: number): void {
-    if (batch.size > 1) return batch.halves().forEach((half) => this.#send(half));
+    if (batch.size > 1) return batch.halves().forEach((half) => this.#send(half, true));
     this.#fail(batch.receipts, messageTooLarge(this.topic, bytes, limit));
   }
 
@@ -355,9 +422,8 @@ export class TopicProducer implements ProducerSide {
 
   #overdue(): void {
     const { sendTimeoutMs } = this.#parts.options;
-    const text = `SEND to ${this.topic}: no receipt within ${sendTimeoutMs} ms; whether it was stored is unknown`;
     const hasChunks = this.#pending.toArray().some(({ chunk }) => chunk !== undefined);
-    this.#failAll(new TransportError('CALL_TIMED_OUT', text, { retriable: true }));
+    this.#failAll(sendTimedOut(this.topic, sendTimeoutMs, this.#attachError));
     // Receipts of chunks that are still to come must not be taken for those of another attempt.
     if (hasChunks) this.#registerAgain();
   }
@@ -367,14 +433,13 @@ export class TopicProducer implements ProducerSide {
     this.#parts.done(receipts);
   }
 
-  #giveUp({ sequenceId, receipts }: PendingEntry, error: Error): void {
-    this.#givenUpTo = Math.max(this.#givenUpTo, sequenceId);
+  #giveUp({ receipts }: PendingEntry, error: Error): void {
+    this.#givenUpTo = Math.max(this.#givenUpTo, this.#highestQueued);
     this.#fail(receipts, error);
   }
 
   /** In order, what is gathered last. */
   #failAll(error: Error): void {
-    this.#refused.clear();
     const gathered = this.#batcher.takeAll();
     let chunks: PendingReceipts | undefined;
     for (const entry of this.#pending.takeAll()) {
@@ -382,11 +447,15 @@ export class TopicProducer implements ProducerSide {
       if (entry.chunk !== undefined) chunks = entry.receipts;
       this.#giveUp(entry, error);
     }
-    for (const { receipts } of gathered) this.#fail(receipts, error);
+    for (const { receipts, highestId } of gathered) {
+      this.#givenUpTo = Math.max(this.#givenUpTo, highestId);
+      this.#fail(receipts, error);
+    }
   }
 
   #die(error: Error): void {
     this.#dead ??= error;
+    this.#stall.clear();
     this.#attachment.close();
     this.#timeout.stop();
     this.#failAll(error);

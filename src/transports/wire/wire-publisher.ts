@@ -101,8 +101,7 @@ export class WirePublisher implements Publisher {
 
   /**
    * See the port. @param sequenceId undefined for `nextSequenceId()`. @param options `{ transaction }`: the message is shown
-   * once that is committed. Then sequence ids are not for repeating: a broker that deduplicates does not look whether what
-   * it had before was aborted.
+   * once that is committed. It is never resent: if its receipt is lost, the call fails and the transaction must be aborted.
    * Waits for room when too much is without a receipt. @throws ConfigurationError for what is no message; TransportError
    * also CALL_TIMED_OUT, see `sendTimeoutMs`.
    */
