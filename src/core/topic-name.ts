@@ -53,16 +53,18 @@ export function localName(topic: string): string {
  * @param topic a name or a `topic()`; of a short one the result is short too.
  */
 export function deadLetterTopicName(topic: string | Topic<never>, subscription: string): string {
-  return `${withoutPartition(nameOf(topic))}-${subscription}-DLQ`;
+  return `${letterPrefix(topic)}-${subscription}-DLQ`;
 }
 
 /** `<topic>-<subscription>-RETRY`, named alike (D-08). @param topic a name or a `topic()`. */
 export function retryTopicName(topic: string | Topic<never>, subscription: string): string {
-  return `${withoutPartition(nameOf(topic))}-${subscription}-RETRY`;
+  return `${letterPrefix(topic)}-${subscription}-RETRY`;
 }
 
-function nameOf(topic: string | Topic<never>): string {
-  return typeof topic === 'string' ? topic : topic.name;
+/** Always persistent: a non-persistent topic would drop the letters. */
+function letterPrefix(topic: string | Topic<never>): string {
+  const name = typeof topic === 'string' ? topic : topic.name;
+  return withoutPartition(name).replace(/^non-persistent:\/\//, 'persistent://');
 }
 
 function splitDomain(name: string): [domain: string, path: string] {
