@@ -46,6 +46,11 @@ export interface Transport {
    *   BROKER_ERROR (retriable), also when the broker has too many; ALREADY_CLOSED.
    */
   newTransaction?(options?: TransactionOptions): Promise<Transaction>;
+  /**
+   * Whether the topic does not exist and the broker would not create it for a producer. Must not create the topic. The
+   * runtime uses this for warnings at start and ignores errors.
+   */
+  isTopicMissing?(topic: string): Promise<boolean>;
   /** The runtime calls this once, before it opens anything, to receive the transport's log lines and stalls. */
   observe?(observer: TransportObserver): void;
   /** Closes everything that is still open, subscriptions included. Calling it twice is allowed. */
@@ -99,6 +104,8 @@ export interface PublisherRequest {
    * has of it (S-44), also after it was closed and opened anew. @default the broker makes one
    */
   readonly producerName?: string | undefined;
+  /** Splits messages above `maxMessageBytes` into chunks. A transport without chunking ignores this. @default false */
+  readonly chunking?: boolean | undefined;
 }
 
 /** One subscription on a broker. */
@@ -169,14 +176,21 @@ export interface SubscriptionState {
 export interface Publisher {
   /** Full name. */
   readonly topic: string;
-  /** Takes a sequence id for one message; repeating a publish whose result is unknown uses the same one. */
+  /** Returns a sequence id above all earlier ones of this producer. Take a new one for every publish, including a retry. */
   nextSequenceId(): number;
   /**
-   * Resolves with the receipt: the message is stored as it was at the call, whatever the caller does to its bytes since. Messages with one key are stored in the order of these calls.
-   * @param options `{ transaction }`, with 'transactions': the message is shown once that is committed. Then sequence ids are
-   *   not for repeating: a broker that deduplicates does not look whether what it had before was aborted.
-   * @throws TransportError; `retriable: false` means refused for good: MESSAGE_TOO_LARGE, TOPIC_TERMINATED, NOT_SUPPORTED;
-   *   in a transaction also TRANSACTION_ENDED.
+   * Resolves with the broker's receipt. The message is stored as it was at the time of the call. Messages with the same key
+   * are stored in call order, but a later one may be stored after an earlier one has failed.
+   *
+   * A deduplicating broker remembers only the highest sequence id per producer name. It answers any id at or below that with
+   * the receipt -1:-1 and stores nothing. That receipt proves that the message is stored only if no higher id can have
+   * overtaken it. Repeat an id only if you published nothing after it while it was unconfirmed.
+   * @param options `{ transaction }`, with 'transactions': the message becomes visible on commit. The transport must not
+   *   resend it, because both copies would be committed. If the receipt is lost, the call fails and the caller aborts.
+   * @throws TransportError. With `retriable: true`, the message may or may not be stored. Otherwise the code names the cause.
+   *   MESSAGE_TOO_LARGE, NOT_SUPPORTED and PUBLISH_REFUSED blame the message. TOPIC_NOT_FOUND, TOPIC_TERMINATED, NOT_ALLOWED,
+   *   AUTHENTICATION_FAILED and the like blame the destination: the runtime retries with a new publisher. In a transaction,
+   *   also TRANSACTION_ENDED.
    */
   publish(message: EncodedMessage, sequenceId: number, options?: InTransaction): Promise<MessageId>;
   close(): Promise<void>;

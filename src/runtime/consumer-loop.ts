@@ -27,6 +27,7 @@ import { ReadyDeliveries } from './ready-deliveries.js';
 import type { Disposition, Settler } from './settler.js';
 import { NOT_NOW } from './settler.js';
 import { TopicConnections } from './topic-connections.js';
+import type { StallCause } from './topic-stalls.js';
 
 /** In a drain, a wait that ends sooner is not worth a message: it starts again when the subscription is open again. */
 const PUT_OFF_MS = 10_000;
@@ -147,7 +148,8 @@ export class ConsumerLoop {
 
   /** Starts what may start: due records first, then new messages. Called whenever something changed. */
   pump(): void {
-    const { outage, pauses } = this.#options;
+    const { outage, pauses, settler } = this.#options;
+    outage.setOutputStalled(settler.stalled.mustPause);
     while (this.#running < outage.maxInFlight && !pauses.stopsRuns) {
       const record = this.#nextReady();
       if (record === undefined) break;
@@ -199,6 +201,7 @@ export class ConsumerLoop {
   }
 
   #giveBack(record: DeliveryRecord): void {
+    this.#options.settler.stalled.delete(record);
     this.#options.runner.letGo(record);
     this.#options.registry.giveBack(record);
   }
@@ -308,12 +311,13 @@ export class ConsumerLoop {
       case 'republished':
         return this.#leaveLane(record);
       case 'left':
+        this.#options.settler.stalled.delete(record);
         // Its lane stays blocked: nothing later of its key may pass a message that was not settled.
         if (disposition.fatal !== undefined) this.#options.onFatal(disposition.fatal);
         return;
       case 'keep':
         record.dueMs = this.#options.clock.now() + disposition.delayMs;
-        this.#keep(record, 'kept');
+        this.#keep(record, 'kept', disposition.stalledBy);
         if (disposition.outage === undefined) return;
         return this.#options.outage.found(disposition.outage, record);
       case 'returns':
@@ -326,16 +330,19 @@ export class ConsumerLoop {
   }
 
   #leaveLane(record: DeliveryRecord): void {
+    this.#options.settler.stalled.delete(record);
     const next = this.#lanes.leave(record);
     if (next !== undefined) this.#proceed(next);
   }
 
   /** Until its `dueMs`; in a drain what is to run again goes back instead. */
-  #keep(record: DeliveryRecord, state: KeptState): void {
+  #keep(record: DeliveryRecord, state: KeptState, stalledBy: StallCause | undefined = record.pending?.stalledBy): void {
     record.state = state;
     if (this.#over || (this.#draining && state !== 'unsettled')) return this.#giveBack(record);
     if (!record.outlivesConnection && !this.connections.has(record.message)) return this.#sleep(record);
     this.#kept.add(record, state);
+    if (stalledBy === undefined) this.#options.settler.stalled.delete(record);
+    else this.#options.settler.stalled.set(record, stalledBy);
     this.#options.registry.resting(record);
   }
 

@@ -11,7 +11,9 @@ import type { DeliveryRecord } from './delivery-record.js';
 import type { HandlerPlan } from './handler-plan.js';
 import type { PendingPublish, PendingSettlement } from './pending-settlement.js';
 import type { PortCalls } from './port-calls.js';
-import type { PublishFailure, Publishers } from './publishers.js';
+import { isPermanent } from './publish-failure.js';
+import type { PublishFailure } from './publish-failure.js';
+import type { Publishers } from './publishers.js';
 import type { TelemetryHost } from './telemetry-host.js';
 
 export interface DeadLetterPublisherOptions {
@@ -54,7 +56,7 @@ export class DeadLetterPublisher {
       failure === undefined ? undefined : `dead letters cannot be published to ${topic}: ${failure.error.message}`;
     if (failure === undefined) return undefined;
     if (!isClosed(failure.error)) this.#logFailure(record, settlement, pending, topic, failure);
-    if (failure.kind !== 'refused') return failure;
+    if (failure.kind === 'passing') return failure;
     const left = await this.#refused(record, settlement, pending, failure);
     // Dealt with as the handler decided: nothing is kept for it.
     if (left === undefined) this.#failing = undefined;
@@ -81,6 +83,8 @@ export class DeadLetterPublisher {
       const decision = await calls.run('onDeadLetterRefused', async () => decide(refusal));
       if (decision === 'hold') return failure;
       if (decision === 'acknowledge') {
+        // A stale token or a missing topic is no reason to drop a message.
+        if (!isPermanent(failure)) return failure;
         logger.error('a refused dead letter is acknowledged, as "onDeadLetterRefused" decided', said);
         return undefined;
       }
@@ -99,8 +103,7 @@ export class DeadLetterPublisher {
 
   #publishTo(topic: string, message: EncodedMessage): PendingPublish {
     const initialSubscription = this.#options.plan.deadLetterSubscription;
-    const fresh = { sequenceId: undefined, receipt: undefined };
-    return { kind: 'dead-letter', topic, message, initialSubscription, ...fresh };
+    return { kind: 'dead-letter', topic, message, initialSubscription, receipt: undefined };
   }
 
   #logFailure(
@@ -108,13 +111,13 @@ export class DeadLetterPublisher {
     { cause }: DeadLetterSettlement,
     pending: PendingSettlement,
     topic: string,
-    { kind, error }: PublishFailure,
+    failure: PublishFailure,
   ): void {
     const tries = pending.failures + 1;
-    const fields = { ...this.#lineFields(record, pending, topic), cause, tries, forGood: kind === 'refused' };
+    const fields = { ...this.#lineFields(record, pending, topic), cause, tries, forGood: isPermanent(failure) };
     this.#options.logger.error('dead letter not published; the message is kept and it is tried again', {
       ...fields,
-      error,
+      error: failure.error,
     });
   }
 

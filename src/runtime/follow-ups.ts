@@ -12,7 +12,8 @@ import { encodeMessage } from './message-encoder.js';
 import type { Provenance } from './message-encoder.js';
 import type { PendingPublish, PendingSettlement } from './pending-settlement.js';
 import type { PortCalls } from './port-calls.js';
-import type { PublishFailure, Publishers } from './publishers.js';
+import type { PublishFailure } from './publish-failure.js';
+import type { Publishers } from './publishers.js';
 
 export class FollowUps {
   readonly #plan: HandlerPlan;
@@ -52,8 +53,18 @@ export class FollowUps {
     transaction: Transaction,
     { publishes = [], observer }: PendingSettlement,
   ): Promise<PublishFailure | undefined> {
-    for (const publish of publishes) Object.assign(publish, { receipt: undefined, sequenceId: undefined });
+    for (const publish of publishes) publish.receipt = undefined;
     return this.#publishers.publishAll(publishes, observer, { transaction });
+  }
+
+  /** Whether the missing topic is a reply address that came from the incoming message, not from this worker's code. */
+  hasUnknownReplyAddress({ settlement }: PendingSettlement, { error, topic: missing }: PublishFailure): boolean {
+    if (settlement.kind !== 'acknowledge' || !(error instanceof PulseworkError) || error.code !== 'TOPIC_NOT_FOUND')
+      return false;
+    return settlement.messages.some(
+      ({ topic, replyTo }) =>
+        replyTo !== undefined && fullTopicName(replyTo) === missing && this.#fullName(topic.name) !== missing,
+    );
   }
 
   /** Makes what is to be published, once. */
@@ -97,7 +108,7 @@ export class FollowUps {
 
   async #pending(record: DeliveryRecord, outgoing: OutgoingMessage, index: number): Promise<PendingPublish> {
     const { topic, message } = await this.prepare(record, outgoing, index);
-    return { kind: 'message', topic: topic.name, message, sequenceId: undefined, receipt: undefined };
+    return { kind: 'message', topic: topic.name, message, receipt: undefined };
   }
 
   /** @throws PulseworkError PUBLISH_REFUSED */

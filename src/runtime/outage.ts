@@ -23,6 +23,8 @@ export class Outage implements DependencyWatcher {
   /** The delivery that finds out whether a dependency is back, for those that this subscription probes. */
   readonly #probes = new Map<string, DeliveryRecord>();
   #limit: number;
+  #isDown = false;
+  #isOutputStalled = false;
 
   constructor(options: OutageOptions) {
     this.#options = options;
@@ -34,7 +36,7 @@ export class Outage implements DependencyWatcher {
   }
 
   get open(): boolean {
-    return this.#options.pauses.has('outage');
+    return this.#isDown;
   }
 
   /** Which are down. */
@@ -88,9 +90,19 @@ export class Outage implements DependencyWatcher {
     this.#endProbes(record, undefined);
   }
 
+  /** Pauses while outgoing messages cannot be published. No probe is needed, because each waiting delivery retries. */
+  setOutputStalled(isStalled: boolean): void {
+    if (isStalled === this.#isOutputStalled) return;
+    this.#isOutputStalled = isStalled;
+    this.#options.pauses.set('outage', isStalled || this.#isDown);
+  }
+
   dependenciesChanged(): void {
     const isDown = this.down.length > 0;
-    if (!this.#options.pauses.set('outage', isDown) || isDown) return;
+    if (isDown === this.#isDown) return;
+    this.#isDown = isDown;
+    this.#options.pauses.set('outage', isDown || this.#isOutputStalled);
+    if (isDown) return;
     this.#limit = 1;
     this.#options.onBack();
   }

@@ -4,6 +4,7 @@ import { PulseworkError, containRejection, describeValue, toError } from '../cor
 import type { Outcome } from '../core/outcome.js';
 import { dependencyDown, isOutcome, outcomeProblem, retry } from '../core/outcome.js';
 import type { HandlerPlan } from './handler-plan.js';
+import { outageBehind } from './publish-failure.js';
 
 export class OutcomeRules {
   readonly #plan: Pick<HandlerPlan, 'name' | 'ordering' | 'onError' | 'outage'>;
@@ -56,7 +57,7 @@ export class OutcomeRules {
 
   #outageOf(error: Error): Outcome | undefined {
     const rule = this.#plan.outage.find(({ errors }) => errors.some((errorClass) => error instanceof errorClass));
-    if (rule === undefined) return undefined;
+    if (rule === undefined) return publishOutageOf(error);
     return dependencyDown(rule.dependency, { retryAfterMs: rule.retryAfterMs, reason: error });
   }
 
@@ -72,6 +73,12 @@ export class OutcomeRules {
       return undefined;
     return 'dependencyDown() with "scope: key" needs "ordering": without it nothing of the key would wait';
   }
+}
+
+/** Only this delivery waits. `StalledDeliveries` decides when the whole subscription pauses. */
+function publishOutageOf(error: Error): Outcome | undefined {
+  const outage = outageBehind(error);
+  return outage && dependencyDown(outage.topic ?? 'broker', { scope: 'key', reason: error });
 }
 
 function ruleFailed(message: string, cause: Error): Outcome {

@@ -1,13 +1,13 @@
 // How far a settlement has come. It is kept when a call fails, so that repeating it publishes nothing twice that has
-// a receipt already, and repeats what is unknown with the same sequence id.
+// a receipt already.
 import type { EncodedMessage } from '../core/message.js';
 import type { MessageId } from '../core/message-id.js';
 import type { Outcome } from '../core/outcome.js';
 import type { Settlement } from '../core/settlement.js';
 import type { PublishKind, RunObserver } from '../ports/telemetry.js';
 import type { Transaction } from '../ports/transaction.js';
-import type { Publisher } from '../ports/transport.js';
 import type { ArrivedMessage } from './joined-subscription.js';
+import type { StallCause } from './topic-stalls.js';
 
 export interface PendingSettlement {
   readonly outcome: Outcome;
@@ -22,8 +22,10 @@ export interface PendingSettlement {
   publishes: PendingPublish[] | undefined;
   /** The transaction that the acknowledgement is in, until its end is known: only that end is asked for again. */
   transaction: AcknowledgedIn | undefined;
-  /** The broker refused the dead letter for good: a drain does not wait for it. */
+  /** The broker rejected the last publish. A drain does not wait for the retry. */
   refused: boolean;
+  /** Why the last call failed. */
+  stalledBy: StallCause | undefined;
   /** Calls that failed so far: the wait before the next grows with it. */
   failures: number;
 }
@@ -43,6 +45,7 @@ export function newSettlement(
     publishes: undefined,
     transaction: undefined,
     refused: false,
+    stalledBy: undefined,
     failures: 0,
   };
 }
@@ -67,10 +70,6 @@ export interface PendingPublish {
   readonly isRelayed?: boolean | undefined;
   /** A subscription to keep it for, where the topic has none of that name. */
   readonly initialSubscription?: string | undefined;
-  /** The producer that `sequenceId` counts for: another one counts its own. */
-  by?: Publisher | undefined;
-  /** Taken at the first try; a repeat uses it again. */
-  sequenceId: number | undefined;
   /** Where the broker stored it; undefined until it says so. */
   receipt: MessageId | undefined;
 }

@@ -1,21 +1,19 @@
-// The producers of a runtime, one per topic, opened at first use and kept. A publish says how it ended as a value:
-// the Settler decides by it, and a plugin's failure is told from a broker's.
-import { isClosed, isRefusedForGood, toError } from '../core/errors.js';
+// Publishes the messages of a runtime through its plugins and telemetry. Failures are returned, not thrown.
+import { toError } from '../core/errors.js';
+import { messageBytes } from '../core/message-bytes.js';
+import { orderKeyOf } from '../core/message-key.js';
 import type { PublishRequest } from '../ports/plugin.js';
 import type { RunObserver } from '../ports/telemetry.js';
 import type { InTransaction } from '../ports/transaction.js';
-import type { Publisher, Transport } from '../ports/transport.js';
+import type { Publisher, PublisherRequest, Transport } from '../ports/transport.js';
 import { withDeliverAt } from './delayed-delivery.js';
 import type { PendingPublish } from './pending-settlement.js';
 import type { PluginHost } from './plugin-host.js';
 import type { PortCalls } from './port-calls.js';
+import { ProducerCache } from './producer-cache.js';
+import { isOutage, publishFailure } from './publish-failure.js';
+import type { PublishFailure } from './publish-failure.js';
 import type { TelemetryHost } from './telemetry-host.js';
-
-/** `passing`: the same call may succeed later. `refused`: it never will. `own-code`: a plugin or a schema threw. */
-export interface PublishFailure {
-  readonly kind: 'passing' | 'refused' | 'own-code';
-  readonly error: Error;
-}
 
 export interface PublishersParts {
   readonly calls: PortCalls;
@@ -28,18 +26,20 @@ export class Publishers {
   readonly #calls: PortCalls;
   readonly #plugins: PluginHost;
   readonly #telemetry: TelemetryHost;
-  readonly #open = new Map<string, Promise<Publisher>>();
+  readonly #producers: ProducerCache;
 
   constructor(transport: Transport, parts: PublishersParts) {
     this.#transport = transport;
     this.#calls = parts.calls;
     this.#plugins = parts.plugins;
     this.#telemetry = parts.telemetry;
+    this.#producers = new ProducerCache(transport, parts.calls);
   }
 
   /**
-   * Publishes what has no receipt yet, in order, and waits for every receipt. What has one keeps it when another
-   * fails. @param observer of the run that they follow from. @param where the transaction they belong to. @returns the failure that weighs most, undefined when all have their receipts.
+   * Publishes the messages that have no receipt yet, in order, and waits for their receipts.
+   * @param observer observes the run that returned the messages.
+   * @returns undefined on success. Of several failures, one that a retry cannot fix comes first.
    */
   async publishAll(
     publishes: readonly PendingPublish[],
@@ -47,34 +47,29 @@ export class Publishers {
     where?: InTransaction,
   ): Promise<PublishFailure | undefined> {
     const open = publishes.filter((publish) => publish.receipt === undefined);
-    const results: (PublishFailure | undefined)[] = [];
-    if (this.#plugins.wrapsPublish) {
-      // A plugin may take its time: only one after the other keeps the order.
-      for (const publish of open) results.push(await this.#publish(publish, observer, where));
-    } else {
-      results.push(...(await Promise.all(open.map((publish) => this.#publish(publish, observer, where)))));
+    for (const group of this.#groups(open, where)) {
+      const results = await Promise.all(group.map((publish) => this.#publish(publish, observer, where)));
+      const failures = results.filter((result) => result !== undefined);
+      if (failures.length > 0) return failures.find((failure) => !isOutage(failure)) ?? failures[0];
     }
-    const failures = results.filter((result) => result !== undefined);
-    return failures.find((failure) => failure.kind !== 'passing') ?? failures[0];
+    return undefined;
   }
 
-  /** The same for one message, without plugins: for dead letters, which no plugin may hold up or change. */
-  async publishPlain(publish: PendingPublish, observer: RunObserver | undefined): Promise<PublishFailure | undefined> {
-    try {
-      await this.#send(publish, publish, observer);
-      return undefined;
-    } catch (error) {
-      return { kind: isRefusedForGood(error) ? 'refused' : 'passing', error: toError(error) };
-    }
+  /** Publishes one message without plugins, which must not delay or change a dead letter or a retry letter. */
+  publishPlain(publish: PendingPublish, observer: RunObserver | undefined): Promise<PublishFailure | undefined> {
+    return this.#send(publish, publish, observer);
   }
 
-  async close(): Promise<void> {
-    const opened = await Promise.allSettled(this.#open.values());
-    this.#open.clear();
-    const publishers = opened.filter((result) => result.status === 'fulfilled').map((result) => result.value);
-    await Promise.allSettled(
-      publishers.map((publisher) => this.#calls.run('closing a publisher', () => publisher.close())),
-    );
+  close(): Promise<void> {
+    return this.#producers.close();
+  }
+
+  /** The messages of a group are sent together, once the previous group is stored. */
+  #groups(publishes: PendingPublish[], where: InTransaction | undefined): PendingPublish[][] {
+    // A plugin may delay one message longer than the next.
+    if (this.#plugins.wrapsPublish) return publishes.map((publish) => [publish]);
+    // A transaction fails as a whole, so no message can overtake a failed one.
+    return publishes.length === 1 || where !== undefined ? [publishes] : splitAtRepeatedKeys(publishes);
   }
 
   /** A plugin that swallows a failure, does not wait for it or does not pass the message on must not make it look sent. */
@@ -84,73 +79,80 @@ export class Publishers {
     where: InTransaction | undefined,
   ): Promise<PublishFailure | undefined> {
     let sending: Promise<void> | undefined;
-    let transportError: unknown;
+    let failure: PublishFailure | undefined;
     const send = this.#plugins.wrapPublish((request) => {
-      sending = this.#send(request, publish, observer, where);
-      sending.catch((error: unknown) => (transportError = error));
+      sending = this.#send(request, publish, observer, where).then((result) => {
+        failure = result;
+        if (result !== undefined) throw result.error;
+      });
+      sending.catch(() => undefined);
       return sending;
     });
-    let thrown: unknown = new Error('a plugin did not let the message through');
     try {
       await send({ topic: publish.topic, message: publish.message });
       await sending;
-      if (publish.receipt !== undefined) return undefined;
+      if (publish.receipt === undefined) throw new Error('a plugin did not let the message through');
+      return undefined;
     } catch (error) {
-      thrown = error;
+      return failure !== undefined && error === failure.error ? failure : { kind: 'own-code', error: toError(error) };
     }
-    const kind = thrown !== transportError ? 'own-code' : isRefusedForGood(thrown) ? 'refused' : 'passing';
-    return { kind, error: toError(thrown) };
   }
 
-  /** @throws what the transport threw. A publisher that was closed under us is opened anew by the next try. */
+  /** A dead letter or retry letter can exceed the broker's limit if its message arrived compressed or in chunks. */
+  #requestFor({ kind, topic, message, initialSubscription }: PendingPublish): PublisherRequest {
+    const chunking =
+      kind !== 'message' && topic.startsWith('persistent:') && messageBytes(message) > this.#transport.maxMessageBytes;
+    return chunking ? { initialSubscription, chunking } : { initialSubscription };
+  }
+
   async #send(
     { topic, message }: PublishRequest,
     publish: PendingPublish,
     observer: RunObserver | undefined,
     where?: InTransaction,
-  ): Promise<void> {
-    const key = keyOf(topic, publish.initialSubscription);
-    const opening = this.#publisher(topic, publish.initialSubscription);
-    const publisher = await opening;
-    if (publish.by !== publisher) Object.assign(publish, { by: publisher, sequenceId: undefined });
-    const sequenceId = (publish.sequenceId ??= publisher.nextSequenceId());
+  ): Promise<PublishFailure | undefined> {
+    let publisher: Publisher;
+    try {
+      publisher = await this.#producers.get(topic, this.#requestFor(publish));
+    } catch (error) {
+      return publishFailure(error, topic);
+    }
     const { kind, isRelayed } = publish;
     const observed = this.#telemetry.startPublish({ kind, topic, message, run: observer, isRelayed });
     const sent = observed === undefined ? message : { ...message, properties: observed.properties };
     try {
+      // Every try takes a new sequence id. Deduplication drops an old id once a later message is stored.
       publish.receipt = await this.#calls.run(`publishing to ${topic}`, () =>
-        publisher.publish(withDeliverAt(sent, this.#transport.capabilities), sequenceId, where),
+        publisher.publish(withDeliverAt(sent, this.#transport.capabilities), publisher.nextSequenceId(), where),
       );
     } catch (error) {
-      this.#telemetry.failed(observed?.observer, toError(error));
-      if (isClosed(error) && this.#open.get(key) === opening) this.#open.delete(key);
-      throw error;
+      const failure = publishFailure(error, topic, message);
+      this.#telemetry.failed(observed?.observer, failure.error);
+      this.#producers.failed(publisher, failure);
+      return failure;
     }
     this.#telemetry.published(observed, publish.receipt);
-  }
-
-  /**
-   * One producer per topic, also while publishes fail (G-06); a failed opening is forgotten, so that the next publish
-   * tries again, and one that opens after its time limit is closed: nobody would.
-   */
-  #publisher(topic: string, initialSubscription: string | undefined): Promise<Publisher> {
-    const key = keyOf(topic, initialSubscription);
-    const known = this.#open.get(key);
-    if (known !== undefined) return known;
-    let late: Promise<Publisher> | undefined;
-    const opening = this.#calls.run(
-      `opening a publisher on ${topic}`,
-      () => (late = this.#transport.publisher(topic, { initialSubscription })),
-    );
-    this.#open.set(key, opening);
-    opening.catch(() => {
-      this.#open.delete(key);
-      late?.then((publisher) => publisher.close()).catch(() => undefined);
-    });
-    return opening;
+    return undefined;
   }
 }
 
-function keyOf(topic: string, initialSubscription: string | undefined): string {
-  return initialSubscription === undefined ? topic : `${topic} ${initialSubscription}`;
+/** If two messages with the same topic and key were in flight together, the second could be stored while the first fails. */
+function splitAtRepeatedKeys(publishes: readonly PendingPublish[]): PendingPublish[][] {
+  let group: PendingPublish[] = [];
+  const groups = [group];
+  const seen = new Set<string>();
+  for (const publish of publishes) {
+    const key = orderKeyOf(publish.message);
+    if (key !== undefined) {
+      const topicAndKey = `${publish.topic} ${key}`;
+      if (seen.has(topicAndKey)) {
+        group = [];
+        groups.push(group);
+        seen.clear();
+      }
+      seen.add(topicAndKey);
+    }
+    group.push(publish);
+  }
+  return groups;
 }

@@ -5,7 +5,8 @@ import type { Clock } from '../ports/clock.js';
 import type { DeliveryRecord } from './delivery-record.js';
 import type { HandlerPlan } from './handler-plan.js';
 import type { PendingSettlement } from './pending-settlement.js';
-import type { PublishFailure, Publishers } from './publishers.js';
+import type { PublishFailure } from './publish-failure.js';
+import type { Publishers } from './publishers.js';
 
 export class RetryLetterPublisher {
   readonly #plan: HandlerPlan;
@@ -18,7 +19,7 @@ export class RetryLetterPublisher {
     this.#clock = clock;
   }
 
-  /** A repeat publishes the same letter, with the same due time and sequence id. */
+  /** A repeat publishes the same letter, with the same due time. */
   async publish(
     record: DeliveryRecord,
     settlement: Redeliver,
@@ -31,7 +32,6 @@ export class RetryLetterPublisher {
         kind: 'retry-letter',
         topic: retry.topicFor(record.originTopic),
         message: this.#letter(record, settlement),
-        sequenceId: undefined,
         receipt: undefined,
       },
     ];

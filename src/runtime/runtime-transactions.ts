@@ -12,6 +12,7 @@ import type { Transaction } from '../ports/transaction.js';
 import type { Transport } from '../ports/transport.js';
 import { startFailed } from './lifecycle.js';
 import type { PortCalls } from './port-calls.js';
+import { publishFailure, rememberOutage } from './publish-failure.js';
 import type { Publishers } from './publishers.js';
 import type { TopicPublisher } from './topic-publisher.js';
 import { topicPublisher } from './topic-publisher.js';
@@ -106,6 +107,7 @@ export class RuntimeTransactions {
     } catch (error) {
       // One that begins after its time limit belongs to nobody, and readers would wait for it.
       containRejection(begun?.then((late) => late.abort()));
+      rememberOutage(publishFailure(error, undefined));
       throw error;
     }
   }
@@ -230,7 +232,10 @@ class OpenWork implements RuntimeTransaction {
 
   #late(): TransportError {
     const message = `the transaction was not committed within ${this.#parts.timeoutMs} ms; nothing of it counts`;
-    return new TransportError('TRANSACTION_ENDED', message, { retriable: false });
+    const error = new TransportError('TRANSACTION_ENDED', message, { retriable: false });
+    // The broker was slow, not the caller's function.
+    if (this.#publishing.size > 0) rememberOutage({ kind: 'passing', error });
+    return error;
   }
 }
 

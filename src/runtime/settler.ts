@@ -25,10 +25,13 @@ import type { PendingSettlement } from './pending-settlement.js';
 import { newSettlement } from './pending-settlement.js';
 import { isPlaceless } from './placeless-messages.js';
 import type { PortCalls } from './port-calls.js';
-import type { PublishFailure } from './publishers.js';
+import { isOutage, isPermanent, outageBehind } from './publish-failure.js';
+import type { PublishFailure } from './publish-failure.js';
 import type { RetryLetterPublisher } from './retry-letter-publisher.js';
 import type { SettlementReporter } from './settlement-reporter.js';
+import { StalledDeliveries } from './stalled-deliveries.js';
 import type { TelemetryHost } from './telemetry-host.js';
+import type { StallCause } from './topic-stalls.js';
 import type { TransactionEnd, TransactionalSettlement } from './transactional-settlement.js';
 
 /**
@@ -41,7 +44,12 @@ export type Disposition =
   /** This copy is done; its letter carries `attempts` on. */
   | { readonly kind: 'republished'; readonly attempts: number }
   | { readonly kind: 'left'; readonly fatal: Error | undefined }
-  | { readonly kind: 'keep'; readonly delayMs: number; readonly outage: string | undefined }
+  | {
+      readonly kind: 'keep';
+      readonly delayMs: number;
+      readonly outage: string | undefined;
+      readonly stalledBy?: StallCause | undefined;
+    }
   | { readonly kind: 'again'; readonly delayMs: number };
 
 /** It did not run, though its turn had come: a drain gives it back, a lost connection lets it sleep, a pause keeps it. */
@@ -77,11 +85,13 @@ export interface SettlerOptions {
 }
 
 export class Settler {
+  readonly stalled: StalledDeliveries;
   readonly #options: SettlerOptions;
   readonly #copies: CopyAcknowledgements;
 
   constructor(options: SettlerOptions) {
     this.#options = options;
+    this.stalled = new StalledDeliveries(options.plan, options.calls.stalls);
     this.#copies = new CopyAcknowledgements(options);
   }
 
@@ -109,7 +119,7 @@ export class Settler {
     const { plan, clock } = this.#options;
     record.givenUp = undefined;
     record.history = history;
-    const settlement = settlementOfGivenUp(why, plan.deadLetter);
+    const settlement = settlementOfGivenUp(why, deadLetterChoice(plan, record.message));
     const decided = { startedMs: clock.now(), observer: undefined, byPerson: true } as const;
     return this.#perform(record, newSettlement(outcome, settlement, decided));
   }
@@ -151,7 +161,7 @@ export class Settler {
       },
       republishes: plan.retry !== undefined && !record.republishRefused,
       heldFull: this.#options.heldFull(),
-      deadLetter: plan.deadLetter,
+      deadLetter: deadLetterChoice(plan, record.message),
       keyBlocks: blocksKey(plan, record.message),
       now: clock.now(),
       random,
@@ -203,7 +213,7 @@ export class Settler {
       await calls.run('acknowledging', () => subscription.acknowledge([id]));
     } catch (error) {
       telemetry.failed(observed, toError(error));
-      return this.#again(record, pending, 'acknowledging', toError(error), REPEAT_BACKOFF);
+      return this.#again(record, pending, 'acknowledging', { kind: 'passing', error: toError(error) });
     }
     telemetry.done(observed);
     registry.settled(record);
@@ -226,7 +236,7 @@ export class Settler {
       case 'not-published':
         return this.#followUpFailed(record, pending, end.failure);
       case 'again':
-        return this.#again(record, pending, end.call, end.error, REPEAT_BACKOFF);
+        return this.#again(record, pending, end.call, { kind: 'passing', error: end.error });
       case 'comes-again':
         reporter.settlementFailed(record, pending, end.call, end.error, undefined);
         telemetry.dropped(pending.observer);
@@ -242,9 +252,8 @@ export class Settler {
   ): Promise<Disposition> {
     const failure = await this.#options.deadLetters.publish(record, settlement, pending);
     if (failure === undefined) return this.#acknowledge(record, pending);
-    pending.refused = failure.kind === 'refused';
-    const backoff = pending.refused ? REFUSED_BACKOFF : REPEAT_BACKOFF;
-    return this.#again(record, pending, 'publishing the dead letter', failure.error, backoff);
+    const backoff = isPermanent(failure) ? REFUSED_BACKOFF : REPEAT_BACKOFF;
+    return this.#again(record, pending, 'publishing the dead letter', failure, backoff);
   }
 
   /** It waits for a person: not acknowledged, not run again, its key blocked under `ordering`. */
@@ -269,8 +278,7 @@ export class Settler {
       const disposition = await this.#acknowledge(record, pending);
       return disposition.kind === 'settled' ? { kind: 'republished', attempts } : disposition;
     }
-    if (failure.kind === 'passing')
-      return this.#again(record, pending, 'publishing the retry letter', failure.error, REPEAT_BACKOFF);
+    if (failure.kind === 'passing') return this.#again(record, pending, 'publishing the retry letter', failure);
     reporter.callFailed('publishing the retry letter', record.message.id, failure.error, undefined);
     record.republishRefused = true;
     const strategy = settlement.spendsAttempt && !isPlaceless(record.message.id) ? 'hold' : 'local';
@@ -289,8 +297,14 @@ export class Settler {
     record.dueMs = clock.now() + delayMs;
     if (settlement.strategy === 'local') {
       const { outage } = settlement;
+      const stalledBy = outage && outageBehind(settlement.failure.error);
       // Of a key alone the lane waits behind this delivery anyway.
-      return { kind: 'keep', delayMs, outage: outage?.scope === 'subscription' ? outage.dependency : undefined };
+      return {
+        kind: 'keep',
+        delayMs,
+        outage: outage?.scope === 'subscription' ? outage.dependency : undefined,
+        stalledBy,
+      };
     }
     orderedNegativeAcks.failed(record);
     registry.hold(record, record.dueMs);
@@ -303,8 +317,9 @@ export class Settler {
     pending: PendingSettlement,
     failure: PublishFailure,
   ): Promise<Disposition> | Disposition {
-    if (failure.kind === 'passing') return this.#again(record, pending, 'publishing', failure.error, REPEAT_BACKOFF);
-    const outcome = failure.kind === 'refused' ? publishRefused(failure.error) : retry(failure.error);
+    if (isOutage(failure) && !this.#options.followUps.hasUnknownReplyAddress(pending, failure))
+      return this.#again(record, pending, 'publishing', failure);
+    const outcome = failure.kind === 'own-code' ? retry(failure.error) : publishRefused(failure.error);
     return this.settle(record, outcome, pending);
   }
 
@@ -313,8 +328,8 @@ export class Settler {
     record: DeliveryRecord,
     pending: PendingSettlement,
     call: string,
-    error: Error,
-    backoff: typeof REPEAT_BACKOFF,
+    { kind, error, topic }: PublishFailure,
+    backoff: typeof REPEAT_BACKOFF = REPEAT_BACKOFF,
   ): Disposition {
     const { registry, reporter, telemetry, random, calls } = this.#options;
     if (calls.closed || (call === 'acknowledging' && isClosed(error))) {
@@ -324,10 +339,17 @@ export class Settler {
     }
     const delayMs = backoff(pending.failures, random);
     pending.failures += 1;
+    pending.refused = kind !== 'passing';
+    pending.stalledBy = { error, topic };
     record.pending = pending;
     reporter.settlementFailed(record, pending, call, error, delayMs);
     return { kind: 'again', delayMs };
   }
+}
+
+/** An unreadable entry is never acknowledged without a dead letter. */
+function deadLetterChoice({ deadLetter }: HandlerPlan, { unreadable }: ReceivedMessage): HandlerPlan['deadLetter'] {
+  return deadLetter === 'skip' && unreadable !== undefined ? 'publish' : deadLetter;
 }
 
 /** What has no key blocks none: nobody could name it to decide about it. */

@@ -8,13 +8,15 @@ import type { Clock } from '../ports/clock.js';
 import type { InTransaction } from '../ports/transaction.js';
 import { encodeMessage } from './message-encoder.js';
 import type { PendingPublish } from './pending-settlement.js';
+import { rememberOutage } from './publish-failure.js';
 import type { Publishers } from './publishers.js';
 
 export interface TopicPublisher<In> {
   /**
    * Resolves with where the broker stored the message.
-   * @throws PulseworkError PUBLISH_REFUSED when it can never be published; ILLEGAL_STATE once the runtime has closed;
+   * @throws PulseworkError PUBLISH_REFUSED when the message or its topic is rejected; ILLEGAL_STATE once the runtime has closed;
    *   a TransportError or CALL_TIMED_OUT when it failed in passing: then whether it is stored is unknown.
+   *   If the broker or the topic is at fault, a handler or workflow step that throws the error uses no attempt.
    */
   publish(payload: In, options?: MessageOptions): Promise<MessageId>;
 }
@@ -41,13 +43,13 @@ export function topicPublisher<In>(
         kind: 'message',
         topic: name,
         message,
-        sequenceId: undefined,
         receipt: undefined,
       };
       const failure = await parts.publishers.publishAll([pending], undefined, parts.where);
-      if (failure?.kind === 'refused' && !isRefusal(failure.error)) throw refused(name, failure.error);
-      if (failure !== undefined) throw failure.error;
-      return pending.receipt as MessageId;
+      if (failure === undefined) return pending.receipt as MessageId;
+      rememberOutage(failure);
+      const isRejected = failure.kind === 'refused' || failure.kind === 'destination';
+      throw isRejected && !isRefusal(failure.error) ? refused(name, failure.error) : failure.error;
     },
   };
 }

@@ -16,7 +16,7 @@ import type { HandlerPlan } from './handler-plan.js';
 import type { OrderedNegativeAcks } from './ordered-negative-acks.js';
 import type { AcknowledgedIn, PendingSettlement } from './pending-settlement.js';
 import type { PortCalls } from './port-calls.js';
-import type { PublishFailure } from './publishers.js';
+import type { PublishFailure } from './publish-failure.js';
 import type { TelemetryHost } from './telemetry-host.js';
 
 /** How far it came. `call` names the one that failed. */

@@ -4,9 +4,12 @@ import { toError } from '../core/errors.js';
 import { seconds } from '../core/options.js';
 import { preparedMessage } from '../core/recorded-outcome.js';
 import type { Timer } from '../ports/clock.js';
+import type { StallReporter } from '../ports/stall-slot.js';
 import type { TakenOutgoing, WorkflowKey } from '../ports/workflow-store.js';
 import type { PendingPublish } from '../runtime/pending-settlement.js';
-import type { PublishFailure } from '../runtime/publishers.js';
+import { isOutage } from '../runtime/publish-failure.js';
+import type { PublishFailure } from '../runtime/publish-failure.js';
+import { TopicStalls } from '../runtime/topic-stalls.js';
 import type { ActivationParts } from './activation-parts.js';
 import { keyText } from './workflow-ids.js';
 
@@ -19,11 +22,9 @@ const RETRY_MS = seconds(5);
 
 export interface RelayOptions {
   readonly parts: Pick<ActivationParts, 'store' | 'clock' | 'logger' | 'owner' | 'leaseMs'>;
+  readonly stalls?: StallReporter;
   readonly publish: (pending: PendingPublish) => Promise<PublishFailure | undefined>;
 }
-
-/** What a repeat goes on from. */
-type Try = Pick<PendingPublish, 'by' | 'sequenceId' | 'receipt'>;
 
 /** What became of rows of one workflow. */
 interface Sending {
@@ -36,10 +37,10 @@ interface Sending {
 
 export class Relay {
   readonly #options: RelayOptions;
-  /** Since the last retry, by message id. */
-  #tries = new Map<string, Try>();
-  /** From before it. What is still ours comes up again and is found here; the rest goes. */
-  readonly #earlier = new Map<string, Try>();
+  /** Ids of messages that are published but still in the store. */
+  readonly #published: Set<string> = new Set();
+  /** By workflow. */
+  readonly #stalls: TopicStalls<string>;
   /** By its text: whose next message could not be sent since the last retry. */
   readonly #leftOut = new Map<string, WorkflowKey>();
   /** Topics that took nothing since the last retry. */
@@ -53,6 +54,7 @@ export class Relay {
 
   constructor(options: RelayOptions) {
     this.#options = options;
+    this.#stalls = new TopicStalls(options.stalls ?? { stalled: () => () => undefined });
   }
 
   /** There may be something to send. */
@@ -69,6 +71,7 @@ export class Relay {
 
   close(): void {
     this.#isOpen = false;
+    this.#stalls.retain(() => false);
     this.#retry?.cancel();
   }
 
@@ -106,15 +109,18 @@ export class Relay {
     const sendings = await Promise.all([...byWorkflow(taken)].map(([text, rows]) => this.#send(text, rows, untilMs)));
     const sent = sendings.flatMap((sending) => sending.rows.slice(0, sending.sent)).map(({ messageId }) => messageId);
     if (sent.length > 0) await parts.store('forgetting sent messages', (store) => store.sent(sent));
-    for (const id of sent) {
-      this.#tries.delete(id);
-      this.#earlier.delete(id);
-    }
+    for (const id of sent) this.#published.delete(id);
     this.#learn(sendings);
     if (this.#leftOut.size > 0) this.#retryLater();
     const isLate = sendings.some(({ rows, sent: count, stop }) => count < rows.length && stop === undefined);
     if (taken.length === LIMIT || isLate) this.#again = true;
-    else this.#earlier.clear();
+    else this.#forgetFinished();
+  }
+
+  /** Every row was visited, so a workflow that did not fail is finished or belongs to another worker. */
+  #forgetFinished(): void {
+    this.#published.clear();
+    this.#stalls.retain((workflow) => this.#leftOut.has(workflow));
   }
 
   #beginAnew(): void {
@@ -122,8 +128,6 @@ export class Relay {
     this.#leftOut.clear();
     this.#away.clear();
     this.#waitingRows = 0;
-    for (const [id, tried] of this.#tries) this.#earlier.set(id, tried);
-    this.#tries.clear();
   }
 
   /** A topic of which nothing arrived is not tried with one workflow after the other. */
@@ -133,7 +137,7 @@ export class Relay {
     const taking = new Set(sendings.flatMap((sending) => topics(sending, 0, sending.sent)));
     for (const sending of sendings) {
       const { rows, sent, stop } = sending;
-      if (stop !== 'passing' && stop !== 'away') continue;
+      if (stop !== 'passing' && stop !== 'destination' && stop !== 'away') continue;
       this.#waitingRows += rows.length - sent;
       for (const topic of topics(sending, sent, sent + 1)) if (!taking.has(topic)) this.#away.add(topic);
     }
@@ -143,7 +147,7 @@ export class Relay {
   async #send(workflow: string, rows: readonly TakenOutgoing[], untilMs: number): Promise<Sending> {
     for (const [sent, row] of rows.entries()) {
       if (this.#options.parts.clock.now() >= untilMs) return { rows, sent };
-      const stop = this.#away.has(row.message.topic) ? 'away' : await this.#publish(row);
+      const stop = this.#away.has(row.message.topic) ? 'away' : await this.#publish(workflow, row);
       if (stop === undefined) continue;
       this.#leftOut.set(workflow, row.key);
       return { rows, sent, stop };
@@ -151,20 +155,21 @@ export class Relay {
     return { rows, sent: rows.length };
   }
 
-  async #publish(row: TakenOutgoing): Promise<PublishFailure['kind'] | undefined> {
-    const tried = this.#tries.get(row.messageId) ?? this.#earlier.get(row.messageId);
-    const pending = pendingOf(row, tried);
-    const failure = pending.receipt === undefined ? await this.#options.publish(pending) : undefined;
-    const { by, sequenceId, receipt } = pending;
-    this.#tries.set(row.messageId, { by, sequenceId, receipt });
-    if (failure !== undefined) this.#report(row, failure);
+  async #publish(workflow: string, row: TakenOutgoing): Promise<PublishFailure['kind'] | undefined> {
+    if (this.#published.has(row.messageId)) return undefined;
+    const failure = await this.#options.publish(pendingOf(row));
+    if (failure === undefined) this.#published.add(row.messageId);
+    else this.#report(row, failure);
+    if (failure !== undefined && isOutage(failure)) this.#stalls.set(workflow, failure);
+    else this.#stalls.delete(workflow);
     return failure?.kind;
   }
 
-  #report({ key, messageId, message }: TakenOutgoing, { kind, error }: PublishFailure): void {
+  #report({ key, messageId, message }: TakenOutgoing, failure: PublishFailure): void {
+    const { error } = failure;
     const about = { workflow: key.name, id: key.id, topic: message.topic, messageId, error };
     const { logger } = this.#options.parts;
-    if (kind === 'passing') logger.warn('workflow message was not sent; it is tried again', about);
+    if (isOutage(failure)) logger.warn('workflow message was not sent; it is tried again', about);
     else
       logger.error(
         'workflow message was refused; it is kept and tried again, and later ones of the workflow wait',
@@ -173,16 +178,14 @@ export class Relay {
   }
 }
 
-function pendingOf({ message }: TakenOutgoing, tried: Try | undefined): PendingPublish {
+function pendingOf({ message }: TakenOutgoing): PendingPublish {
   const prepared = preparedMessage(message);
   return {
     kind: 'message',
     topic: message.topic,
     message: prepared.message,
     isRelayed: true,
-    sequenceId: undefined,
     receipt: undefined,
-    ...tried,
   };
 }
 

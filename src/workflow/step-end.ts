@@ -2,10 +2,11 @@
 import { PulseworkError, describeValue, toError } from '../core/errors.js';
 import { minutes, seconds } from '../core/options.js';
 import type { Outcome } from '../core/outcome.js';
-import { isOutcome, outcomeProblem } from '../core/outcome.js';
+import { dependencyDown, isOutcome, outcomeProblem } from '../core/outcome.js';
 import { redeliveryDelayMs } from '../core/redelivery-policy.js';
 import type { JournalEntry } from '../core/workflow-journal.js';
 import { journalError } from '../core/workflow-journal.js';
+import { outageBehind } from '../runtime/publish-failure.js';
 import type { Command } from './command.js';
 import { commandText } from './command.js';
 import { plainValue } from './plain-value.js';
@@ -36,6 +37,8 @@ export function entryOf(command: Command, end: AttemptEnd, facts: StepFacts): Jo
       return undefined;
     case 'timed-out':
     case 'threw':
+      if (outageBehind(end.error) !== undefined)
+        return ofOutcome(command, dependencyDown('broker', { reason: toError(end.error) }), facts);
       return attemptFailed(command, end.error, facts, undefined);
     case 'returned':
       if (isOutcome(end.value)) return ofOutcome(command, end.value, facts);

@@ -43,9 +43,9 @@ export class OutboxLane {
   /** The refused row is written down; those behind it have lost their numbers. @returns how many rows went */
   drop(refused: ClaimedRow): number {
     const before = this.#rows.length;
-    const { orderedBy } = refused;
+    const { orderedBy, topic } = refused;
     this.#rows = this.#rows.filter(
-      (row) => row !== refused && (orderedBy === undefined || row.orderedBy !== orderedBy),
+      (row) => row !== refused && (orderedBy === undefined || row.orderedBy !== orderedBy || row.topic !== topic),
     );
     this.#goOn();
     return before - this.#rows.length;

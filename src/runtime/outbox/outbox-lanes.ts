@@ -3,6 +3,8 @@ import { outboxLane } from '../../core/outbox-record.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { ClaimedRow } from '../../ports/outbox-store.js';
+import type { PortCalls } from '../port-calls.js';
+import { TopicStalls } from '../topic-stalls.js';
 import { OutboxLane } from './outbox-lane.js';
 import type { OutboxSender } from './outbox-sender.js';
 
@@ -13,6 +15,7 @@ export interface OutboxLanesParts {
   readonly clock: Clock;
   readonly random: () => number;
   readonly logger: Logger;
+  readonly calls: Pick<PortCalls, 'stalls'>;
   readonly sender: OutboxSender;
   readonly store: { readonly name: string };
   /** Rows are published or refused, which is to be written down. */
@@ -30,12 +33,15 @@ export class OutboxLanes {
   readonly #parts: OutboxLanesParts;
   readonly #lanes = new Map<string, OutboxLane>();
   readonly #sizes = new Map<string, number>();
+  /** By row id. */
+  readonly #stalls: TopicStalls<number>;
   #published: number[] = [];
   #refusals: Refusal[] = [];
   #failure: { readonly topic: string; readonly message: string } | undefined;
 
   constructor(parts: OutboxLanesParts) {
     this.#parts = parts;
+    this.#stalls = new TopicStalls(parts.calls.stalls);
   }
 
   /** Rows that are not published yet. */
@@ -76,10 +82,12 @@ export class OutboxLanes {
 
   async stop(): Promise<void> {
     await Promise.all([...this.#lanes.values()].map((lane) => lane.stop()));
+    this.#stalls.retain(() => false);
   }
 
   #laneOf(row: ClaimedRow): OutboxLane {
-    const key = `${outboxLane(row)} ${row.topic}`;
+    // Two names of one topic share a producer, so they must share a lane.
+    const key = `${outboxLane(row)} ${this.#parts.sender.destinationOf(row)}`;
     const known = this.#lanes.get(key);
     if (known !== undefined) return known;
     const { clock, random, sender } = this.#parts;
@@ -97,6 +105,7 @@ export class OutboxLanes {
 
   #done({ id, topic }: ClaimedRow): void {
     this.#published.push(id);
+    this.#stalls.delete(id);
     this.#count(topic, -1);
     if (this.#failure?.topic === topic) this.#failure = undefined;
     this.#parts.wake();
@@ -109,12 +118,14 @@ export class OutboxLanes {
       this.#count(row.topic, -lane.drop(row));
       logger.error('a message of the outbox was refused for good; it and its key wait for release or skip', fields);
     };
+    this.#stalls.delete(row.id);
     this.#refusals.push({ row, reason, written });
     wake();
   }
 
   #failed(row: ClaimedRow, error: Error, againInMs: number): void {
-    const { logger, store } = this.#parts;
+    const { logger, store, sender } = this.#parts;
+    this.#stalls.set(row.id, { topic: sender.destinationOf(row), error });
     this.#failure = { topic: row.topic, message: `publishing to ${row.topic} fails: ${error.message}` };
     const fields = { store: store.name, id: row.id, topic: row.topic, error, againInMs };
     logger.warn('a message of the outbox was not published; it is tried again', fields);

@@ -1,6 +1,7 @@
 // Publishes the rows of an outbox: one producer per topic and lane, named after the outbox, so that a broker that deduplicates
 // knows a repeat whichever process makes it, and no two processes publish in one lane at a time.
-import { PulseworkError, TransportError, isClosed, isRefusedForGood, toError } from '../../core/errors.js';
+// Repeating a sequence id is safe only because a producer has one row in flight and never moves past an unconfirmed row.
+import { PulseworkError, TransportError, toError } from '../../core/errors.js';
 import type { EncodedMessage } from '../../core/message.js';
 import type { OutboxMessage } from '../../core/outbox-record.js';
 import { messageOfOutbox, outboxLane } from '../../core/outbox-record.js';
@@ -11,6 +12,8 @@ import type { Publisher, Transport } from '../../ports/transport.js';
 import { withDeliverAt } from '../delayed-delivery.js';
 import type { PluginHost } from '../plugin-host.js';
 import type { PortCalls } from '../port-calls.js';
+import { ProducerCache } from '../producer-cache.js';
+import { isPermanent, publishFailure } from '../publish-failure.js';
 import type { TelemetryHost } from '../telemetry-host.js';
 
 export interface OutboxSenderParts {
@@ -32,11 +35,22 @@ const REFUSING_TOPICS: readonly string[] = ['TOPIC_TERMINATED', 'TOPIC_NAME_INVA
 export class OutboxSender {
   readonly #parts: OutboxSenderParts;
   readonly #outboxId: string;
-  readonly #publishers = new Map<string, Promise<Publisher>>();
+  readonly #producers: ProducerCache;
 
   constructor(outboxId: string, parts: OutboxSenderParts) {
     this.#outboxId = outboxId;
     this.#parts = parts;
+    this.#producers = new ProducerCache(parts.transport, parts.calls);
+  }
+
+  /** The full name of the row's topic, or its stored name if the row is invalid. */
+  destinationOf(row: ClaimedRow): string {
+    try {
+      return this.#topicOf(row, namesFullTopic(row));
+    } catch {
+      // `send` reports the problem.
+      return row.topic;
+    }
   }
 
   /** Resolves when the broker has it. @throws RowRefused when it never will; else what went wrong in passing. */
@@ -55,15 +69,8 @@ export class OutboxSender {
     await sending;
   }
 
-  async close(): Promise<void> {
-    const opened = await Promise.allSettled(this.#publishers.values());
-    this.#publishers.clear();
-    await Promise.allSettled(
-      opened.map(async (result) => {
-        if (result.status === 'rejected') return;
-        await this.#parts.calls.run('closing a publisher', () => result.value.close());
-      }),
-    );
+  close(): Promise<void> {
+    return this.#producers.close();
   }
 
   async #publish(publisher: Publisher, message: EncodedMessage, number: number): Promise<void> {
@@ -78,8 +85,9 @@ export class OutboxSender {
       telemetry.published(observed, id);
     } catch (error) {
       telemetry.failed(observed?.observer, toError(error));
-      if (isClosed(error)) this.#forget(publisher);
-      throw isRefusedForGood(error) ? refused(error) : error;
+      const failure = publishFailure(error, topic, message);
+      this.#producers.failed(publisher, failure);
+      throw isPermanent(failure) ? refused(error) : error;
     }
   }
 
@@ -105,29 +113,21 @@ export class OutboxSender {
     }
   }
 
-  #publisher(topic: string, lane: number): Promise<Publisher> {
-    const producerName = `outbox-${this.#outboxId}-${lane}`;
-    const key = `${topic} ${producerName}`;
-    const known = this.#publishers.get(key);
-    if (known !== undefined) return known;
-    let late: Promise<Publisher> | undefined;
-    const opening = this.#parts.calls
-      .run(`opening a publisher on ${topic}`, () => (late = this.#parts.transport.publisher(topic, { producerName })))
-      .catch((error: unknown) => {
-        this.#publishers.delete(key);
-        // One that opens after its time limit belongs to nobody.
-        late?.then((publisher) => publisher.close()).catch(() => undefined);
-        throw saysTopicRefuses(error) ? refused(error) : error;
-      });
-    this.#publishers.set(key, opening);
-    return opening;
+  async #publisher(topic: string, lane: number): Promise<Publisher> {
+    try {
+      return await this.#producers.get(topic, { producerName: `outbox-${this.#outboxId}-${lane}` });
+    } catch (error) {
+      throw saysTopicRefuses(error) ? refused(error) : error;
+    }
   }
+}
 
-  #forget(closed: Publisher): void {
-    for (const [key, opening] of this.#publishers)
-      void opening.then((publisher) => {
-        if (publisher === closed) this.#publishers.delete(key);
-      });
+/** An unreadable row must still hold up its lane, because a newer version may publish it with the same number. */
+function namesFullTopic(row: ClaimedRow): boolean {
+  try {
+    return messageOfOutbox(row).hasFullName;
+  } catch {
+    return false;
   }
 }
 

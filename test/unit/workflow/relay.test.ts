@@ -5,7 +5,7 @@ import { memoryWorkflowStore } from 'pulsework/workflow';
 import { beforeEach, expect, it } from 'vitest';
 import type { MessageId } from '../../../src/core/message-id.js';
 import type { PendingPublish } from '../../../src/runtime/pending-settlement.js';
-import type { PublishFailure } from '../../../src/runtime/publishers.js';
+import type { PublishFailure } from '../../../src/runtime/publish-failure.js';
 import { Relay } from '../../../src/workflow/relay.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 
@@ -18,7 +18,8 @@ let store: WorkflowStore;
 let relay: Relay;
 /** Of messages whose publish fails, by topic or by id. */
 let failing: Map<string, PublishFailure['kind']>;
-let tries: { readonly id: string; readonly sequenceId: number | undefined }[];
+let tries: { readonly id: string }[];
+let stalls: number;
 let arrived: string[];
 let takes: { readonly rows: number; readonly leftOut: number }[];
 let underWay: number;
@@ -29,6 +30,7 @@ let isParted: boolean;
 beforeEach(async () => {
   [clock, store, failing, tries, arrived, takes] = [new FakeClock(), memoryWorkflowStore(), new Map(), [], [], []];
   [underWay, mostUnderWay, isParted] = [0, 0, false];
+  stalls = 0;
   await store.open();
   const takeOutgoing = async (request: OutgoingRequest) => {
     const rows = isParted ? [] : await store.takeOutgoing(request);
@@ -39,13 +41,18 @@ beforeEach(async () => {
   relay = new Relay({
     parts: { store: (_what, call) => call(counted), clock, logger, owner: 'one', leaseMs: 30_000 },
     publish,
+    stalls: {
+      stalled: () => {
+        stalls += 1;
+        return () => void (stalls -= 1);
+      },
+    },
   });
 });
 
 async function publish(pending: PendingPublish): Promise<PublishFailure | undefined> {
   const id = String(pending.message.properties['id']);
-  tries.push({ id, sequenceId: pending.sequenceId });
-  pending.sequenceId ??= tries.length;
+  tries.push({ id });
   mostUnderWay = Math.max(mostUnderWay, ++underWay);
   await Promise.resolve();
   underWay -= 1;
@@ -145,20 +152,16 @@ it('a topic that is away holds up no other one', async () => {
   expect(tries).toHaveLength(101);
 });
 
-it('a repeat has the sequence id of the first try, until the row is in other hands', async () => {
-  failing.set('a', 'passing');
+it('reports one stall for a failing topic, until another worker takes the rows', async () => {
+  failing.set('a', 'destination');
+  await write('v', 1);
   await write('w', 1);
   await pass(6);
-  expect(tries).toEqual([
-    { id: 'w/0', sequenceId: undefined },
-    { id: 'w/0', sequenceId: 1 },
-  ]);
+  expect([tries.length, stalls]).toEqual([4, 1]);
 
   isParted = true;
   await pass(10);
-  isParted = false;
-  await pass(1);
-  expect(tries.slice(2)).toEqual([{ id: 'w/0', sequenceId: undefined }]);
+  expect([tries.length, stalls]).toEqual([4, 0]);
 });
 
 it('what was published is not published again when forgetting it fails', async () => {
