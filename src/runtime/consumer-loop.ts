@@ -6,7 +6,7 @@ import type { Clock } from '../ports/clock.js';
 import type { Logger } from '../ports/logger.js';
 import type { Subscription } from '../ports/transport.js';
 import { BlockedKeys } from './blocked-keys.js';
-import { deliverAtMsOf } from './delayed-delivery.js';
+import { brokerDeliverAtMsOf, deliverAtMsOf } from './delayed-delivery.js';
 import type { DeliveryPause } from './delivery-pause.js';
 import { DeliveryRecord } from './delivery-record.js';
 import type { DeliveryRegistry } from './delivery-registry.js';
@@ -260,7 +260,13 @@ export class ConsumerLoop {
     const { plan, registry, clock } = this.#options;
     const { id, letter } = record.message;
     const alone = letter !== undefined && isPlaceless(id);
-    const dueMs = plan.delaysInClient || alone ? deliverAtMsOf(record.message) : 0;
+    if (!plan.delaysInClient && !alone) {
+      // Waits in memory: a redelivery would raise the broker's count, and could be early again.
+      const deliverAtMs = brokerDeliverAtMsOf(record.message, plan.spec.type);
+      if (deliverAtMs > record.dueMs && deliverAtMs > clock.now()) record.dueMs = deliverAtMs;
+      return false;
+    }
+    const dueMs = deliverAtMsOf(record.message);
     if (dueMs <= clock.now()) {
       // Another process may have asked it back when it was due: of the counts that could be right the smaller is taken.
       if (dueMs > 0 && record.history.uncounted === 0) record.history = withUncounted(record.history);
