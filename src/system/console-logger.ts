@@ -5,6 +5,7 @@ import { OptionChecker } from '../core/options.js';
 import type { LogFields, Logger } from '../ports/logger.js';
 import { systemEnvironment } from './environment.js';
 import { NOT_SHOWN, readFields } from './log-fields.js';
+import { systemClock } from './system-clock.js';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent';
 export const LOG_LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error', 'silent'];
@@ -58,13 +59,16 @@ function writeToConsole(line: string, level: LogLevel): void {
 }
 
 /** What a line says of itself. */
-const OWN_NAMES: ReadonlySet<string> = new Set(['level', 'message']);
+const OWN_NAMES: ReadonlySet<string> = new Set(['level', 'message', 'timestamp']);
 
 function formatLine(level: LogLevel, message: string, fields: LogFields | undefined): string {
-  const parts = Object.entries({ level, message, ...readFields(fields, OWN_NAMES) }).flatMap(([name, value]) => {
-    const text = jsonOf(value);
-    return text === undefined ? [] : [`${JSON.stringify(name)}:${text}`];
-  });
+  const timestamp = new Date(systemClock.now()).toISOString();
+  const parts = Object.entries({ level, message, ...readFields(fields, OWN_NAMES), timestamp }).flatMap(
+    ([name, value]) => {
+      const text = jsonOf(value);
+      return text === undefined ? [] : [`${JSON.stringify(name)}:${text}`];
+    },
+  );
   return `{${parts.join(',')}}`;
 }
 
