@@ -175,7 +175,14 @@ export class EmbeddedTransport implements Transport {
     const source = checkedSource(this.broker, spec);
     const forget = (): void => void this.#open.delete(subscription);
     const subscription = new EmbeddedSubscription({
-      ...{ broker: this.broker, spec: { ...spec }, source, logger: this.#reports.logger, forget },
+      ...{
+        broker: this.broker,
+        spec: { ...spec },
+        source,
+        logger: this.#reports.logger,
+        reports: this.#reports,
+        forget,
+      },
     });
     this.#open.add(subscription);
     if (this.broker.clock === systemClock) this.#letProcessEnd ??= keepAlive();

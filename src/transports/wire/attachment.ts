@@ -1,9 +1,12 @@
 // Keeps something attached to brokers: attaches, and attaches again with backoff whenever it was lost. One attempt at a
 // time, whatever comes meanwhile, so that quick repeated losses neither leak nor double anything.
-import { TransportError } from '../../core/errors.js';
+import { TransportError, toError } from '../../core/errors.js';
 import type { Timer } from '../../ports/clock.js';
+import type { StallSlot } from '../../ports/stall-slot.js';
+import type { Connection } from './connection.js';
 import { isFinal, reconnectWaits, repeatPassing } from './repeat-passing.js';
-import type { ResolvedWireOptions } from './wire-options.js';
+import type { RetryOptions } from './repeat-passing.js';
+import { alreadyClosed, connectionLost } from './server-errors.js';
 
 export interface AttachmentParts {
   /** For logs, e.g. `producer of persistent://…`. */
@@ -13,11 +16,15 @@ export interface AttachmentParts {
   /** Whether trying again is pointless once it had been attached before. `failed` is called then. */
   givesUp(error: unknown): boolean;
   failed(error: unknown): void;
+  /** Set while the broker is silent, and from a loss until the next successful attempt. */
+  readonly stall?: StallSlot | undefined;
+  /** The connection of the attempt that has just succeeded. */
+  connection?(): Connection | undefined;
 }
 
 export class Attachment {
   readonly #parts: AttachmentParts;
-  readonly #options: ResolvedWireOptions;
+  readonly #options: RetryOptions;
   readonly #waits: (failures: number) => number;
   #attempting = false;
   /** It was lost while an attempt was under way: that attempt may or may not have noticed. */
@@ -27,9 +34,14 @@ export class Attachment {
   #waitedMs = 0;
   #attachedAtMs = 0;
   #timer: Timer | undefined;
+  #watched: Connection | undefined;
   #closed = false;
+  readonly #clientClosed = (): void => {
+    this.close();
+    this.#parts.failed(alreadyClosed('the wire client'));
+  };
 
-  constructor(parts: AttachmentParts, options: ResolvedWireOptions) {
+  constructor(parts: AttachmentParts, options: RetryOptions) {
     this.#parts = parts;
     this.#options = options;
     this.#waits = reconnectWaits(options);
@@ -45,7 +57,9 @@ export class Attachment {
   }
 
   /** Says that what was attached is attached no more; it is attached again, after a wait. */
-  lost(): void {
+  lost(reason: Error = connectionLost(`${this.#parts.subject} is disconnected`)): void {
+    if (this.#watched !== undefined) this.#parts.stall?.set(reason);
+    this.#watch(undefined);
     if (this.#attempting) this.#lostMeanwhile = true;
     else this.#reschedule();
   }
@@ -59,6 +73,17 @@ export class Attachment {
   close(): void {
     this.#closed = true;
     this.#timer?.cancel();
+    this.#options.closed?.removeEventListener('abort', this.#clientClosed);
+    this.#watch(undefined);
+    this.#parts.stall?.clear();
+  }
+
+  #watch(connection: Connection | undefined): void {
+    const { stall } = this.#parts;
+    if (stall === undefined) return;
+    this.#watched?.silence.delete(stall);
+    this.#watched = connection;
+    connection?.silence.add(stall);
   }
 
   async #attempt(): Promise<void> {
@@ -70,7 +95,14 @@ export class Attachment {
     } finally {
       this.#attempting = false;
     }
-    if (this.#wasLost()) this.#reschedule();
+    if (this.#closed) return;
+    this.#options.closed?.addEventListener('abort', this.#clientClosed);
+    if (this.#wasLost()) {
+      this.#reschedule();
+      return;
+    }
+    this.#parts.stall?.clear();
+    this.#watch(this.#parts.connection?.());
   }
 
   #wasLost(): boolean {
@@ -101,8 +133,13 @@ export class Attachment {
       if (this.#closed) return;
       const givesUp = this.#parts.givesUp(error);
       this.#options.logger?.warn(`${this.#parts.subject}: could not be attached again`, { error, givesUp });
-      if (givesUp) this.#parts.failed(error);
-      else this.#schedule();
+      if (givesUp) {
+        this.#parts.stall?.clear();
+        this.#parts.failed(error);
+      } else {
+        this.#parts.stall?.set(toError(error));
+        this.#schedule();
+      }
     }
   }
 

@@ -34,6 +34,36 @@ const CERTIFICATE_CODES: Readonly<Record<string, ErrorCode>> = {
 const REFUSES_OURS =
   /^ERR_SSL_.*ALERT_(BAD_CERTIFICATE|UNSUPPORTED_CERTIFICATE|CERTIFICATE_(REVOKED|EXPIRED|UNKNOWN|REQUIRED)|UNKNOWN_CA|ACCESS_DENIED)$/;
 
+/** OpenSSL's codes for a first answer that is not a TLS record. */
+const NOT_TLS = /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/;
+const USE_PLAIN = "use pulsar:// or the broker's TLS port, usually 6651";
+const TLS_ALERT = 0x15;
+const TLS_MAJOR_VERSION = 3;
+
+/** Names the protocol of a server's first bytes, if it is a known one other than Pulsar's. */
+export function wrongProtocol(first: Buffer): string | undefined {
+  if (first.toString('latin1', 0, 4) === 'HTTP')
+    return 'this port speaks HTTP; use the broker port, usually 6650 (6651 with TLS)';
+  if (first[0] === TLS_ALERT && first[1] === TLS_MAJOR_VERSION) return 'this port speaks TLS; use pulsar+ssl://';
+  return undefined;
+}
+
+/** A TLS port may close a plain connection without an alert, which looks like a broker that is shutting down. */
+export function closedBeforeAnswer(usesTls: boolean): string {
+  return `the other side closed it without answering${usesTls ? '' : '; if this port expects TLS, use pulsar+ssl://'}`;
+}
+
+/** Like `socketError`, for an error during the TLS handshake. A plain broker port just closes the connection. */
+export function tlsHandshakeError(what: string, error: Error): TransportError {
+  const code = codeOf(error);
+  if (NOT_TLS.test(code)) return connectionLost(`${what}: this port does not speak TLS; ${USE_PLAIN}`, error);
+  if (code !== 'ECONNRESET') return socketError(what, error);
+  return connectionLost(
+    `${what}: closed during the TLS handshake; if this port does not speak TLS, ${USE_PLAIN}`,
+    error,
+  );
+}
+
 /** @param what e.g. `cannot connect to broker:6651`. */
 export function socketError(what: string, error: Error): TransportError {
   const code = codeOf(error);

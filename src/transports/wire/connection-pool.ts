@@ -1,17 +1,25 @@
 // The connections of one client, by broker: each is opened once and shared by all producers and consumers, and
 // forgotten when it closes.
+import { setMaxListeners } from 'node:events';
 import { connect as connectPlain } from 'node:net';
 import type { Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { TransportError, isClosed, toError } from '../../core/errors.js';
-import { socketError } from './connect-errors.js';
+import { socketError, tlsHandshakeError } from './connect-errors.js';
 import { Connection } from './connection.js';
 import { HostRotation } from './host-rotation.js';
+import type { ReachOptions } from './host-rotation.js';
+import { isFinal } from './repeat-passing.js';
 import { alreadyClosed, connectionLost } from './server-errors.js';
 import { hostPortText } from './service-url.js';
 import type { HostPort } from './service-url.js';
 import { tlsConnection } from './tls-options.js';
 import type { ResolvedWireOptions } from './wire-options.js';
+
+interface AskOptions extends ReachOptions {
+  /** The hosts of the cluster that a topic migrated to. @default those of the service URL */
+  readonly cluster?: readonly HostPort[] | undefined;
+}
 
 export class ConnectionPool {
   readonly #options: ResolvedWireOptions;
@@ -19,16 +27,35 @@ export class ConnectionPool {
   readonly #service: HostRotation;
   /** Gives up a connection that is being opened. */
   readonly #opening = new Set<(reason: Error) => void>();
-  #closed = false;
+  readonly #sockets = new Set<Socket>();
+  readonly #closing = new AbortController();
+  /** Aborts when the pool closes. */
+  readonly closed: AbortSignal = this.#closing.signal;
 
   constructor(options: ResolvedWireOptions) {
     this.#options = options;
-    this.#service = new HostRotation(options.serviceUrl.hosts, options.random);
+    this.#service = new HostRotation(options.serviceUrl.hosts, options.clock, options.random);
+    // Every producer and consumer listens.
+    setMaxListeners(0, this.closed);
   }
 
   /** A connection to one of the hosts of the service URL. @throws TransportError, see `HostRotation`. */
   toService(): Promise<Connection> {
     return this.#service.reach((host) => this.to(host));
+  }
+
+  /** Runs `ask` on a host of the service, and on the next host after a transient error. @throws TransportError */
+  async askService<T>(ask: (connection: Connection) => Promise<T>, { cluster, hedge }: AskOptions = {}): Promise<T> {
+    const hosts = cluster === undefined ? this.#service : new HostRotation(cluster, this.#options.clock, () => 0);
+    const askHost = async (host: HostPort): Promise<{ readonly answer: Promise<T> }> => {
+      const answer = ask(await this.to(host));
+      // A permanent error, such as a missing topic, is an answer: every host would give it.
+      await answer.catch((error: unknown) => {
+        if (!isFinal(error)) throw error;
+      });
+      return { answer };
+    };
+    return (await hosts.reach(askHost, { hedge })).answer;
   }
 
   /**
@@ -37,7 +64,7 @@ export class ConnectionPool {
    * broker's refusal.
    */
   to(physical: HostPort, proxyToBroker?: string): Promise<Connection> {
-    if (this.#closed) return Promise.reject(alreadyClosed('the wire client'));
+    if (this.closed.aborted) return Promise.reject(alreadyClosed('the wire client'));
     const key = `${hostPortText(physical)} ${proxyToBroker ?? ''}`;
     const known = this.#connections.get(key);
     if (known !== undefined) return known;
@@ -56,11 +83,17 @@ export class ConnectionPool {
 
   /** Also gives up what is being opened: a host that does not answer must not keep the client open. */
   async close(): Promise<void> {
-    this.#closed = true;
+    this.#closing.abort();
     const reason = alreadyClosed('the wire client');
     for (const giveUp of this.#opening) giveUp(reason);
     const opened = await Promise.allSettled(this.#connections.values());
     for (const result of opened) if (result.status === 'fulfilled') result.value.close(reason);
+  }
+
+  /** Like `close`, but discards unsent data, which would keep the socket to a frozen broker open. */
+  async destroy(): Promise<void> {
+    await this.close();
+    for (const socket of this.#sockets) socket.destroy();
   }
 
   /** Credentials that are kept may have become stale without anybody's knowing: then once more with fresh ones. */
@@ -76,12 +109,14 @@ export class ConnectionPool {
 
   async #openOnce(physical: HostPort, proxyToBroker: string | undefined): Promise<Connection> {
     const socket = await this.#connect(physical);
+    this.#sockets.add(socket);
+    socket.once('close', () => this.#sockets.delete(socket));
     const target = { physical, address: hostPortText(physical), proxyToBroker };
     const connection = new Connection(socket, target, this.#options);
     const giveUp = (reason: Error): void => connection.close(reason);
     this.#opening.add(giveUp);
     try {
-      if (this.#closed) giveUp(alreadyClosed('the wire client'));
+      if (this.closed.aborted) giveUp(alreadyClosed('the wire client'));
       await connection.handshake();
     } finally {
       this.#opening.delete(giveUp);
@@ -102,7 +137,8 @@ export class ConnectionPool {
         socket.destroy();
         reject(reason);
       };
-      const failed = (error: Error): void => giveUp(socketError(what, error));
+      const failed = (error: Error): void =>
+        giveUp(tls === undefined ? socketError(what, error) : tlsHandshakeError(what, error));
       const late = (): void => giveUp(connectionLost(`${what}: not within ${connectTimeoutMs} ms`));
       const timer = clock.setTimer(connectTimeoutMs, late);
       this.#opening.add(giveUp);

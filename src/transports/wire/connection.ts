@@ -5,7 +5,7 @@ import { PulseworkError, isClosed, isRefusedForGood, toError } from '../../core/
 import { VERSION } from '../../core/version.js';
 import { credentialsOf, withoutSecrets } from './authentication/credentials.js';
 import type { Credentials } from './authentication/credentials.js';
-import { socketError } from './connect-errors.js';
+import { closedBeforeAnswer, socketError, wrongProtocol } from './connect-errors.js';
 import { KeepAlive } from './keep-alive.js';
 import type { Command, CommandBody, CommandName } from './protocol/commands.js';
 import { FrameReader } from './protocol/frame-reader.js';
@@ -15,6 +15,7 @@ import { RequestTable } from './request-table.js';
 import { connectionLost, serverError } from './server-errors.js';
 import { advertisedHost, hostPortText, parseServiceUrl } from './service-url.js';
 import type { HostPort } from './service-url.js';
+import { SilenceWatch } from './silence-watch.js';
 import { SocketWriter } from './socket-writer.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 
@@ -87,6 +88,8 @@ export class Connection {
   readonly producers = new Map<number, ProducerSide>();
   readonly consumers = new Map<number, ConsumerSide>();
   readonly watchers = new Map<number, WatcherSide>();
+  readonly silence: SilenceWatch;
+  #hasAnswered = false;
   #features: BrokerFeatures = {};
   #maxMessageBytes = DEFAULT_MAX_MESSAGE_BYTES;
   readonly #options: ResolvedWireOptions;
@@ -128,10 +131,13 @@ export class Connection {
     this.#writer = new SocketWriter(socket, options.clock);
     this.#requests = new RequestTable(options.clock);
     this.#reader = new FrameReader(DEFAULT_MAX_MESSAGE_BYTES + FRAME_MARGIN_BYTES, (frame) => this.#frame(frame));
+    this.silence = new SilenceWatch(options.clock, target.proxyToBroker ?? target.address, () => this.send('PING', {}));
     this.closed = new Promise((resolve) => (this.#resolveClosed = resolve));
     socket.on('data', (chunk: Buffer) => this.#received(chunk));
     socket.on('error', (error) => this.#failed(socketError(`connection to ${target.address}`, error)));
-    socket.on('close', () => this.#lost('the other side closed it'));
+    socket.on('close', () =>
+      this.#lost(this.#hasAnswered ? 'the other side closed it' : closedBeforeAnswer(options.serviceUrl.tls)),
+    );
   }
 
   get isOpen(): boolean {
@@ -231,6 +237,7 @@ export class Connection {
     this.#writer.flush();
     this.#reason = reason;
     this.#keepAlive?.stop();
+    this.silence.stop();
     this.#closing.abort();
     this.#socket.destroySoon();
     this.#requests.failAll(passing(reason));
@@ -270,6 +277,10 @@ export class Connection {
   }
 
   #received(chunk: Buffer): void {
+    const mismatch = this.#hasAnswered ? undefined : wrongProtocol(chunk);
+    if (mismatch !== undefined) return this.#lost(mismatch);
+    this.#hasAnswered = true;
+    this.silence.heard();
     this.#keepAlive?.heard();
     try {
       this.#reader.push(chunk);

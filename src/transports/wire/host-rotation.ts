@@ -1,45 +1,84 @@
-// Several hosts that stand for one service: one at random is asked first, the next one when a host fails, and the one
-// that worked stays the first.
+// Several hosts that stand for one service. A random host is asked first, and the next one when a host fails or is slow.
+// The host that answered is asked first from then on.
 import { TransportError, toError } from '../../core/errors.js';
 import type { ErrorCode } from '../../core/errors.js';
+import type { Clock, Timer } from '../../ports/clock.js';
 import { hostPortText } from './service-url.js';
 import type { HostPort } from './service-url.js';
 
 /** What no other host can help with. */
 const OF_THIS_SIDE: readonly ErrorCode[] = ['ALREADY_CLOSED', 'CREDENTIALS_UNAVAILABLE'];
 
+/** How long a host may take before the next one is asked as well. */
+const HEDGE_AFTER_MS = 2_000;
+
+export interface ReachOptions {
+  /** False for work that must not run on two hosts at once. @default true */
+  readonly hedge?: boolean | undefined;
+}
+
 export class HostRotation {
   readonly #hosts: readonly HostPort[];
+  readonly #clock: Clock;
   #first: number;
 
   /** @param hosts at least one. @param random a number in [0, 1). */
-  constructor(hosts: readonly HostPort[], random: () => number) {
+  constructor(hosts: readonly HostPort[], clock: Clock, random: () => number) {
     this.#hosts = hosts;
+    this.#clock = clock;
     this.#first = Math.floor(random() * hosts.length) % hosts.length;
   }
 
   /**
-   * What `reach` gives for the first host that does not fail; each host is tried once. A host that refuses for good is
-   * passed over as well: it may be the only one that is set up wrongly.
-   * @throws TransportError that names what each host said, `retriable` when one of them failed for a passing reason.
+   * The first successful result of `reach`. A host with a permanent error is skipped too: it may be the only misconfigured one.
+   * While a slow host is awaited, hosts with a transient error are asked again.
+   * @throws TransportError with each host's error once all have failed, `retriable` if one of the errors is.
    */
-  async reach<T>(reach: (host: HostPort) => Promise<T>): Promise<T> {
-    const begin = this.#first;
-    const failures: { readonly host: HostPort; readonly error: TransportError }[] = [];
-    for (let tried = 0; tried < this.#hosts.length; tried++) {
-      const index = (begin + tried) % this.#hosts.length;
-      const host = this.#hosts[index] as HostPort;
-      try {
-        const reached = await reach(host);
-        this.#first = index;
-        return reached;
-      } catch (error) {
-        if (!(error instanceof TransportError) || OF_THIS_SIDE.includes(error.code)) throw error;
-        failures.push({ host, error });
+  async reach<T>(reach: (host: HostPort) => Promise<T>, { hedge = true }: ReachOptions = {}): Promise<T> {
+    const queue = [...this.#hosts.slice(this.#first), ...this.#hosts.slice(0, this.#first)];
+    const pending = new Map<HostPort, Promise<Attempt<T>>>();
+    const failures = new Map<HostPort, TransportError>();
+    let ended: Attempt<T> | undefined;
+    while (failures.size < this.#hosts.length) {
+      const [next] = queue;
+      // A new host is asked at once, a failed one only after a wait.
+      if (next !== undefined && (ended === undefined || !failures.has(next))) {
+        queue.shift();
+        pending.set(next, attempt(next, reach));
       }
+      ended = await this.#firstOf([...pending.values()], hedge && queue.length > 0);
+      if (ended === undefined) continue;
+      if ('value' in ended) {
+        this.#first = this.#hosts.indexOf(ended.host);
+        return ended.value;
+      }
+      const { host, error } = ended;
+      if (!(error instanceof TransportError) || OF_THIS_SIDE.includes(error.code)) throw error;
+      pending.delete(host);
+      failures.set(host, error);
+      if (error.retriable) queue.push(host);
     }
-    throw noneOf(failures.map(({ host, error }) => ({ host: hostPortText(host), error })));
+    throw noneOf([...failures].map(([host, error]) => ({ host: hostPortText(host), error })));
   }
+
+  /** Undefined when it is time to ask another host. */
+  #firstOf<T>(attempts: readonly Promise<T>[], hedge: boolean): Promise<T | undefined> {
+    if (!hedge) return Promise.race(attempts);
+    let timer: Timer | undefined;
+    const slow = new Promise<undefined>(
+      (resolve) => (timer = this.#clock.setTimer(HEDGE_AFTER_MS, () => resolve(undefined))),
+    );
+    return Promise.race([...attempts, slow]).finally(() => timer?.cancel());
+  }
+}
+
+type Attempt<T> = { readonly host: HostPort } & ({ readonly value: T } | { readonly error: unknown });
+
+function attempt<T>(host: HostPort, reach: (host: HostPort) => Promise<T>): Promise<Attempt<T>> {
+  return reach(host).then(
+    (value) => ({ host, value }),
+    (error: unknown) => ({ host, error }),
+  );
 }
 
 function noneOf(failures: readonly { readonly host: string; readonly error: TransportError }[]): Error {

@@ -2,14 +2,14 @@
 // a topic, so it comes before each attempt to attach to one.
 import { TransportError } from '../../core/errors.js';
 import { ConcurrencyLimit } from './concurrency-limit.js';
-import type { Connection } from './connection.js';
+import type { BrokerAddress, Connection } from './connection.js';
 import type { ConnectionPool } from './connection-pool.js';
 import type { Command, CommandBody } from './protocol/commands.js';
 import { repeatPassing } from './repeat-passing.js';
+import type { RetryOptions } from './repeat-passing.js';
 import { connectionLost, serverError } from './server-errors.js';
 import { advertisedHost, hostPortText } from './service-url.js';
 import type { HostPort } from './service-url.js';
-import type { ResolvedWireOptions } from './wire-options.js';
 
 type LookupBody = Omit<CommandBody<'LOOKUP'>, 'requestId'>;
 
@@ -20,12 +20,13 @@ const MAX_CONCURRENT_LOOKUPS = 50;
 
 export class Lookup {
   readonly #pool: ConnectionPool;
-  readonly #options: ResolvedWireOptions;
+  readonly #options: RetryOptions;
   /** Lookups under way by topic: equal ones share the answer. */
   readonly #underWay = new Map<string, Promise<Connection>>();
-  readonly #limit = new ConcurrencyLimit(MAX_CONCURRENT_LOOKUPS);
+  /** Per connection, so that requests to a silent broker do not delay those to other brokers. */
+  readonly #limits = new WeakMap<Connection, ConcurrencyLimit>();
 
-  constructor(pool: ConnectionPool, options: ResolvedWireOptions) {
+  constructor(pool: ConnectionPool, options: RetryOptions) {
     this.#pool = pool;
     this.#options = options;
   }
@@ -35,12 +36,12 @@ export class Lookup {
    * The broker may make a topic that does not exist. @throws TransportError TOPIC_NOT_FOUND, CONNECTION_LOST, ...
    */
   partitions(topic: string): Promise<number> {
-    return repeatPassing(() => this.#limit.run(() => this.#askPartitions(topic, true)), this.#options);
+    return repeatPassing(() => this.#pool.askService((host) => this.#askPartitions(host, topic, true)), this.#options);
   }
 
   /** The same, asked once, of a topic that is not to be made again where it was deleted. @throws TransportError */
   partitionsNow(topic: string): Promise<number> {
-    return this.#limit.run(() => this.#askPartitions(topic, false));
+    return this.#pool.askService((host) => this.#askPartitions(host, topic, false));
   }
 
   /**
@@ -51,52 +52,51 @@ export class Lookup {
     const key = [topic, ...(cluster ?? []).map(hostPortText)].join(' ');
     const known = this.#underWay.get(key);
     if (known !== undefined) return known;
-    const lookup = this.#limit.run(() => this.#find(topic, cluster)).finally(() => this.#underWay.delete(key));
+    const lookup = this.#pool
+      .askService((host) => this.#find(host, topic), { cluster })
+      .then(({ physical, proxyToBroker }) => this.#pool.to(physical, proxyToBroker))
+      .finally(() => this.#underWay.delete(key));
     this.#underWay.set(key, lookup);
     return lookup;
   }
 
-  async #askPartitions(topic: string, create: boolean): Promise<number> {
-    const connection = await this.#pool.toService();
+  #limited(connection: Connection, request: () => Promise<Command>): Promise<Command> {
+    const limit = this.#limits.get(connection) ?? new ConcurrencyLimit(MAX_CONCURRENT_LOOKUPS);
+    this.#limits.set(connection, limit);
+    return limit.run(request);
+  }
+
+  #askOwner(connection: Connection, body: LookupBody): Promise<Command> {
+    return this.#limited(connection, () => connection.request('LOOKUP', body, body.topic));
+  }
+
+  async #askPartitions(connection: Connection, topic: string, create: boolean): Promise<number> {
     // Brokers that do not know the field would take it for a wish to create.
     const only = !create && connection.features.supportsGetPartitionedMetadataWithoutAutoCreation === true;
     const body = only ? { topic, metadataAutoCreationEnabled: false } : { topic };
-    const answer = await connection.request('PARTITIONED_METADATA', body, topic);
+    const answer = await this.#limited(connection, () => connection.request('PARTITIONED_METADATA', body, topic));
     if (answer.name !== 'PARTITIONED_METADATA_RESPONSE') throw unexpected(topic, answer.name);
     if (answer.body.response === 1) throw serverError(`partitions of ${topic}`, 0, answer.body.message);
     return answer.body.partitions ?? 0;
   }
 
-  async #find(topic: string, cluster: readonly HostPort[] | undefined): Promise<Connection> {
-    let asked: Connection = await (cluster === undefined ? this.#pool.toService() : this.#toOneOf(cluster));
+  async #find(first: Connection, topic: string): Promise<BrokerAddress> {
+    let asked = first;
     let authoritative = false;
     for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects++) {
       const { listenerName } = this.#options;
       const body: LookupBody = { topic, authoritative, advertisedListenerName: listenerName };
-      const answer: Command = await asked.request('LOOKUP', body, topic);
+      const answer: Command = await this.#askOwner(asked, body);
       if (answer.name !== 'LOOKUP_RESPONSE') throw unexpected(topic, answer.name);
       const { response, message } = answer.body;
       if (response === 2) throw serverError(`LOOKUP of ${topic}`, 0, message);
       const broker = this.#brokerOf(topic, answer.body);
-      if (response === 1) return this.#connect(asked, broker, answer.body.proxyThroughServiceUrl === true);
+      if (response === 1) return this.#route(asked, broker, answer.body.proxyThroughServiceUrl === true);
       authoritative = answer.body.authoritative === true;
       asked = await this.#pool.to(broker);
     }
     const text = `LOOKUP of ${topic}: more than ${MAX_REDIRECTS} redirects`;
     throw new TransportError('CONNECTION_LOST', text, { retriable: true });
-  }
-
-  /** @throws TransportError of the last host tried. */
-  async #toOneOf(hosts: readonly HostPort[]): Promise<Connection> {
-    let failure: unknown;
-    for (const host of hosts) {
-      try {
-        return await this.#pool.to(host);
-      } catch (error) {
-        failure = error;
-      }
-    }
-    throw failure;
   }
 
   #brokerOf(topic: string, { brokerServiceUrl, brokerServiceUrlTls }: CommandBody<'LOOKUP_RESPONSE'>): HostPort {
@@ -108,10 +108,11 @@ export class Lookup {
   }
 
   /** Through the proxy that was asked where the broker says so, unless that "proxy" is the broker itself. */
-  async #connect(asked: Connection, broker: HostPort, throughProxy: boolean): Promise<Connection> {
+  async #route(asked: Connection, broker: HostPort, throughProxy: boolean): Promise<BrokerAddress> {
     const address = hostPortText(broker);
-    if (!throughProxy || asked.target.address === address) return this.#pool.to(broker);
-    return this.#pool.to(asked.target.physical, address);
+    if (!throughProxy || asked.target.address === address) return { physical: broker, proxyToBroker: undefined };
+    // Connecting here lets the next proxy take over if this one cannot reach the broker.
+    return (await this.#pool.to(asked.target.physical, address)).target;
   }
 }
 

@@ -2,7 +2,13 @@
 // has too many requests. Every first attempt of the client goes through here, so all of them have one time limit.
 import { exponentialBackoff } from '../../core/backoff.js';
 import { TransportError } from '../../core/errors.js';
+import { alreadyClosed } from './server-errors.js';
 import type { ResolvedWireOptions } from './wire-options.js';
+
+export interface RetryOptions extends ResolvedWireOptions {
+  /** Aborts when the client has closed its connections. Ends every wait for a retry. */
+  readonly closed?: AbortSignal | undefined;
+}
 
 /** The wait before each further attempt; grows with `failures`, the attempts that failed so far. */
 export function reconnectWaits(options: ResolvedWireOptions): (failures: number) => number {
@@ -21,7 +27,7 @@ export function isFinal(error: unknown): boolean {
  */
 export async function repeatPassing<T>(
   attempt: () => Promise<T>,
-  options: ResolvedWireOptions,
+  options: RetryOptions,
   givesUp: (error: unknown) => boolean = isFinal,
 ): Promise<T> {
   const { clock, operationTimeoutMs } = options;
@@ -33,7 +39,22 @@ export async function repeatPassing<T>(
     } catch (error) {
       const waitMs = waits(failures);
       if (givesUp(error) || clock.now() + waitMs > deadlineMs) throw error;
-      await new Promise<void>((resolve) => clock.setTimer(waitMs, resolve));
+      await wait(waitMs, options);
     }
   }
+}
+
+function wait(delayMs: number, { clock, closed }: RetryOptions): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => {
+      timer.cancel();
+      reject(alreadyClosed('the wire client'));
+    };
+    const timer = clock.setTimer(delayMs, () => {
+      closed?.removeEventListener('abort', abort);
+      resolve();
+    });
+    if (closed?.aborted === true) abort();
+    else closed?.addEventListener('abort', abort, { once: true });
+  });
 }

@@ -3,6 +3,7 @@
 // broker does not watch at all.
 import { TransportError, toError } from '../../core/errors.js';
 import type { Timer } from '../../ports/clock.js';
+import { StallSlot } from '../../ports/stall-slot.js';
 import { Attachment } from './attachment.js';
 import type { Connection, WatcherSide } from './connection.js';
 import { withJitter } from './partition-growth.js';
@@ -48,7 +49,9 @@ export class TopicList implements WatcherSide {
     this.#id = context.nextId();
     const parts = {
       subject: `list of topics for pattern ${pattern.text}`,
-      attach: () => this.#attach(),
+      attach: () => context.pool.askService((host) => this.#attach(host), { hedge: false }),
+      stall: new StallSlot(context.reports, { kind: 'connection' }),
+      connection: () => this.#connection,
       givesUp: () => false,
       failed: () => undefined,
     };
@@ -74,9 +77,9 @@ export class TopicList implements WatcherSide {
     this.#take(updated([...this.#topics], update));
   }
 
-  detached(): void {
+  detached(reason: Error): void {
     this.#connection = undefined;
-    this.#attachment.lost();
+    this.#attachment.lost(reason);
   }
 
   close(): void {
@@ -86,8 +89,8 @@ export class TopicList implements WatcherSide {
     if (this.#connection !== undefined) this.#leave(this.#connection);
   }
 
-  async #attach(): Promise<void> {
-    const connection = await this.#context.pool.toService();
+  async #attach(connection: Connection): Promise<void> {
+    if (this.#connection !== undefined) this.#leave(this.#connection);
     this.#checkOpen();
     const { domain } = this.#pattern;
     // Brokers watch what is stored, nothing else.
@@ -173,7 +176,7 @@ export class TopicList implements WatcherSide {
 
   async #askAgain(): Promise<void> {
     try {
-      await this.#ask(await this.#context.pool.toService());
+      await this.#context.pool.askService((host) => this.#ask(host), { hedge: false });
     } catch (error) {
       const { logger } = this.#context.options;
       logger?.warn(`topics for pattern ${this.#pattern.text} are looked for again later: ${toError(error).message}`);

@@ -2,7 +2,7 @@
 // touched: who publishes encodes them, and who receives decodes them.
 import { describeValue } from '../../core/errors.js';
 import type { OptionChecker } from '../../core/options.js';
-import type { ConnectionPool } from './connection-pool.js';
+import type { Connection } from './connection.js';
 import type { SchemaData } from './protocol/schema-commands.js';
 import { SERVER_ERROR, connectionLost, serverError } from './server-errors.js';
 
@@ -55,8 +55,7 @@ export function schemaData(schema: WireSchema | undefined): SchemaData | undefin
 }
 
 /** The newest schema of a topic; undefined when it has none. @param topic full name. @throws TransportError */
-export async function askSchema(pool: ConnectionPool, topic: string): Promise<TopicSchema | undefined> {
-  const connection = await pool.toService();
+export async function askSchema(connection: Connection, topic: string): Promise<TopicSchema | undefined> {
   const answer = await connection.request('GET_SCHEMA', { topic }, topic);
   if (answer.name !== 'GET_SCHEMA_RESPONSE') throw connectionLost(`GET_SCHEMA of ${topic}: answered ${answer.name}`);
   const { errorCode, errorMessage, schema, schemaVersion } = answer.body;

@@ -117,7 +117,7 @@ export class WireClient {
     this.#checkOpen();
     const full = fullTopicName(topic);
     const { options, pool } = this.#context;
-    return repeatPassing(() => askSchema(pool, full), options);
+    return repeatPassing(() => pool.askService((host) => askSchema(host, full)), options);
   }
 
   /**
@@ -138,6 +138,11 @@ export class WireClient {
     await Promise.all([...this.#open].map((opened) => opened.close()));
     await this.#context.pool.close();
     this.#context.options.logger?.close();
+  }
+
+  /** Closes at once, without waiting for the broker. Pending calls fail, and a pending `close()` resolves. */
+  destroy(): void {
+    void Promise.allSettled([this.close(), this.#context.pool.destroy()]);
   }
 
   async #attach(resolved: ResolvedSubscription): Promise<WireSubscription> {

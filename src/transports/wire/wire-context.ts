@@ -3,11 +3,12 @@ import { TransportReports } from '../../system/transport-reports.js';
 import { ConnectionPool } from './connection-pool.js';
 import { Lookup } from './lookup.js';
 import { PendingBytes } from './pending-message.js';
+import type { RetryOptions } from './repeat-passing.js';
 import { limitedLog } from './wire-log.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 
 export interface WireContext {
-  readonly options: ResolvedWireOptions;
+  readonly options: RetryOptions;
   readonly reports: TransportReports;
   readonly pool: ConnectionPool;
   readonly lookup: Lookup;
@@ -19,8 +20,9 @@ export interface WireContext {
 
 export function createWireContext(given: ResolvedWireOptions): WireContext {
   const reports = new TransportReports(given.clock, given.logger);
-  const options = { ...given, logger: given.logger ?? limitedLog(reports.logger, given.clock) };
-  const pool = new ConnectionPool(options);
+  const logger = given.logger ?? limitedLog(reports.logger, given.clock);
+  const pool = new ConnectionPool({ ...given, logger });
+  const options = { ...given, logger, closed: pool.closed };
   let lastId = 0;
   return {
     options,

@@ -24,6 +24,8 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
 
 /** Who awaits one receipt must not wait for others, and any subscription may turn out to share messages by key. */
 const PUBLISHER_OPTIONS = { batching: { maxDelayMs: 0, byKey: true } } as const;
+/** For dead letters and retry letters that exceed the broker's size limit. */
+const CHUNKING_OPTIONS = { batching: false, chunking: true, compression: 'zlib' } as const;
 
 /** A transport on real Pulsar. Nothing is connected before it is needed. @throws ConfigurationError. */
 export function wire(options: WireOptions): WireTransport {
@@ -50,8 +52,12 @@ export class WireTransport implements Transport {
     return this.client.openSubscription(pattern === undefined ? { ...spec, topics } : { ...spec, pattern });
   }
 
-  publisher(topic: string, { initialSubscription, producerName }: PublisherRequest = {}): Promise<Publisher> {
-    return this.client.publisher(topic, { ...PUBLISHER_OPTIONS, initialSubscription, producerName });
+  publisher(
+    topic: string,
+    { initialSubscription, producerName, chunking }: PublisherRequest & { chunking?: boolean | undefined } = {},
+  ): Promise<Publisher> {
+    const options = chunking === true ? CHUNKING_OPTIONS : PUBLISHER_OPTIONS;
+    return this.client.publisher(topic, { ...options, initialSubscription, producerName });
   }
 
   newTransaction(options?: TransactionOptions): Promise<Transaction> {
@@ -60,6 +66,10 @@ export class WireTransport implements Transport {
 
   observe(observer: TransportObserver): void {
     this.client.observe(observer);
+  }
+
+  destroy(): void {
+    this.client.destroy();
   }
 
   close(): Promise<void> {
