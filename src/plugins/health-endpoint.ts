@@ -37,7 +37,7 @@ const METRICS_LIMIT_MS = seconds(10);
 
 /**
  * `/livez`: 200 while the process answers. `/readyz`: 200 while the runtime takes messages; 503 with the reasons while it
- * drains or a subscription is degraded. A pause is no reason: what pauses goes on by itself or by whoever asked for it.
+ * drains, is stalled, or has a degraded subscription. A pause requested by the operator does not fail readiness.
  * Before everything is open nothing listens, and a probe finds no server. The start fails with START_FAILED when the
  * address cannot be had. Whoever can reach it can use up its connections: expose it to the network of the probes only.
  * @throws ConfigurationError on an option that is unknown or wrong.
@@ -181,11 +181,15 @@ class HttpHealthEndpoint implements HealthEndpoint {
 
   #readiness(): Answer {
     const subscriptions = this.#runtime?.health() ?? [];
+    const stalls = this.#runtime?.stalls?.() ?? [];
+    const otherCauses = new Set(stalls.map(({ reason }) => reason));
+    for (const { reason = '' } of subscriptions) otherCauses.delete(reason);
     // Whoever is told of it first: this plugin, or the subscriptions.
     const drains = this.#draining || subscriptions.some(({ state }) => state === 'draining');
     const reasons = [
       ...(drains ? ['the runtime drains'] : []),
       ...subscriptions.flatMap((subscription) => unreadyBecause(subscription) ?? []),
+      ...otherCauses,
     ];
     const status = reasons.length === 0 ? 'ready' : 'not-ready';
     return json(reasons.length === 0 ? 200 : 503, { status, reasons, subscriptions });

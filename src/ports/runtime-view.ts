@@ -40,7 +40,7 @@ export interface SubscriptionHealth {
   readonly subscription: string;
   /** Full names; of a pattern, the topics that it is connected to now. */
   readonly topics: readonly string[];
-  /** `degraded`: it works on, but something needs a person; see `reason` and `pausedBy`. */
+  /** `degraded`: it is stalled or needs manual intervention; see `reason` and `pausedBy`. */
   readonly state: 'running' | 'paused' | 'degraded' | 'draining';
   /** Why it is `degraded`; or why nothing comes any more, although nothing is wrong. */
   readonly reason: string | undefined;
@@ -97,7 +97,15 @@ export interface OutboxHealth {
 }
 
 /** A condition that has stopped progress for at least 5 seconds. */
-export interface StallHealth extends Omit<Stall, 'error'> {
+export interface StallHealth extends Omit<Stall, 'kind' | 'error'> {
+  /**
+   * A kind of `Stall`, or one that only the runtime detects. Later versions may add kinds.
+   * - `paused`: a subscription is paused for any reason except `operator`.
+   * - `slow-call`: a call to the transport or a store has not returned for 8 seconds.
+   */
+  readonly kind: Stall['kind'] | 'paused' | 'slow-call';
+  /** Name of the affected handler, if known. */
+  readonly handler?: string | undefined;
   /** The most recent cause. */
   readonly reason: string;
   /** Milliseconds since the condition was detected. */

@@ -1,7 +1,19 @@
 // Reports the repeated failures of one operation as a single stall, from the first failure to the next success.
-import type { Stall, TransportObserver } from './transport.js';
+import type { StallHealth } from './runtime-view.js';
+import type { Stall } from './transport.js';
 
-export type StallReporter = Pick<TransportObserver, 'stalled'>;
+/** A `Stall` with the additions that only the runtime's own parts use. */
+export interface RuntimeStall extends Omit<Stall, 'kind'>, Pick<StallHealth, 'kind' | 'handler'> {
+  /** Replaces the default grace period. */
+  readonly graceMs?: number | undefined;
+  /** Not reported while the transport reports the same stall, because the transport knows the cause. */
+  readonly fallback?: boolean | undefined;
+}
+
+export interface StallReporter<S = Stall> {
+  /** See `TransportObserver.stalled`. */
+  stalled(stall: S): () => void;
+}
 
 export class StallSlot {
   readonly #reporter: StallReporter;

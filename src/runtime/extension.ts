@@ -1,7 +1,7 @@
 // What a layer on top of the runtime adds to one that runs: handlers of its own, and a share in its end. Not for users: they
 // give their handlers to `Runtime.start`.
 import type { GlobalGuard } from '../ports/global-guard.js';
-import type { StallReporter } from '../ports/stall-slot.js';
+import type { RuntimeStall, StallReporter } from '../ports/stall-slot.js';
 import type { RuntimeOptions } from './runtime-options.js';
 import type { ResolvedRuntimeOptions } from './runtime-options.js';
 import type { Publishers } from './publishers.js';
@@ -16,6 +16,8 @@ export interface RuntimeExtension {
   interrupt(reason: Error): void;
   /** When nothing runs any more, before the publishers are closed. */
   close(): Promise<void>;
+  /** At the very end: fails the calls that `close` still waits for, and leaves no timer. */
+  destroy(): void;
 }
 
 /** What it gets of the runtime. */
@@ -23,7 +25,7 @@ export interface ExtensionGround {
   readonly options: ResolvedRuntimeOptions;
   readonly publishers: Publishers;
   readonly telemetry: TelemetryHost;
-  readonly stalls: StallReporter;
+  readonly stalls: StallReporter<RuntimeStall>;
   readonly globalGuard: GlobalGuard;
   readonly fullName: (name: string) => string;
 }

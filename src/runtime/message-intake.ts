@@ -14,6 +14,7 @@ export interface MessageIntakeOptions {
   readonly handler: string;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly onReceiveFailed?: ((error: Error) => void) | undefined;
   readonly onMessage: (message: ReceivedMessage) => void;
 }
 
@@ -55,12 +56,11 @@ export class MessageIntake {
   }
 
   #receiveNow(): void {
-    const { subscription, handler, clock, logger } = this.#options;
+    const { subscription } = this.#options;
     const { signal } = this.#end;
     subscription.receive(signal).then(
       (message) => this.#received(message),
-      async (error: unknown) =>
-        this.#received(await receiveAgain(error, { subscription, signal, handler, clock, logger })),
+      async (error: unknown) => this.#received(await receiveAgain(error, { ...this.#options, signal })),
     );
   }
 

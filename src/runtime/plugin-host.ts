@@ -12,6 +12,7 @@ import type { RuntimeControl } from '../ports/runtime-view.js';
 import type { SettlementReport } from '../ports/telemetry.js';
 import { startFailed } from './lifecycle.js';
 import { NextCall } from './next-call.js';
+import type { Shutdown } from './shutdown.js';
 
 type Run = (delivery: Delivery) => Outcome | Promise<Outcome>;
 type Publish = (request: PublishRequest) => Promise<void>;
@@ -142,26 +143,29 @@ export class PluginHost {
    * In reverse: each when the one before has ended or has used up its share of the time that is left, so that one that
    * hangs costs no other its turn. Then waits for all, until the time is over.
    */
-  async close(): Promise<void> {
-    await this.#closeHooks();
+  async close(shutdown: Shutdown): Promise<void> {
+    await this.#closeHooks(shutdown);
     const held =
       'aroundPublish of a plugin had not ended when the runtime closed; whether the message was sent is unknown';
     for (const giveUp of this.#publishing) giveUp(new PulseworkError('ALREADY_CLOSED', held));
   }
 
-  async #closeHooks(): Promise<void> {
-    const endMs = this.#clock.now() + this.#closeLimitMs;
+  async #closeHooks({ forced, abandoned }: Shutdown): Promise<void> {
+    const startMs = this.#clock.now();
+    const endMs = startMs + this.#closeLimitMs;
     const over = new AbortController();
     const open = new Map<Plugin, Promise<void>>();
     for (const [i, plugin] of this.#started.toReversed().entries()) {
       const closing = this.#containAsync(plugin, 'onClose', () => plugin.onClose?.(over.signal));
       open.set(plugin, closing);
       void closing.then(() => open.delete(plugin));
-      await endsWithin(this.#clock, closing, (endMs - this.#clock.now()) / (this.#started.length - i));
+      await endsWithin(this.#clock, closing, (endMs - this.#clock.now()) / (this.#started.length - i), forced);
     }
-    if (await endsWithin(this.#clock, Promise.all(open.values()), endMs - this.#clock.now())) return;
+    if (await endsWithin(this.#clock, Promise.all(open.values()), endMs - this.#clock.now(), abandoned)) return;
     for (const plugin of open.keys()) this.#warnOfHanging(plugin, 'onClose');
-    over.abort(new PulseworkError('CALL_TIMED_OUT', `plugins had ${this.#closeLimitMs} ms to close, all together`));
+    over.abort(
+      new PulseworkError('CALL_TIMED_OUT', `plugins had ${this.#clock.now() - startMs} ms to close, all together`),
+    );
   }
 
   /** A start has no time limit: a plugin may load what takes long. */

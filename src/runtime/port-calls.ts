@@ -2,20 +2,34 @@
 // caller repeats the call. A late answer is ignored.
 import { PulseworkError, toError } from '../core/errors.js';
 import type { Clock } from '../ports/clock.js';
-import type { StallReporter } from '../ports/stall-slot.js';
+import type { RuntimeStall, StallReporter } from '../ports/stall-slot.js';
+import type { Deadline } from './deadlines.js';
 import { Deadlines } from './deadlines.js';
+import { OperationStalls } from './operation-stalls.js';
+
+/** A call that takes longer is reported as a stall. */
+const SLOW_CALL_MS = 8_000;
+/** How long the stall of a timed-out call waits for a retry or a late answer. */
+const RETRY_WITHIN_MS = 60_000;
 
 export class PortCalls {
   /** Where callers report a port that keeps failing. */
   readonly stalls: StallReporter;
-  readonly #deadlines: Deadlines;
+  /** The timeout has two stages, so that a fast call costs only one deadline. */
+  readonly #untilSlow: Deadlines;
+  readonly #untilTimeout: Deadlines;
+  readonly #slowCalls: OperationStalls;
   readonly #timeoutMs: number;
 
   #closed = false;
 
-  constructor(clock: Clock, timeoutMs: number, stalls: StallReporter) {
+  constructor(clock: Clock, timeoutMs: number, stalls: StallReporter<RuntimeStall>) {
     this.stalls = stalls;
-    this.#deadlines = new Deadlines(clock, timeoutMs);
+    const slowMs = Math.min(SLOW_CALL_MS, timeoutMs);
+    this.#untilSlow = new Deadlines(clock, slowMs);
+    this.#untilTimeout = new Deadlines(clock, timeoutMs - slowMs);
+    const scope = { kind: 'slow-call', graceMs: SLOW_CALL_MS - slowMs } as const;
+    this.#slowCalls = new OperationStalls({ clock, stalls, scope, expiryMs: RETRY_WITHIN_MS });
     this.#timeoutMs = timeoutMs;
   }
 
@@ -23,9 +37,10 @@ export class PortCalls {
   run<T>(what: string, call: () => Promise<T>): Promise<T> {
     if (this.#closed) return Promise.reject(this.#over(what));
     return new Promise<T>((resolve, reject) => {
-      const deadline = this.#deadlines.add(() => reject(this.#closed ? this.#over(what) : this.#timedOut(what)));
+      let deadline: Deadline = this.#untilSlow.add(() => (deadline = this.#awaitSlowCall(what, reject)));
       const answered = (settle: () => void): void => {
         deadline.remove();
+        this.#slowCalls.clear(what);
         settle();
       };
       try {
@@ -47,7 +62,25 @@ export class PortCalls {
   /** No call is made or times out any more: what is still unsettled is back at the broker. */
   close(): void {
     this.#closed = true;
-    this.#deadlines.expireAll();
+    this.#slowCalls.close();
+    this.#untilSlow.expireAll();
+    this.#untilTimeout.expireAll();
+  }
+
+  /** Reports the call as a stall and starts the rest of its timeout. */
+  #awaitSlowCall(what: string, reject: (error: Error) => void): Deadline {
+    const error = new Error(`${what} is not getting an answer; check the broker or store behind it`);
+    let release: (() => void) | undefined = this.#slowCalls.hanging(what, error);
+    const remove = (): void => {
+      timeout.remove();
+      release?.();
+      release = undefined;
+    };
+    const timeout = this.#untilTimeout.add(() => {
+      remove();
+      reject(this.#closed ? this.#over(what) : this.#timedOut(what));
+    });
+    return { remove };
   }
 
   #over(what: string): PulseworkError {

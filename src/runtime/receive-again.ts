@@ -6,7 +6,7 @@ import type { Logger } from '../ports/logger.js';
 import type { Subscription } from '../ports/transport.js';
 
 /** Long enough not to spin, short enough to go on soon after a reconnect. */
-const RECEIVE_AGAIN_MS = 1_000;
+export const RECEIVE_AGAIN_MS = 1_000;
 
 export interface ReceiveContext {
   readonly subscription: Pick<Subscription, 'receive'>;
@@ -15,6 +15,7 @@ export interface ReceiveContext {
   readonly handler: string;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly onReceiveFailed?: ((error: Error) => void) | undefined;
 }
 
 /** @returns the next message; undefined once the subscription is closed or `signal` aborted. */
@@ -23,6 +24,7 @@ export async function receiveAgain(failure: unknown, context: ReceiveContext): P
   let error = toError(failure);
   while (!signal.aborted && !isClosed(error)) {
     logger.warn('receiving failed', { handler, againInMs: RECEIVE_AGAIN_MS, error });
+    context.onReceiveFailed?.(error);
     await waited(context);
     try {
       return await subscription.receive(signal);

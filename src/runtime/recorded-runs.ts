@@ -9,6 +9,7 @@ import type { Clock } from '../ports/clock.js';
 import type { Logger } from '../ports/logger.js';
 import type { DeliveryRecord } from './delivery-record.js';
 import type { HandlerPlan } from './handler-plan.js';
+import type { OperationStalls } from './operation-stalls.js';
 import type { PortCalls } from './port-calls.js';
 import type { Disposition } from './settler.js';
 import { NOT_NOW } from './settler.js';
@@ -16,12 +17,13 @@ import type { Pass, SuspectGate } from './suspects.js';
 import { gateOf } from './suspects.js';
 
 /** A store that fails keeps handlers from running: long enough not to flood it, short enough to go on soon. */
-const STORE_AGAIN_MS = 5_000;
+export const STORE_AGAIN_MS = 5_000;
 
 export interface RecordedRunsOptions {
   readonly store: AttemptStore;
   readonly plan: HandlerPlan;
   readonly calls: PortCalls;
+  readonly stalls: OperationStalls;
   readonly clock: Clock;
   readonly logger: Logger;
   /** False once the runtime drains or stands still, or the connection of the message is gone. */
@@ -52,8 +54,9 @@ export class RecordedRuns {
     try {
       const found = store.find(key);
       known = found instanceof Promise ? await this.#options.calls.run('reading an attempt', () => found) : found;
+      this.#options.stalls.clear('find');
     } catch (error) {
-      return this.#notRecorded(record, error);
+      return this.#notRecorded(record, 'find', error);
     }
     if (known !== undefined) {
       const { attempts, notBeforeMs = 0, deaths } = known;
@@ -93,8 +96,9 @@ export class RecordedRuns {
     const { store, calls } = this.#options;
     try {
       await calls.run('recording an attempt', () => store.begin(key, { attempt: record.attempt, alone }));
+      this.#options.stalls.clear('begin');
     } catch (error) {
-      return this.#notRecorded(record, error);
+      return this.#notRecorded(record, 'begin', error);
     }
     const disposition = this.#options.mayStart(record) ? await run() : NOT_NOW;
     const written = this.#writeEnd(record, disposition);
@@ -104,8 +108,9 @@ export class RecordedRuns {
   }
 
   /** Without its start written down the handler must not run: its death would not be counted. */
-  #notRecorded(record: DeliveryRecord, error: unknown): Disposition {
-    const { logger, plan, store } = this.#options;
+  #notRecorded(record: DeliveryRecord, call: 'find' | 'begin', error: unknown): Disposition {
+    const { logger, plan, store, stalls } = this.#options;
+    stalls.failed(call, toError(error));
     const fields = { ...record.lineFields(plan.name), store: store.name, againInMs: STORE_AGAIN_MS };
     logger.error('an attempt could not be recorded; the handler does not run', { ...fields, error: toError(error) });
     return { kind: 'keep', delayMs: STORE_AGAIN_MS, outage: undefined };

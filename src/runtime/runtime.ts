@@ -27,6 +27,7 @@ import { Publishers } from './publishers.js';
 import type { RuntimeOptions } from './runtime-options.js';
 import type { TransactionWork } from './runtime-transactions.js';
 import { RuntimeTransactions } from './runtime-transactions.js';
+import { Shutdown } from './shutdown.js';
 import type { StartPlan } from './start-checks.js';
 import { planMore, planStart } from './start-checks.js';
 import type { SubscriptionHandle } from './subscription-handle.js';
@@ -72,8 +73,7 @@ export class Runtime {
   readonly #relay: OutboxRelay | undefined;
   #settleClosed!: { resolve: () => void; reject: (error: Error) => void };
   #draining: Promise<DrainReport> | undefined;
-  /** Ends the wait of a drain under way. */
-  #hurry: (() => void) | undefined;
+  #shutdown: Shutdown | undefined;
   #fatal: Error | undefined;
 
   private constructor(plan: StartPlan, resolver: HandlerResolver | undefined) {
@@ -162,7 +162,8 @@ export class Runtime {
 
   /**
    * Takes no more messages, lets handlers finish until the deadline, gives back the rest uncounted, closes. Never
-   * unsubscribes. Calling it again gives the same promise.
+   * unsubscribes. Returns within the deadline plus 2 s, even if a broker, store or plugin does not answer.
+   * Calling it again gives the same promise.
    * @param options.deadlineMs milliseconds; `Infinity` for no limit. @default the runtime's `drainDeadlineMs`
    */
   drain(options: { readonly deadlineMs?: number | undefined } = {}): Promise<DrainReport> {
@@ -183,7 +184,7 @@ export class Runtime {
   /** Drains without waiting: running handlers are interrupted at once, also when a drain is under way already. */
   close(): Promise<DrainReport> {
     if (this.#draining === undefined) return this.drain({ deadlineMs: 0 });
-    this.#hurry?.();
+    this.#shutdown?.hurry();
     return this.#draining;
   }
 
@@ -202,7 +203,8 @@ export class Runtime {
       this.#telemetry.start(control);
       await this.#plugins.start(control);
     } catch (error) {
-      await this.#closeAll();
+      const { clock, logger, drainDeadlineMs } = this.#plan.options;
+      await this.#closeAll(new Shutdown(clock, logger, drainDeadlineMs));
       this.#lifecycle.move('failed');
       this.#settleClosed.reject(toError(error));
       throw error;
@@ -329,6 +331,8 @@ export class Runtime {
   async #drain(deadlineMs: number): Promise<DrainReport> {
     const { clock, logger } = this.#plan.options;
     logger.info('runtime drains', { deadlineMs });
+    const shutdown = new Shutdown(clock, logger, deadlineMs);
+    this.#shutdown = shutdown;
     this.#telemetry.drain();
     const handled = Promise.all([
       this.#plugins.drain(),
@@ -337,8 +341,7 @@ export class Runtime {
     ]);
     // Afterwards: what the last handlers added may still go.
     const quiet = handled.then(() => Promise.all([this.#transactions.idle(), this.#relay?.drain()]));
-    const hurried = new Promise<void>((resolve) => (this.#hurry = resolve));
-    const complete = await endsWithin(clock, quiet, deadlineMs, hurried);
+    const complete = await endsWithin(clock, quiet, Infinity, shutdown.deadline);
     if (!complete) {
       const reason = new PulseworkError(
         'DRAIN_DEADLINE_PASSED',
@@ -351,7 +354,7 @@ export class Runtime {
     const stillRunning = this.#runners.filter((runner) => runner.running > 0).map(({ plan }) => plan.name);
     if (stillRunning.length > 0)
       logger.warn('handlers had not ended when the runtime closed', { handlers: stillRunning });
-    await this.#closeAll();
+    await this.#closeAll(shutdown);
     this.#finish();
     return { complete, stillRunning };
   }
@@ -364,35 +367,35 @@ export class Runtime {
   }
 
   /** Closes what is open, in the reverse order of opening. What fails to close is logged and passed over. */
-  async #closeAll(): Promise<void> {
-    const { transport } = this.#plan.options;
+  async #closeAll(shutdown: Shutdown): Promise<void> {
+    const { transport, attemptStore, clock } = this.#plan.options;
+    const closePort = (port: string, close: () => Promise<void>): Promise<boolean> =>
+      shutdown.close(port, () => this.#calls.run(`closing the ${port}`, close));
     this.#stalls.close();
     await Promise.all(
       this.#runners.map((runner) =>
-        this.#closing(`subscription ${runner.plan.spec.subscription}`, () => runner.close()),
+        shutdown.close(`subscription ${runner.plan.spec.subscription}`, () => runner.close()),
       ),
     );
-    await Promise.all(this.#extensions.map((extension) => this.#closing('extension', () => extension.close())));
+    await Promise.all(this.#extensions.map((extension) => shutdown.close('extension', () => extension.close())));
     // Past the deadline what is on its way is not waited for: the next leader publishes it again.
-    if (this.#relay !== undefined) await endsWithin(this.#plan.options.clock, this.#relay.drain(), ABORT_GRACE_MS);
-    await this.#closing('publishers', () => this.#publishers.close());
-    await this.#closing('transport', () => this.#calls.run('closing the transport', () => transport.close()));
-    const { attemptStore } = this.#plan.options;
-    if (attemptStore !== undefined)
-      await this.#closing('attempt store', () =>
-        this.#calls.run('closing the attempt store', () => attemptStore.close()),
-      );
-    await this.#closing('resolver', () => this.#calls.run('closing the resolver', () => this.#resolver.close()));
-    await this.#plugins.close();
+    if (this.#relay !== undefined) await endsWithin(clock, this.#relay.drain(), ABORT_GRACE_MS, shutdown.forced);
+    await shutdown.close('publishers', () => this.#publishers.close());
+    if (!(await closePort('transport', () => transport.close())))
+      await shutdown.close('transport', () => this.#destroyTransport());
+    if (attemptStore !== undefined) await closePort('attempt store', () => attemptStore.close());
+    await closePort('resolver', () => this.#resolver.close());
+    await this.#plugins.close(shutdown);
+    await shutdown.end();
+    for (const extension of this.#extensions) extension.destroy();
     this.#telemetry.close();
     this.#calls.close();
   }
 
-  async #closing(what: string, close: () => Promise<void>): Promise<void> {
-    try {
-      await close();
-    } catch (error) {
-      this.#plan.options.logger.warn(`${what} did not close`, { error: toError(error) });
-    }
+  #destroyTransport(): undefined {
+    const { transport, logger } = this.#plan.options;
+    if (transport.destroy === undefined) return;
+    logger.warn('closing the transport by force; unacknowledged messages will be redelivered');
+    transport.destroy();
   }
 }

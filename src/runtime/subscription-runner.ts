@@ -2,8 +2,8 @@
 import { isClosed, toError } from '../core/errors.js';
 import type { MessageKey } from '../core/message.js';
 import type { Clock } from '../ports/clock.js';
-import type { BlockedKey, SubscriptionHealth } from '../ports/runtime-view.js';
-import type { Subscription } from '../ports/transport.js';
+import type { BlockedKey, PauseReason, SubscriptionHealth } from '../ports/runtime-view.js';
+import type { Subscription, SubscriptionState } from '../ports/transport.js';
 import { AckTimeoutTracker } from '../redelivery/ack-timeout-tracker.js';
 import type { StallRegistry } from '../system/stall-registry.js';
 import { ConsumerLoop } from './consumer-loop.js';
@@ -29,6 +29,7 @@ import type { ResolvedRuntimeOptions } from './runtime-options.js';
 import type { SettlementReporterOptions } from './settlement-reporter.js';
 import { SettlementReporter } from './settlement-reporter.js';
 import { Settler } from './settler.js';
+import { SubscriptionStalls } from './subscription-stalls.js';
 import type { TelemetryHost } from './telemetry-host.js';
 import { TransactionalSettlement } from './transactional-settlement.js';
 
@@ -61,7 +62,7 @@ export class SubscriptionRunner {
   readonly #log: HandlerLog;
   readonly #loop: ConsumerLoop;
   readonly #calls: PortCalls;
-  readonly #stalls: StallRegistry;
+  readonly #stalls: SubscriptionStalls;
   readonly #ackTimeouts: AckTimeoutTracker | undefined;
   #drained: Promise<void> | undefined;
 
@@ -75,9 +76,14 @@ export class SubscriptionRunner {
     this.plan = plan;
     this.#subscription = subscription;
     this.#calls = calls;
-    this.#stalls = shared.stalls;
+    this.#stalls = new SubscriptionStalls(plan, shared.stalls, clock);
     this.#clock = clock;
-    this.pauses = new Pauses(plan.name, logger, subscription);
+    const target = {
+      pause: () => subscription.pause(),
+      resume: () => subscription.resume(),
+      changed: (reason: PauseReason, on: boolean) => this.#stalls.pauseChanged(reason, on, this.#outage.down),
+    };
+    this.pauses = new Pauses(plan.name, logger, target);
     this.#outage = this.#newOutage(context);
     this.#deliveryPause = this.#newDeliveryPause();
     this.#orderedNegativeAcks = new OrderedNegativeAcks({
@@ -106,6 +112,10 @@ export class SubscriptionRunner {
       clock,
       logger,
       onFatal,
+      ...{
+        onState: (state: SubscriptionState) => this.#stalls.stateChanged(state),
+        onReceiveFailed: (error: Error) => this.#stalls.receiveFailed(error),
+      },
     });
   }
 
@@ -197,6 +207,7 @@ export class SubscriptionRunner {
   /** Gives back what is unsettled and closes the subscription; never unsubscribes. */
   async close(): Promise<void> {
     this.#loop.end();
+    this.#stalls.close();
     this.#dispatcher.close();
     this.#settler.close();
     this.#deliveryPause.close();
@@ -268,7 +279,8 @@ export class SubscriptionRunner {
       dispatcher: this.#dispatcher,
       settler,
       ackTimeouts: this.#ackTimeouts,
-      recordedRuns: store && new RecordedRuns({ store, plan, calls, clock, logger, mayStart }),
+      recordedRuns:
+        store && new RecordedRuns({ store, plan, calls, stalls: this.#stalls.attemptStore, clock, logger, mayStart }),
       telemetry,
       clock,
       logger,
@@ -370,10 +382,7 @@ export class SubscriptionRunner {
     if (connections.suspended.length > 0)
       return `the broker of ${connections.suspended.join(', ')} cannot keep the order of a key that failed ("orderedNegativeAck: required"): nothing is taken from there`;
     if (blocked > 0) return `given up and waiting for a person: ${blocked}`;
-    const own = this.plan.spec.subscription;
-    return (
-      this.#deadLetters.degraded ?? this.#stalls.list().find(({ subscription = own }) => subscription === own)?.reason
-    );
+    return this.#deadLetters.degraded ?? this.#stalls.reason;
   }
 
   /** More handlers that did not end than may run at a time: taking more would only add to them. */

@@ -1,9 +1,8 @@
 // Tracks the conditions that stop progress. A condition is logged and listed once it has outlasted a grace period.
 import type { Clock, Timer } from '../ports/clock.js';
-import type { LogFields, Logger } from '../ports/logger.js';
+import type { Logger } from '../ports/logger.js';
 import type { StallHealth } from '../ports/runtime-view.js';
-import type { StallReporter } from '../ports/stall-slot.js';
-import type { Stall } from '../ports/transport.js';
+import type { RuntimeStall, StallReporter } from '../ports/stall-slot.js';
 import { LimitedLogger } from './limited-logger.js';
 
 /** Longer than a topic unload, and short enough to report a stall within 10 s, detection included. */
@@ -12,12 +11,12 @@ export const STALL_GRACE_MS = 5_000;
 const MAX_LOG_REPEATS = 10;
 
 interface Entry {
-  readonly stall: Stall;
+  readonly stall: RuntimeStall;
   readonly startedMs: number;
-  readonly grace: Timer;
+  grace: Timer;
 }
 
-export class StallRegistry implements StallReporter {
+export class StallRegistry implements StallReporter<RuntimeStall> {
   readonly #clock: Clock;
   readonly #logger: LimitedLogger;
   readonly #inGrace = new Set<Entry>();
@@ -30,9 +29,9 @@ export class StallRegistry implements StallReporter {
   }
 
   /** @returns the function that ends the stall. Calling it twice is allowed. */
-  stalled(stall: Stall): () => void {
+  stalled(stall: RuntimeStall): () => void {
     if (this.#closed) return () => undefined;
-    const grace = this.#clock.setTimer(STALL_GRACE_MS, () => this.#report(entry));
+    const grace = this.#clock.setTimer(stall.graceMs ?? STALL_GRACE_MS, () => this.#report(entry));
     const entry: Entry = { stall, startedMs: this.#clock.elapsedMs(), grace };
     this.#inGrace.add(entry);
     return () => this.#end(entry);
@@ -41,8 +40,7 @@ export class StallRegistry implements StallReporter {
   /** The stalls that have outlasted the grace period, oldest first. */
   list(): readonly StallHealth[] {
     return [...this.#reported].map((entry) => {
-      const { kind, topic, subscription, error } = entry.stall;
-      return { kind, topic, subscription, reason: error.message, durationMs: this.#durationMs(entry) };
+      return { ...scopeOf(entry.stall), reason: entry.stall.error.message, durationMs: this.#durationMs(entry) };
     });
   }
 
@@ -55,7 +53,18 @@ export class StallRegistry implements StallReporter {
     this.#logger.close();
   }
 
+  #isReportedElsewhere({ kind, topic, subscription }: RuntimeStall): boolean {
+    return [...this.#reported, ...this.#inGrace].some(
+      ({ stall }) =>
+        stall.fallback !== true && stall.kind === kind && stall.topic === topic && stall.subscription === subscription,
+    );
+  }
+
   #report(entry: Entry): void {
+    if (entry.stall.fallback === true && this.#isReportedElsewhere(entry.stall)) {
+      entry.grace = this.#clock.setTimer(STALL_GRACE_MS, () => this.#report(entry));
+      return;
+    }
     this.#inGrace.delete(entry);
     this.#reported.add(entry);
     this.#logger.warn('progress stalled', { ...scopeOf(entry.stall), error: entry.stall.error });
@@ -73,6 +82,6 @@ export class StallRegistry implements StallReporter {
   }
 }
 
-function scopeOf({ kind, topic, subscription }: Stall): LogFields {
-  return { kind, topic, subscription };
+function scopeOf({ kind, handler, topic, subscription }: RuntimeStall): Omit<StallHealth, 'reason' | 'durationMs'> {
+  return { kind, handler, topic, subscription };
 }

@@ -1,13 +1,15 @@
 // Gauges of the subscriptions and of the outbox, read from the health of the runtime when metrics are collected: nothing is kept
 // up to date for them.
 import type { Attributes, BatchObservableResult, Observable } from '@opentelemetry/api';
-import type { OutboxHealth, PauseReason, RuntimeView, SubscriptionHealth } from '../ports/runtime-view.js';
+import type { OutboxHealth, PauseReason, RuntimeView, StallHealth, SubscriptionHealth } from '../ports/runtime-view.js';
 import type { GaugeName } from './instruments.js';
-import { PAUSE_REASON } from './semconv.js';
+import { PAUSE_REASON, STALL_KIND } from './semconv.js';
 
 /** A runtime that is open, and the attributes of its subscriptions' gauges: the same object for the same series. */
 export interface HealthSource {
   readonly runtime: RuntimeView;
+  /** Attributes of the gauges that describe the whole runtime. */
+  readonly attributes: Attributes;
   readonly attributesOf: (handler: string, subscription: string) => Attributes;
   /** Those of the gauges of its outbox, likewise. */
   readonly outboxAttributesOf: (store: string) => Attributes;
@@ -23,6 +25,16 @@ const PAUSE_REASONS: Readonly<Record<PauseReason, true>> = {
 };
 const REASONS = Object.keys(PAUSE_REASONS) as readonly PauseReason[];
 
+const NO_STALLS: Readonly<Record<StallHealth['kind'], number>> = {
+  connection: 0,
+  publish: 0,
+  'unacked-limit': 0,
+  'unreadable-entry': 0,
+  storage: 0,
+  paused: 0,
+  'slow-call': 0,
+};
+
 type Observe = (gauge: GaugeName, value: number, more?: Attributes) => void;
 
 export class HealthGauges {
@@ -32,6 +44,8 @@ export class HealthGauges {
   readonly #series = new Map<Attributes, boolean>();
   /** Every series of an outbox there was. */
   readonly #outboxes = new Set<Attributes>();
+  /** The series of every runtime so far. */
+  readonly #runtimes = new Set<Attributes>();
 
   constructor(gauges: ReadonlyMap<GaugeName, Observable>) {
     this.#gauges = gauges;
@@ -48,6 +62,21 @@ export class HealthGauges {
   observe(result: BatchObservableResult): void {
     this.#observeSubscriptions(result);
     this.#observeOutboxes(result);
+    this.#observeStalls(result);
+  }
+
+  /** Every kind is reported, so that an alert ends with a 0. */
+  #observeStalls(result: BatchObservableResult): void {
+    const instrument = this.#gauges.get('stalls');
+    if (instrument === undefined) return;
+    for (const { attributes } of this.#sources) this.#runtimes.add(attributes);
+    for (const attributes of this.#runtimes) {
+      const counts = { ...NO_STALLS };
+      const sources = [...this.#sources].filter((source) => source.attributes === attributes);
+      for (const { kind } of sources.flatMap(({ runtime }) => runtime.stalls?.() ?? [])) counts[kind] += 1;
+      for (const [kind, count] of Object.entries(counts))
+        result.observe(instrument, count, { ...attributes, [STALL_KIND]: kind });
+    }
   }
 
   /**

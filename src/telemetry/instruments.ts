@@ -62,6 +62,7 @@ export const GAUGES = {
     's',
     'Since the first failure of the message that has been failing longest; 0 without one.',
   ),
+  stalls: described('pulsework.stalls', '{stall}', 'Conditions that currently stop progress, by kind.'),
   outboxLeading: described('pulsework.outbox.leading', '{relay}', '1 where this process relays the outbox.'),
   outboxWaiting: described(
     'pulsework.outbox.waiting',

@@ -35,7 +35,7 @@ export class Metering {
       this.#gaugeAttributes(handler, subscription);
     const outboxAttributesOf = (store: string): Attributes =>
       book.intern({ ...this.#common, [names.OUTBOX_STORE]: store });
-    this.#source = { runtime, attributesOf, outboxAttributesOf };
+    this.#source = { runtime, attributes: book.intern(this.#common), attributesOf, outboxAttributesOf };
     book.health.open(this.#source);
   }
 

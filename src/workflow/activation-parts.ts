@@ -13,6 +13,8 @@ import type { WorkflowTelemetry } from './workflow-telemetry.js';
 export interface ActivationParts {
   /** A call to the store, with a time limit. */
   store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
+  /** Like `store`, for calls that progress does not depend on: a failure is not reported as a stall. */
+  storeOnce<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly random: () => number;

@@ -133,7 +133,7 @@ export class Activations {
   #wakeAt(key: WorkflowKey, wakeMs: number): void {
     const delayMs = wakeMs - this.#options.parts.clock.now();
     const text = keyText(key);
-    if (delayMs > this.#options.scanIntervalMs || this.#active.has(text)) return;
+    if (!this.#isOpen || delayMs > this.#options.scanIntervalMs || this.#active.has(text)) return;
     if ((this.#timers.get(text)?.wakeMs ?? Infinity) <= wakeMs) return;
     this.#cancel(text);
     const run = (): void => {
@@ -171,7 +171,7 @@ export class Activations {
     const { parts, retentionMs } = this.#options;
     if (nowMs - this.#purgedMs < PURGE_INTERVAL_MS) return;
     const times = { nowMs, endedBeforeMs: nowMs - retentionMs, limit: PURGE_LIMIT };
-    const purged = await parts.store('forgetting ended workflows', (store) => store.purge(times));
+    const purged = await parts.storeOnce('forgetting ended workflows', (store) => store.purge(times));
     if (purged < PURGE_LIMIT) this.#purgedMs = nowMs;
   }
 }

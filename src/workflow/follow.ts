@@ -18,7 +18,7 @@ export async function* followed(
     let snapshot: WorkflowSnapshot | undefined;
     try {
       if (changed.isOver()) return undefined;
-      snapshot = await machine.store('reading a workflow', (store) => store.read(key));
+      snapshot = await machine.storeOnce('reading a workflow', (store) => store.read(key));
       if (snapshot === undefined && story.hasBegun) return undefined;
       if (snapshot !== undefined) yield* story.news(snapshot);
       if (snapshot !== undefined && hasEnded(snapshot.record.status)) return undefined;

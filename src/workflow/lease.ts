@@ -110,7 +110,7 @@ export class Lease {
     // Also when a call hangs: what runs has to be told in time.
     const tooLate = clock.setTimer(Math.max(0, this.#untilMs - nowMs), () => this.lose());
     try {
-      const renewed = await this.#parts.store('renewing a lease', (store) =>
+      const renewed = await this.#parts.storeOnce('renewing a lease', (store) =>
         store.renew(this.#key, this.#acquired?.epoch ?? 0, { nowMs, leaseMs }),
       );
       if (this.#beat === undefined) return;

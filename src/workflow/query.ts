@@ -8,7 +8,7 @@ import { WorkflowError, keyOf } from './workflow-errors.js';
 import type { WorkflowMachine } from './workflow-machine.js';
 
 export async function answerOf(machine: WorkflowMachine, key: WorkflowKey, name: string): Promise<unknown> {
-  const snapshot = await machine.store('reading a workflow', (store) => store.read(key));
+  const snapshot = await machine.storeOnce('reading a workflow', (store) => store.read(key));
   const about = { workflow: key };
   if (snapshot === undefined)
     throw new WorkflowError('WORKFLOW_NOT_FOUND', `there is no workflow ${keyOf(key)}`, about);

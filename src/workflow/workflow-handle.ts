@@ -73,7 +73,7 @@ export async function resultOf(
   for (;;) {
     const pause = pauseUntilEnd(machine, key, Math.min(untilMs, clock.elapsedMs() + machine.scanIntervalMs));
     const record = await machine
-      .store('reading a workflow', (store) => store.get(key))
+      .storeOnce('reading a workflow', (store) => store.get(key))
       .catch((error: unknown) => pause.failed(error));
     if (record !== undefined && hasEnded(record.status)) {
       pause.cancel();

@@ -1,7 +1,8 @@
 // Everything behind `Workflows`, put together over a runtime: the store, the activations, the relay and the event handlers.
-import { toError } from '../core/errors.js';
+import { PulseworkError, toError } from '../core/errors.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../ports/workflow-store.js';
 import type { ExtensionGround, RuntimeExtension } from '../runtime/extension.js';
+import { OperationStalls } from '../runtime/operation-stalls.js';
 import { PortCalls } from '../runtime/port-calls.js';
 import type { ActivationParts } from './activation-parts.js';
 import { Activations } from './activations.js';
@@ -22,6 +23,8 @@ import type { ResolvedWorkflowsOptions } from './workflows-options.js';
 
 /** So that a lease survives two renewals that fail. */
 const BEATS_PER_LEASE = 3;
+/** A failed store call is retried by the next scan at the latest. Its stall waits this much longer for that. */
+const RETRY_MARGIN_MS = 10_000;
 const BLOCKED_PAGE = 100;
 /** Names of children that are warned of: there are no more, unless they are computed. */
 const MAX_ELSEWHERE = 100;
@@ -42,6 +45,7 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
   readonly #options: ResolvedWorkflowsOptions;
   readonly #bound: BoundWorkflows;
   readonly #calls: PortCalls;
+  readonly #storeStalls: OperationStalls;
   readonly #activations: Activations;
   readonly #relay: Relay;
   readonly #counts: WorkflowCounts;
@@ -72,10 +76,12 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
     this.#bound = watch === undefined ? bound : watched(bound, watch);
     if (watch !== undefined) this.#releaseGlobals = guard.install();
     this.#calls = new PortCalls(clock, callTimeoutMs, ground.stalls);
+    const expiryMs = scanIntervalMs + RETRY_MARGIN_MS;
+    this.#storeStalls = new OperationStalls({ clock, stalls: ground.stalls, scope: { kind: 'storage' }, expiryMs });
     this.#relay = new Relay({ parts: this, publish: (pending) => ground.publishers.publishAll([pending], undefined) });
     const { names } = this;
     this.#counts = new WorkflowCounts({
-      store: (what, call) => this.store(what, call),
+      store: (what, call) => this.storeOnce(what, call),
       clock,
       logger,
       telemetry: this.telemetry,
@@ -128,16 +134,21 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
   async close(): Promise<void> {
     this.abandon();
     try {
-      await this.store('closing the workflow store', (store) => store.close());
+      await this.storeOnce('closing the workflow store', (store) => store.close());
       await this.#bound.close();
     } finally {
       this.#calls.close();
     }
   }
 
+  destroy(): void {
+    this.#calls.close();
+  }
+
   /** Nothing goes on here any more; the store stays open. */
   abandon(): void {
     this.#activations.abandon();
+    this.#storeStalls.close();
     this.#relay.close();
     this.feed.close();
     this.#counts.close();
@@ -146,6 +157,18 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
   }
 
   store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
+    const answer = this.storeOnce(what, call);
+    answer.then(
+      () => this.#storeStalls.clear(what),
+      (error: unknown) => {
+        if (error instanceof PulseworkError && error.code === 'WORKFLOW_LEASE_LOST') this.#storeStalls.clear(what);
+        else this.#storeStalls.failed(what, toError(error));
+      },
+    );
+    return answer;
+  }
+
+  storeOnce<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
     return this.#calls.run(what, () => call(this.#options.store));
   }
 
@@ -207,7 +230,7 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
         let after: WorkflowRecord | undefined;
         do {
           const filter = { name, status: 'blocked', after, limit: BLOCKED_PAGE } as const;
-          const page = await this.store('looking for blocked workflows', (store) => store.list(filter));
+          const page = await this.storeOnce('looking for blocked workflows', (store) => store.list(filter));
           for (const { id } of page) this.#activations.wake({ name, id });
           after = page.length === BLOCKED_PAGE ? page.at(-1) : undefined;
         } while (after !== undefined);

@@ -162,13 +162,13 @@ export class Workflows {
   /** Undefined when there is none, or its start has not arrived. */
   async describe(workflow: WorkflowReference, id: string): Promise<WorkflowRecord | undefined> {
     const key = this.#keyOf(workflow, id);
-    return this.#machine.store('reading a workflow', (store) => store.get(key));
+    return this.#machine.storeOnce('reading a workflow', (store) => store.get(key));
   }
 
   /** All that is recorded of it. @throws WorkflowError WORKFLOW_NOT_FOUND */
   async history(workflow: WorkflowReference, id: string): Promise<WorkflowHistory> {
     const key = this.#keyOf(workflow, id);
-    const snapshot = await this.#machine.store('reading a workflow', (store) => store.read(key));
+    const snapshot = await this.#machine.storeOnce('reading a workflow', (store) => store.read(key));
     if (snapshot === undefined) throw notFound(key);
     const { record, journal } = snapshot;
     return { format: 'pulsework-workflow-history', v: 1, record, journal };
@@ -201,7 +201,7 @@ export class Workflows {
       check.problem('"attributes" must be an object of texts');
     check.throwIfAny();
     const whole = { ...filter, limit: filter.limit ?? DEFAULT_LIMIT };
-    return this.#machine.store('listing workflows', (store) => store.list(whole));
+    return this.#machine.storeOnce('listing workflows', (store) => store.list(whole));
   }
 
   #tell(workflow: WorkflowReference, id: string, kind: 'cancel' | 'terminate' | 'resume'): Promise<void> {

@@ -1,0 +1,94 @@
+// The stalls of one handler: reports those that the runtime sees on any transport, and picks the reason for its health.
+import { withoutPartition } from '../core/topic-name.js';
+import { takesFrom } from '../core/topic-pattern.js';
+import type { Clock } from '../ports/clock.js';
+import type { PauseReason, StallHealth } from '../ports/runtime-view.js';
+import type { RuntimeStall } from '../ports/stall-slot.js';
+import type { SubscriptionState } from '../ports/transport.js';
+import type { StallRegistry } from '../system/stall-registry.js';
+import type { HandlerPlan } from './handler-plan.js';
+import { OperationStalls } from './operation-stalls.js';
+import { RECEIVE_AGAIN_MS } from './receive-again.js';
+import { STORE_AGAIN_MS } from './recorded-runs.js';
+
+/** A failure that has not recurred within this many retry intervals is over. */
+const EXPIRY_INTERVALS = 3;
+
+const PAUSE_CAUSES: Readonly<Record<Exclude<PauseReason, 'operator'>, string>> = {
+  outage: 'a dependency is down',
+  'held-full': 'the messages waiting for a retry have reached "maxHeld" or "maxHeldBytes"',
+  'lane-full': 'too many messages of one key are waiting; see "fullKey" in health',
+  'abandoned-runs': 'more handler runs than "concurrency" have timed out and are still running',
+  'broad-failure': 'most messages fail, so the circuit breaker ("deliveryPause") is open',
+};
+
+export class SubscriptionStalls {
+  readonly attemptStore: OperationStalls;
+  readonly #receiving: OperationStalls;
+  readonly #plan: HandlerPlan;
+  readonly #registry: StallRegistry;
+  readonly #scope: Pick<RuntimeStall, 'handler' | 'subscription'>;
+  /** Ends the stall of a topic name or a pause reason. */
+  readonly #ends = new Map<string, () => void>();
+
+  constructor(plan: HandlerPlan, stalls: StallRegistry, clock: Clock) {
+    this.#plan = plan;
+    this.#registry = stalls;
+    this.#scope = { handler: plan.name, subscription: plan.spec.subscription };
+    const retried = (kind: RuntimeStall['kind'], intervalMs: number): OperationStalls =>
+      new OperationStalls({ clock, stalls, scope: { ...this.#scope, kind }, expiryMs: EXPIRY_INTERVALS * intervalMs });
+    this.attemptStore = retried('storage', STORE_AGAIN_MS);
+    this.#receiving = retried('connection', RECEIVE_AGAIN_MS);
+  }
+
+  /** Why the handler is stalled. A pause or a slow call is often the symptom of another stall, which takes precedence. */
+  get reason(): string | undefined {
+    const stalls = this.#registry.list().filter((stall) => this.#isAffectedBy(stall));
+    return (stalls.find(({ kind }) => kind !== 'paused' && kind !== 'slow-call') ?? stalls[0])?.reason;
+  }
+
+  stateChanged({ topic, state }: SubscriptionState): void {
+    // Under a pattern, `lost` also means that the topic was deleted. Only the transport can tell the difference.
+    if (this.#plan.spec.pattern !== undefined) return;
+    if (state !== 'lost') return this.#end(topic);
+    if (this.#ends.has(topic)) return;
+    const error = new Error(`the consumer of ${topic} is disconnected; check the broker and the network`);
+    this.#ends.set(topic, this.#registry.stalled({ ...this.#scope, kind: 'connection', topic, error, fallback: true }));
+  }
+
+  pauseChanged(reason: PauseReason, paused: boolean, dependenciesDown: readonly string[]): void {
+    this.#end(reason);
+    if (!paused || reason === 'operator') return;
+    const names = reason === 'outage' ? ` (${dependenciesDown.join(', ')})` : '';
+    const error = new Error(`the subscription is paused: ${PAUSE_CAUSES[reason]}${names}`);
+    this.#ends.set(reason, this.#registry.stalled({ ...this.#scope, kind: 'paused', error }));
+  }
+
+  receiveFailed(error: Error): void {
+    this.#receiving.failed('receive', error);
+  }
+
+  close(): void {
+    for (const key of this.#ends.keys()) this.#end(key);
+    this.attemptStore.close();
+    this.#receiving.close();
+  }
+
+  #end(key: string): void {
+    this.#ends.get(key)?.();
+    this.#ends.delete(key);
+  }
+
+  #isAffectedBy({ kind, handler, subscription, topic }: StallHealth): boolean {
+    const { name, spec, retry } = this.#plan;
+    if (handler !== undefined) return handler === name;
+    if (subscription === undefined) return true;
+    // The topic of a publish stall is the destination, not the source.
+    if (topic === undefined || kind === 'publish') return subscription === spec.subscription;
+    return [spec, retry?.spec].some(
+      (source) =>
+        source?.subscription === subscription &&
+        (takesFrom(source, topic) || takesFrom(source, withoutPartition(topic))),
+    );
+  }
+}
