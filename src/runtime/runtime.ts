@@ -18,6 +18,7 @@ import type { HandlerResolver } from './handler-classes.js';
 import { resolverOf } from './handler-classes.js';
 import { openSubscription } from './joined-subscription.js';
 import { Dependencies } from './dependencies.js';
+import { warnAboutDestinations } from './destination-warnings.js';
 import { Lifecycle, startFailed } from './lifecycle.js';
 import type { RuntimeState } from './lifecycle.js';
 import { PluginHost } from './plugin-host.js';
@@ -299,6 +300,7 @@ export class Runtime {
       this.#runners.push(
         new SubscriptionRunner(plan, subscription, { ...shared, onFatal: (error) => this.#stopFor(plan.name, error) }),
       );
+      warnAboutDestinations(plan, options);
     } catch (error) {
       // One that opens after its time limit belongs to nobody.
       void opening?.then((late) => late.close()).catch(() => undefined);

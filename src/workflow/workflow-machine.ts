@@ -78,7 +78,11 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
     this.#calls = new PortCalls(clock, callTimeoutMs, ground.stalls);
     const expiryMs = scanIntervalMs + RETRY_MARGIN_MS;
     this.#storeStalls = new OperationStalls({ clock, stalls: ground.stalls, scope: { kind: 'storage' }, expiryMs });
-    this.#relay = new Relay({ parts: this, publish: (pending) => ground.publishers.publishAll([pending], undefined) });
+    this.#relay = new Relay({
+      parts: this,
+      stalls: ground.stalls,
+      publish: (pending) => ground.publishers.publishAll([pending], undefined),
+    });
     const { names } = this;
     this.#counts = new WorkflowCounts({
       store: (what, call) => this.storeOnce(what, call),

@@ -4,6 +4,7 @@ import { fullTopicName } from '../../core/topic-name.js';
 import { redeliversSingly } from '../../core/subscription-spec.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { TransportObserver } from '../../ports/transport.js';
+import { isTopicMissing } from './missing-topic.js';
 import { repeatPassing } from './repeat-passing.js';
 import { resolvePublisherOptions } from './publisher-options.js';
 import type { WirePublisherOptions } from './publisher-options.js';
@@ -118,6 +119,11 @@ export class WireClient {
     const full = fullTopicName(topic);
     const { options, pool } = this.#context;
     return repeatPassing(() => pool.askService((host) => askSchema(host, full)), options);
+  }
+
+  /** Whether the topic does not exist and the broker would not create it. Creates nothing. */
+  async isTopicMissing(topic: string): Promise<boolean> {
+    return isTopicMissing(this.#context, fullTopicName(topic));
   }
 
   /**

@@ -52,16 +52,17 @@ export class WireTransport implements Transport {
     return this.client.openSubscription(pattern === undefined ? { ...spec, topics } : { ...spec, pattern });
   }
 
-  publisher(
-    topic: string,
-    { initialSubscription, producerName, chunking }: PublisherRequest & { chunking?: boolean | undefined } = {},
-  ): Promise<Publisher> {
+  publisher(topic: string, { initialSubscription, producerName, chunking }: PublisherRequest = {}): Promise<Publisher> {
     const options = chunking === true ? CHUNKING_OPTIONS : PUBLISHER_OPTIONS;
     return this.client.publisher(topic, { ...options, initialSubscription, producerName });
   }
 
   newTransaction(options?: TransactionOptions): Promise<Transaction> {
     return this.client.newTransaction(options);
+  }
+
+  isTopicMissing(topic: string): Promise<boolean> {
+    return this.client.isTopicMissing(topic);
   }
 
   observe(observer: TransportObserver): void {

@@ -104,7 +104,7 @@ describe('what is not the protocol', () => {
       { operationTimeoutMs: 0 },
     );
 
-    await expect(client.publisher(TOPIC)).rejects.toThrow('a frame of 1213486160 bytes');
+    await expect(client.publisher(TOPIC)).rejects.toThrow('this port speaks HTTP');
   });
 
   it('costs one connection, and the subscription goes on over the next', async () => {
