@@ -44,8 +44,8 @@ export async function missingTools(): Promise<string | undefined> {
 }
 
 /** The class path of broker and client: Maven is asked only when the pom changed or a jar is gone. */
-export async function brokerClassPath(): Promise<string> {
-  const folder = join(cacheFolder(), `real-pulsar-${digestOf([await readFile(POM)])}`);
+export async function brokerClassPath(pom: string = POM): Promise<string> {
+  const folder = join(cacheFolder(), `real-pulsar-${digestOf([await readFile(pom)])}`);
   const file = join(folder, 'class-path.txt');
   const known = await readClassPath(file);
   if (known !== undefined) return known;
@@ -54,7 +54,7 @@ export async function brokerClassPath(): Promise<string> {
     const madeMeanwhile = await readClassPath(file);
     if (madeMeanwhile !== undefined) return madeMeanwhile;
     const written = `${file}.${randomUUID()}`;
-    await runTool('mvn', ['-q', '-B', '-f', POM, CLASS_PATH_GOAL, `-Dmdep.outputFile=${written}`], {
+    await runTool('mvn', ['-q', '-B', '-f', pom, CLASS_PATH_GOAL, `-Dmdep.outputFile=${written}`], {
       limitMs: DOWNLOAD_LIMIT_MS,
     });
     await rename(written, file);
@@ -64,10 +64,10 @@ export async function brokerClassPath(): Promise<string> {
   });
 }
 
-/** The folder with the compiled programs of `java/`; compiled again only when one of them changed. */
-export async function javaPrograms(classPath: string): Promise<string> {
-  const sources = (await readdir(JAVA_SOURCES)).filter((name) => name.endsWith('.java')).sort();
-  const paths = sources.map((name) => join(JAVA_SOURCES, name));
+/** Compiles the Java programs in a folder, unless they are cached, and returns the folder of class files. */
+export async function javaPrograms(classPath: string, sourceFolder: string = JAVA_SOURCES): Promise<string> {
+  const sources = (await readdir(sourceFolder)).filter((name) => name.endsWith('.java')).sort();
+  const paths = sources.map((name) => join(sourceFolder, name));
   const texts = await Promise.all(paths.map((path) => readFile(path)));
   const folder = join(cacheFolder(), `real-pulsar-programs-${digestOf([...texts, classPath])}`);
   if (existsSync(folder)) return folder;

@@ -1,4 +1,4 @@
-// One Java process that is a standalone broker: started on a folder, watched until it is ready, ended by its own id.
+// One Java process of a test Pulsar: a standalone broker or a cluster node. Starts it, waits until it is ready and stops it.
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readFileSync, statSync } from 'node:fs';
@@ -13,7 +13,12 @@ export interface BrokerLaunch {
   readonly classPath: string;
   /** The compiled programs of `java/`. */
   readonly programs: string;
-  readonly adminUrl: string;
+  /** The Java executable. */
+  readonly java: string;
+  /** The main class and its arguments. */
+  readonly main: readonly string[];
+  /** If set, the process is ready only once its health check passes. */
+  readonly adminUrl?: string | undefined;
   /** Of heap, and again of direct memory. */
   readonly memoryMb: number;
   /** Whether the broker stays when this process ends. */
@@ -25,9 +30,9 @@ export const START_LIMIT_MS = 204_000;
 /** A clean end took up to 10 s on a busy machine. */
 const END_LIMIT_MS = 30_000;
 const PROBE_LIMIT_MS = 5_000;
-const PROBE_EVERY_MS = 100;
+const PROBE_EVERY_MS = 250;
 
-const READY_LINE = 'messaging service is ready';
+const READY_LINE = /(messaging|storage) service is ready/i;
 const LOG_SETTINGS = fileURLToPath(new URL('log4j2-broker.xml', import.meta.url));
 
 /** A start that failed. `portTaken` says that another try with other ports may work. */
@@ -57,7 +62,7 @@ export class BrokerProcess {
     mkdirSync(folder.path, { recursive: true });
     const log = openSync(folder.logFile, 'a');
     const logBefore = statSync(folder.logFile).size;
-    const child = spawn('java', javaArguments(launch), {
+    const child = spawn(launch.java, javaArguments(launch), {
       // A group of its own: Ctrl-C in a terminal is for the test run, which then ends the broker itself.
       detached: true,
       cwd: folder.path,
@@ -114,12 +119,12 @@ export class BrokerProcess {
     await ended;
   }
 
-  async #ready(adminUrl: string, logBefore: number): Promise<void> {
+  async #ready(adminUrl: string | undefined, logBefore: number): Promise<void> {
     const giveUpAt = Date.now() + START_LIMIT_MS;
     while (Date.now() < giveUpAt) {
       if (this.hasEnded) throw new BrokerStartError(`the broker ended (${this.#howItEnded()})`, this.#folder);
       // Its own line first: health alone might be the answer of another broker on this port.
-      if (this.#logSince(logBefore).includes(READY_LINE) && (await isHealthy(adminUrl))) return;
+      if (READY_LINE.test(this.#logSince(logBefore)) && (adminUrl === undefined || (await isHealthy(adminUrl)))) return;
       await sleep(PROBE_EVERY_MS);
     }
     throw new BrokerStartError(`the broker was not ready within ${START_LIMIT_MS} ms`, this.#folder);
@@ -146,7 +151,7 @@ export async function isHealthy(adminUrl: string): Promise<boolean> {
 }
 
 function javaArguments(launch: BrokerLaunch): readonly string[] {
-  const { folder, classPath, programs, memoryMb, outlives } = launch;
+  const { folder, classPath, programs, main, memoryMb, outlives } = launch;
   return [
     '-XX:+UseSerialGC',
     '-XX:TieredStopAtLevel=1',
@@ -156,9 +161,6 @@ function javaArguments(launch: BrokerLaunch): readonly string[] {
     `-Djava.io.tmpdir=${folder.path}`,
     `-Dpulsework.folder=${folder.path}`,
     `-Dpulsework.outlives=${outlives}`,
-    ...['-cp', [programs, classPath].join(delimiter), 'OwnedBroker'],
-    ...['--config', folder.settingsFile],
-    ...['--bookkeeper-dir', folder.bookieFolder, '--metadata-dir', folder.metadataFolder],
-    ...['--advertised-address', '127.0.0.1', '--no-functions-worker', '--no-stream-storage'],
+    ...['-cp', [programs, classPath].join(delimiter), ...main],
   ];
 }

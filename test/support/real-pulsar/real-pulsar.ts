@@ -44,6 +44,13 @@ export async function startPulsar(options: PulsarOptions = {}, placement: Pulsar
       folder,
       classPath,
       programs,
+      java: 'java',
+      main: [
+        'OwnedBroker',
+        ...['--config', folder.settingsFile],
+        ...['--bookkeeper-dir', folder.bookieFolder, '--metadata-dir', folder.metadataFolder],
+        ...['--advertised-address', '127.0.0.1', '--no-functions-worker', '--no-stream-storage'],
+      ],
       adminUrl: `http://127.0.0.1:${ports.web}`,
       memoryMb: options.memoryMb ?? DEFAULT_MEMORY_MB,
       outlives: placement.outlives ?? false,
@@ -73,9 +80,9 @@ export class RealPulsar {
     this.#settingsOfRestarts = (transactions) => brokerSettings(ports, { ...options, transactions });
     this.#process = process;
     this.serviceUrl = `pulsar://127.0.0.1:${ports.broker}`;
-    this.adminUrl = launch.adminUrl;
+    this.adminUrl = `http://127.0.0.1:${ports.web}`;
     this.proxies = ports.proxies;
-    this.admin = new PulsarAdmin(launch.adminUrl);
+    this.admin = new PulsarAdmin(this.adminUrl);
   }
 
   get pid(): number {
@@ -138,7 +145,7 @@ export class RealPulsar {
 }
 
 /** Starts the process and sees to it that nothing of it stays when this process ends, unless it shall. */
-async function startGuarded(launch: BrokerLaunch): Promise<BrokerProcess> {
+export async function startGuarded(launch: BrokerLaunch): Promise<BrokerProcess> {
   if (!launch.outlives) guard(launch.folder);
   return BrokerProcess.start(launch);
 }
