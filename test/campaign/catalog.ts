@@ -1,6 +1,7 @@
 // All campaigns, in the order in which `--help` lists them.
 import { brokerScaleCampaign } from './broker-scale-campaign.js';
 import type { Campaign } from './campaign.js';
+import { clusterCampaign } from './cluster/cluster-campaign.js';
 import { conformanceCampaign } from './conformance-campaign.js';
 import { crashCampaign } from './crash-campaign.js';
 import { exactlyOnceCampaign } from './exactly-once-campaign.js';
@@ -32,6 +33,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
   outboxKillsCampaign,
   exactlyOnceCampaign,
   wireCutsCampaign,
+  clusterCampaign,
   differentialCampaign,
   orderingModelCampaign,
   transactionsCampaign,

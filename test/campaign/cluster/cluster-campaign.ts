@@ -1,0 +1,74 @@
+// `cluster`: three workers with default options run through broker faults on a two-broker Pulsar cluster.
+// Set PULSEWORK_PACKAGE to the folder of another Pulsework build to test that build instead of this checkout.
+import { mkdirSync, mkdtempSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { postgresMissing } from '../../support/postgres/postgres-server.js';
+import { PulsarCluster } from '../../support/real-pulsar/cluster/pulsar-cluster.js';
+import { PULSAR_VERSIONS, install, missingForCluster } from '../../support/real-pulsar/cluster/versions.js';
+import type { PulsarVersion } from '../../support/real-pulsar/cluster/versions.js';
+import type { Campaign, Choices } from '../campaign.js';
+import type { Evidence } from './evidence.js';
+import { FAULT_KINDS, planFaults } from './faults.js';
+import { reportDelays } from './judge-health.js';
+import { runFaults } from './run.js';
+import { buildWorker } from './workers.js';
+import { NAMESPACES } from './workload.js';
+
+/** Each run keeps its logs, stored messages and health samples in a folder below this one. */
+const LOG_FOLDER = join(tmpdir(), 'pulsework-cluster-campaign');
+
+class ClusterCampaign implements Campaign {
+  readonly name = 'cluster';
+  readonly says =
+    'three workers survive five broker faults per run: no loss, no transactional duplicate, no unreported stall';
+  readonly defaultRuns = 8;
+  readonly runLimitMs = 3_600_000;
+  readonly choices = { pulsar: PULSAR_VERSIONS, fault: ['all', ...FAULT_KINDS] };
+  readonly #runs: Evidence[] = [];
+  #worker: readonly string[] = [];
+
+  async setUp(choices: Choices): Promise<string | undefined> {
+    const missing = postgresMissing() ?? (await missingForCluster(versionOf(choices)));
+    if (missing !== undefined) return missing;
+    this.#worker = await buildWorker(process.env['PULSEWORK_PACKAGE']);
+    await install(versionOf(choices));
+    mkdirSync(LOG_FOLDER, { recursive: true });
+    return undefined;
+  }
+
+  async run(seed: number, _minutes: number, choices: Choices): Promise<readonly string[]> {
+    const folder = mkdtempSync(join(LOG_FOLDER, `${versionOf(choices)}-seed-${seed}-`));
+    const faults = planFaults(seed).filter(({ kind }) => choices['fault'] === 'all' || choices['fault'] === kind);
+    const cluster = await PulsarCluster.start(versionOf(choices));
+    try {
+      const { evidence, violations } = await runFaults({ cluster, worker: this.#worker, faults, folder });
+      this.#runs.push(evidence);
+      return violations;
+    } finally {
+      await cluster.stop();
+    }
+  }
+
+  summary(): string {
+    const faults = this.#runs.flatMap((run) => run.faults);
+    const inputs = this.#runs.reduce((sum, { sent }) => sum + sent * NAMESPACES.length, 0);
+    const reports = this.#runs.flatMap((run) =>
+      run.faults.flatMap((fault) => [...reportDelays(fault, run.samples).values()]),
+    );
+    const recoveries = faults.map(({ endedAtMs, recoveredAtMs = Infinity }) => recoveredAtMs - endedAtMs);
+    return `${faults.length} faults, ${inputs} inputs, slowest stall report: ${slowest(reports)}, slowest recovery: ${slowest(recoveries)}, logs in ${LOG_FOLDER}`;
+  }
+}
+
+function versionOf(choices: Choices): PulsarVersion {
+  return choices['pulsar'] as PulsarVersion;
+}
+
+function slowest(durationsMs: readonly number[]): string {
+  if (durationsMs.length === 0) return 'none';
+  const slowestMs = Math.max(...durationsMs);
+  return slowestMs === Infinity ? 'never' : `${(slowestMs / 1_000).toFixed(1)} s`;
+}
+
+export const clusterCampaign: Campaign = new ClusterCampaign();

@@ -1,0 +1,169 @@
+// One run: starts the workers on a fresh cluster, injects the faults one after another, then reads and judges the results.
+import { appendFileSync, copyFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { PostgresServer } from '../../support/postgres/postgres-server.js';
+import type { PulsarCluster } from '../../support/real-pulsar/cluster/pulsar-cluster.js';
+import { Auditor, numberOf } from './auditor.js';
+import type { Evidence, FaultRecord } from './evidence.js';
+import { inject } from './faults.js';
+import type { Fault } from './faults.js';
+import { judgeHealth } from './judge-health.js';
+import { judgeMessages } from './judge-messages.js';
+import { createTopics, partitionsToRead, spreadTopics, unfinishedSubscriptions } from './topics.js';
+import { Workers } from './workers.js';
+import { KEYS } from './workload.js';
+
+/** Three times the client's longest reconnect backoff. */
+const RECOVERY_TIMEOUT_MS = 180_000;
+const POLL_INTERVAL_MS = 1_000;
+/** Enough consecutive inputs to use every key, partition and output. */
+const BURST = 2 * KEYS;
+
+export interface RunOptions {
+  readonly cluster: PulsarCluster;
+  /** The result of `buildWorker`. */
+  readonly worker: readonly string[];
+  readonly faults: readonly Fault[];
+  /** An existing folder for the logs and the evidence. */
+  readonly folder: string;
+}
+
+export interface RunResult {
+  readonly evidence: Evidence;
+  readonly violations: readonly string[];
+}
+
+export async function runFaults(options: RunOptions): Promise<RunResult> {
+  const { cluster, worker, folder } = options;
+  const postgres = await PostgresServer.start();
+  let auditor: Auditor | undefined;
+  let workers: Workers | undefined;
+  try {
+    auditor = await Auditor.start(cluster.serviceUrl, join(folder, 'auditor.log'));
+    await createTopics(cluster.admin);
+    await auditor.watchOutputs();
+    workers = new Workers(worker, cluster.serviceUrl, postgres.url, folder);
+    return await new Run(options, auditor, workers).execute();
+  } finally {
+    await workers?.stop();
+    await auditor?.close();
+    await postgres.stop();
+    cluster.brokers.forEach((broker, at) => copyFileSync(broker.folder.logFile, join(folder, `broker-${at}.log`)));
+  }
+}
+
+class Run {
+  readonly #options: RunOptions;
+  readonly #auditor: Auditor;
+  readonly #workers: Workers;
+
+  constructor(options: RunOptions, auditor: Auditor, workers: Workers) {
+    this.#options = options;
+    this.#auditor = auditor;
+    this.#workers = workers;
+  }
+
+  async execute(): Promise<RunResult> {
+    const { cluster, folder } = this.#options;
+    if (!(await eventually(() => this.#workers.healthySince(0)))) throw new Error('the workers did not become ready');
+    const faults = await this.#auditor.sendDuring(this.#injectAll());
+
+    this.#log('waiting for the remaining results');
+    const { sent, sightings } = this.#auditor;
+    await eventually(
+      async () =>
+        (await this.#auditor.hasResults(0, sent)) && (await unfinishedSubscriptions(cluster.admin)).length === 0,
+    );
+    const unfinished = await unfinishedSubscriptions(cluster.admin);
+    const exits = await this.#workers.stop();
+
+    const evidence: Evidence = {
+      sent,
+      sightings,
+      faults,
+      samples: this.#workers.samples,
+      stored: await this.#readAll(),
+    };
+    writeFileSync(join(folder, 'evidence.json'), JSON.stringify(evidence));
+    return { evidence, violations: [...judgeMessages(evidence), ...judgeHealth(evidence), ...unfinished, ...exits] };
+  }
+
+  async #injectAll(): Promise<readonly FaultRecord[]> {
+    const { cluster, faults } = this.#options;
+    const records: FaultRecord[] = [];
+    for (const fault of faults) {
+      this.#log('spreading the topics over both brokers');
+      await this.#retry(async () => {
+        // A broker may shut itself down after a freeze, when it finds that its ZooKeeper session has expired.
+        await cluster.startBrokers();
+        await spreadTopics(cluster);
+      });
+      if (!(await this.#recovers())) throw new Error('the workers did not recover after their topics moved');
+
+      await this.#auditor.send(BURST);
+      await sleep(fault.delayMs);
+      this.#log(`${fault.kind}, broker ${fault.broker}, after input ${this.#auditor.sent - 1}`);
+      const startedAtMs = Date.now();
+      await inject(cluster, fault);
+      await this.#retry(() => cluster.startBrokers());
+      const endedAtMs = Date.now();
+      this.#log('both brokers are running');
+
+      const recovered = await this.#recovers();
+      records.push({ ...fault, startedAtMs, endedAtMs, recoveredAtMs: recovered ? Date.now() : undefined });
+      if (!recovered) break;
+    }
+    return records;
+  }
+
+  /** Waits until a burst of new inputs has all its results and every worker is healthy. */
+  async #recovers(): Promise<boolean> {
+    const [first, sinceMs] = [this.#auditor.sent, Date.now()];
+    await this.#auditor.send(BURST);
+    return eventually(async () => {
+      // The window moves on, so that a lost result is reported as a loss and does not end the run.
+      const from = Math.max(first, this.#auditor.sent - 2 * BURST);
+      return (await this.#auditor.hasResults(from, from + BURST)) && this.#workers.healthySince(sinceMs);
+    });
+  }
+
+  async #readAll(): Promise<Evidence['stored']> {
+    const stored: Record<string, number[]> = {};
+    for (const partition of await partitionsToRead(this.#options.cluster.admin)) {
+      const messages = await this.#auditor.read(partition);
+      const lines = messages.map((message) => `${JSON.stringify({ partition, ...message })}\n`);
+      appendFileSync(join(this.#options.folder, 'messages.ndjson'), lines.join(''));
+      (stored[partition.replace(/-partition-\d+$/, '')] ??= []).push(...messages.map(numberOf));
+    }
+    return stored;
+  }
+
+  /** Broker starts and admin calls can fail while the cluster elects a leader or waits for a session to expire. */
+  async #retry(operation: () => Promise<void>): Promise<void> {
+    const succeeded = await eventually(() =>
+      operation().then(
+        () => true,
+        (error: unknown) => {
+          this.#log(`retrying after ${String(error)}`);
+          return false;
+        },
+      ),
+    );
+    if (!succeeded) throw new Error('the cluster did not recover; see run.log');
+  }
+
+  #log(line: string): void {
+    appendFileSync(join(this.#options.folder, 'run.log'), `${new Date().toISOString()} ${line}\n`);
+  }
+}
+
+/** Returns false if the condition does not hold within the recovery timeout. */
+async function eventually(condition: () => boolean | Promise<boolean>): Promise<boolean> {
+  const deadlineMs = Date.now() + RECOVERY_TIMEOUT_MS;
+  while (!(await condition())) {
+    if (Date.now() > deadlineMs) return false;
+    await sleep(POLL_INTERVAL_MS);
+  }
+  return true;
+}

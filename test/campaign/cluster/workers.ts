@@ -1,0 +1,93 @@
+// Builds the worker program, runs three copies of it and collects their health samples.
+import { spawn } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, openSync, readFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
+import { build } from 'esbuild';
+import type { Plugin } from 'esbuild';
+import { ROOT } from '../../architecture/source-files.js';
+import { bundledProgram } from '../../support/bundled-program.js';
+import type { HealthSample } from './evidence.js';
+import { NAMESPACES } from './workload.js';
+
+export const WORKERS = 3;
+const SOURCE = fileURLToPath(new URL('worker.ts', import.meta.url));
+
+/**
+ * Returns the Node arguments that run a worker.
+ * @param packageFolder a built or installed Pulsework package to test instead of this checkout's sources.
+ */
+export async function buildWorker(packageFolder?: string): Promise<readonly string[]> {
+  if (packageFolder === undefined) return bundledProgram(SOURCE);
+  const manifest = JSON.parse(readFileSync(join(packageFolder, 'package.json'), 'utf8')) as {
+    readonly exports: Readonly<Record<string, { readonly default: string }>>;
+  };
+  const otherPackage: Plugin = {
+    name: 'other-package',
+    setup: (bundler) =>
+      bundler.onResolve({ filter: /^pulsework(\/|$)/ }, ({ path }) => ({
+        path: resolve(packageFolder, manifest.exports[path.replace('pulsework', '.')]!.default),
+        external: true,
+      })),
+  };
+  const outfile = join(ROOT, 'node_modules', '.cache', 'pulsework-programs', `cluster-worker-${process.pid}.mjs`);
+  await build({
+    entryPoints: [SOURCE],
+    outfile,
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    packages: 'external',
+    plugins: [otherPackage],
+  });
+  return [outfile];
+}
+
+export class Workers {
+  readonly samples: HealthSample[] = [];
+  readonly #latest = new Map<string, HealthSample>();
+  readonly #children: readonly ChildProcess[];
+
+  constructor(program: readonly string[], serviceUrl: string, postgresUrl: string, logFolder: string) {
+    this.#children = Array.from({ length: WORKERS }, (_, worker) => {
+      const log = openSync(join(logFolder, `worker-${worker}.log`), 'w');
+      const child = spawn(process.execPath, [...program, String(worker), serviceUrl, postgresUrl], {
+        stdio: ['pipe', 'pipe', log],
+      });
+      closeSync(log);
+      createInterface({ input: child.stdout! }).on('line', (line) => {
+        const sample = JSON.parse(line) as HealthSample;
+        this.samples.push(sample);
+        this.#latest.set(`${worker} ${sample.namespace}`, sample);
+      });
+      return child;
+    });
+  }
+
+  /** Whether every runtime's latest sample is healthy and was taken after the given time. */
+  healthySince(sinceMs: number): boolean {
+    const crashed = this.#children.findIndex(hasExited);
+    if (crashed >= 0) throw new Error(`worker ${crashed} crashed; see its log`);
+    const healthy = [...this.#latest.values()].filter(
+      ({ atMs, ready, degraded }) => atMs > sinceMs && ready && !degraded,
+    );
+    return healthy.length === WORKERS * NAMESPACES.length;
+  }
+
+  /** Shuts the workers down gracefully, and returns a violation for each that does not exit with code 0. */
+  async stop(): Promise<readonly string[]> {
+    const running = this.#children.filter((child) => !hasExited(child));
+    for (const child of running) child.stdin!.end();
+    await Promise.all(running.map((child) => once(child, 'exit')));
+    return this.#children.flatMap(({ exitCode, signalCode }, worker) =>
+      exitCode === 0 ? [] : `worker ${worker} exited with ${String(signalCode ?? exitCode)}`,
+    );
+  }
+}
+
+function hasExited({ exitCode, signalCode }: ChildProcess): boolean {
+  return exitCode !== null || signalCode !== null;
+}

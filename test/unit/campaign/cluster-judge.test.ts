@@ -1,0 +1,141 @@
+// The cluster campaign's judges accept a correct run and detect each kind of violation.
+import { describe, expect, it } from 'vitest';
+import type { FaultRecord, HealthSample } from '../../campaign/cluster/evidence.js';
+import { FAULT_KINDS, planFaults } from '../../campaign/cluster/faults.js';
+import { judgeHealth } from '../../campaign/cluster/judge-health.js';
+import { judgeMessages } from '../../campaign/cluster/judge-messages.js';
+
+const ON = 'persistent://public/dedup-on';
+const OFF = 'persistent://public/dedup-off';
+
+describe('messages', () => {
+  const all = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9];
+  const correct = {
+    inputs: all,
+    forwarded: [0, 1, 2, 3, 5, 6, 7, 8],
+    'inputs-forward-DLQ': [4, 9],
+    ordered: all,
+    committed: all,
+    relayed: all,
+    completed: [0, 3, 6, 9],
+  };
+  const stored = Object.fromEntries(
+    [ON, OFF].flatMap((namespace) =>
+      Object.entries(correct).map(([topic, numbers]) => [`${namespace}/${topic}`, numbers]),
+    ),
+  );
+  const judge = (changes: Record<string, number[]>) => judgeMessages({ sent: 10, stored: { ...stored, ...changes } });
+
+  it('accepts a correct run', () => {
+    expect(judge({})).toEqual([]);
+  });
+
+  it.for(Object.entries(correct).slice(1))('detects a loss in %s', ([topic, [first, ...rest]]) => {
+    expect(judge({ [`${OFF}/${topic}`]: rest })).toEqual([`${OFF}/${topic}: 1 lost (${first!})`]);
+  });
+
+  it('rejects a run that stored nothing', () => {
+    expect(judgeMessages({ sent: 1, stored: {} })).toContain(`${ON}/inputs: 1 not stored by Pulsar (0)`);
+  });
+
+  it('detects a good message in any dead letter topic', () => {
+    expect(judge({ [`${ON}/inputs-forward-DLQ`]: [4, 5, 9], [`${ON}/inputs-commit-DLQ`]: [2] })).toEqual([
+      `${ON}/inputs-forward-DLQ: 1 unexpected (5)`,
+      `${ON}/inputs-commit-DLQ: 1 unexpected (2)`,
+    ]);
+  });
+
+  it.for([`${ON}/committed`, `${OFF}/committed`, `${ON}/relayed`])('detects a duplicate in %s', (topic) => {
+    expect(judge({ [topic]: [...all, 1] })).toEqual([`${topic}: 1 duplicated (1)`]);
+  });
+
+  it('allows repeats where delivery is at least once', () => {
+    expect(judge({ [`${ON}/ordered`]: [...all, 1], [`${OFF}/relayed`]: [...all, 1] })).toEqual([]);
+  });
+
+  it('expects one transactional result for each stored copy of an input', () => {
+    expect(judge({ [`${OFF}/inputs`]: [...all, 1], [`${OFF}/committed`]: [...all, 1] })).toEqual([]);
+    expect(judge({ [`${OFF}/inputs`]: [...all, 1] })).toEqual([`${OFF}/committed: 1 lost (1)`]);
+  });
+
+  it.for([`${ON}/ordered`, `${OFF}/relayed`])('checks the order within each key of %s', (topic) => {
+    expect(judge({ [topic]: [7, 6, 5, 4, 3, 2, 1, 0, 9, 8] })).toEqual([]);
+    expect(judge({ [topic]: [8, 0, 1, 2, 3, 4, 5, 6, 7, 9] })).toEqual([`${topic}: 1 out of key order (0)`]);
+  });
+});
+
+describe('health', () => {
+  const kill: FaultRecord = { kind: 'kill', broker: 0, startedAtMs: 10_000, endedAtMs: 50_000, recoveredAtMs: 61_000 };
+  const sightings = { [`${ON}/inputs`]: { 7: 11_000 }, [`${ON}/ordered`]: { 7: 60_000 } };
+
+  /** 70 s of samples from a worker that reports a stall between the two times. */
+  function reporting(
+    worker: number,
+    fromMs: number,
+    toMs: number,
+    changes: Partial<HealthSample> = {},
+  ): HealthSample[] {
+    return Array.from({ length: 70 }, (_, second) => {
+      const atMs = second * 1_000;
+      const degraded = atMs >= fromMs && atMs <= toMs;
+      const warnedAtMs = atMs >= fromMs ? fromMs : 0;
+      return {
+        worker,
+        namespace: 'public/dedup-on',
+        atMs,
+        degraded,
+        ready: !degraded,
+        live: true,
+        warnedAtMs,
+        ...changes,
+      };
+    });
+  }
+  const correct = reporting(0, 16_000, 59_000);
+  const judge = (samples: HealthSample[], fault = kill) => judgeHealth({ faults: [fault], samples, sightings });
+
+  it('accepts a stall that is reported until it ends', () => {
+    expect(judge(correct)).toEqual([]);
+  });
+
+  it.for([
+    ['reports late', reporting(1, 26_000, 59_000)],
+    ['stays ready', reporting(1, 16_000, 59_000, { ready: true })],
+    ['is not degraded', reporting(1, 16_000, 59_000, { degraded: false })],
+    ['warned only before the fault', reporting(1, 16_000, 59_000, { warnedAtMs: 9_000 })],
+  ] as const)('detects a worker that %s', ([, samples]) => {
+    expect(judge([...correct, ...samples])).toEqual([
+      'kill at 00:00:10: not reported in time by worker 1 (public/dedup-on)',
+    ]);
+  });
+
+  it('detects a stall that outlasts its report', () => {
+    expect(judge(reporting(0, 16_000, 30_000))).toEqual([
+      `${ON}/ordered: input 7 waited 30 s from 00:00:30 with no stall reported`,
+    ]);
+  });
+
+  it('does not count a report from the other namespace', () => {
+    const samples = reporting(0, 16_000, 59_000, { namespace: 'public/dedup-off' });
+    expect(judge(samples, { ...kill, kind: 'unload' })).toEqual([
+      `${ON}/ordered: input 7 waited 49 s from 00:00:11 with no stall reported`,
+    ]);
+  });
+
+  it('detects a failed liveness check and a missing recovery', () => {
+    expect(judge(reporting(0, 16_000, 59_000, { live: false }), { ...kill, recoveredAtMs: undefined })).toEqual([
+      'kill at 00:00:10: the workers did not recover',
+      'worker 0 (public/dedup-on) failed its liveness check',
+    ]);
+  });
+});
+
+it('plans one fault of each kind, determined by the seed', () => {
+  expect(
+    planFaults(1)
+      .map(({ kind }) => kind)
+      .sort(),
+  ).toEqual(FAULT_KINDS.toSorted());
+  expect(planFaults(1)).toEqual(planFaults(1));
+  expect(planFaults(1)).not.toEqual(planFaults(2));
+});
