@@ -27,6 +27,7 @@ import { singleActiveCases } from './conformance/single-active-cases.js';
 import { topicCases } from './conformance/topic-cases.js';
 import { transactionCases } from './conformance/transaction-cases.js';
 import { transactionalAckCases } from './conformance/transactional-ack-cases.js';
+import { transactionalHandlerCases } from './conformance/transactional-handler-cases.js';
 import { unloadCases } from './conformance/unload-cases.js';
 
 /** Titles are unique. Cases share nothing: they may run in any order and at the same time. */
@@ -57,6 +58,7 @@ export const conformanceCases: readonly ConformanceCase[] = [
   ...restartCases,
   ...transactionCases,
   ...transactionalAckCases,
+  ...transactionalHandlerCases,
 ];
 
 /**
