@@ -28,7 +28,9 @@ class ExactlyOnceCampaign implements Campaign {
   async setUp(): Promise<string | undefined> {
     const missing = await missingTools();
     if (missing !== undefined) return missing;
-    this.#broker = await startPulsar({ proxies: 0, transactions: true, memoryMb: 512 });
+    // The jobs are batched. Without this setting, Pulsar does not persist a commit that covers part of a batch.
+    const settings = { acknowledgmentAtBatchIndexLevelEnabled: true };
+    this.#broker = await startPulsar({ proxies: 0, transactions: true, memoryMb: 512, settings });
     this.#java = await startJavaPeer();
     return undefined;
   }
@@ -42,7 +44,7 @@ class ExactlyOnceCampaign implements Campaign {
   async run(seed: number): Promise<readonly string[]> {
     if (this.#broker === undefined || this.#java === undefined) throw new Error('exactly-once is not set up');
     const options = OPTIONS[(seed - 1) % OPTIONS.length]!;
-    const plan = { seed, jobs: 10_000, kills: 50, brokerKills: 2, processes: 3, options };
+    const plan = { seed, jobs: 10_000, batchSize: 10, kills: 50, brokerKills: 2, processes: 3, options };
     return runExactlyOnce(plan, this.#broker, this.#java, this.#totals);
   }
 

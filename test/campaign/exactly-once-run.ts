@@ -25,6 +25,8 @@ const READ_AT_ONCE = 1_000;
 export interface ExactlyOncePlan {
   readonly seed: number;
   readonly jobs: number;
+  /** Jobs per producer batch. Needs a broker with batch index acknowledgement. @default no batches */
+  readonly batchSize?: number;
   /** Processes that are killed. */
   readonly kills: number;
   readonly brokerKills: number;
@@ -170,7 +172,9 @@ class ExactlyOnceRun {
 
   async #publish(): Promise<void> {
     const client = new WireClient({ serviceUrl: this.#broker.serviceUrl });
-    const publisher = await client.publisher(this.#settings.jobs, { batching: { maxMessages: 10 } });
+    const { batchSize } = this.#plan;
+    const batching = batchSize === undefined ? false : { maxMessages: batchSize };
+    const publisher = await client.publisher(this.#settings.jobs, { batching });
     const publish = (job: ExactlyOnceJob): Promise<unknown> =>
       publisher.publish({ payload: Buffer.from(JSON.stringify(job)), key: `key-${job.n % 97}`, properties: {} });
     const jobs = Array.from({ length: this.#plan.jobs }, (_, n) => {

@@ -10,26 +10,25 @@ import { MetricsWorld } from '../support/metrics-world.js';
 import { Prometheus, prometheusMissing } from '../support/prometheus.js';
 
 /** What Grafana puts in for its variables. */
-const VARIABLES = { $job: '.*', $handler: '.*', $__rate_interval: '4s', $__range: '1m' };
+const VARIABLES = { $job: '.*', $handler: '.*', $__rate_interval: '1m', $__range: '1m' };
 /** Three times what it took on a busy machine. */
-const LIMIT_MS = 40_000;
+const LIMIT_MS = 150_000;
 
-it('each query of the dashboard returns data from Prometheus', { timeout: LIMIT_MS + 10_000 }, async (context) => {
+it('each query of the dashboard returns data from Prometheus', { timeout: 2 * LIMIT_MS }, async (context) => {
   const missing = prometheusMissing();
   context.skip(missing !== undefined, missing);
   const { world, target } = await startWorld();
   const prometheus = await Prometheus.start(target);
   onTestFinished(() => prometheus.stop());
   const queries = dashboardQueries();
+  const empty = new Set(queries);
 
   await expect
     .poll(
       async () => {
         await world.round();
-        const empty: string[] = [];
-        for (const query of queries)
-          if (!(await hasData(prometheus, query))) empty.push(`${query.of}: ${asAsked(query)}`);
-        return empty;
+        for (const query of empty) if (await hasData(prometheus, query)) empty.delete(query);
+        return [...empty].map((query) => `${query.of}: ${asAsked(query)}`);
       },
       { timeout: LIMIT_MS, interval: 1_500 },
     )

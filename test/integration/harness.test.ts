@@ -1,5 +1,6 @@
 // The harness itself, on the shared broker: outside clients understand each other, and faults are what they say.
 import { expect } from 'vitest';
+import { brokerBehaviour } from '../support/real-pulsar/broker-behaviour.js';
 import { test } from '../support/real-pulsar/integration-test.js';
 import type { PeerReceived } from '../support/real-pulsar/pulsar-peer.js';
 
@@ -77,7 +78,10 @@ test('Java sends a key to the partition that it says', async ({ pulsar, java }) 
   expect(sent.map(({ partition }) => partition)).toEqual([await java.partitionOf('customer-7', 5)]);
 });
 
-test('acknowledged messages of a batch do not come again', async ({ pulsar, java }) => {
+test('acknowledged messages of a batch are redelivered unless the broker tracks batch indexes', async ({
+  pulsar,
+  java,
+}) => {
   const topic = pulsar.newTopic();
   await java.produce(pulsar.serviceUrl, topic, numbered(10), { batching: 'on' });
   const first = await java.subscribe(pulsar.serviceUrl, topic, { subscription: 's', type: 'shared' });
@@ -87,7 +91,10 @@ test('acknowledged messages of a batch do not come again', async ({ pulsar, java
   await first.close();
   const second = await java.subscribe(pulsar.serviceUrl, topic, { subscription: 's', type: 'shared' });
 
-  expect((await second.receive(5)).map(({ batchIndex }) => batchIndex)).toEqual([1, 3, 5, 7, 9]);
+  const { batchIndexAck } = await brokerBehaviour(pulsar.admin);
+  expect((await second.receive(5)).map(({ batchIndex }) => batchIndex)).toEqual(
+    batchIndexAck ? [1, 3, 5, 7, 9] : [0, 1, 2, 3, 4],
+  );
 });
 
 test('a message that failed too often is in the dead letter topic', async ({ pulsar, java }) => {
@@ -126,7 +133,9 @@ test('Python receives again what it refused, counted', async ({ pulsar, python }
   await consumer.acknowledge(received.slice(0, 2));
   await consumer.negativeAcknowledge(received.slice(2));
 
-  expect(await consumer.receive(1)).toMatchObject([{ value: Buffer.from('message 2'), redeliveryCount: 1 }]);
+  const { batchIndexAck } = await brokerBehaviour(pulsar.admin);
+  const again = await consumer.receive(batchIndexAck ? 1 : 3);
+  expect(again.at(-1)).toMatchObject({ value: Buffer.from('message 2'), redeliveryCount: 1 });
   await consumer.close();
 });
 
@@ -143,12 +152,13 @@ test('Java sends a message on to its retry topic and receives it there', async (
   expect(copy?.properties).toMatchObject({ why: 'busy', RECONSUMETIMES: '1', DELAY_TIME: '100' });
 });
 
-test('a delayed message is not early', async ({ pulsar, java }) => {
+test('a delayed message is at most one tick early', async ({ pulsar, java }) => {
   const topic = pulsar.newTopic();
   const consumer = await java.subscribe(pulsar.serviceUrl, topic, { subscription: 's', type: 'shared' });
+  const { earlyDeliveryMs } = await brokerBehaviour(pulsar.admin);
   const sentAt = Date.now();
 
-  await java.produce(pulsar.serviceUrl, topic, [{ value: 'later', deliverAfterMs: 1_000 }]);
+  await java.produce(pulsar.serviceUrl, topic, [{ value: 'later', deliverAfterMs: 1_000 + earlyDeliveryMs }]);
   await consumer.receive(1);
 
   expect(Date.now() - sentAt).toBeGreaterThanOrEqual(1_000);

@@ -7,6 +7,7 @@ import { WireClient } from '../../src/wire.js';
 import type { WirePublisher, WirePublisherOptions, WireSchema } from '../../src/wire.js';
 import { openClient } from '../support/fault-clients.js';
 import { receive } from '../support/received.js';
+import { brokerBehaviour } from '../support/real-pulsar/broker-behaviour.js';
 import { CLIENTS } from '../support/real-pulsar/each-client.js';
 import { test } from '../support/real-pulsar/integration-test.js';
 import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
@@ -15,6 +16,7 @@ import { closedAfterTest } from '../support/closed-after-test.js';
 
 const CODECS = ['none', 'lz4', 'zlib', 'zstd', 'snappy'] as const;
 const DELAY_MS = 1_000;
+const FOREVER_MS = 600_000;
 const PARTITIONS = 7;
 
 /** Names that are something else on a JavaScript object, empty texts, and text outside ASCII. */
@@ -142,21 +144,26 @@ for (const { client, test } of CLIENTS) {
       },
     );
 
-    test(`${client} gets a delayed message apart from its batch and not early`, async ({ pulsar, peer }) => {
+    test(`${client} gets a delayed message apart from its batch and at most one tick early`, async ({
+      pulsar,
+      peer,
+    }) => {
       const topic = pulsar.newTopic();
       const consumer = await peer.subscribe(pulsar.serviceUrl, topic, { subscription: 's', type: 'shared' });
       const publisher = await publisherOf(pulsar, topic);
       const [now, later] = numbered(2).map(encoded);
-      const deliverAtMs = Date.now() + DELAY_MS;
+      const { earlyDeliveryMs } = await brokerBehaviour(pulsar.admin);
+      const deliverAtMs = Date.now() + DELAY_MS + earlyDeliveryMs;
 
       await Promise.all([
-        publisher.publish({ ...later!, deliverAtMs }, publisher.nextSequenceId()),
+        publisher.publish({ ...later!, deliverAtMs: deliverAtMs + FOREVER_MS }, publisher.nextSequenceId()),
         publisher.publish(now!, publisher.nextSequenceId()),
+        publisher.publish({ ...later!, deliverAtMs }, publisher.nextSequenceId()),
       ]);
 
       expect((await consumer.receive(1)).map(({ value }) => String(value))).toEqual(['message 0']);
       expect((await consumer.receive(1)).map(({ value }) => String(value))).toEqual(['message 1']);
-      expect(Date.now()).toBeGreaterThanOrEqual(deliverAtMs);
+      expect(Date.now()).toBeGreaterThanOrEqual(deliverAtMs - earlyDeliveryMs);
     });
 
     test(`${client} receives each message on the partition that its receipt names`, async ({ pulsar, peer }) => {
@@ -209,11 +216,16 @@ for (const { client, test } of CLIENTS) {
       },
     );
 
-    test(`a delayed message of ${client} is not early`, async ({ pulsar, peer }) => {
+    test(`a delayed message of ${client} is at most one tick early`, async ({ pulsar, peer }) => {
       const topic = pulsar.newTopic();
       const subscription = await subscribe(pulsar, topic);
+      const { earlyDeliveryMs } = await brokerBehaviour(pulsar.admin);
       const sentAtMs = Date.now();
-      await peer.produce(pulsar.serviceUrl, topic, [{ value: 'later', deliverAfterMs: DELAY_MS }, { value: 'now' }]);
+      await peer.produce(pulsar.serviceUrl, topic, [
+        { value: 'never', deliverAfterMs: FOREVER_MS },
+        { value: 'now' },
+        { value: 'later', deliverAfterMs: DELAY_MS + earlyDeliveryMs },
+      ]);
 
       const received = await receive(subscription, 2);
 

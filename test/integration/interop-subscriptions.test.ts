@@ -4,12 +4,13 @@ import { expect } from 'vitest';
 import type { Subscription } from '../../src/ports/transport.js';
 import { WireClient } from '../../src/wire.js';
 import type { WireSubscribeOptions } from '../../src/wire.js';
-import { numbered, receive, textOf } from '../support/received.js';
+import { receive, textOf } from '../support/received.js';
 import { CLIENTS } from '../support/real-pulsar/each-client.js';
 import { test } from '../support/real-pulsar/integration-test.js';
 import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
 import type { PeerConsumer } from '../support/real-pulsar/pulsar-peer.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
+import { partialBatchCases } from './partial-batch-cases.js';
 
 function clientOf({ serviceUrl }: SharedPulsar): WireClient {
   return closedAfterTest(new WireClient({ serviceUrl }));
@@ -23,62 +24,8 @@ function subscribe(
   return clientOf(pulsar).subscribe({ topics: [topic], subscription: 's', ...options });
 }
 
-const even = <T>(list: readonly T[]): readonly T[] => list.filter((_, index) => index % 2 === 0);
-
 for (const { client, test } of CLIENTS) {
-  const shared = { subscription: 's', type: 'shared' } as const;
-  const exclusive = { subscription: 's', type: 'exclusive' } as const;
-
-  test(`${client} does not get the messages of a batch that were acknowledged here`, async ({ pulsar, peer }) => {
-    const topic = pulsar.newTopic();
-    await peer.produce(pulsar.serviceUrl, topic, numbered(10), { batching: 'on' });
-    const subscription = await subscribe(pulsar, topic);
-    const messages = await receive(subscription, 10);
-    await subscription.acknowledge(even(messages).map(({ id }) => id));
-    await subscription.close();
-
-    const rest = await (await peer.subscribe(pulsar.serviceUrl, topic, shared)).receive(5);
-
-    expect(rest.map(({ batchIndex }) => batchIndex)).toEqual([1, 3, 5, 7, 9]);
-  });
-
-  test(`messages of a batch that ${client} acknowledged do not come here`, async ({ pulsar, peer }) => {
-    const topic = pulsar.newTopic();
-    const publisher = await clientOf(pulsar).publisher(topic);
-    const bodies = numbered(10).map(({ value }) => ({ payload: Buffer.from(value), properties: {} }));
-    await Promise.all(bodies.map((body) => publisher.publish(body, publisher.nextSequenceId())));
-    const consumer = await peer.subscribe(pulsar.serviceUrl, topic, shared);
-    await consumer.acknowledge(even(await consumer.receive(10)));
-    await consumer.close();
-
-    const rest = await receive(await subscribe(pulsar, topic), 5);
-
-    expect(rest.map(({ id }) => id.batchIndex)).toEqual([1, 3, 5, 7, 9]);
-  });
-
-  test(`${client} goes on inside the batch up to which was acknowledged here`, async ({ pulsar, peer }) => {
-    const topic = pulsar.newTopic();
-    await peer.produce(pulsar.serviceUrl, topic, numbered(10), { batching: 'on', batchSize: 5 });
-    const subscription = await subscribe(pulsar, topic, { type: 'exclusive' });
-    await subscription.acknowledgeCumulative((await receive(subscription, 10))[6]!.id);
-    await subscription.close();
-
-    const rest = await (await peer.subscribe(pulsar.serviceUrl, topic, exclusive)).receive(3);
-
-    expect(rest.map(({ value }) => String(value))).toEqual(['message 7', 'message 8', 'message 9']);
-  });
-
-  test(`what comes here begins inside the batch up to which ${client} acknowledged`, async ({ pulsar, peer }) => {
-    const topic = pulsar.newTopic();
-    await peer.produce(pulsar.serviceUrl, topic, numbered(10), { batching: 'on', batchSize: 5 });
-    const consumer = await peer.subscribe(pulsar.serviceUrl, topic, exclusive);
-    await consumer.acknowledgeCumulative((await consumer.receive(10))[6]!);
-    await consumer.close();
-
-    const rest = await receive(await subscribe(pulsar, topic, { type: 'exclusive' }), 3);
-
-    expect(rest.map(textOf)).toEqual(['message 7', 'message 8', 'message 9']);
-  });
+  for (const { title, run } of partialBatchCases) test(title(client), ({ pulsar, peer }) => run(pulsar, peer));
 }
 
 const KEYS = Array.from({ length: 40 }, (_, index) => `key ${index}`);
@@ -114,9 +61,8 @@ test('Key_Shared keeps the order of each key over consumers of this client, Java
   arrivals.takeHere('here, later', await here('here, later'));
   await Promise.all(receipts);
   const later = { ...options, consumerName: 'java, later' };
-  const producing = python.produce(pulsar.serviceUrl, topic, turns(2));
   arrivals.takeThere('java, later', await java.subscribe(pulsar.serviceUrl, topic, later));
-  await producing;
+  await python.produce(pulsar.serviceUrl, topic, turns(2));
   await arrivals.all();
 
   const expected = Array.from({ length: 3 * TURNS }, (_, turn) => String(turn));

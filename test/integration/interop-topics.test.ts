@@ -18,7 +18,7 @@ function clientOf({ serviceUrl }: SharedPulsar): WireClient {
 async function rest(reader: WireReader): Promise<readonly string[]> {
   const read: string[] = [];
   while (await reader.hasMessageAvailable()) {
-    const message = await reader.read(AbortSignal.timeout(10_000));
+    const message = await reader.read(AbortSignal.timeout(30_000));
     if (message === undefined) break;
     read.push(textOf(message));
   }

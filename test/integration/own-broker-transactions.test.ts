@@ -1,6 +1,5 @@
 // Transactions on a real broker that has them, started for this file: what readers see and when, here and in Java's client,
 // what is acknowledged, what the coordinator answers, and the cases of the conformance suite that need transactions.
-import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect } from 'vitest';
 import { TransactionCoordinators } from '../../src/transports/wire/transaction-coordinators.js';
 import { createWireContext } from '../../src/transports/wire/wire-context.js';
@@ -11,7 +10,7 @@ import { runExactlyOnce } from '../campaign/exactly-once-run.js';
 import { Runtime, defineHandler, success, topic } from '../../src/index.js';
 import { runProgram } from '../support/run-node.js';
 import { textOf } from '../architecture/source-files.js';
-import { eventually, receive, texts } from '../support/received.js';
+import { eventually, receive, receiveAll, texts } from '../support/received.js';
 import type { ConformanceCase } from '../../src/testing.js';
 import { conformanceCases } from '../../src/testing.js';
 import { runOnRealBroker, wireHarness } from '../conformance/real-broker-harness.js';
@@ -20,7 +19,7 @@ import type { RealPulsar } from '../support/real-pulsar/real-pulsar.js';
 import { SharedPulsar } from '../support/real-pulsar/shared-pulsar.js';
 
 // A broker starts within seconds; on an overloaded machine within minutes.
-const PATIENT = { retry: 0, timeout: 300_000 };
+const PATIENT = { timeout: 300_000 };
 
 const test = testWithBroker({ proxies: 0, transactions: true });
 
@@ -169,7 +168,7 @@ describe('transactions', PATIENT, () => {
     await publisher.publish(message('in it'), undefined, { transaction });
     await publisher.publish(message('after'));
 
-    expect(texts(await receive(consumer, 2, QUIET_MS))).toEqual(['before']);
+    expect(texts(await receiveAll(consumer, 1))).toEqual(['before']);
     await transaction.abort();
     expect(texts(await receive(consumer, 1))).toEqual(['after']);
   });
@@ -189,7 +188,7 @@ describe('transactions', PATIENT, () => {
     await consumer.acknowledge([both!.id]);
     await transaction.abort();
 
-    expect(texts(await receive(consumer, 2, QUIET_MS))).toEqual(['in one']);
+    expect(texts(await receiveAll(consumer, 1))).toEqual(['in one']);
   });
 
   test('a message in two transactions is a conflict, and a second commit or one that is late finds none', async ({
@@ -199,7 +198,6 @@ describe('transactions', PATIENT, () => {
     await using raw = await coordinatorsOf(broker);
     // Milliseconds: were they seconds, the one would outlast this test by far.
     const [short, long] = [await raw.begin(1_500), await raw.begin(60_000)];
-    const since = Date.now();
     const { client, read } = world;
     const consumer = await read('twice', { type: 'shared' });
     const publisher = await client.publisher('twice');
@@ -216,7 +214,13 @@ describe('transactions', PATIENT, () => {
     const ended = { code: 'TRANSACTION_ENDED' };
     await expect(raw.coordinators.commit(one.id)).rejects.toMatchObject(ended);
     await raw.coordinators.commit(long.id);
-    await sleep(Math.max(0, since + 3_500 - Date.now()));
+    const metadata = `/transactions/transactionMetadata/${short.id.mostBits}/${short.id.leastBits}`;
+    const isKnown = () =>
+      broker.admin.call('GET', metadata).then(
+        () => true,
+        () => false,
+      );
+    expect(await eventually(isKnown, (known) => !known)).toBe(false);
     await expect(raw.coordinators.commit(short.id)).rejects.toMatchObject(ended);
     await Promise.all([short, long].map((each) => each.close()));
   });

@@ -23,7 +23,7 @@ import { TestAuthority } from '../support/test-certificates.js';
 import { TokenServer } from '../support/token-server.js';
 
 // A broker starts within seconds; on an overloaded machine within minutes.
-const PATIENT = { retry: 0, timeout: 300_000 };
+const PATIENT = { timeout: 300_000 };
 
 const security = await BrokerSecurity.create();
 afterAll(() => security.remove());
@@ -77,7 +77,12 @@ async function halfAcknowledged(serviceUrl: string, java: PulsarPeer) {
   return async () => {
     const after = await java.subscribe(serviceUrl, 'kept', { subscription: 's' });
     // Of the acknowledged ones some may come again: a receipt says that the broker knows, not that its disk does.
-    const received = new Set((await after.receive(100, 5_000)).map(({ value }) => String(value)));
+    const received = new Set<string>();
+    while (!received.has('message 99')) {
+      const [next] = await after.receive(1, 60_000);
+      if (next === undefined) break;
+      received.add(String(next.value));
+    }
     return messages.slice(50).filter(({ value }) => !received.has(value));
   };
 }

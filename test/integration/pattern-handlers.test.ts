@@ -1,10 +1,9 @@
 // Handlers that take topics by pattern, on a real broker: topics that are there, topics that come while the runtime runs, and
 // where their dead letters go.
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Runtime, consoleLogger, defineHandler, poison, success } from 'pulsework';
 import { wire } from 'pulsework/wire';
 import { expect } from 'vitest';
-import { textOf } from '../support/received.js';
+import { PATIENCE_MS, textOf } from '../support/received.js';
 import { test } from '../support/real-pulsar/integration-test.js';
 
 test('a handler gets what comes on the topics of its pattern, new ones too; a dead letter goes to that of its topic (S-42)', async ({
@@ -51,13 +50,19 @@ test('a handler gets what comes on the topics of its pattern, new ones too; a de
     prefetch: 1,
     consumerName: 'c',
   });
-  const letter = await letters.receive(AbortSignal.timeout(10_000));
+  const letter = await letters.receive(AbortSignal.timeout(PATIENCE_MS));
   expect(textOf(letter!)).toBe('"bad"');
   // Its own dead letters match the pattern, and are none of its topics.
-  await sleep(1_000);
+  // Once the handler has found a newer topic, it has seen the dead letter topic too.
+  await publish(`${base}-za`, 'last');
+  await until(4);
   expect([seen.length, [...(runtime.health()[0]?.topics ?? [])].sort()]).toEqual([
-    3,
-    [`persistent://public/default/${base}-eu`, `persistent://public/default/${base}-us`],
+    4,
+    [
+      `persistent://public/default/${base}-eu`,
+      `persistent://public/default/${base}-us`,
+      `persistent://public/default/${base}-za`,
+    ],
   ]);
   await runtime.drain();
 });

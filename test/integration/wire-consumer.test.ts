@@ -1,11 +1,11 @@
 // The wire client's consumer on a real broker: the requests that only a broker can answer truly. What it shares with other
 // clients is in interop-messages.test.ts and interop-subscriptions.test.ts.
-import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect } from 'vitest';
 import type { SubscriptionState } from '../../src/ports/transport.js';
 import { WireClient } from '../../src/wire.js';
 import type { WireConsumer, WireSubscribeOptions } from '../../src/wire.js';
-import { eventually, names, numbered, receive, textOf, texts } from '../support/received.js';
+import { eventually, names, numbered, receive, receiveAll, textOf, texts } from '../support/received.js';
+import { brokerBehaviour } from '../support/real-pulsar/broker-behaviour.js';
 import { test } from '../support/real-pulsar/integration-test.js';
 import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
@@ -46,7 +46,8 @@ describe('acknowledgements', () => {
     await subscription.acknowledgeCumulative((await receive(subscription, 10))[6]!.id);
     await subscription.close();
 
-    expect(texts(await receive(await subscribe(pulsar, topic, { type: 'exclusive' }), 3))).toEqual(names(10).slice(7));
+    const rest = names(10).slice((await brokerBehaviour(pulsar.admin)).batchIndexAck ? 7 : 5);
+    expect(texts(await receive(await subscribe(pulsar, topic, { type: 'exclusive' }), rest.length))).toEqual(rest);
   });
 
   test('cumulative in the first batch of a topic takes only what it names', async ({ pulsar, java }) => {
@@ -56,7 +57,8 @@ describe('acknowledgements', () => {
     await subscription.acknowledgeCumulative((await receive(subscription, 5))[1]!.id);
     await subscription.close();
 
-    expect(texts(await receive(await subscribe(pulsar, topic, { type: 'exclusive' }), 3))).toEqual(names(5).slice(2));
+    const rest = names(5).slice((await brokerBehaviour(pulsar.admin)).batchIndexAck ? 2 : 0);
+    expect(texts(await receive(await subscribe(pulsar, topic, { type: 'exclusive' }), rest.length))).toEqual(rest);
   });
 });
 
@@ -92,19 +94,16 @@ describe('redelivery', () => {
 
 describe('limits', () => {
   test('a consumer at its limit of unacknowledged messages goes on when it acknowledges', async ({ pulsar, java }) => {
-    const topic = pulsar.newTopic();
-    await pulsar.admin.createTopic(topic);
-    await pulsar.admin.topicPolicy(topic, 'maxUnackedMessagesOnConsumer', 10);
-    await sleep(1_500); // How long a policy takes to act.
+    const topic = await pulsar.admin.newTopicWithPolicy('maxUnackedMessagesPerConsumer', 10);
     await java.produce(pulsar.serviceUrl, topic, numbered(40));
     const subscription = await subscribe(pulsar, topic);
 
-    const first = await receive(subscription, 40, 1_000);
+    const first = [...(await receive(subscription, 10)), ...(await receive(subscription, 30, 500))];
     const received = [...first];
     let unacknowledged = first;
     while (received.length < 40 && unacknowledged.length > 0) {
       await subscription.acknowledge(unacknowledged.map(({ id }) => id));
-      unacknowledged = await receive(subscription, Math.min(10, 40 - received.length), 2_000);
+      unacknowledged = await receive(subscription, 1);
       received.push(...unacknowledged);
     }
 
@@ -118,7 +117,7 @@ describe('limits', () => {
     subscription.pause();
     await java.produce(pulsar.serviceUrl, topic, numbered(20));
 
-    const whilePaused = await receive(subscription, 20, 500);
+    const whilePaused = await receiveAll(subscription, 5);
     subscription.resume();
     const afterwards = await receive(subscription, 15);
 
@@ -180,15 +179,14 @@ describe('seek', () => {
     await java.produce(pulsar.serviceUrl, topic, keyed(0));
     const subscription = await subscribe(pulsar, topic);
     await receive(subscription, 10);
-    await sleep(20);
-    const between = new Date();
-    await sleep(20);
+    const between = new Date(Date.now() + 1);
+    await eventually(async () => Date.now() > between.getTime(), Boolean);
     await java.produce(pulsar.serviceUrl, topic, keyed(10));
     await receive(subscription, 10);
 
     await subscription.seek(between);
 
-    expect(texts(await receive(subscription, 20, 1_000)).toSorted()).toEqual([...names(20).slice(10)].sort());
+    expect(texts(await receiveAll(subscription, 10)).toSorted()).toEqual([...names(20).slice(10)].sort());
   });
 
   test('to a message moves its own partition only', async ({ pulsar, java }) => {
@@ -202,7 +200,7 @@ describe('seek', () => {
     await subscription.acknowledge(messages.map(({ id }) => id));
 
     await subscription.seek(third!.id);
-    const again = await receive(subscription, 10, 1_000);
+    const again = await receiveAll(subscription, 2);
 
     expect(again.map(({ id, ...message }) => [id.partition, textOf(message)])).toEqual([
       [1, 'message 3'],

@@ -1,6 +1,5 @@
 // Entries that are changed on their way, and a consumer that may have no more of them: every message is counted, and none
 // is missing.
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import type { ReceivedMessage } from '../../src/core/message.js';
 import { CountingPublisher, consume, openClient, texts } from '../support/fault-clients.js';
@@ -61,10 +60,7 @@ test('a consumer at its limit of unacknowledged messages recovers, also when it 
   pulsar,
   proxy,
 }) => {
-  const topic = pulsar.newTopic();
-  await pulsar.admin.createTopic(topic);
-  await pulsar.admin.topicPolicy(topic, 'maxUnackedMessagesOnConsumer', 10);
-  await sleep(1_500); // How long a policy takes to act.
+  const topic = await pulsar.admin.newTopicWithPolicy('maxUnackedMessagesPerConsumer', 10);
   const publisher = await CountingPublisher.open(pulsar.serviceUrl, topic, { batching: false });
   await publisher.publishAll(texts(0, 100));
   const subscription = await openClient(proxy.serviceUrl).subscribe({ topics: [topic], subscription: 's' });
@@ -79,14 +75,14 @@ test('a consumer at its limit of unacknowledged messages recovers, also when it 
       (stats) => stats?.consumers[0]?.blockedConsumerOnUnackedMsgs === true,
     );
 
-  const untouched = await receive(subscription, 100, 2_000);
   const atLimit = (await blocked())?.consumers[0]?.blockedConsumerOnUnackedMsgs;
+  const untouched = [...(await receive(subscription, 10)), ...(await receive(subscription, 90, 500))];
   proxy.reset();
   // They come again over the next connection; then it goes on as long as it acknowledges.
   for (let messages = await receive(subscription, 10); messages.length > 0;) {
     take(messages);
     await subscription.acknowledge(messages.map(({ id }) => id));
-    messages = await receive(subscription, 10, 2_000);
+    messages = came.size < 100 ? await receive(subscription, 1) : [];
   }
 
   expect([untouched.length < 100, atLimit]).toEqual([true, true]);

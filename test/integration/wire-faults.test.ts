@@ -3,20 +3,19 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import fc from 'fast-check';
 import { expect } from 'vitest';
 import { asMessages, consume, texts } from '../support/fault-clients.js';
+import { eventually } from '../support/received.js';
 import { test } from '../support/real-pulsar/integration-test.js';
 import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
 
-/** The broker's figures, once `holds` or after five seconds: they are behind by a moment. */
-async function stats(pulsar: SharedPulsar, topic: string, holds: (figures: Figures) => boolean): Promise<Figures> {
-  for (let tries = 0; ; tries++) {
+/** Polls the broker's statistics until `holds`. */
+function stats(pulsar: SharedPulsar, topic: string, holds: (figures: Figures) => boolean): Promise<Figures> {
+  return eventually(async () => {
     const subscription = (await pulsar.admin.stats(topic)).subscriptions['s'];
-    const figures = {
+    return {
       backlog: subscription?.msgBacklog,
       permits: subscription?.consumers.map(({ availablePermits }) => availablePermits),
     };
-    if (holds(figures) || tries === 50) return figures;
-    await sleep(100);
-  }
+  }, holds);
 }
 
 interface Figures {
@@ -71,7 +70,11 @@ test('connections cut at random bytes lose nothing, and the permits are right af
 
   expect(consumer.missing(texts(0, cuts.length * 40))).toEqual([]);
   expect(consumer.connections).toBeGreaterThan(10);
-  const figures = await stats(pulsar, topic, ({ backlog }) => backlog === 0);
+  const figures = await stats(
+    pulsar,
+    topic,
+    ({ backlog, permits = [] }) => backlog === 0 && permits.length === 1 && permits[0]! > prefetch / 2,
+  );
   expect(figures.backlog).toBe(0);
   // In lots of half the prefetch: what is not granted yet is less than one.
   expect(figures.permits).toHaveLength(1);
@@ -120,7 +123,7 @@ test('a peer that is silent for longer than the keep-alive is left, and nothing 
 
   proxy.freeze();
   await java.produce(pulsar.serviceUrl, topic, asMessages(texts(100, 100)));
-  await sleep(3_000);
+  await consumer.untilLost();
   proxy.heal();
   await consumer.until(200);
 
@@ -137,7 +140,7 @@ test('a connection that loses bytes is given up, and the messages come over the 
   const consumer = await consume(proxy.serviceUrl, topic, {}, { keepAliveMs: 500, connectTimeoutMs: 500 });
   proxy.lose();
   await java.produce(pulsar.serviceUrl, topic, asMessages(texts(0, 100)));
-  await sleep(500);
+  await consumer.untilLost();
   proxy.heal();
   await consumer.until(100);
 

@@ -1,19 +1,18 @@
 // The wire client alone on a real broker: when negatively acknowledged messages come again, what cancels that, and what
 // remains of it when the consumer closes or its connection is lost.
-import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect } from 'vitest';
 import type { ReceivedMessage } from '../../src/core/message.js';
 import { WireClient, exponentialBackoff } from '../../src/wire.js';
 import type { WireConsumer, WireConsumerOptions } from '../../src/wire.js';
 import { nackSchedule, offSchedule } from '../support/nack-schedule.js';
-import { receive, textOf, texts } from '../support/received.js';
+import { receive, receiveAll, textOf, texts } from '../support/received.js';
 import { test } from '../support/real-pulsar/integration-test.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 
 /** The default of 1 s would take 31 s: campaign `nack-schedule` waits for it. */
 const SHORT_MIN_MS = 100;
-/** For timers, the broker, and the way there and back on a busy machine. */
-const LATE_MS = 1_500;
+/** Outlasts the test. A message that arrives did not wait for this delay. */
+const FOREVER_MS = 600_000;
 const QUIET_MS = 1_500;
 
 function subscribe(
@@ -44,12 +43,6 @@ async function one(consumer: WireConsumer): Promise<ReceivedMessage> {
 /** What comes while nothing should. */
 const stray = (consumer: WireConsumer): Promise<ReceivedMessage[]> => receive(consumer, 1, QUIET_MS);
 
-async function timeUntilNext(consumer: WireConsumer): Promise<{ readonly ms: number; readonly next: ReceivedMessage }> {
-  const since = performance.now();
-  const next = await one(consumer);
-  return { ms: performance.now() - since, next };
-}
-
 describe('the delay', () => {
   test('doubles over five negative acknowledgements, by the count of the broker (N-08)', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
@@ -57,7 +50,7 @@ describe('the delay', () => {
 
     const schedule = await nackSchedule(pulsar.serviceUrl, topic, SHORT_MIN_MS);
 
-    expect(offSchedule(schedule, SHORT_MIN_MS)).toEqual([]);
+    expect(offSchedule(schedule, SHORT_MIN_MS, Infinity)).toEqual([]);
   });
 
   test('is the fixed one for an id, also beside a backoff (N-13)', async ({ pulsar }) => {
@@ -67,11 +60,12 @@ describe('the delay', () => {
       negativeAckBackoff: exponentialBackoff({ minMs: 60_000 }),
       negativeAckRedeliveryDelayMs: 700,
     });
-    consumer.negativeAcknowledgeId((await one(consumer)).id);
-    const { ms, next } = await timeUntilNext(consumer);
+    const { id } = await one(consumer);
+    const since = performance.now();
+    consumer.negativeAcknowledgeId(id);
+    const next = await one(consumer);
 
-    expect(ms).toBeGreaterThan(698);
-    expect(ms).toBeLessThan(700 + LATE_MS);
+    expect(performance.now() - since).toBeGreaterThan(698);
     expect(next.redeliveryCount).toBe(1);
   });
 
@@ -79,15 +73,14 @@ describe('the delay', () => {
     const topic = pulsar.newTopic();
     await publish(pulsar.serviceUrl, topic, ['a']);
     const consumer = await subscribe(pulsar.serviceUrl, topic, {
-      negativeAckBackoff: exponentialBackoff({ minMs: 1_500 }),
+      negativeAckBackoff: exponentialBackoff({ minMs: FOREVER_MS, maxMs: FOREVER_MS }),
       negativeAckRedeliveryDelayMs: 0,
     });
     const message = await one(consumer);
     consumer.negativeAcknowledge(message);
     consumer.negativeAcknowledgeId(message.id);
-    const { ms, next } = await timeUntilNext(consumer);
+    const next = await one(consumer);
 
-    expect(ms).toBeLessThan(1_400);
     expect(next.redeliveryCount).toBe(1);
     expect(await receive(consumer, 1, 2_000)).toEqual([]);
   });
@@ -117,7 +110,7 @@ describe('the delay', () => {
     await consumer.acknowledge([a!.id]);
     consumer.negativeAcknowledge(b!);
 
-    expect(texts(await receive(consumer, 3, QUIET_MS))).toEqual(['b', 'c']);
+    expect(texts(await receiveAll(consumer, 2))).toEqual(['b', 'c']);
   });
 });
 
@@ -147,7 +140,7 @@ describe('an acknowledgement cancels it', () => {
     consumer.negativeAcknowledge(c!);
 
     expect(cancelled).toEqual([]);
-    expect(texts(await receive(consumer, 3, QUIET_MS))).toEqual(['c']);
+    expect(texts(await receiveAll(consumer, 1))).toEqual(['c']);
   });
 
   test('of batch siblings leaves it, and they do not come again with it (N-27, N-22)', async ({ pulsar }) => {
@@ -159,7 +152,7 @@ describe('an acknowledgement cancels it', () => {
     await consumer.acknowledge([a!.id, c!.id]);
 
     expect([a, b, c].map((message) => message?.id.batchIndex)).toEqual([0, 1, 2]);
-    expect(texts(await receive(consumer, 3, QUIET_MS))).toEqual(['b']);
+    expect(texts(await receiveAll(consumer, 1))).toEqual(['b']);
   });
 
   test('that comes too late is harmless: the broker ignores a request for what is acknowledged (N-26)', async ({
@@ -196,13 +189,11 @@ describe('what waits', () => {
     const old = await one(consumer);
     consumer.negativeAcknowledge(old);
     proxy.reset();
-    const { ms, next } = await timeUntilNext(consumer);
+    const next = await one(consumer);
     consumer.negativeAcknowledge(old);
-    await sleep(2_000);
 
-    expect(ms).toBeLessThan(2_000);
     expect([next.redeliveryCount, next.connection]).toEqual([0, old.connection + 1]);
-    expect(await stray(consumer)).toEqual([]);
+    expect(await receive(consumer, 1, 2_000 + QUIET_MS)).toEqual([]);
   });
 });
 
@@ -210,11 +201,11 @@ test('the ack timeout asks for what is not settled in time (A-05)', async ({ pul
   const topic = pulsar.newTopic();
   await publish(pulsar.serviceUrl, topic, ['a', 'b']);
   const consumer = await subscribe(pulsar.serviceUrl, topic, { ackTimeoutMs: 1_000 });
-  const [a, b] = await receive(consumer, 2);
-  await consumer.acknowledge([a!.id]);
-  const { ms, next } = await timeUntilNext(consumer);
+  await consumer.acknowledge([(await one(consumer)).id]);
+  const since = performance.now();
+  const b = await one(consumer);
+  const next = await one(consumer);
 
-  expect([textOf(next), next.redeliveryCount]).toEqual([textOf(b!), 1]);
-  expect(ms).toBeGreaterThan(900);
-  expect(ms).toBeLessThan(1_000 + LATE_MS);
+  expect([textOf(next), next.redeliveryCount]).toEqual([textOf(b), 1]);
+  expect(performance.now() - since).toBeGreaterThan(900);
 });

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import type { MessageId } from '../../src/core/message-id.js';
 import { WireClient, wire } from '../../src/wire.js';
+import { eventually } from '../support/received.js';
 import { test } from '../support/real-pulsar/integration-test.js';
 import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
 import type { PeerReceived } from '../support/real-pulsar/pulsar-peer.js';
@@ -32,7 +33,11 @@ test('batches by key are split among the consumers of a Key_Shared subscription,
 
   await Promise.all(keys.map((key) => publisher.publish({ ...message(key), key }, publisher.nextSequenceId())));
 
-  const received = await Promise.all(consumers.map((consumer) => consumer.receive(200, 3_000)));
+  const received: PeerReceived[][] = [[], []];
+  await eventually(async () => {
+    for (const [index, consumer] of consumers.entries()) received[index]!.push(...(await consumer.receive(200, 200)));
+    return received.flat().length >= 200;
+  }, Boolean);
   const [first, second] = received.map((messages) => new Set(messages.map(({ key }) => key)));
   expect(received.flat()).toHaveLength(200);
   expect([...(first ?? [])].filter((key) => second?.has(key))).toEqual([]);

@@ -6,6 +6,7 @@ import { fullTopicName } from '../../src/core/topic-name.js';
 import type { CommandBody } from '../../src/transports/wire/protocol/commands.js';
 import { WireClient } from '../../src/wire.js';
 import { eventually, numbered } from '../support/received.js';
+import { brokerBehaviour } from '../support/real-pulsar/broker-behaviour.js';
 import { test } from '../support/real-pulsar/integration-test.js';
 import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
 import { RawConnection } from '../support/real-pulsar/raw-connection.js';
@@ -141,7 +142,10 @@ describe('a subscription', () => {
     expect((await pulsar.admin.stats(topic)).subscriptions['s']?.msgBacklog).toBe(3);
   });
 
-  test('messages of a batch that are left come again as the set of them, counted', async ({ pulsar, java }) => {
+  test('a redelivered batch is counted, and has an ack set if the broker tracks batch indexes', async ({
+    pulsar,
+    java,
+  }) => {
     const topic = pulsar.newTopic();
     const raw = await open(pulsar);
     await subscribe(raw, topic);
@@ -153,7 +157,8 @@ describe('a subscription', () => {
     raw.send('REDELIVER_UNACKNOWLEDGED_MESSAGES', { consumerId: 1, messageIds: [{ ledgerId, entryId }] });
 
     const again = await raw.next('MESSAGE', 2);
-    expect(again).toMatchObject({ messageId: { ledgerId, entryId }, ackSet: [21n], redeliveryCount: 1 });
+    expect(again).toMatchObject({ messageId: { ledgerId, entryId }, redeliveryCount: 1 });
+    expect(again.ackSet).toEqual((await brokerBehaviour(pulsar.admin)).batchIndexAck ? [21n] : undefined);
   });
 
   test('key-shared by ranges: each key goes where its hash says, and ranges may not overlap', async ({ pulsar }) => {

@@ -33,7 +33,7 @@ async function produce(
 async function rest(reader: WireReader): Promise<readonly string[]> {
   const read: string[] = [];
   while (await reader.hasMessageAvailable()) {
-    const message = await reader.read(AbortSignal.timeout(10_000));
+    const message = await reader.read(AbortSignal.timeout(30_000));
     if (message === undefined) break;
     read.push(textOf(message));
   }
@@ -90,11 +90,11 @@ test('a reader goes on behind the last message it gave out when its topic is unl
   await produce(pulsar, topic, names(20), 4);
   const reader = await readerOf(pulsar, { topic, start: 'earliest' });
   const read: string[] = [];
-  while (read.length < 6) read.push(textOf((await reader.read(AbortSignal.timeout(10_000)))!));
+  while (read.length < 6) read.push(textOf((await reader.read(AbortSignal.timeout(30_000)))!));
 
   await pulsar.admin.unload(topic);
 
-  while (read.length < 20) read.push(textOf((await reader.read(AbortSignal.timeout(20_000)))!));
+  while (read.length < 20) read.push(textOf((await reader.read(AbortSignal.timeout(30_000)))!));
   expect(read).toEqual(names(20));
 });
 

@@ -18,6 +18,7 @@ export class CountingConsumer {
   /** What came, in order, each copy by itself. */
   readonly arrivals: Arrival[] = [];
   #connections = 0;
+  #isLost = false;
   /** Acknowledgements without an answer. */
   #underWay = 0;
   #changed: (() => void)[] = [];
@@ -49,8 +50,12 @@ export class CountingConsumer {
     await this.#wait(() => this.#connections >= count, quietMs);
   }
 
+  async untilLost(quietMs = 30_000): Promise<void> {
+    await this.#wait(() => this.#isLost, quietMs);
+  }
+
   /** Everything that came is acknowledged, or the broker has it again. */
-  async untilAcknowledged(quietMs = 10_000): Promise<void> {
+  async untilAcknowledged(quietMs = 30_000): Promise<void> {
     await this.#wait(() => this.#underWay === 0, quietMs);
   }
 
@@ -91,6 +96,7 @@ export class CountingConsumer {
   }
 
   #stateChanged({ state }: SubscriptionState): void {
+    this.#isLost = state === 'lost';
     if (state === 'connected') this.#connections += 1;
     this.#tell();
   }

@@ -6,6 +6,7 @@ import { BaseSequencer } from 'vitest/node';
 const LONGEST = [
   'own-broker-transactions.test.ts',
   'own-broker.test.ts',
+  'own-broker-tuned.test.ts',
   'conformance/pulsar.test.ts',
   'conformance/wire.test.ts',
   'integration/examples.test.ts',

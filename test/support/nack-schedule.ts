@@ -52,13 +52,13 @@ async function next(consumer: WireConsumer, quietMs: number): Promise<ReceivedMe
   return message;
 }
 
-/** What is not as it must be, a sentence each. */
-export function offSchedule({ counts, waitsMs }: NackSchedule, minMs: number): readonly string[] {
+/** What is not as it must be, a sentence each. @param lateMs how late a redelivery may be. */
+export function offSchedule({ counts, waitsMs }: NackSchedule, minMs: number, lateMs = LATE_MS): readonly string[] {
   const expected = counts.map((_, arrival) => arrival);
   const wrongCounts = counts.join() === expected.join() ? [] : [`the counts were ${counts.join()}`];
   const wrongWaits = waitsMs.flatMap((ms, nack) => {
     const dueMs = minMs * 2 ** nack;
-    if (ms > dueMs - EARLY_MS && ms < dueMs + LATE_MS) return [];
+    if (ms > dueMs - EARLY_MS && ms < dueMs + lateMs) return [];
     return [`negative acknowledgement ${nack + 1} waited ${ms.toFixed(0)} ms instead of ${dueMs}`];
   });
   return [...wrongCounts, ...wrongWaits];

@@ -3,8 +3,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ReceivedMessage } from '../../src/core/message.js';
 import type { Subscription } from '../../src/ports/transport.js';
 
+/** How long an expected event may take on an overloaded machine. */
+export const PATIENCE_MS = 30_000;
+
 /** Up to `count` messages; fewer when none came for `quietMs`. */
-export async function receive(subscription: Subscription, count: number, quietMs = 10_000): Promise<ReceivedMessage[]> {
+export async function receive(
+  subscription: Subscription,
+  count: number,
+  quietMs = PATIENCE_MS,
+): Promise<ReceivedMessage[]> {
   const messages: ReceivedMessage[] = [];
   while (messages.length < count) {
     const message = await subscription.receive(AbortSignal.timeout(quietMs));
@@ -12,6 +19,11 @@ export async function receive(subscription: Subscription, count: number, quietMs
     messages.push(message);
   }
   return messages;
+}
+
+/** Waits for the `count` expected messages, then adds a surplus message if one arrives within `quietMs`. */
+export async function receiveAll(subscription: Subscription, count: number, quietMs = 500): Promise<ReceivedMessage[]> {
+  return [...(await receive(subscription, count)), ...(await receive(subscription, 1, quietMs))];
 }
 
 export const textOf = ({ payload }: Pick<ReceivedMessage, 'payload'>): string => Buffer.from(payload ?? '').toString();
@@ -22,9 +34,10 @@ export const names = (count: number): readonly string[] => numbered(count).map((
 
 /** Asks until `holds`; a statistic is behind by a moment. */
 export async function eventually<T>(ask: () => Promise<T>, holds: (value: T) => boolean): Promise<T> {
-  for (let tries = 0; ; tries++) {
+  const deadline = Date.now() + PATIENCE_MS;
+  for (;;) {
     const value = await ask();
-    if (holds(value) || tries === 50) return value;
+    if (holds(value) || Date.now() > deadline) return value;
     await sleep(100);
   }
 }

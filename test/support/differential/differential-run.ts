@@ -6,6 +6,7 @@ import { programText, stepText } from './program-text.js';
 import { ProgramRun } from './program-run.js';
 import type { Observation } from './program-run.js';
 import type { Program } from './program.js';
+import { brokerBehaviour } from '../real-pulsar/broker-behaviour.js';
 import type { SharedPulsar } from '../real-pulsar/shared-pulsar.js';
 import { wireWorld } from './wire-world.js';
 
@@ -31,7 +32,8 @@ export async function differenceOf(
   patienceMs: number,
 ): Promise<Difference | undefined> {
   const topic = pulsar.newTopic('differential');
-  const performed = await onEmbedded(program, topic);
+  const { batchIndexAck } = await brokerBehaviour(pulsar.admin);
+  const performed = await onEmbedded(program, topic, batchIndexAck);
   try {
     return await onPulsar(program, performed, { pulsar, topic, patienceMs });
   } finally {
@@ -40,8 +42,12 @@ export async function differenceOf(
 }
 
 /** What every step that can mean something came to. */
-export async function onEmbedded(program: Program, topic: string): Promise<readonly PerformedAction[]> {
-  const world = await embeddedWorld(topic);
+export async function onEmbedded(
+  program: Program,
+  topic: string,
+  batchIndexAck = true,
+): Promise<readonly PerformedAction[]> {
+  const world = await embeddedWorld(topic, batchIndexAck);
   const run = new ProgramRun(program, world, topic);
   const performed: PerformedAction[] = [];
   for (const [at, step] of program.steps.entries()) {

@@ -9,9 +9,9 @@ import type { DifferentialWorld } from './differential-world.js';
 const STEP_MS = 2_500;
 
 /** @param topic full name. */
-export async function embeddedWorld(topic: string): Promise<DifferentialWorld> {
+export async function embeddedWorld(topic: string, batchIndexAck: boolean): Promise<DifferentialWorld> {
   const clock = new FakeClock();
-  const broker = new EmbeddedBroker({ clock });
+  const broker = new EmbeddedBroker({ clock, batchIndexAck });
   const transport = embedded({ broker });
   const publisher = await transport.publisher(topic);
   return {

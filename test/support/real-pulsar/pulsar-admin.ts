@@ -1,4 +1,5 @@
 // The administration calls that tests need, over Pulsar's REST interface. Topics are named as clients name them.
+import { randomUUID } from 'node:crypto';
 
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };
 
@@ -133,6 +134,14 @@ export class PulsarAdmin {
       if (!(error instanceof AdminCallError && error.status === 409)) throw error;
     });
     await this.call('PUT', `/namespaces/${namespace}`);
+  }
+
+  /** Returns a topic name in a new namespace with this policy. Unlike a topic policy, it applies from the first use. */
+  async newTopicWithPolicy(name: string, value: Json): Promise<string> {
+    const namespace = `public/policy-${randomUUID()}`;
+    await this.createNamespace(namespace);
+    await this.call('POST', `/namespaces/${namespace}/${name}`, value);
+    return `persistent://${namespace}/topic`;
   }
 
   /** With all that is in it. */

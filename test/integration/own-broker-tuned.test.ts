@@ -1,0 +1,60 @@
+// Repeats the tests that depend on batch index acknowledgement or on the precision of delayed delivery, on a broker
+// where both differ from the defaults of Pulsar 4.0. No namespace or topic policy can change them.
+import { describe, expect } from 'vitest';
+import { conformanceCases } from '../../src/testing.js';
+import { runExactlyOnce } from '../campaign/exactly-once-run.js';
+import { runOnRealBroker, wireHarness } from '../conformance/real-broker-harness.js';
+import { differenceOf } from '../support/differential/differential-run.js';
+import { programFrom } from '../support/differential/program.js';
+import { testWithBroker } from '../support/real-pulsar/integration-test.js';
+import { SharedPulsar } from '../support/real-pulsar/shared-pulsar.js';
+import { partialBatchCases } from './partial-batch-cases.js';
+
+/** Includes the start of the broker. */
+const PATIENT = { timeout: 300_000 };
+
+const test = testWithBroker({
+  proxies: 0,
+  transactions: true,
+  settings: {
+    acknowledgmentAtBatchIndexLevelEnabled: true,
+    isDelayedDeliveryDeliverAtTimeStrict: true,
+    delayedDeliveryTickTimeMillis: 100,
+  },
+});
+
+describe('with batch index acknowledgement', PATIENT, () => {
+  for (const { title, run } of partialBatchCases) {
+    test(title('Java'), ({ broker, java }) => run(new SharedPulsar(broker), java));
+    test(title('Python'), ({ broker, python }) => run(new SharedPulsar(broker), python));
+  }
+
+  test('transactional handlers produce each result of batched jobs once, although workers are killed', async ({
+    broker,
+    java,
+  }) => {
+    const options = { type: 'key-shared', ordering: 'key', concurrency: 16 } as const;
+    const plan = { seed: 7, jobs: 150, batchSize: 10, kills: 3, brokerKills: 0, processes: 2, options };
+    const totals = { jobs: 0, kills: 0, brokerKills: 0, told: 0 };
+
+    expect(await runExactlyOnce(plan, broker, java, totals)).toEqual([]);
+    expect(totals.kills).toBe(3);
+  });
+
+  test.concurrent.for([1, 2, 3, 4])(
+    'the embedded broker gives the same results for seed %i',
+    async (seed, { broker }) => {
+      expect(await differenceOf(programFrom(seed), new SharedPulsar(broker), 20_000)).toBeUndefined();
+    },
+  );
+});
+
+describe.concurrent('conformance with batch index acknowledgement and strict delays', PATIENT, () => {
+  for (const conformanceCase of conformanceCases) {
+    const { title, needs = [], realTime = 'gate' } = conformanceCase;
+    if (realTime !== 'gate' || !(needs.includes('producer-batches') || needs.includes('delayed-delivery'))) continue;
+    test(title, ({ broker, java, skip }) =>
+      runOnRealBroker(conformanceCase, wireHarness(new SharedPulsar(broker), java), skip),
+    );
+  }
+});
