@@ -9,7 +9,7 @@ import { memoryMetadataStore } from '../../../src/embedded.js';
 import type { EmbeddedBrokerOptions } from '../../../src/embedded.js';
 import type { Transaction, TransactionOptions } from '../../../src/ports/transaction.js';
 import { settlePromises } from '../../../src/testing/fake-clock.js';
-import { TOPIC, TestTransport, drain, next, nextOrNone, text } from './transport-kit.js';
+import { TOPIC, TestTransport, drain, next, text } from './transport-kit.js';
 
 function world(options: Partial<EmbeddedBrokerOptions> = {}) {
   const test = new TestTransport({ transactions: { store: memoryMetadataStore() }, ...options });
