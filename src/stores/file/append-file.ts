@@ -3,10 +3,12 @@
 import type { FileHandle } from 'node:fs/promises';
 import { open, readFile, rename, rm } from 'node:fs/promises';
 import { errnoOf } from './file-errors.js';
+import { FileIdentity } from '../disk/file-identity.js';
 
 export class AppendFile {
   readonly #path: string;
   #handle: FileHandle | undefined;
+  #identity: FileIdentity | undefined;
   #length = 0;
   #torn = false;
 
@@ -30,12 +32,16 @@ export class AppendFile {
     if (handle === undefined) throw new Error(`${this.#path} was not opened by replace()`);
     if (this.#torn) await handle.truncate(this.#length);
     this.#torn = true;
-    this.#length += await writeAt(handle, text, this.#length);
+    const written = await writeAt(handle, text, this.#length);
+    this.#identity?.check();
+    this.#length += written;
     this.#torn = false;
   }
 
   /** Puts `text` in the place of all there is: whoever dies on the way leaves the old file or the new one. */
   async replace(text: string): Promise<void> {
+    // A file that took its place may belong to another process.
+    this.#identity?.check();
     const fresh = `${this.#path}.new`;
     // Not for the world: keys may name customers.
     const handle = await open(fresh, 'w', 0o600);
@@ -46,6 +52,7 @@ export class AppendFile {
       this.#handle = handle;
       this.#length = length;
       this.#torn = false;
+      this.#identity = new FileIdentity(this.#path);
       await old?.close();
     } catch (error) {
       if (this.#handle === handle) throw error;
@@ -58,6 +65,7 @@ export class AppendFile {
   async close(): Promise<void> {
     const handle = this.#handle;
     this.#handle = undefined;
+    this.#identity = undefined;
     await handle?.close();
   }
 }

@@ -92,6 +92,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
           await this.#whenFree(clock.now() + busyTimeoutMs, () => {
             // Who asked has given up meanwhile: what is open on the connection now is somebody else's.
             if (!isOpen) throw this.#rolledBack('it was rolled back while its commit waited for others');
+            this.#file.checkInPlace();
             this.#connection.exec('COMMIT');
           });
         } catch (error) {
@@ -128,6 +129,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
 
   /** @returns puts the settings back that it needed */
   #beginNow(): () => void {
+    this.#file.checkInPlace();
     const connection = this.#connection;
     const restore = forceToDisk(connection);
     try {

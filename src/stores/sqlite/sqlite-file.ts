@@ -4,6 +4,7 @@ import { access, constants, open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { PulseworkError } from '../../core/errors.js';
 import type { Clock } from '../../ports/clock.js';
+import { FileIdentity } from '../disk/file-identity.js';
 import { findSqliteDriver } from './find-sqlite-driver.js';
 import { checkJournal, forceToDisk } from './lent-settings.js';
 import type { SqliteConnection, SqliteDatabase, SqliteDatabaseClass } from './sqlite-driver.js';
@@ -57,6 +58,7 @@ export class SqliteFile {
   #closing: Promise<void> | undefined;
   /** Set when the disk failed: what this connection believes of the file may be wrong. */
   #fault: PulseworkError | undefined;
+  #files: readonly FileIdentity[] = [];
   #queued: Write[] = [];
   #writing: Promise<void> | undefined;
 
@@ -81,6 +83,11 @@ export class SqliteFile {
   checkOpen(): void {
     if (this.#fault !== undefined && this.#closing === undefined) throw this.#fault;
     if (this.#connection === undefined || this.#closing !== undefined) throw this.#notOpen();
+  }
+
+  /** @throws PulseworkError STORE_NOT_WRITABLE if a restart would not find what is committed now. */
+  checkInPlace(): void {
+    for (const file of this.#files) file.check();
   }
 
   /** Sees what is committed. `act` is synchronous, changes nothing and may run more than once. */
@@ -139,6 +146,8 @@ export class SqliteFile {
     else this.#setUp(connection);
     if (forcesToDisk === true) checkJournal(connection, name);
     inTransaction(connection, () => this.#format.migrate(connection, name));
+    // The owner of a lent database may change its journal mode, which removes the log.
+    this.#files = filesOf(connection, !('exec' in this.#options.place));
   }
 
   #setUp(connection: SqliteConnection): void {
@@ -183,6 +192,7 @@ export class SqliteFile {
 
   #writeGroup(group: readonly Write[]): (() => void)[] {
     if (this.#fault !== undefined) throw this.#fault;
+    this.checkInPlace();
     const connection = this.#connection as SqliteConnection;
     const restore = this.#options.forcesToDisk === true ? forceToDisk(connection) : () => undefined;
     try {
@@ -258,6 +268,14 @@ export function sharedFile(file: SqliteFile, name: string): SqliteFileUse {
       isClosed = true;
     },
   };
+}
+
+/** The files that hold committed data; none for a database in memory. */
+function filesOf(connection: SqliteConnection, withLog: boolean): readonly FileIdentity[] {
+  const [main] = connection.prepare('PRAGMA database_list').all();
+  const path = main?.['file'];
+  if (typeof path !== 'string' || path === '') return [];
+  return (withLog ? [path, `${path}-wal`] : [path]).map((file) => new FileIdentity(file));
 }
 
 /** All or nothing of it. A commit that fails is taken back. */

@@ -50,6 +50,7 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
       statements = new SqliteOutboxStatements(sqliteConnection(tx));
       this.#appending.set(tx, statements);
     }
+    this.#file.checkInPlace();
     statements.append(records);
     this.#tellSoon();
   }

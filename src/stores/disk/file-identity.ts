@@ -1,0 +1,29 @@
+// Detects that an open file is no longer at its path. Writes to such a file succeed, but a restart does not find them.
+import { statSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { PulseworkError } from '../../core/errors.js';
+
+export class FileIdentity {
+  readonly #path: string;
+  readonly #identity: string | undefined;
+
+  /** Remembers the file that is at `path` now. */
+  constructor(path: string) {
+    this.#path = resolve(path);
+    this.#identity = identityOf(this.#path);
+  }
+
+  /** @throws PulseworkError STORE_NOT_WRITABLE if the path no longer leads to the same file. */
+  check(): void {
+    if (this.#identity !== undefined && identityOf(this.#path) === this.#identity) return;
+    throw new PulseworkError(
+      'STORE_NOT_WRITABLE',
+      `the store file ${this.#path} was removed, moved or replaced while it was open, so new writes would be lost; restore its folder and restart the process`,
+    );
+  }
+}
+
+function identityOf(path: string): string | undefined {
+  const stats = statSync(path, { bigint: true, throwIfNoEntry: false });
+  return stats && `${stats.dev}:${stats.ino}`;
+}
