@@ -27,7 +27,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   },
   'src/transports/wire': {
     parts: ['src/chunks', 'src/transactions', 'src/redelivery', 'src/system', 'src/ports', 'src/core'],
-    packages: ['node:', 'lz4-wasm-nodejs', 'snappyjs', '@bokuweb/zstd-wasm'],
+    packages: ['node:', 'snappyjs', '@hpcc-js/wasm-zstd'],
   },
   'src/transports/pulsar': {
     parts: ['src/system', 'src/ports', 'src/core'],
@@ -35,9 +35,10 @@ const RULES: Readonly<Record<string, Rule>> = {
   },
   'src/telemetry': { parts: ['src/ports', 'src/core'], packages: ['@opentelemetry/api'] },
   'src/stores/memory': { parts: ['src/ports', 'src/core'], packages: [] },
-  'src/stores/file': { parts: ['src/ports', 'src/core'], packages: ['node:'] },
+  'src/stores/disk': { parts: ['src/core'], packages: ['node:'] },
+  'src/stores/file': { parts: ['src/stores/disk', 'src/ports', 'src/core'], packages: ['node:'] },
   // `better-sqlite3`, `libsql` and `node:sqlite` are loaded by a name that is found while the program runs.
-  'src/stores/sqlite': { parts: ['src/ports', 'src/core'], packages: ['node:'] },
+  'src/stores/sqlite': { parts: ['src/stores/disk', 'src/ports', 'src/core'], packages: ['node:'] },
   // The pool is the user's: no driver is loaded.
   'src/stores/postgres': { parts: ['src/ports', 'src/core'], packages: ['node:'] },
   // The health endpoint needs Node's HTTP server, the slow handler warning the context of a run.

@@ -1,7 +1,8 @@
-// The codecs of payloads. zlib is Node's own; the others are small packages without native code, loaded when the first
-// message needs them. Every decompression is told the size to expect, so that a small payload cannot blow up.
+// Payload compression. No codec needs native code or a file of its own, so all of them work in a single-file bundle.
+// Packages load on first use. Decompression is bounded by the size that the producer declared.
 import { constants, deflateSync, inflateSync } from 'node:zlib';
 import * as zlib from 'node:zlib';
+import { compressLz4, decompressLz4 } from './lz4.js';
 import { COMPRESSION_NUMBERS } from './message-metadata.js';
 import type { Compression } from './message-metadata.js';
 import { WireFormatError } from './wire-format-error.js';
@@ -25,7 +26,7 @@ const LOADERS: Readonly<Record<Exclude<Compression, 'none'>, () => Promise<Compr
     decompress: (payload, size) =>
       inflateSync(payload, { maxOutputLength: Math.max(1, size), finishFlush: constants.Z_SYNC_FLUSH }),
   }),
-  lz4: loadLz4,
+  lz4: async () => ({ compress: compressLz4, decompress: decompressLz4 }),
   zstd: loadZstd,
   snappy: loadSnappy,
 };
@@ -68,20 +69,6 @@ export function decompress(codec: CompressionCodec, payload: Uint8Array, size: n
   return Buffer.from(result.buffer, result.byteOffset, result.length);
 }
 
-/** Pulsar stores raw blocks; the package puts the size before the block, least byte first. */
-async function loadLz4(): Promise<CompressionCodec> {
-  const lz4 = await import('lz4-wasm-nodejs');
-  return {
-    compress: (payload) => lz4.compress(payload).subarray(4),
-    decompress: (payload, size) => {
-      const withSize = Buffer.allocUnsafe(payload.length + 4);
-      withSize.writeUInt32LE(size);
-      withSize.set(payload, 4);
-      return lz4.decompress(withSize);
-    },
-  };
-}
-
 /** Node's own from 22.15 on, WebAssembly before. */
 async function loadZstd(): Promise<CompressionCodec> {
   const { zstdCompressSync, zstdDecompressSync } = zlib as unknown as NodeZstd;
@@ -91,18 +78,30 @@ async function loadZstd(): Promise<CompressionCodec> {
       decompress: (payload, size) => zstdDecompressSync(payload, { maxOutputLength: Math.max(1, size) }),
     };
   }
-  const zstd = await import('@bokuweb/zstd-wasm');
-  await zstd.init();
+  const { Zstd } = await import('@hpcc-js/wasm-zstd');
+  const zstd = await Zstd.load();
   return {
     compress: (payload) => zstd.compress(payload),
     decompress: (payload, size) => {
-      // The package makes room for whatever the frame claims, and memory of WebAssembly never shrinks again.
-      const claimed = zstdContentSize(payload);
-      if (claimed !== undefined && claimed > BigInt(size))
-        throw new WireFormatError(`a frame that claims ${claimed} bytes`);
-      return zstd.decompress(payload, { defaultHeapSize: Math.max(1, size) });
+      // The package allocates whatever the frame claims, and WebAssembly memory never shrinks.
+      const frame = zstdContentSize(payload) === undefined ? withContentSize(payload, size) : payload;
+      const claimed = zstdContentSize(frame);
+      if (claimed === undefined) throw new WireFormatError('the zstd frame header is invalid');
+      if (claimed > BigInt(size)) throw new WireFormatError(`a frame that claims ${claimed} bytes`);
+      return zstd.decompress(frame);
     },
   };
+}
+
+/** Adds the content size, which streaming compressors omit. Without it the package guesses how much to allocate. */
+function withContentSize(frame: Uint8Array, size: number): Uint8Array {
+  const descriptor = frame[4] ?? 0;
+  const at = 6 + ([0, 1, 2, 4][descriptor & 3] ?? 0);
+  if (frame.length < at) return frame;
+  const sized = Buffer.concat([frame.subarray(0, at), Buffer.alloc(4), frame.subarray(at)]);
+  sized[4] = descriptor | 0x80;
+  sized.writeUInt32LE(size, at);
+  return sized;
 }
 
 /** What the header of a zstd frame says of its size (RFC 8878, 3.1.1.1); undefined where it says nothing. */
@@ -131,34 +130,36 @@ async function loadSnappy(): Promise<CompressionCodec> {
   return {
     compress: (payload) => snappy.compress(payload),
     decompress: (payload, size) => {
-      if (!isSnappyWalkable(payload)) throw new WireFormatError('a snappy literal that is longer than what is left');
+      if (snappyOutputBytes(payload) !== size)
+        throw new WireFormatError(`the snappy block does not hold ${size} bytes`);
       return snappy.uncompress(payload, size);
     },
   };
 }
 
 /**
- * Whether each literal of a snappy block ends inside it. The package reads a length of four bytes as a signed number:
- * a negative one sends it back over bytes already read, without end.
+ * How many bytes the elements of a snappy block produce. The package does not check this: it pads a short block with
+ * zeros, and reads four-byte lengths and offsets as signed numbers. @throws WireFormatError for an invalid element.
  */
-export function isSnappyWalkable(block: Uint8Array): boolean {
-  const view = new DataView(block.buffer, block.byteOffset, block.length);
-  let at = 0;
-  while (at < block.length && view.getUint8(at) > 127) at++; // The size of the result, seven bits in each byte.
-  at++;
+function snappyOutputBytes(payload: Uint8Array): number {
+  const block = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
+  let at = block.findIndex((byte) => byte < 128) + 1; // Skips the declared size, a varint.
+  let produced = 0;
   while (at < block.length) {
-    const tag = view.getUint8(at++);
+    const tag = block.readUInt8(at++);
     const kind = tag & 3;
-    if (kind !== 0) {
-      at += [0, 1, 2, 4][kind] ?? 0;
-      continue;
+    const operandBytes = kind === 0 ? Math.max(0, (tag >>> 2) - 59) : 1 << (kind - 1);
+    if (at + operandBytes > block.length) throw new WireFormatError('the snappy block is truncated');
+    const operand = operandBytes === 0 ? tag >>> 2 : block.readUIntLE(at, operandBytes);
+    at += operandBytes;
+    if (kind === 0) {
+      at += operand + 1;
+      produced += operand + 1;
+    } else {
+      if (operand > produced) throw new WireFormatError(`a snappy copy has the invalid offset ${operand}`);
+      produced += kind === 1 ? ((tag >>> 2) & 7) + 4 : (tag >>> 2) + 1;
     }
-    const lengthBytes = Math.max(0, (tag >>> 2) - 59);
-    if (at + lengthBytes > block.length) return false;
-    let length = lengthBytes === 0 ? tag >>> 2 : 0;
-    for (let i = 0; i < lengthBytes; i++) length += view.getUint8(at + i) * 2 ** (8 * i);
-    at += lengthBytes + length + 1;
-    if (at > block.length) return false;
   }
-  return true;
+  if (at > block.length) throw new WireFormatError('a snappy literal is longer than what is left');
+  return produced;
 }

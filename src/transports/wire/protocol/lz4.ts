@@ -1,0 +1,140 @@
+// The raw LZ4 block format, which Pulsar stores without a frame. It is implemented here because the packages without
+// native code that were tried either accept invalid blocks or cannot be bundled.
+//   sequence: token (4 bits literal length, 4 bits match length), literals, u16le offset of the match
+import { WireFormatError } from './wire-format-error.js';
+
+const MIN_MATCH = 4;
+const MAX_OFFSET = 0xffff;
+/** A length of 15 in the token continues in the following bytes. */
+const LONG_LENGTH = 15;
+/** Other decoders require that a block ends in 5 literals, and that no match starts in its last 12 bytes. */
+const END_LITERALS = 5;
+const END_WITHOUT_MATCH = 12;
+/** Shorter runs are copied faster by a loop than by a native call. */
+const MIN_NATIVE_COPY = 48;
+const HASH_BITS = 12;
+
+/** The latest position of each hashed group of four bytes. Reused, because compression is synchronous. */
+const positions = new Int32Array(2 ** HASH_BITS);
+
+export function compressLz4(input: Uint8Array): Uint8Array {
+  const view = new DataView(input.buffer, input.byteOffset, input.length);
+  const block = new BlockWriter(input);
+  positions.fill(-1);
+  let written = 0;
+  let at = 0;
+  while (at < input.length - END_WITHOUT_MATCH) {
+    const word = view.getInt32(at, true);
+    const slot = Math.imul(word, 0x9e3779b1) >>> (32 - HASH_BITS);
+    const earlier = positions[slot] ?? -1;
+    positions[slot] = at;
+    if (earlier < 0 || at - earlier > MAX_OFFSET || view.getInt32(earlier, true) !== word) {
+      // Longer steps keep incompressible data cheap.
+      at += 1 + Math.min((at - written) >>> 6, 30);
+      continue;
+    }
+    const maxLength = input.length - END_LITERALS - at;
+    let length = MIN_MATCH;
+    while (length < maxLength && input[earlier + length] === input[at + length]) length++;
+    block.literals(written, at, length - MIN_MATCH);
+    block.match(at - earlier, length - MIN_MATCH);
+    at += length;
+    written = at;
+  }
+  block.literals(written, input.length, 0);
+  return block.bytes();
+}
+
+/** @returns at most `size` bytes. @throws WireFormatError if the block is invalid or holds more. */
+export function decompressLz4(block: Uint8Array, size: number): Uint8Array {
+  const reader = new BlockReader(block);
+  const output = new Uint8Array(size);
+  let end = 0;
+  for (;;) {
+    const token = reader.byte();
+    const literals = reader.length(token >>> 4);
+    if (literals > size - end) throw new WireFormatError('LZ4 literals exceed the declared size');
+    reader.copyTo(output, end, literals);
+    end += literals;
+    if (reader.atEnd) return output.subarray(0, end);
+    const offset = reader.byte() | (reader.byte() << 8);
+    const length = reader.length(token & LONG_LENGTH) + MIN_MATCH;
+    if (offset === 0 || offset > end) throw new WireFormatError(`an LZ4 match has the invalid offset ${offset}`);
+    if (length > size - end) throw new WireFormatError('an LZ4 match exceeds the declared size');
+    // A match may overlap its own output, so it is copied front to back.
+    for (const stop = end + length; end < stop; end++) output[end] = output[end - offset] ?? 0;
+  }
+}
+
+class BlockReader {
+  readonly #block: Uint8Array;
+  #at = 0;
+
+  constructor(block: Uint8Array) {
+    this.#block = block;
+  }
+
+  get atEnd(): boolean {
+    return this.#at === this.#block.length;
+  }
+
+  byte(): number {
+    const byte = this.#block[this.#at++];
+    if (byte === undefined) throw new WireFormatError('the LZ4 block is truncated');
+    return byte;
+  }
+
+  length(inToken: number): number {
+    if (inToken < LONG_LENGTH) return inToken;
+    let length = inToken;
+    for (;;) {
+      const byte = this.byte();
+      length += byte;
+      if (byte < 255) return length;
+    }
+  }
+
+  copyTo(output: Uint8Array, at: number, count: number): void {
+    const block = this.#block;
+    const start = this.#at;
+    this.#at += count;
+    if (this.#at > block.length) throw new WireFormatError('the LZ4 block is truncated');
+    if (count >= MIN_NATIVE_COPY) output.set(block.subarray(start, this.#at), at);
+    else for (let i = 0; i < count; i++) output[at + i] = block[start + i] ?? 0;
+  }
+}
+
+class BlockWriter {
+  readonly #input: Uint8Array;
+  readonly #block: Uint8Array;
+  #at = 0;
+
+  constructor(input: Uint8Array) {
+    this.#input = input;
+    this.#block = Buffer.allocUnsafe(input.length + Math.ceil(input.length / 255) + 16);
+  }
+
+  /** Starts a sequence. @param matchExcess how much longer than the minimum its match is. */
+  literals(start: number, end: number, matchExcess: number): void {
+    const count = end - start;
+    this.#block[this.#at++] = (Math.min(count, LONG_LENGTH) << 4) | Math.min(matchExcess, LONG_LENGTH);
+    this.#restOfLength(count);
+    if (count >= MIN_NATIVE_COPY) this.#block.set(this.#input.subarray(start, end), this.#at);
+    else for (let i = 0; i < count; i++) this.#block[this.#at + i] = this.#input[start + i] ?? 0;
+    this.#at += count;
+  }
+
+  match(offset: number, matchExcess: number): void {
+    this.#block[this.#at++] = offset & 255;
+    this.#block[this.#at++] = offset >>> 8;
+    this.#restOfLength(matchExcess);
+  }
+
+  bytes(): Uint8Array {
+    return this.#block.subarray(0, this.#at);
+  }
+
+  #restOfLength(length: number): void {
+    for (let rest = length - LONG_LENGTH; rest >= 0; rest -= 255) this.#block[this.#at++] = Math.min(rest, 255);
+  }
+}
