@@ -1,13 +1,20 @@
 // Joins chunks to messages, within limits: what is incomplete costs memory, and may stay incomplete for ever when its
-// producer died. What is given up is not acknowledged: it stays at the broker, told, and comes again.
+// producer died. An abandoned message is either delivered as unreadable, or logged and left at the broker.
+import type { ReceivedMessage } from '../core/message.js';
 import type { EntryPosition } from '../core/message-id.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Chunk, ChunkLimits } from './chunk.js';
+import { ChunkedMessage } from './chunked-acks.js';
 import type { ChunkedAcks } from './chunked-acks.js';
 import { comparePositions, samePosition } from '../core/entry-order.js';
 import { IncompleteMessage } from './incomplete-message.js';
 import type { JoinedChunks } from './incomplete-message.js';
+import type { UnreadableEntries } from './unreadable-entries.js';
 
+/** Delivering a message as unreadable is final, so it waits this many expiry periods: its producer may be reconnecting. */
+const MAX_EXPIRIES = 5;
+/** For the same reason, up to this many incomplete messages are kept while they fit the memory limit. */
+const MAX_AWAITED = 1_000;
 /** How often a message that was given up is asked for again once its last chunk came after all. */
 const MAX_ASKED = 3;
 /** Messages given up, the newest so many; of the entries of each only ids are kept. */
@@ -19,8 +26,7 @@ export type ChunkVerdict =
   | { readonly kind: 'joined'; readonly message: JoinedChunks; readonly askedBack: number }
   /** Of a message that is acknowledged. */
   | { readonly kind: 'needless' }
-  | { readonly kind: 'ask-back'; readonly entries: readonly EntryPosition[] }
-  | { readonly kind: 'unreadable'; readonly reason: string };
+  | { readonly kind: 'ask-back'; readonly entries: readonly EntryPosition[] };
 
 export interface ChunkJoinerParts {
   readonly limits: ChunkLimits;
@@ -28,8 +34,9 @@ export interface ChunkJoinerParts {
   readonly clock: Clock;
   /** Whether the broker may send more now; while it may not, nobody is to blame that no chunk comes. */
   readonly mayArrive: () => boolean;
-  /** Entries that are not waited for any more and stay at the broker. */
-  readonly gaveUp: (entries: readonly EntryPosition[], reason: string) => void;
+  readonly unreadable: UnreadableEntries;
+  /** Delivers the chunks of an abandoned message as one unreadable message. Without it they stay at the broker. */
+  readonly deliver: ((message: ReceivedMessage) => void) | undefined;
   /**
    * Where keys move between consumers: gives entries back to the broker, uncounted. A key that moves goes to its new consumer
    * once nothing of it is here, so the other chunks may be waiting for just these. They come again, here or there.
@@ -49,25 +56,28 @@ export class ChunkJoiner {
   /** By key of the message; the one that waits longest for a chunk first. */
   readonly #incomplete = new Map<string, IncompleteMessage>();
   readonly #givenUp = new Map<string, GivenUp>();
+  /** How often each incomplete message has expired, oldest first. Only with `deliver`. */
+  readonly #expiries = new Map<string, number>();
   #timer: Timer | undefined;
 
   constructor(parts: ChunkJoinerParts) {
     this.#parts = parts;
   }
 
-  /** @param payload a view: what is kept of it is copied. */
-  add(entry: EntryPosition, chunk: Chunk, payload: Uint8Array): ChunkVerdict {
+  /** @param payload a view: what is kept of it is copied. @param fields the entry's id, key and properties. */
+  add(entry: EntryPosition, chunk: Chunk, payload: Uint8Array, fields: ReceivedMessage): ChunkVerdict {
     const known = this.#incomplete.get(chunk.key);
     const elsewhere = known === undefined && chunk.index > 0 ? this.#lateChunk(entry, chunk) : undefined;
     if (elsewhere !== undefined) return elsewhere;
     const nowMs = this.#parts.clock.now();
-    const message = known ?? new IncompleteMessage(chunk, nowMs);
+    const message = known ?? new IncompleteMessage(chunk, fields, nowMs);
     const fits = message.add(entry, chunk, payload);
     message.touchedMs = nowMs;
     this.#incomplete.delete(chunk.key);
     if (!fits || message.isShort) {
       const reason = `its chunks are ${fits ? 'less' : 'more'} than the ${chunk.totalBytes} bytes that they say to be`;
-      return { kind: 'unreadable', reason };
+      this.#abandon(chunk.key, message, reason);
+      return { kind: 'kept' };
     }
     const joined = message.joined();
     if (joined !== undefined) return this.#complete(chunk.key, joined);
@@ -82,6 +92,7 @@ export class ChunkJoiner {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#incomplete.clear();
+    this.#expiries.clear();
     for (const [key, { asked }] of this.#givenUp) {
       if (asked === 0) this.#givenUp.delete(key);
       else this.#givenUp.set(key, { entries: [], asked });
@@ -108,15 +119,27 @@ export class ChunkJoiner {
     const { entries = [], asked = 0 } = this.#givenUp.get(key) ?? {};
     this.#givenUp.delete(key);
     const before = entries.filter((entry) => comparePositions(entry, joined.last) < 0);
-    return { kind: 'joined', message: { ...joined, entries: union(joined.entries, before) }, askedBack: asked };
+    const all = union(joined.entries, before);
+    this.#expiries.delete(key);
+    this.#parts.unreadable.joined(all);
+    return { kind: 'joined', message: { ...joined, entries: all }, askedBack: asked };
   }
 
   #makeRoom(): void {
     const { maxIncomplete } = this.#parts.limits;
     for (const [key, message] of this.#incomplete) {
-      if (this.#incomplete.size <= maxIncomplete) return;
+      if (this.#hasRoom()) return;
       this.#giveUp(key, message, `and more than ${maxIncomplete} messages are incomplete`);
     }
+  }
+
+  #hasRoom(): boolean {
+    const { limits, deliver } = this.#parts;
+    const { size } = this.#incomplete;
+    if (size <= limits.maxIncomplete) return true;
+    if (deliver === undefined || size > MAX_AWAITED) return false;
+    const bytes = [...this.#incomplete.values()].reduce((sum, message) => sum + message.bytes, 0);
+    return bytes <= limits.maxIncomplete * limits.maxMessageBytes;
   }
 
   #watch(): void {
@@ -135,10 +158,48 @@ export class ChunkJoiner {
     for (const [key, message] of this.#incomplete) {
       if (!counts) message.touchedMs = nowMs;
       if (message.touchedMs + limits.expireMs > nowMs) continue;
-      this.#giveUp(key, message, `and no further one within ${limits.expireMs} ms`);
-      this.#sendBack(key);
+      if (this.#parts.deliver === undefined) {
+        this.#giveUp(key, message, `and no further one within ${limits.expireMs} ms`);
+        this.#sendBack(key);
+      } else {
+        this.#waitLonger(key, message);
+      }
     }
     this.#watch();
+  }
+
+  #waitLonger(key: string, message: IncompleteMessage): void {
+    const { limits, clock, unreadable, giveBack } = this.#parts;
+    const expiries = (this.#expiries.get(key) ?? 0) + 1;
+    const reason = `and no further one within ${expiries * limits.expireMs} ms`;
+    if (expiries >= MAX_EXPIRIES) return this.#giveUp(key, message, reason);
+    this.#incomplete.delete(key);
+    if (this.#settleRepeat(key, message)) return;
+    this.#expiries.set(key, expiries);
+    const [oldest] = this.#expiries.keys();
+    if (this.#expiries.size > MAX_AWAITED && oldest !== undefined) this.#expiries.delete(oldest);
+    if (expiries === 1) unreadable.overdue(message.position, `${message.progress}, ${reason}`);
+    if (giveBack !== undefined) return giveBack(message.entries);
+    message.touchedMs = clock.now();
+    this.#incomplete.set(key, message);
+  }
+
+  /** A producer that was cut off may resend the start of a message that arrived whole. @returns whether this is one. */
+  #settleRepeat(key: string, { entries, publishTimeMs }: IncompleteMessage): boolean {
+    const place = this.#parts.acks.takesMore(key, publishTimeMs, entries);
+    if (place === 'now') this.#parts.needless(entries);
+    return place !== undefined;
+  }
+
+  #abandon(key: string, message: IncompleteMessage, reason: string): void {
+    const { deliver, unreadable, acks } = this.#parts;
+    const { position, publishTimeMs, entries } = message;
+    if (deliver === undefined) return unreadable.leave(position, reason);
+    this.#expiries.delete(key);
+    // Under its real key, chunks that arrive later would be discarded as repeats.
+    const ownKey = `${key} ${position.ledgerId}:${position.entryId}`;
+    acks.joined(new ChunkedMessage({ key: ownKey, publishTimeMs, first: position, last: position }, entries));
+    deliver(message.remains(reason));
   }
 
   #sendBack(key: string): void {
@@ -152,17 +213,15 @@ export class ChunkJoiner {
 
   #giveUp(key: string, message: IncompleteMessage, reason: string): void {
     this.#incomplete.delete(key);
-    const { entries, publishTimeMs, progress } = message;
-    // The beginning of a message that came as a whole before: a producer sends it again that was cut off.
-    const place = this.#parts.acks.takesMore(key, publishTimeMs, entries);
-    if (place === 'now') this.#parts.needless(entries);
-    if (place !== undefined) return;
+    if (this.#settleRepeat(key, message)) return;
+    const { entries, progress } = message;
+    this.#abandon(key, message, `${progress}, ${reason}`);
+    if (this.#parts.deliver !== undefined) return;
     const earlier = this.#givenUp.get(key);
     this.#givenUp.delete(key);
     this.#givenUp.set(key, { entries: union(earlier?.entries ?? [], entries), asked: earlier?.asked ?? 0 });
     const [oldest] = this.#givenUp.keys();
     if (this.#givenUp.size > MAX_GIVEN_UP && oldest !== undefined) this.#givenUp.delete(oldest);
-    this.#parts.gaveUp(entries, `${progress}, ${reason}`);
   }
 }
 

@@ -1,8 +1,10 @@
 // A message of which some chunks have come. They are kept by their number: what is missing may come later, and what came
 // twice is kept once.
+import type { ReceivedMessage } from '../core/message.js';
 import type { EntryPosition } from '../core/message-id.js';
 import type { Chunk } from './chunk.js';
 import { comparePositions, samePosition } from '../core/entry-order.js';
+import { CHUNKS_PROPERTY, markUnreadable } from './unreadable-message.js';
 
 interface Part {
   readonly entry: EntryPosition;
@@ -23,11 +25,14 @@ export class IncompleteMessage {
   #chunk: Chunk;
   readonly #parts = new Map<number, Part>();
   readonly #entries: EntryPosition[] = [];
+  readonly #fields: ReceivedMessage;
   #bytes = 0;
   /** When its newest chunk came. */
   touchedMs: number;
 
-  constructor(chunk: Chunk, nowMs: number) {
+  /** @param fields the id, key and properties of the chunk that arrived first. */
+  constructor(chunk: Chunk, fields: ReceivedMessage, nowMs: number) {
+    this.#fields = { ...fields, payload: null };
     this.#chunk = chunk;
     this.touchedMs = nowMs;
   }
@@ -38,6 +43,24 @@ export class IncompleteMessage {
 
   get entries(): readonly EntryPosition[] {
     return this.#entries;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** The position of the chunk that arrived first. */
+  get position(): EntryPosition {
+    const { ledgerId, entryId, partition } = this.#fields.id;
+    return { ledgerId, entryId, partition };
+  }
+
+  /** The chunks that have arrived, concatenated in order, as one unreadable message at `position`. */
+  remains(reason: string): ReceivedMessage {
+    const parts = [...this.#parts].sort(([a], [b]) => a - b);
+    const payload = Buffer.concat(parts.map(([, part]) => part.payload));
+    const layout = JSON.stringify(parts.map(([index, part]) => [index, part.payload.length]));
+    return markUnreadable({ ...this.#fields, payload }, reason, { [CHUNKS_PROPERTY]: layout });
   }
 
   /** For people. */

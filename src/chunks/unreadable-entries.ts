@@ -1,26 +1,64 @@
-// Tells of entries that came and cannot be handed on. They stay at the broker, so somebody has to know.
+// Unreadable entries that a consumer leaves at the broker. They are logged, and no cumulative acknowledgement may cover them.
+import { comparePositions, samePosition } from '../core/entry-order.js';
+import { TransportError } from '../core/errors.js';
 import type { EntryPosition } from '../core/message-id.js';
 import type { Logger } from '../ports/logger.js';
+
+/** The earliest entries are remembered; they also protect the later ones. */
+const MAX_REMEMBERED = 1_000;
 
 export class UnreadableEntries {
   readonly #topic: string;
   readonly #logger: Logger | undefined;
   #count = 0;
+  #left: EntryPosition[] = [];
+  /** Entries left before the broker started over. They count until the broker sends or passes them. */
+  #expected: EntryPosition[] = [];
 
   constructor(topic: string, logger: Logger | undefined) {
     this.#topic = topic;
     this.#logger = logger;
   }
 
-  /** A topic full of them must not fill the log: the 1st, the 10th, the 100th and so on are told. */
-  tell(position: EntryPosition, reason: string): void {
+  /** Logs only the 1st, the 10th, the 100th and so on, because a whole topic may be unreadable. */
+  leave(position: EntryPosition, reason: string): void {
+    if (this.#left.length < MAX_REMEMBERED) this.#left.push(position);
     this.#count += 1;
     if (!/^10*$/.test(String(this.#count))) return;
     const count = `${this.#count} so far`;
     this.#logger?.error(`${this.nameOf(position)} cannot be read and stays unacknowledged (${count}): ${reason}`);
   }
 
-  /** For people. */
+  /** Warns of a chunked message that is still awaited. */
+  overdue(position: EntryPosition, reason: string): void {
+    this.#logger?.warn(`${this.nameOf(position)} is part of an incomplete chunked message: ${reason}`);
+  }
+
+  /** The broker sends everything unacknowledged again. */
+  rewound(): void {
+    this.#expected = [...this.#left, ...this.#expected].slice(0, MAX_REMEMBERED);
+    this.#left = [];
+  }
+
+  arrived(position: EntryPosition): void {
+    if (this.#expected.length === 0) return;
+    this.#expected = this.#expected.filter((entry) => comparePositions(entry, position) > 0);
+  }
+
+  /** These entries became part of a delivered message after all. */
+  joined(entries: readonly EntryPosition[]): void {
+    this.#left = this.#left.filter((left) => !entries.some((entry) => samePosition(left, entry)));
+  }
+
+  /** @throws TransportError NOT_ALLOWED if acknowledging up to `id` would discard an unreadable entry. */
+  checkCumulative(id: EntryPosition): void {
+    const isCovered = (entry: EntryPosition): boolean => comparePositions(entry, id) <= 0;
+    const covered = this.#left.find(isCovered) ?? this.#expected.find(isCovered);
+    if (covered === undefined) return;
+    const text = `a cumulative acknowledgement would discard ${this.nameOf(covered)}, which could not be read; acknowledge messages individually, or subscribe with "deliverUnreadable: true" to receive that entry`;
+    throw new TransportError('NOT_ALLOWED', text, { retriable: false, sent: false });
+  }
+
   nameOf({ ledgerId, entryId }: EntryPosition): string {
     return `entry ${ledgerId}:${entryId} of ${this.#topic}`;
   }

@@ -82,9 +82,19 @@ export function deadLetterMessage(message: ReceivedMessage, facts: DeadLetterFac
   for (const name of CUT_ORDER) delete properties[name];
   const originals = Object.keys(properties);
   Object.assign(properties, reasonProperties(facts));
-  fitInto(properties, originals, facts.maxMessageBytes - bytesWithoutProperties(message));
+  fitInto(properties, originals, roomForProperties(message, facts.maxMessageBytes));
   const { payload, key, orderingKey, eventTimeMs } = message;
   return { payload, key, orderingKey, eventTimeMs, properties };
+}
+
+/**
+ * Cutting properties cannot make an oversized payload fit, and an unreadable entry cannot be recovered without them. Such
+ * letters are published in chunks if necessary, and every chunk carries the properties.
+ */
+function roomForProperties(message: ReceivedMessage, maxMessageBytes: number): number {
+  const room = maxMessageBytes - bytesWithoutProperties(message);
+  const mayBeChunked = message.unreadable !== undefined || (message.payload?.length ?? 0) > maxMessageBytes;
+  return mayBeChunked ? Math.max(room, maxMessageBytes / 2) : room;
 }
 
 function reasonProperties(facts: DeadLetterFacts): Record<string, string> {

@@ -54,8 +54,8 @@ export interface ReceivedMessage extends EncodedMessage {
   readonly redeliveryCount: number;
   readonly producerName?: string | undefined;
   /**
-   * Why a part of it could not be read by the client, which must not look like its absence: the message is given up as
-   * `undecodable`. @default all of it was read
+   * Why the client could not read the message, or a part of it. The runtime dead-letters it as `undecodable` without running
+   * the handler. @default all of it was read
    */
   readonly unreadable?: string | undefined;
   /** The generation of the connection it came over: it grows with each reconnect of the subscription. */

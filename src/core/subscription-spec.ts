@@ -41,6 +41,12 @@ export interface SubscriptionSpec {
   readonly consumerName: string;
   /** Key_Shared only. @default 'disabled' */
   readonly orderedNegativeAck?: OrderedNegativeAckMode | undefined;
+  /**
+   * Delivers an entry that cannot be read (encrypted, corrupt, too large, or with missing chunks) as one message with
+   * `unreadable` set and the stored bytes as its payload. Otherwise the entry is logged and stays unacknowledged.
+   * The runtime sets this and dead-letters such messages. A transport may ignore it. @default false
+   */
+  readonly deliverUnreadable?: boolean | undefined;
 }
 
 /** All that a specification may have. */
@@ -53,6 +59,7 @@ export const SUBSCRIPTION_FIELDS: readonly (keyof SubscriptionSpec)[] = [
   'prefetch',
   'consumerName',
   'orderedNegativeAck',
+  'deliverUnreadable',
 ];
 
 /** What it takes from, in words: for logs and errors. */
@@ -87,6 +94,7 @@ export function checkSubscriptionFields(
   }
   check.nonEmptyString('subscription', spec.subscription);
   check.nonEmptyString('consumerName', spec.consumerName);
+  check.boolean('deliverUnreadable', spec.deliverUnreadable);
   check.oneOf('type', spec.type, SUBSCRIPTION_TYPES);
   check.oneOf('initialPosition', spec.initialPosition, ['earliest', 'latest']);
   check.oneOf('orderedNegativeAck', spec.orderedNegativeAck, ORDERED_NEGATIVE_ACK_MODES);

@@ -41,10 +41,12 @@ export interface ArrivedMessage extends ReceivedMessage {
 export async function openSubscription(plan: HandlerPlan, options: OpeningOptions): Promise<Subscription> {
   const { spec, retry } = plan;
   const { transport, ...watch } = options;
-  if (retry === undefined) return transport.subscribe(spec);
-  const letters = await transport.subscribe(retry.spec);
+  const subscribe = (wanted: HandlerPlan['spec']): Promise<Subscription> =>
+    transport.subscribe({ ...wanted, deliverUnreadable: true });
+  if (retry === undefined) return subscribe(spec);
+  const letters = await subscribe(retry.spec);
   try {
-    const own = await transport.subscribe(spec);
+    const own = await subscribe(spec);
     return new JoinedSubscription({ own, letters, letterTopics: retry.spec.topics, handler: plan.name, ...watch });
   } catch (error) {
     await letters.close();

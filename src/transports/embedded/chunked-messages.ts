@@ -4,6 +4,7 @@ import { ChunkJoiner } from '../../chunks/chunk-joiner.js';
 import type { ChunkVerdict } from '../../chunks/chunk-joiner.js';
 import { ChunkedAcks, ChunkedMessage } from '../../chunks/chunked-acks.js';
 import { UnreadableEntries } from '../../chunks/unreadable-entries.js';
+import { ENTRY_PROPERTY, markUnreadable } from '../../chunks/unreadable-message.js';
 import type { ReceivedMessage } from '../../core/message.js';
 import type { EntryPosition, MessageId } from '../../core/message-id.js';
 import { partitionOf } from '../../core/topic-name.js';
@@ -22,6 +23,8 @@ export interface ChunkedMessagesParts {
   /** Acknowledges entries that nobody needs. Neither of these two may do so at once: the broker is sending. */
   readonly discard: (ids: readonly MessageId[]) => void;
   readonly askBack: (ids: readonly MessageId[]) => void;
+  /** Delivers an unreadable message; undefined if such messages stay at the broker. */
+  readonly deliver: ((message: ReceivedMessage) => void) | undefined;
   /** Gives entries back uncounted, where keys move between consumers; undefined elsewhere. */
   readonly giveBack: ((ids: readonly MessageId[]) => void) | undefined;
 }
@@ -43,7 +46,8 @@ export class ChunkedMessages {
     this.#unreadable = new UnreadableEntries(topic, logger);
     this.#joiner = new ChunkJoiner({
       ...{ limits: DEFAULT_CHUNK_LIMITS, acks: this.#acks, clock, mayArrive },
-      gaveUp: ([first], reason) => (first === undefined ? undefined : this.#unreadable.tell(first, reason)),
+      unreadable: this.#unreadable,
+      deliver: parts.deliver,
       giveBack: giveBack && ((entries) => giveBack(entries.map((entry) => this.#idOf(entry)))),
       needless: (entries) => discard(entries.map((entry) => this.#idOf(entry))),
     });
@@ -52,21 +56,32 @@ export class ChunkedMessages {
   /** One part came. @returns the message once all of it is here. */
   arrived(part: ReceivedMessage, of: ChunkOrigin): ReceivedMessage | undefined {
     const { id, producerName = '', publishTimeMs, payload } = part;
+    this.#unreadable.arrived(id);
     const bytes = payload?.length ?? 0;
     const entry = { producerName, publishTimeMs, bytes, uncompressedBytes: 0 };
     const chunk = joinableChunk(of, entry, DEFAULT_CHUNK_LIMITS.maxMessageBytes);
     if (typeof chunk === 'string') {
-      this.#unreadable.tell(id, chunk);
+      if (this.#parts.deliver !== undefined) return unreadableChunk(part, of, chunk);
+      this.#unreadable.leave(id, chunk);
       return undefined;
     }
     const { ledgerId, entryId, partition } = id;
     const position = { ledgerId, entryId, partition };
-    const verdict = this.#joiner.add(position, chunk, payload ?? NO_BYTES);
+    const verdict = this.#joiner.add(position, chunk, payload ?? NO_BYTES, unreadableChunk(part, of, 'it is a chunk'));
     if (verdict.kind === 'joined') return this.#joined(part, chunk, verdict);
     if (verdict.kind === 'needless') this.#parts.discard([id]);
     if (verdict.kind === 'ask-back') this.#parts.askBack(verdict.entries.map((one) => this.#idOf(one)));
-    if (verdict.kind === 'unreadable') this.#unreadable.tell(id, verdict.reason);
     return undefined;
+  }
+
+  /** A complete message arrived. */
+  passed(id: EntryPosition): void {
+    this.#unreadable.arrived(id);
+  }
+
+  /** @throws TransportError NOT_ALLOWED if acknowledging up to `id` would discard an unreadable entry. */
+  checkCumulative(id: MessageId): void {
+    this.#unreadable.checkCumulative(id);
   }
 
   /** Those of `ids` whose messages came in chunks: their acknowledgement is on its way once `entriesOf` was asked. */
@@ -114,6 +129,7 @@ export class ChunkedMessages {
   /** Messages of which a part is here: all of it comes again, or goes to another consumer. */
   forgetIncomplete(): void {
     this.#joiner.reset();
+    this.#unreadable.rewound();
   }
 
   /** A new connection: everything comes again. */
@@ -142,4 +158,11 @@ export class ChunkedMessages {
       ...{ batchIndex: -1, batchSize: 0, topic: this.#parts.topic },
     };
   }
+}
+
+/** Describes the chunk with the field names of Pulsar's metadata, as the wire transport does. */
+function unreadableChunk(part: ReceivedMessage, chunk: ChunkOrigin, reason: string): ReceivedMessage {
+  const { uuid, index: chunkId, count: numChunksFromMsg, totalBytes: totalChunkMsgSize } = chunk;
+  const json = JSON.stringify({ producerName: part.producerName, uuid, chunkId, numChunksFromMsg, totalChunkMsgSize });
+  return markUnreadable(part, reason, { [ENTRY_PROPERTY]: json });
 }

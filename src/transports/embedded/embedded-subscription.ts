@@ -11,9 +11,8 @@ import { redeliversSingly } from '../../core/subscription-spec.js';
 import { withoutPartition } from '../../core/topic-name.js';
 import type { SeekTarget } from '../../core/topic-parts.js';
 import { groupedByPart, notOfSubscription, partOf, seeksMessage } from '../../core/topic-parts.js';
-import type { Logger } from '../../ports/logger.js';
 import type { InTransaction } from '../../ports/transaction.js';
-import type { Subscription, SubscriptionState } from '../../ports/transport.js';
+import type { Subscription, SubscriptionState, TransportObserver } from '../../ports/transport.js';
 import { acknowledgingIn } from '../../transactions/acknowledging-in.js';
 import { transactionOf } from '../../transactions/open-transaction.js';
 import type { OpenTransaction } from '../../transactions/open-transaction.js';
@@ -25,7 +24,7 @@ export interface EmbeddedSubscriptionParts {
   readonly broker: EmbeddedBroker;
   readonly spec: SubscriptionSpec;
   readonly source: TopicSource;
-  readonly logger: Logger | undefined;
+  readonly reports: TransportObserver;
   /** Called once at close. */
   readonly forget: () => void;
 }
@@ -101,7 +100,9 @@ export class EmbeddedSubscription implements Subscription {
   }
 
   async acknowledgeCumulative(id: MessageId): Promise<void> {
-    const stored = this.#attachmentOf(id).connectedLink().acknowledgeCumulative(id);
+    const attachment = this.#attachmentOf(id);
+    if (!redeliversSingly(this.#spec.type)) attachment.chunks.checkCumulative(id);
+    const stored = attachment.connectedLink().acknowledgeCumulative(id);
     if (stored !== undefined) await stored;
   }
 
@@ -188,11 +189,16 @@ export class EmbeddedSubscription implements Subscription {
   }
 
   #attach(topic: string, initialPosition: InitialPosition): TopicAttachment {
-    const { broker, spec } = this.#parts;
+    const { broker, spec, reports } = this.#parts;
     const { subscription, type, consumerName, orderedNegativeAck: mode = 'disabled' } = spec;
     const request = { topic, subscription, type, initialPosition, consumerName };
     const isKept = type === 'key-shared' && broker.options.keySharedNegativeAckOrdering;
-    const facts = { request, orderedNegativeAck: isKept && mode !== 'disabled', logger: this.#parts.logger };
+    const facts = {
+      request,
+      orderedNegativeAck: isKept && mode !== 'disabled',
+      deliverUnreadable: spec.deliverUnreadable === true,
+      reports,
+    };
     const attachment = new TopicAttachment(broker, facts, {
       arrived: (to, messages) => this.#arrived(to, messages),
       askBack: (from, ids) => this.#askBack(from, ids),

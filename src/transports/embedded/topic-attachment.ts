@@ -4,8 +4,8 @@ import { TransportError } from '../../core/errors.js';
 import type { ReceivedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';
 import type { Timer } from '../../ports/clock.js';
-import type { Logger } from '../../ports/logger.js';
-import type { SubscriptionState } from '../../ports/transport.js';
+import { StallSlot } from '../../ports/stall-slot.js';
+import type { SubscriptionState, TransportObserver } from '../../ports/transport.js';
 import type { ConsumerRequest } from '../../broker/broker-requests.js';
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { ChunkedMessages } from './chunked-messages.js';
@@ -31,13 +31,15 @@ export interface AttachmentFacts {
   readonly request: ConsumerRequest;
   /** Whether the broker keeps the order of a key that failed, and is asked to. */
   readonly orderedNegativeAck: boolean;
-  readonly logger: Logger | undefined;
+  readonly deliverUnreadable: boolean;
+  readonly reports: TransportObserver;
 }
 
 export class TopicAttachment implements LinkOwner {
   /** Full name, with its partition. */
   readonly topic: string;
   readonly chunks: ChunkedMessages;
+  readonly unackedStall: StallSlot;
   readonly #broker: EmbeddedBroker;
   readonly #request: ConsumerRequest;
   readonly #orderedNegativeAck: boolean;
@@ -51,7 +53,7 @@ export class TopicAttachment implements LinkOwner {
 
   constructor(
     broker: EmbeddedBroker,
-    { request, orderedNegativeAck, logger }: AttachmentFacts,
+    { request, orderedNegativeAck, deliverUnreadable, reports }: AttachmentFacts,
     owner: AttachmentOwner,
   ) {
     this.topic = request.topic;
@@ -60,8 +62,10 @@ export class TopicAttachment implements LinkOwner {
     this.#orderedNegativeAck = orderedNegativeAck;
     this.#owner = owner;
     const { topic } = this;
+    this.unackedStall = new StallSlot(reports, { kind: 'unacked-limit', topic, subscription: request.subscription });
     this.chunks = new ChunkedMessages({
-      ...{ topic, clock: broker.clock, logger },
+      ...{ topic, clock: broker.clock, logger: reports.logger },
+      deliver: deliverUnreadable ? (message) => this.#link?.deliverLate(message) : undefined,
       mayArrive: () => this.#link?.hasPermits === true,
       discard: (ids) => this.#afterwards((link) => void link.acknowledge(ids)?.catch(() => undefined)),
       askBack: (ids) => this.#afterwards(() => owner.askBack(this, ids)),
@@ -132,7 +136,9 @@ export class TopicAttachment implements LinkOwner {
   }
 
   arrived(link: TopicLink, messages: readonly ReceivedMessage[]): void {
-    if (link === this.#link) this.#owner.arrived(this, messages);
+    if (link !== this.#link) return;
+    if (messages[0] !== undefined) this.chunks.passed(messages[0].id);
+    this.#owner.arrived(this, messages);
   }
 
   activeChanged(link: TopicLink): void {
@@ -151,6 +157,7 @@ export class TopicAttachment implements LinkOwner {
     this.chunks.forgetIncomplete();
     this.#link?.handle.close();
     this.#link = undefined;
+    this.unackedStall.clear();
   }
 
   /** What came leads to a call of the broker, which is still sending. */

@@ -11,6 +11,9 @@ import type { ChunkOrigin } from '../../broker/entry.js';
 import { partitionOf } from '../../core/topic-name.js';
 import type { SeekTarget } from '../../core/topic-parts.js';
 import { transactionKey } from '../../core/transaction-id.js';
+import { unackedLimitError } from '../../core/unacked-limit.js';
+import type { UnackedScope } from '../../core/unacked-limit.js';
+import type { StallSlot } from '../../ports/stall-slot.js';
 import type { OpenTransaction } from '../../transactions/open-transaction.js';
 import { BatchProgress } from './batch-progress.js';
 import type { ChunkedMessages } from './chunked-messages.js';
@@ -19,6 +22,7 @@ import type { ChunkedMessages } from './chunked-messages.js';
 export interface LinkOwner {
   /** Of the topic, over all its connections. */
   readonly chunks: ChunkedMessages;
+  readonly unackedStall: StallSlot;
   /** None where a chunk came that is not the last one of its message: permits are to be granted anew all the same. */
   arrived(link: TopicLink, messages: readonly ReceivedMessage[]): void;
   activeChanged(link: TopicLink): void;
@@ -43,6 +47,7 @@ export class TopicLink implements ConsumerSink {
   #queued = 0;
   /** Permits granted less messages arrived: below zero after a batch (S-11). */
   #permits = 0;
+  readonly #limitsReached = new Set<UnackedScope>();
 
   constructor(topic: string, connection: number, owner: LinkOwner) {
     this.topic = topic;
@@ -63,7 +68,7 @@ export class TopicLink implements ConsumerSink {
 
   /** Whether the broker may send more now. */
   get hasPermits(): boolean {
-    return this.#permits > 0;
+    return this.#permits > 0 && this.#limitsReached.size === 0;
   }
 
   /** Undefined when it is stored already. Of a message in chunks all entries, as in all that follows. */
@@ -129,6 +134,7 @@ export class TopicLink implements ConsumerSink {
   /** `messages` of this link left the queue. */
   handedOn(messages: number): void {
     this.#queued -= messages;
+    if (this.#limitsReached.size > 0) this.#reportLimit();
   }
 
   /**
@@ -153,6 +159,27 @@ export class TopicLink implements ConsumerSink {
     this.#permits -= unacked?.count ?? entry.messageCount;
     this.#queued += messages.length;
     this.#owner.arrived(this, messages);
+  }
+
+  /** Queues a message whose entries arrived earlier. */
+  deliverLate(message: ReceivedMessage): void {
+    this.#queued += 1;
+    this.#owner.arrived(this, [message]);
+  }
+
+  unackedLimit(scope: UnackedScope, reached: boolean): void {
+    if (reached) this.#limitsReached.add(scope);
+    else this.#limitsReached.delete(scope);
+    this.#reportLimit();
+  }
+
+  /** A consumer that is still working through its queue is not stalled. */
+  #reportLimit(): void {
+    const [scope] = this.#limitsReached;
+    const { unackedStall } = this.#owner;
+    if (scope === undefined) return unackedStall.clear();
+    const setting = scope === 'consumer' ? 'maxUnackedPerConsumer' : 'maxUnackedPerSubscription';
+    if (this.#queued === 0) unackedStall.set(unackedLimitError(scope, this.topic, setting));
   }
 
   activeChanged(active: boolean): void {

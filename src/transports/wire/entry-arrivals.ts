@@ -1,33 +1,21 @@
-// The way of an entry from the broker to a verdict: decoded, judged, in the order of coming. Some wait in line for a codec
-// that is not loaded yet; what comes behind them waits with them.
+// Decodes and judges entries in the order of arrival. Entries wait here, still compressed, while a codec loads or while the
+// receive queue holds too many decompressed bytes.
 import type { EntryPosition } from '../../core/message-id.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Logger } from '../../ports/logger.js';
-import type { ChunkLimits } from '../../chunks/chunk.js';
-import type { EntryAcks } from './entry-acks.js';
 import { decodeArrival } from './entry-decoder.js';
-import type { DecodedEntry } from './entry-decoder.js';
+import type { Arrival, DecodedEntry } from './entry-decoder.js';
 import { EntryIntake } from './entry-intake.js';
-import type { Verdict } from './entry-intake.js';
+import type { EntryIntakeParts, Verdict } from './entry-intake.js';
+import { Fifo } from './fifo.js';
 import type { CommandBody } from './protocol/commands.js';
 
-/** The registration that an entry came over. */
-export interface Registration {
-  readonly generation: number;
-  readonly maxMessageBytes: number;
-}
+/** Permits count messages, so without this limit a prefetch of small entries could expand to gigabytes. */
+const MAX_QUEUED_EXPANSION_BYTES = 64 * 1024 * 1024;
 
-export interface EntryArrivalsParts {
-  readonly topic: string;
+export interface EntryArrivalsParts extends Omit<EntryIntakeParts, 'judged'> {
   readonly partition: number;
-  readonly acks: EntryAcks;
-  readonly chunkLimits: ChunkLimits;
-  readonly clock: Clock;
-  readonly logger: Logger | undefined;
+  readonly maxDecompressedBytes: number;
   /** Whether it was sent before everything was asked for again, or is meant for another consumer by now. */
   readonly isStale: (message: CommandBody<'MESSAGE'>) => boolean;
-  /** Whether the broker may send more now. */
-  readonly mayArrive: () => boolean;
   /** @param charged permits that the broker took for the entry; 0 for what turned out later. */
   readonly judged: (verdict: Verdict, charged: number) => void;
 }
@@ -37,37 +25,43 @@ const LEAVE: Verdict = { kind: 'leave' };
 export class EntryArrivals {
   readonly #parts: EntryArrivalsParts;
   readonly #intake: EntryIntake;
-  /** Entries that wait for a codec, in line. */
-  #line: Promise<void> | undefined;
-  #resets = 0;
+  readonly #waiting = new Fifo<Arrival>();
+  /** The entry whose codec is loading. */
+  #loading: Arrival | undefined;
+  /** Bytes that decompression added since the receive queue was last empty. */
+  #expansion = 0;
 
   constructor(parts: EntryArrivalsParts) {
     this.#parts = parts;
-    this.#intake = new EntryIntake({ ...parts, judged: (verdict) => parts.judged(verdict, 0) });
+    this.#intake = new EntryIntake({
+      ...parts,
+      mayArrive: () => this.#waiting.size === 0 && parts.mayArrive(),
+      judged: (verdict) => parts.judged(verdict, 0),
+    });
   }
 
-  /** @param section what stands behind the command: see `decodeEntry`. */
-  take(message: CommandBody<'MESSAGE'>, section: Buffer, { generation, maxMessageBytes }: Registration): void {
-    const { topic, partition, chunkLimits } = this.#parts;
-    const redeliveryCount = this.#intake.redeliveryCount(this.#positionOf(message), message.redeliveryCount ?? 0);
-    const limits = { maxMessageBytes, maxChunkedMessageBytes: chunkLimits.maxMessageBytes };
-    const place = { topic, partition, redeliveryCount, connection: generation, ...limits };
-    const decoded = decodeArrival(message, section, place);
-    if (this.#line === undefined && !(decoded instanceof Promise)) return this.#judge(message, decoded);
-    const resets = this.#resets;
-    const line = (this.#line ?? Promise.resolve())
-      .then(() => decoded)
-      .then((entry) => {
-        if (resets === this.#resets) this.#judge(message, entry);
-        if (this.#line === line) this.#line = undefined;
-      });
-    this.#line = line;
+  /** @param section a view of the bytes after the command. @param connection the generation of the registration. */
+  take(position: EntryPosition, message: CommandBody<'MESSAGE'>, section: Buffer, connection: number): void {
+    const { topic, partition, chunkLimits, maxDecompressedBytes } = this.#parts;
+    const redeliveryCount = this.#intake.redeliveryCount(position, message.redeliveryCount ?? 0);
+    const maxChunkedMessageBytes = chunkLimits.maxMessageBytes;
+    const place = { topic, partition, redeliveryCount, connection, maxDecompressedBytes, maxChunkedMessageBytes };
+    if (this.#waiting.size === 0 && this.#mayDecode) this.#decode({ position, message, section, place });
+    else this.#waiting.push({ position, message, section: Buffer.from(section), place });
   }
 
-  /** The registration is over: the broker sends again what came over it and is still in line. */
+  /** The receive queue holds no more messages of this topic. */
+  queueEmptied(): void {
+    this.#expansion = 0;
+    // Deferred, because the caller is in the middle of changing the queue.
+    if (this.#waiting.size > 0) queueMicrotask(() => this.#decodeWaiting());
+  }
+
+  /** The registration is over: the broker sends the waiting entries again. */
   reset(): void {
-    this.#resets += 1;
-    this.#line = undefined;
+    this.#waiting.takeAll();
+    this.#loading = undefined;
+    this.#expansion = 0;
     this.forgetIncomplete();
   }
 
@@ -76,13 +70,43 @@ export class EntryArrivals {
     this.#intake.forgetIncomplete();
   }
 
-  #judge(message: CommandBody<'MESSAGE'>, decoded: DecodedEntry): void {
-    const { isStale, judged } = this.#parts;
-    const verdict = isStale(message) ? LEAVE : this.#intake.judge(this.#positionOf(message), decoded);
-    judged(verdict, decoded.charged);
+  /** @throws TransportError NOT_ALLOWED if acknowledging up to `id` would discard an unreadable entry. */
+  checkCumulative(id: EntryPosition): void {
+    this.#intake.checkCumulative(id);
   }
 
-  #positionOf({ messageId: { ledgerId, entryId } }: CommandBody<'MESSAGE'>): EntryPosition {
-    return { ledgerId, entryId, partition: this.#parts.partition };
+  get #mayDecode(): boolean {
+    return this.#loading === undefined && this.#expansion < MAX_QUEUED_EXPANSION_BYTES;
+  }
+
+  #decodeWaiting(): void {
+    while (this.#mayDecode) {
+      const arrival = this.#waiting.shift();
+      if (arrival === undefined) return;
+      this.#decode(arrival);
+    }
+  }
+
+  #decode(arrival: Arrival): void {
+    const decoded = decodeArrival(arrival.message, arrival.section, arrival.place);
+    if (!(decoded instanceof Promise)) return this.#judge(arrival, decoded);
+    this.#loading = arrival;
+    void decoded.then((entry) => {
+      if (this.#loading !== arrival) return;
+      this.#loading = undefined;
+      this.#judge(arrival, entry);
+      this.#decodeWaiting();
+    });
+  }
+
+  #judge(arrival: Arrival, decoded: DecodedEntry): void {
+    const { isStale, judged } = this.#parts;
+    const verdict = isStale(arrival.message) ? LEAVE : this.#intake.judge(arrival, decoded);
+    if (verdict.kind === 'hand-on') {
+      let bytes = 0;
+      for (const { payload } of verdict.messages) bytes += payload?.length ?? 0;
+      this.#expansion += Math.max(0, bytes - arrival.section.length);
+    }
+    judged(verdict, decoded.charged);
   }
 }

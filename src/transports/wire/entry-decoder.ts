@@ -6,6 +6,7 @@ import type { EntryPosition } from '../../core/message-id.js';
 import { AckSet, MAX_BATCH_SIZE } from './ack-set.js';
 import { chunkOf } from './chunk.js';
 import type { Chunk } from '../../chunks/chunk.js';
+import { ENTRY_PROPERTY, markUnreadable } from '../../chunks/unreadable-message.js';
 import { CopiedPieces } from './copied-pieces.js';
 import { copyOf, keyOf, propertiesOf, timeOf } from './message-fields.js';
 import { decodeBatch } from './protocol/batch.js';
@@ -35,8 +36,8 @@ export type DecodedEntry =
   | { readonly kind: 'marker'; readonly charged: number }
   /** What its producer wrote, but not for this client: ciphertext, a codec or a form that it does not know. */
   | { readonly kind: 'unreadable'; readonly charged: number; readonly reason: string }
-  /** Not what its producer wrote. */
-  | { readonly kind: 'corrupt'; readonly charged: number; readonly reason: string };
+  /** Not what its producer wrote. Without metadata, `charged` is a guess. */
+  | { readonly kind: 'corrupt'; readonly charged: number; readonly hasMetadata: boolean; readonly reason: string };
 
 export interface EntryPlace {
   readonly topic: string;
@@ -44,9 +45,17 @@ export interface EntryPlace {
   /** Of the entry: what the broker counts, corrected by who asked for redeliveries. */
   readonly redeliveryCount: number;
   readonly connection: number;
-  readonly maxMessageBytes: number;
+  readonly maxDecompressedBytes: number;
   /** The same for one that came in chunks. */
   readonly maxChunkedMessageBytes: number;
+}
+
+/** An entry as the broker sent it. */
+export interface Arrival {
+  readonly position: EntryPosition;
+  readonly message: CommandBody<'MESSAGE'>;
+  readonly section: Buffer;
+  readonly place: EntryPlace;
 }
 
 /** Decodes one entry; a promise only when its codec is not loaded yet. Never throws or rejects. */
@@ -59,19 +68,52 @@ export function decodeArrival(
   const inexact = inexactReason(message);
   if ('reason' in entry) {
     const stays = inexact !== undefined || entry.validationError !== VALIDATION_ERRORS.checksum;
-    return { kind: stays ? 'unreadable' : 'corrupt', charged: 1, reason: entry.reason };
+    return stays ? { kind: 'unreadable', charged: 1, reason: entry.reason } : corrupt(message, section, entry.reason);
   }
   const { metadata } = entry;
   const size = metadata.numMessagesInBatch;
-  if (size !== undefined && size > MAX_BATCH_SIZE) {
-    return { kind: 'unreadable', charged: size, reason: `a batch of ${size} messages` };
+  if (size !== undefined && (size < 1 || size > MAX_BATCH_SIZE)) {
+    return { kind: 'unreadable', charged: Math.max(size, 0), reason: `a batch of ${size} messages` };
   }
-  const left = size === undefined ? undefined : new AckSet(Math.max(size, 0), message.ackSet);
+  const left = size === undefined ? undefined : new AckSet(size, message.ackSet);
   const charged = left === undefined ? 1 : left.count;
   if (metadata.markerType !== undefined && inexact === undefined) return { kind: 'marker', charged };
   const chunk = inexact ?? unreadableReason(metadata) ?? chunkOf(entry, place.maxChunkedMessageBytes);
   if (typeof chunk === 'string') return { kind: 'unreadable', charged, reason: chunk };
   return decodeWithCodec({ entry, message, place, left, charged, chunk });
+}
+
+function corrupt({ ackSet }: CommandBody<'MESSAGE'>, section: Buffer, reason: string): DecodedEntry {
+  const salvaged = decodeEntry(section, false);
+  const size = 'reason' in salvaged ? 0 : (salvaged.metadata.numMessagesInBatch ?? 1);
+  const hasMetadata = size >= 1 && size <= MAX_BATCH_SIZE;
+  return { kind: 'corrupt', charged: hasMetadata ? new AckSet(size, ackSet).count : 1, hasMetadata, reason };
+}
+
+/** The whole entry as one message with its stored payload. If even the metadata is unreadable, the payload includes it. */
+export function unreadableMessage({ message, section, place }: Arrival, reason: string): ReceivedMessage {
+  const entry = decodeEntry(section, false);
+  if (!('reason' in entry)) return withStoredPayload({ entry, message, place }, Buffer.from(entry.payload), reason);
+  const bare = { metadata: { producerName: '', sequenceId: 0, publishTime: 0 }, payload: section };
+  return markUnreadable(single({ entry: bare, message, place }, section), reason, { [ENTRY_PROPERTY]: 'null' });
+}
+
+/** An unreadable message with the fields of an entry, and with the metadata that is needed to decode `payload`. */
+export function withStoredPayload(from: SingleEntry, payload: Buffer, reason: string): ReceivedMessage {
+  const { metadata } = from.entry;
+  const base64 = (bytes: Uint8Array | undefined): string | undefined => bytes && Buffer.from(bytes).toString('base64');
+  const { compression, uncompressedSize, numMessagesInBatch, compactedBatchIndexes, encryptionAlgo } = metadata;
+  const { producerName, uuid, chunkId, numChunksFromMsg, totalChunkMsgSize } = metadata;
+  const json = JSON.stringify({
+    ...{ producerName, compression, uncompressedSize, numMessagesInBatch, compactedBatchIndexes },
+    ...{ uuid, chunkId, numChunksFromMsg, totalChunkMsgSize, encryptionAlgo },
+    encryptionKeys: metadata.encryptionKeys?.map((key) => ({ ...key, value: base64(key.value) })),
+    encryptionParam: base64(metadata.encryptionParam),
+    schemaVersion: base64(metadata.schemaVersion),
+  });
+  return markUnreadable({ ...single(from, NO_BYTES), payload, deliverAtMs: undefined }, reason, {
+    [ENTRY_PROPERTY]: json,
+  });
 }
 
 function decodeWithCodec(whole: WholeEntry): DecodedEntry | Promise<DecodedEntry> {
@@ -84,7 +126,7 @@ function decodeWithCodec(whole: WholeEntry): DecodedEntry | Promise<DecodedEntry
 }
 
 /** Where to acknowledge it, or ask for it again, is not known exactly: the rounded number is the place of another entry. */
-function inexactReason({ messageId: { ledgerId, entryId } }: CommandBody<'MESSAGE'>): string | undefined {
+export function inexactReason({ messageId: { ledgerId, entryId } }: CommandBody<'MESSAGE'>): string | undefined {
   if (Number.isSafeInteger(ledgerId) && Number.isSafeInteger(entryId)) return undefined;
   return 'its message id has a number above 2^53-1';
 }
@@ -110,11 +152,15 @@ function decodeWhole(whole: WholeEntry): DecodedEntry {
   const { entry, left, charged, place, chunk } = whole;
   if (chunk !== undefined) return { kind: 'chunk', charged, chunk, whole };
   const size = entry.metadata.uncompressedSize ?? 0;
-  if (size > place.maxMessageBytes) {
-    return { kind: 'unreadable', charged, reason: `a payload of ${size} bytes after decompression` };
+  const codec = loadedCodec(entry.metadata.compression ?? 0);
+  if (codec !== undefined && size > place.maxDecompressedBytes) {
+    return {
+      kind: 'unreadable',
+      charged,
+      reason: `a payload of ${size} bytes after decompression exceeds "maxDecompressedBytes" (${place.maxDecompressedBytes})`,
+    };
   }
   try {
-    const codec = loadedCodec(entry.metadata.compression ?? 0);
     const payload = codec === undefined ? entry.payload : decompress(codec, entry.payload, size);
     if (left === undefined)
       return { kind: 'messages', messages: [single(whole, payload)], charged, left, gone: undefined };
@@ -127,27 +173,36 @@ function decodeWhole(whole: WholeEntry): DecodedEntry {
 
 /**
  * The message of which `whole` is a chunk: fields as that chunk has them. @param payload of all chunks, its own memory.
- * @param askedBack redeliveries that were no failures. @returns a text when the payload cannot be decompressed.
+ * @param askedBack redeliveries that were no failures. The result is marked unreadable if it cannot be decompressed.
  */
 export function decodeJoined(
   { entry, message, place }: WholeEntry,
   payload: Buffer,
   joined: { readonly first: EntryPosition; readonly last: EntryPosition; readonly askedBack: number },
-): ReceivedMessage | string {
+): ReceivedMessage {
   const { metadata } = entry;
   const { ledgerId, entryId, partition } = joined.last;
+  const id = {
+    ledgerId,
+    entryId,
+    partition,
+    batchIndex: -1,
+    batchSize: 0,
+    topic: place.topic,
+    firstChunk: joined.first,
+  };
   try {
     const codec = loadedCodec(metadata.compression ?? 0);
     const own = codec === undefined ? payload : decompress(codec, payload, metadata.uncompressedSize ?? 0);
     return {
       ...single({ entry, message, place }, NO_BYTES),
-      id: { ledgerId, entryId, partition, batchIndex: -1, batchSize: 0, topic: place.topic, firstChunk: joined.first },
+      id,
       payload: metadata.nullValue === true ? null : own,
       redeliveryCount: Math.max(0, place.redeliveryCount - joined.askedBack),
     };
   } catch (error) {
     if (!(error instanceof WireFormatError)) throw error;
-    return error.message;
+    return { ...withStoredPayload({ entry, message, place }, payload, error.message), id };
   }
 }
 

@@ -1,5 +1,9 @@
-// Decides what becomes of an entry that arrived: handed on, got rid of, asked for again, or left at the broker. Nothing
-// that cannot be handed on goes without a line in the log.
+// Decides whether an entry is delivered, discarded, requested again or left at the broker. Only entries that hold no
+// undelivered data are discarded.
+import { PulseworkError } from '../../core/errors.js';
+import type { SubscriptionSpec } from '../../core/subscription-spec.js';
+import { StallSlot } from '../../ports/stall-slot.js';
+import type { StallReporter } from '../../ports/stall-slot.js';
 import type { ReceivedMessage } from '../../core/message.js';
 import type { EntryPosition } from '../../core/message-id.js';
 import type { Clock } from '../../ports/clock.js';
@@ -10,16 +14,17 @@ import type { ChunkVerdict } from '../../chunks/chunk-joiner.js';
 import { ChunkedMessage } from '../../chunks/chunked-acks.js';
 import { UnreadableEntries } from '../../chunks/unreadable-entries.js';
 import type { EntryAcks } from './entry-acks.js';
-import { decodeJoined } from './entry-decoder.js';
-import type { DecodedEntry } from './entry-decoder.js';
-import { VALIDATION_ERRORS } from './protocol/frames.js';
+import { decodeJoined, inexactReason, unreadableMessage, withStoredPayload } from './entry-decoder.js';
+import type { Arrival, DecodedEntry } from './entry-decoder.js';
 import { SuspectEntries } from './suspect-entries.js';
 
 export type Verdict =
   | { readonly kind: 'hand-on'; readonly messages: readonly ReceivedMessage[] }
-  /** Acknowledge it; with the reason where it is one that brokers know. */
-  | { readonly kind: 'get-rid'; readonly entries: readonly EntryPosition[]; readonly validationError?: number }
+  /** Acknowledge it. */
+  | { readonly kind: 'get-rid'; readonly entries: readonly EntryPosition[] }
   | { readonly kind: 'ask-back'; readonly entries: readonly EntryPosition[] }
+  /** Register anew, so that the broker resends everything unacknowledged in order and permits start from zero. */
+  | { readonly kind: 'resubscribe' }
   /** Neither delivered nor acknowledged: it is kept here, or another consumer, or a later version of this one, may read it. */
   | { readonly kind: 'leave' };
 
@@ -27,6 +32,8 @@ const LEAVE: Verdict = { kind: 'leave' };
 
 export interface EntryIntakeParts {
   readonly topic: string;
+  readonly spec: Pick<SubscriptionSpec, 'subscription' | 'type' | 'deliverUnreadable'>;
+  readonly reports: StallReporter;
   readonly acks: EntryAcks;
   readonly chunkLimits: ChunkLimits;
   readonly clock: Clock;
@@ -42,14 +49,22 @@ export class EntryIntake {
   readonly #chunks: ChunkJoiner;
   readonly #suspects = new SuspectEntries();
   readonly #unreadable: UnreadableEntries;
+  readonly #delivers: boolean;
+  readonly #stall: StallSlot;
 
   constructor(parts: EntryIntakeParts) {
     this.#parts = parts;
     const { topic, chunkLimits: limits, acks, clock, logger, mayArrive, judged } = parts;
+    const { subscription, type, deliverUnreadable = false } = parts.spec;
+    this.#delivers = deliverUnreadable;
+    this.#stall = new StallSlot(parts.reports, { kind: 'unreadable-entry', topic, subscription });
     this.#unreadable = new UnreadableEntries(topic, logger);
     this.#chunks = new ChunkJoiner({
       ...{ limits, acks: acks.chunked, clock, mayArrive },
-      gaveUp: ([first], reason) => (first === undefined ? undefined : this.#unreadable.tell(first, reason)),
+      unreadable: this.#unreadable,
+      deliver: deliverUnreadable ? (message) => judged({ kind: 'hand-on', messages: [message] }) : undefined,
+      giveBack:
+        deliverUnreadable && type === 'key-shared' ? (entries) => judged({ kind: 'ask-back', entries }) : undefined,
       needless: (entries) => judged({ kind: 'get-rid', entries }),
     });
   }
@@ -57,6 +72,12 @@ export class EntryIntake {
   /** Messages of which a part is here: all of it comes again, or goes to another consumer. */
   forgetIncomplete(): void {
     this.#chunks.reset();
+    this.#unreadable.rewound();
+    this.#stall.clear();
+  }
+
+  checkCumulative(id: EntryPosition): void {
+    this.#unreadable.checkCumulative(id);
   }
 
   /** The broker's count without the redeliveries that were asked for because of a checksum. */
@@ -64,7 +85,9 @@ export class EntryIntake {
     return Math.max(0, brokersCount - this.#suspects.askedBack(position));
   }
 
-  judge(position: EntryPosition, entry: DecodedEntry): Verdict {
+  judge(arrival: Arrival, entry: DecodedEntry): Verdict {
+    const { position } = arrival;
+    this.#unreadable.arrived(position);
     switch (entry.kind) {
       case 'messages':
         return this.#handOn(position, entry);
@@ -73,10 +96,9 @@ export class EntryIntake {
       case 'chunk':
         return this.#join(position, entry);
       case 'unreadable':
-        this.#unreadable.tell(position, entry.reason);
-        return LEAVE;
+        return this.#cannotRead(arrival, entry.reason);
       case 'corrupt':
-        return this.#corrupt(position, entry.reason);
+        return this.#corrupt(arrival, entry);
     }
   }
 
@@ -90,7 +112,8 @@ export class EntryIntake {
   }
 
   #join(position: EntryPosition, entry: Extract<DecodedEntry, { kind: 'chunk' }>): Verdict {
-    const verdict = this.#chunks.add(position, entry.chunk, entry.whole.entry.payload);
+    const fields = withStoredPayload(entry.whole, Buffer.alloc(0), 'it is a chunk');
+    const verdict = this.#chunks.add(position, entry.chunk, entry.whole.entry.payload, fields);
     switch (verdict.kind) {
       case 'kept':
         return LEAVE;
@@ -99,22 +122,18 @@ export class EntryIntake {
       case 'ask-back':
         return verdict;
       case 'joined':
-        return this.#handOnJoined(position, entry, verdict);
-      case 'unreadable':
-        this.#unreadable.tell(position, verdict.reason);
-        return LEAVE;
+        return this.#handOnJoined(entry, verdict);
     }
   }
 
   #handOnJoined(
-    position: EntryPosition,
     { whole, chunk }: Extract<DecodedEntry, { kind: 'chunk' }>,
     { message: joined, askedBack }: Extract<ChunkVerdict, { kind: 'joined' }>,
   ): Verdict {
     const { first, last, entries, payload } = joined;
     const message = decodeJoined(whole, payload, { first, last, askedBack });
-    if (typeof message === 'string') {
-      this.#unreadable.tell(position, message);
+    if (message.unreadable !== undefined && !this.#delivers) {
+      this.#unreadable.leave(first, message.unreadable);
       return LEAVE;
     }
     const { key, publishTimeMs } = chunk;
@@ -122,11 +141,25 @@ export class EntryIntake {
     return { kind: 'hand-on', messages: [message] };
   }
 
-  #corrupt(position: EntryPosition, reason: string): Verdict {
-    const again = this.#suspects.arrivedCorrupt(position);
-    const what = again ? 'is asked for again' : 'is dropped for good';
-    this.#parts.logger?.error(`${this.#unreadable.nameOf(position)} is corrupt and ${what}: ${reason}`);
-    if (again) return { kind: 'ask-back', entries: [position] };
-    return { kind: 'get-rid', entries: [position], validationError: VALIDATION_ERRORS.checksum };
+  #corrupt(arrival: Arrival, { reason, hasMetadata }: Extract<DecodedEntry, { kind: 'corrupt' }>): Verdict {
+    const { topic, spec, logger } = this.#parts;
+    const { position } = arrival;
+    // On Key_Shared, later messages of the key would overtake a single redelivery.
+    const resubscribes = spec.type === 'key-shared' || !hasMetadata;
+    const again = topic.startsWith('persistent:') && this.#suspects.arrivedCorrupt(position, !resubscribes);
+    if (!again) return this.#cannotRead(arrival, reason);
+    logger?.error(`${this.#unreadable.nameOf(position)} is corrupt and is requested again: ${reason}`);
+    return resubscribes ? { kind: 'resubscribe' } : { kind: 'ask-back', entries: [position] };
+  }
+
+  #cannotRead(arrival: Arrival, reason: string): Verdict {
+    if (this.#delivers) {
+      if (inexactReason(arrival.message) === undefined)
+        return { kind: 'hand-on', messages: [unreadableMessage(arrival, reason)] };
+      const text = `${this.#unreadable.nameOf(arrival.position)} cannot be acknowledged by this client: ${reason}; consume or skip it with another client, then unload the topic`;
+      this.#stall.set(new PulseworkError('MESSAGE_ID_INVALID', text));
+    }
+    this.#unreadable.leave(arrival.position, reason);
+    return LEAVE;
   }
 }

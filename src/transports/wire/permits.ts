@@ -15,6 +15,10 @@ export class Permits {
     return this.#atBroker > 0;
   }
 
+  get queued(): number {
+    return this.#queued;
+  }
+
   /** A new registration begins without permits, whatever the old one had. */
   reset(): void {
     this.#atBroker = 0;

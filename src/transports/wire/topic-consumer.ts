@@ -6,6 +6,7 @@ import type { EntryPosition, MessageId } from '../../core/message-id.js';
 import { redeliversSingly } from '../../core/subscription-spec.js';
 import { partitionOf } from '../../core/topic-name.js';
 import type { SubscriptionState } from '../../ports/transport.js';
+import { StallSlot } from '../../ports/stall-slot.js';
 import { Attachment } from './attachment.js';
 import type { BrokerAddress, Connection, ConsumerSide } from './connection.js';
 import { DEFAULT_CHUNK_LIMITS } from '../../chunks/chunk.js';
@@ -31,6 +32,7 @@ import type { ConsumerSpec } from './subscribe-command.js';
 import { TopicPlace } from './topic-place.js';
 import type { OpenTransaction } from '../../transactions/open-transaction.js';
 import { TransactionalAcks } from './transactional-acks.js';
+import { UnackedWatch } from './unacked-watch.js';
 import type { WireContext } from './wire-context.js';
 
 const ACK_NUMBERS: Readonly<Record<AckType, number>> = { individual: 0, cumulative: 1 };
@@ -62,6 +64,7 @@ export class TopicConsumer implements ConsumerSide {
   readonly #acks: PendingAcks;
   readonly #inTransactions: TransactionalAcks;
   #connection: Connection | undefined;
+  #unackedWatch: UnackedWatch | undefined;
   #generation = 0;
   #state: SubscriptionState['state'] = 'lost';
   /** What the broker said of a Failover consumer of this registration. */
@@ -86,12 +89,13 @@ export class TopicConsumer implements ConsumerSide {
     this.#partition = partitionOf(topic);
     this.#place = new TopicPlace(context, topic);
     this.#nextRegistration = new NextOccurrence(context.options.clock);
-    const { clock, logger } = context.options;
+    const { clock, logger, maxDecompressedBytes } = context.options;
     this.#arrivals = new EntryArrivals({
       ...{ topic, partition: this.#partition, acks: this.#entryAcks, clock, logger },
+      ...{ spec, reports: context.reports, maxDecompressedBytes },
       chunkLimits: spec.chunkLimits ?? DEFAULT_CHUNK_LIMITS,
       isStale: ({ consumerEpoch = this.#epoch }) => consumerEpoch < this.#epoch || this.#active === false,
-      mayArrive: () => this.#permits.areLeft,
+      mayArrive: () => this.#permits.areLeft && this.#unackedWatch?.isBlocked !== true,
       judged: (verdict, charged) => this.#carryOut(verdict, charged),
     });
     this.#acks = new PendingAcks(
@@ -105,6 +109,8 @@ export class TopicConsumer implements ConsumerSide {
       subject: `subscription "${spec.subscription}" on ${topic}`,
       attach: () => this.#attach(),
       // A deleted topic may be made again, a right may be granted again: a subscription never gives up by itself.
+      stall: new StallSlot(context.reports, { kind: 'connection', topic, subscription: spec.subscription }),
+      connection: () => this.#connection,
       givesUp: () => false,
       failed: () => undefined,
     };
@@ -135,6 +141,12 @@ export class TopicConsumer implements ConsumerSide {
   /** `messages` of this consumer left the queue. */
   handedOn(messages: number): void {
     this.#permits.left(messages);
+    if (this.#permits.queued <= 0) this.#arrivals.queueEmptied();
+  }
+
+  /** @throws TransportError NOT_ALLOWED if acknowledging up to `id` would discard an unreadable entry. */
+  checkCumulative(id: MessageId): void {
+    this.#arrivals.checkCumulative(id);
   }
 
   /** @throws PulseworkError MESSAGE_ID_INVALID when `id` cannot be acknowledged. */
@@ -214,6 +226,7 @@ export class TopicConsumer implements ConsumerSide {
   async close(): Promise<void> {
     this.#closed = true;
     this.#attachment.close();
+    this.#unackedWatch?.close();
     this.#nextRegistration.happened();
     this.#arrivals.reset();
     const connection = this.#connection;
@@ -227,8 +240,10 @@ export class TopicConsumer implements ConsumerSide {
 
   message(message: CommandBody<'MESSAGE'>, section: Buffer): void {
     this.#attachment.worked();
-    const maxMessageBytes = this.#connection?.maxMessageBytes ?? 0;
-    this.#arrivals.take(message, section, { generation: this.#generation, maxMessageBytes });
+    const { ledgerId, entryId } = message.messageId;
+    const position = { ledgerId, entryId, partition: this.#partition };
+    this.#unackedWatch?.arrived(position);
+    this.#arrivals.take(position, message, section, this.#generation);
   }
 
   activeChanged(active: boolean): void {
@@ -249,6 +264,7 @@ export class TopicConsumer implements ConsumerSide {
 
   detached(reason: Error, assigned?: BrokerAddress): void {
     this.#connection = undefined;
+    this.#unackedWatch?.close();
     this.#place.left(reason, assigned);
     this.#arrivals.reset();
     const lost = connectionLost(`subscription "${this.#spec.subscription}": ${reason.message}`, reason);
@@ -256,7 +272,7 @@ export class TopicConsumer implements ConsumerSide {
     this.#inTransactions.failAll(lost);
     this.#drop(() => true);
     if (this.#state !== 'lost') this.#changeState('lost');
-    this.#attachment.lost();
+    this.#attachment.lost(reason);
   }
 
   migrated(cluster: readonly HostPort[]): void {
@@ -313,6 +329,7 @@ export class TopicConsumer implements ConsumerSide {
     this.#generation += 1;
     this.#permits.reset();
     this.#entryAcks.registered();
+    this.#watchUnacked(connection);
     this.#changeState(missesOrder(this.#spec, connection) ? 'suspended' : 'connected');
     if (this.#active !== undefined) this.#changeState(this.#active ? 'active' : 'standby');
     this.grantUpTo(this.#target);
@@ -326,13 +343,31 @@ export class TopicConsumer implements ConsumerSide {
     const position = seekPosition(this.#entryAcks.seekTarget(to));
     const answer = connection.request('SEEK', { consumerId: this.#id, ...position }, this.topic);
     await this.#seeks.ask(answer, () => {
+      this.#entryAcks.batches.movedTo(to, this.#partition);
       if (this.#connection !== connection) return;
       // Still attached: what lies here, or is on its way, is from before. Only a new registration tells old from new.
-      connection.consumers.delete(this.#id);
-      this.#leave(connection);
-      this.detached(connectionLost('it was moved by a seek'));
+      this.#resubscribe('it was moved by a seek');
     });
     await this.#nextRegistration.wait(this.#context.options.requestTimeoutMs);
+  }
+
+  #resubscribe(reason: string): void {
+    const connection = this.#connection;
+    if (connection === undefined) return;
+    this.#acks.flush();
+    connection.consumers.delete(this.#id);
+    this.#leave(connection);
+    this.detached(connectionLost(reason));
+  }
+
+  /** Brokers limit unacknowledged messages only on Shared and Key_Shared subscriptions of persistent topics. */
+  #watchUnacked(connection: Connection): void {
+    const { type, subscription } = this.#spec;
+    if (!redeliversSingly(type) || !this.topic.startsWith('persistent:')) return;
+    this.#unackedWatch = new UnackedWatch(this.#context, {
+      ...{ topic: this.topic, partition: this.#partition, subscription, consumerId: this.#id, connection },
+      isStarved: () => this.#permits.areLeft && this.#permits.queued === 0,
+    });
   }
 
   #checkOpen(): void {
@@ -356,13 +391,14 @@ export class TopicConsumer implements ConsumerSide {
     this.#permits.arrived(charged, messages.length);
     if (messages.length > 0) this.#owner.arrived(this, messages);
     else this.grantUpTo(this.#target);
-    if (verdict.kind === 'get-rid') this.#discard(verdict.entries, verdict.validationError);
+    if (verdict.kind === 'get-rid') this.#discard(verdict.entries);
+    if (verdict.kind === 'resubscribe') this.#resubscribe('a corrupt entry is requested again');
     if (verdict.kind === 'ask-back') this.#askBack(verdict.entries);
   }
 
-  #discard(entries: readonly EntryPosition[], validationError: number | undefined): void {
+  #discard(entries: readonly EntryPosition[]): void {
     const body = { consumerId: this.#id, ackType: ACK_NUMBERS.individual, messageId: entries.map(placeOf) };
-    this.#connection?.send('ACK', { ...body, validationError });
+    this.#connection?.send('ACK', body);
   }
 
   #askBack(entries: readonly EntryPosition[]): void {
@@ -389,7 +425,7 @@ export class TopicConsumer implements ConsumerSide {
   }
 
   #drop(drop: (message: ReceivedMessage) => boolean): void {
-    this.#permits.left(this.#owner.dropQueued(this, drop));
+    this.handedOn(this.#owner.dropQueued(this, drop));
   }
 
   #changeState(state: SubscriptionState['state']): void {

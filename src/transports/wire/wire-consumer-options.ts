@@ -64,6 +64,12 @@ export interface WireSubscribeOptions {
    */
   readonly maxChunkedMessageBytes?: number | undefined;
   /**
+   * Delivers an entry that cannot be read (encrypted, corrupt, too large, or with missing chunks) as one message with
+   * `unreadable` set and the stored bytes as its payload. Otherwise the entry is logged and stays unacknowledged.
+   * @default false
+   */
+  readonly deliverUnreadable?: boolean | undefined;
+  /**
    * What payloads are expected to be. Refused with SCHEMA_INCOMPATIBLE where it does not fit what the topic has; a topic
    * without a schema gets it. Payloads are not touched. @default any
    */
@@ -212,6 +218,7 @@ function resolve(options: WireSubscribeOptions, random: () => number, own: Furth
   return {
     spec: {
       ...{ topics, subscription, type, initialPosition, prefetch, consumerName, properties, createTopics },
+      deliverUnreadable: options.deliverUnreadable,
       chunkLimits: chunkLimitsOf(options),
       schema: schemaData(options.schema),
     },

@@ -5,14 +5,14 @@ import { CLOCK_METHODS } from '../../ports/clock.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import { systemEnvironment } from '../../system/environment.js';
-import { LimitedLogger } from '../../system/limited-logger.js';
-import { safeLogger } from '../../system/safe-logger.js';
+import type { LimitedLogger } from '../../system/limited-logger.js';
 import { systemClock } from '../../system/system-clock.js';
 import type { Authentication } from './authentication/authentication.js';
 import { parseServiceUrl } from './service-url.js';
 import type { ServiceUrl } from './service-url.js';
 import { resolveTls } from './tls-options.js';
 import type { ResolvedTls, TlsOptions } from './tls-options.js';
+import { limitedLog } from './wire-log.js';
 
 export interface WireOptions {
   /**
@@ -37,6 +37,14 @@ export interface WireOptions {
   readonly reconnectMaxMs?: number | undefined;
   /** Of messages without a receipt, all publishers together; further ones wait. @default 64 MiB, as Java's client */
   readonly maxPendingBytes?: number | undefined;
+  /** The largest size of an entry after decompression. A larger entry counts as unreadable. @default 64 MiB */
+  readonly maxDecompressedBytes?: number | undefined;
+  /**
+   * The cluster's HTTP address, such as `http://host:8080`. A consumer that receives nothing despite a backlog reads the
+   * topic's statistics there, to learn whether the subscription reached its limit of unacknowledged messages. Uses
+   * `authentication` and `tls`. @default none: the client can only suspect that limit
+   */
+  readonly adminUrl?: string | undefined;
   /** Which of its advertised addresses a broker should name. @default the broker's own choice */
   readonly listenerName?: string | undefined;
   /**
@@ -45,7 +53,7 @@ export interface WireOptions {
    * still change. @default false
    */
   readonly experimentalOrderedNegativeAck?: boolean | undefined;
-  /** Of lines of one kind it gets ten in 10 s, and then a count. What it throws is swallowed. @default none: nothing is written */
+  /** Of lines of one kind it gets ten in 10 s, and then a count. What it throws is swallowed. @default the logger of the runtime; none for a bare client */
   readonly logger?: Logger | undefined;
   /** @default systemClock */
   readonly clock?: Clock | undefined;
@@ -61,6 +69,7 @@ export const DEFAULT_WIRE_OPTIONS = {
   reconnectMinMs: 100,
   reconnectMaxMs: minutes(1),
   maxPendingBytes: 64 * 1024 * 1024,
+  maxDecompressedBytes: 64 * 1024 * 1024,
 } as const;
 
 export interface ResolvedWireOptions {
@@ -75,6 +84,8 @@ export interface ResolvedWireOptions {
   readonly reconnectMinMs: number;
   readonly reconnectMaxMs: number;
   readonly maxPendingBytes: number;
+  readonly maxDecompressedBytes: number;
+  readonly adminUrl: string | undefined;
   readonly listenerName: string | undefined;
   readonly experimentalOrderedNegativeAck: boolean;
   /** Lines that repeat without end are counted, see `LimitedLogger`. */
@@ -94,6 +105,8 @@ const KNOWN: readonly (keyof WireOptions)[] = [
   'reconnectMinMs',
   'reconnectMaxMs',
   'maxPendingBytes',
+  'maxDecompressedBytes',
+  'adminUrl',
   'listenerName',
   'experimentalOrderedNegativeAck',
   'logger',
@@ -117,6 +130,8 @@ export function resolveWireOptions(options: WireOptions): ResolvedWireOptions {
   const reconnectMinMs = options.reconnectMinMs ?? DEFAULT_WIRE_OPTIONS.reconnectMinMs;
   check.durationMs('reconnectMaxMs', options.reconnectMaxMs, { minMs: reconnectMinMs });
   check.positiveInteger('maxPendingBytes', options.maxPendingBytes);
+  check.positiveInteger('maxDecompressedBytes', options.maxDecompressedBytes);
+  checkAdminUrl(options.adminUrl, check);
   check.nonEmptyString('listenerName', options.listenerName);
   check.boolean('experimentalOrderedNegativeAck', options.experimentalOrderedNegativeAck);
   check.methods('logger', options.logger, ['debug', 'info', 'warn', 'error'], 'e.g. consoleLogger()');
@@ -146,6 +161,8 @@ function resolved(options: WireOptions): Omit<ResolvedWireOptions, 'serviceUrl' 
       options.reconnectMinMs ?? 0,
     ),
     maxPendingBytes: options.maxPendingBytes ?? DEFAULT_WIRE_OPTIONS.maxPendingBytes,
+    maxDecompressedBytes: options.maxDecompressedBytes ?? DEFAULT_WIRE_OPTIONS.maxDecompressedBytes,
+    adminUrl: options.adminUrl,
     listenerName: options.listenerName,
     experimentalOrderedNegativeAck: options.experimentalOrderedNegativeAck ?? false,
     logger: options.logger === undefined ? undefined : limitedLog(options.logger, options.clock ?? systemClock),
@@ -178,11 +195,10 @@ function withoutUserInfo(url: unknown): unknown {
   return typeof url === 'string' ? url.replace(/\/\/.*@/, '//[redacted]@') : url;
 }
 
-/** Lines of one kind in 10 s, of the client as a whole: a cluster that is gone concerns every topic. */
-const MAX_LOG_REPEATS = 10;
-
-function limitedLog(logger: Logger, clock: Clock): LimitedLogger {
-  // Topics, addresses and numbers do not make another kind of line.
-  const kindOf = (message: string): string => message.replace(/\S+:\/\/\S+|"[^"]*"|[\w.-]*\d[\w.:-]*/g, '#');
-  return new LimitedLogger({ logger: safeLogger(logger), clock, maxRepeats: MAX_LOG_REPEATS, kindOf });
+function checkAdminUrl(adminUrl: unknown, check: OptionChecker): void {
+  if (adminUrl === undefined) return;
+  if (typeof adminUrl === 'string' && /^https?:\/\/[^@?#]+$/.test(adminUrl) && URL.canParse(adminUrl)) return;
+  check.problem(
+    `"adminUrl" must look like http://host:8080 or https://host:8443, got ${describeValue(withoutUserInfo(adminUrl))}`,
+  );
 }

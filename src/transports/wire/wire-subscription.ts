@@ -183,7 +183,7 @@ export class WireSubscription implements Subscription {
       const text = `subscription "${this.#spec.subscription}" is ${this.#spec.type}: cumulative acknowledgement needs exclusive or failover`;
       throw new TransportError('NOT_SUPPORTED', text, { retriable: false });
     }
-    this.checkIds([id]);
+    this.#consumerThatTakes(id).checkCumulative(id);
   }
 
   /**

@@ -33,18 +33,15 @@ describe('entries that cannot be handed on', () => {
     expect(grantedBefore).toBe(2);
   });
 
-  it('one whose checksum is wrong three times is got rid of with the reason, and told', async () => {
-    const { deliver, server, lines, all, settled } = await startSubscription();
+  it('one whose checksum is wrong three times is logged and stays unacknowledged', async () => {
+    const { deliver, lines, all, settled } = await startSubscription();
     for (let arrival = 0; arrival < 3; arrival++) deliver(0, corrupt('lost'));
 
-    await expect(server.command('ACK')).resolves.toMatchObject({
-      messageId: [{ ledgerId: 1, entryId: 0 }],
-      validationError: 2,
-    });
     await settled();
+    expect(all('ACK')).toEqual([]);
     expect(all('REDELIVER_UNACKNOWLEDGED_MESSAGES')).toHaveLength(2);
     expect(lines.map(({ text }) => text)[2]).toMatch(
-      /entry 1:0 of .* is corrupt and is dropped for good: the checksum/,
+      /entry 1:0 of .* cannot be read and stays unacknowledged .*: the checksum/,
     );
   });
 

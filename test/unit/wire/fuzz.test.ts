@@ -19,7 +19,7 @@ const PLACE = {
   partition: -1,
   redeliveryCount: 0,
   connection: 1,
-  maxMessageBytes: 100_000,
+  maxDecompressedBytes: 100_000,
   maxChunkedMessageBytes: 100_000,
 };
 const MESSAGE = { consumerId: 1, messageId: { ledgerId: 1, entryId: 0 } };

@@ -117,7 +117,7 @@ export interface Entry {
   readonly payload: Buffer;
 }
 
-/** Why an entry cannot be used; the number goes into the acknowledgement that gets rid of it. */
+/** Why an entry cannot be used, with the protocol's number for the reason. */
 export interface CorruptEntry {
   readonly validationError: number;
   readonly reason: string;
@@ -131,17 +131,20 @@ export const VALIDATION_ERRORS = {
   decryption: 4,
 } as const;
 
-/** Reads what stands behind a MESSAGE command. Never throws: one bad entry must not end the connection. */
-export function decodeEntry(section: Buffer): Entry | CorruptEntry {
+/**
+ * Reads what stands behind a MESSAGE command. Never throws: one bad entry must not end the connection.
+ * @param verifies false ignores the checksum, to salvage the metadata of a damaged entry.
+ */
+export function decodeEntry(section: Buffer, verifies = true): Entry | CorruptEntry {
   try {
-    return readEntry(section);
+    return readEntry(section, verifies);
   } catch (error) {
     if (!(error instanceof WireFormatError)) throw error;
     return { validationError: VALIDATION_ERRORS.checksum, reason: error.message };
   }
 }
 
-function readEntry(section: Buffer): Entry | CorruptEntry {
+function readEntry(section: Buffer, verifies: boolean): Entry | CorruptEntry {
   let at = 0;
   if (markAt(section, at) === BROKER_METADATA_MARK) {
     const size = uint32At(section, at + 2);
@@ -154,7 +157,7 @@ function readEntry(section: Buffer): Entry | CorruptEntry {
   if (isChecked) {
     const expected = uint32At(section, at + 2);
     at += 6;
-    const found = crc32c(section, at);
+    const found = verifies ? crc32c(section, at) : expected;
     if (found !== expected) {
       const reason = `the checksum is ${found.toString(16)}, the entry says ${expected.toString(16)}`;
       return { validationError: VALIDATION_ERRORS.checksum, reason };

@@ -1,0 +1,50 @@
+// Reports failing writes of a durable broker, such as a full disk or a removed folder, as a stall.
+import { isClosed, toError } from '../../core/errors.js';
+import { seconds } from '../../core/options.js';
+import type { Stored } from '../../ports/broker-store.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import { StallSlot } from '../../ports/stall-slot.js';
+import type { StallReporter } from '../../ports/stall-slot.js';
+
+/** A service that is not ready may get no requests, so no write would ever show that the disk has recovered. */
+const FORGET_AFTER_MS = seconds(60);
+
+export class StorageStall {
+  readonly #slot: StallSlot;
+  readonly #clock: Clock;
+  #watched: Stored;
+  #forget: Timer | undefined;
+  #closed = false;
+
+  constructor(reporter: StallReporter, clock: Clock, topic: string) {
+    this.#slot = new StallSlot(reporter, { kind: 'storage', topic });
+    this.#clock = clock;
+  }
+
+  /** @param commit shared by many messages; undefined for a broker in memory. */
+  watch(commit: Stored): void {
+    if (commit === undefined || commit === this.#watched) return;
+    this.#watched = commit;
+    commit.then(
+      () => this.#clear(),
+      (error: unknown) => this.#failed(toError(error)),
+    );
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#clear();
+  }
+
+  #failed(error: Error): void {
+    if (this.#closed || isClosed(error)) return;
+    this.#slot.set(error);
+    this.#forget?.cancel();
+    this.#forget = this.#clock.setTimer(FORGET_AFTER_MS, () => this.#clear());
+  }
+
+  #clear(): void {
+    this.#forget?.cancel();
+    this.#slot.clear();
+  }
+}
