@@ -197,7 +197,7 @@ export class EmbeddedTransport implements Transport {
     const full = this.broker.fullName(topic);
     const forget = (): void => void this.#open.delete(publisher);
     const publisher = new EmbeddedPublisher({
-      ...{ broker: this.broker, topic: full, producerName, accessMode, forget },
+      ...{ broker: this.broker, topic: full, producerName, accessMode, reports: this.#reports, forget },
       maxChunkBytes: resolvedChunkBytes(options),
     });
     // As on Pulsar: where nothing is kept there is nothing to keep it for.
