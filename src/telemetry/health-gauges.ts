@@ -69,7 +69,8 @@ export class HealthGauges {
   #observeStalls(result: BatchObservableResult): void {
     const instrument = this.#gauges.get('stalls');
     if (instrument === undefined) return;
-    for (const { attributes } of this.#sources) this.#runtimes.add(attributes);
+    for (const { runtime, attributes } of this.#sources)
+      if (runtime.stalls !== undefined) this.#runtimes.add(attributes);
     for (const attributes of this.#runtimes) {
       const counts = { ...NO_STALLS };
       const sources = [...this.#sources].filter((source) => source.attributes === attributes);
