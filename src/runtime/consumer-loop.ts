@@ -4,7 +4,7 @@ import type { MessageKey, ReceivedMessage } from '../core/message.js';
 import { redeliversSingly } from '../core/subscription-spec.js';
 import type { Clock } from '../ports/clock.js';
 import type { Logger } from '../ports/logger.js';
-import type { Subscription } from '../ports/transport.js';
+import type { Subscription, SubscriptionState } from '../ports/transport.js';
 import { BlockedKeys } from './blocked-keys.js';
 import { brokerDeliverAtMsOf, deliverAtMsOf } from './delayed-delivery.js';
 import type { DeliveryPause } from './delivery-pause.js';
@@ -46,6 +46,8 @@ export interface ConsumerLoopOptions {
   readonly deliveryPause: DeliveryPause;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly onState: (state: SubscriptionState) => void;
+  readonly onReceiveFailed: (error: Error) => void;
   /** A handler returned `fatal`. */
   readonly onFatal: (error: Error) => void;
 }
@@ -139,6 +141,7 @@ export class ConsumerLoop {
 
   start(): void {
     this.#options.subscription.onState(({ topic, connection, state, orderedNegativeAck }) => {
+      this.#options.onState({ topic, connection, state });
       // To a standby nothing is delivered: what it holds is sent to the consumer that is active now.
       if (state === 'lost' || state === 'standby') this.#connectionLost(topic);
       else this.connections.set({ topic, connection, state, orderedNegativeAck });

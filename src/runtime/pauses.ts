@@ -3,13 +3,19 @@
 import type { Logger } from '../ports/logger.js';
 import type { PauseReason } from '../ports/runtime-view.js';
 
+interface PauseTarget {
+  pause(): void;
+  resume(): void;
+  changed(reason: PauseReason, on: boolean): void;
+}
+
 export class Pauses {
   readonly #reasons = new Set<PauseReason>();
   readonly #handler: string;
   readonly #logger: Logger;
-  readonly #target: { pause(): void; resume(): void };
+  readonly #target: PauseTarget;
 
-  constructor(handler: string, logger: Logger, target: { pause(): void; resume(): void }) {
+  constructor(handler: string, logger: Logger, target: PauseTarget) {
     this.#handler = handler;
     this.#logger = logger;
     this.#target = target;
@@ -39,6 +45,7 @@ export class Pauses {
     else this.#reasons.delete(reason);
     if (on) this.#logger.warn('subscription paused', { handler: this.#handler, reason });
     else this.#logger.info('pause ended', { handler: this.#handler, reason, stillPaused: this.reasons });
+    this.#target.changed(reason, on);
     if (on && this.#reasons.size === 1) this.#target.pause();
     if (!on && this.#reasons.size === 0) this.#target.resume();
     return true;

@@ -7,6 +7,7 @@ import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { OutboxLead, OutboxStore, OutboxSummary } from '../../ports/outbox-store.js';
 import type { OutboxHealth } from '../../ports/runtime-view.js';
+import { StallSlot } from '../../ports/stall-slot.js';
 import { OutboxLanes } from './outbox-lanes.js';
 import { OutboxSender } from './outbox-sender.js';
 import type { OutboxSenderParts } from './outbox-sender.js';
@@ -29,6 +30,7 @@ export interface OutboxRelayParts extends OutboxSenderParts {
 
 export class OutboxRelay {
   readonly #parts: OutboxRelayParts;
+  readonly #storeStall: StallSlot;
   #running: Promise<void> | undefined;
   #draining = false;
   /** Something happened since the loop last looked. */
@@ -42,6 +44,7 @@ export class OutboxRelay {
 
   constructor(parts: OutboxRelayParts) {
     this.#parts = parts;
+    this.#storeStall = new StallSlot(parts.calls.stalls, { kind: 'storage' });
   }
 
   start(): void {
@@ -77,8 +80,10 @@ export class OutboxRelay {
         const lead = await this.#lead();
         if (lead !== undefined) await this.#relay(lead, () => (failures = 0));
         else if (this.#become('standby')) this.#parts.logger.info('another process relays the outbox', this.#fields);
+        this.#storeStall.clear();
         await this.#rest(POLL_MS);
       } catch (error) {
+        this.#storeStall.set(toError(error));
         this.#become('failing', toError(error));
         const againInMs = backoff(failures++, this.#parts.random);
         const isUsual = error instanceof PulseworkError && error.code === 'OUTBOX_LEAD_LOST';
@@ -108,6 +113,7 @@ export class OutboxRelay {
     const sender = new OutboxSender(lead.outboxId, this.#parts);
     const lanes = new OutboxLanes({ ...this.#parts, sender, wake: () => this.#wake() });
     this.#lanes = lanes;
+    const startedMs = this.#parts.clock.now();
     let news = true;
     lead.onNews(() => {
       news = true;
@@ -129,6 +135,8 @@ export class OutboxRelay {
           news = await this.#claim(lead, lanes);
         }
         worked();
+        // The first round proves little: on a full disk, reading works and deleting fails.
+        if (polled - startedMs >= POLL_MS) this.#storeStall.clear();
         if (!news) await this.#rest(polled + POLL_MS - this.#parts.clock.now());
       }
     } finally {

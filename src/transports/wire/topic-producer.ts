@@ -107,6 +107,8 @@ export class TopicProducer implements ProducerSide {
     const attachmentParts = {
       subject: `producer of ${topic}`,
       attach: () => this.#attach().catch((error: unknown) => this.#attachFailed(toError(error))),
+      stall: this.#stall,
+      connection: () => this.#connection,
       givesUp: (error: unknown) => error instanceof TransportError && !error.retriable,
       failed: (error: unknown) => this.#rejected(error as TransportError),
     };
@@ -236,7 +238,7 @@ export class TopicProducer implements ProducerSide {
     this.#place.left(reason, assigned);
     if (this.#closing)
       this.#failAll(connectionLost(`producer of ${this.topic}: the connection was lost while it closed`));
-    else this.#attachment.lost();
+    else this.#attachment.lost(reason);
   }
 
   migrated(cluster: readonly HostPort[]): void {
