@@ -1,16 +1,17 @@
-// Programs in documents are what people copy: each compiles in a project as a user has it, and prints what is said.
+// Compiles every TypeScript sample in the README and under docs/, and runs those followed by "It prints:".
+// A sample that starts with a comment such as `// billing.ts` gets that file name, so others on its page can import it.
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { runProgram } from '../support/run-node.js';
 import { ROOT, repositoryFiles, textOf } from './source-files.js';
 
-const documents = repositoryFiles.filter((path) => /^docs\/[^/]+\.md$/.test(path));
+const documents = repositoryFiles.filter((path) => /^(README|docs\/.+)\.md$/.test(path));
 const programs = documents.flatMap((path) =>
   [...textOf(path).matchAll(/^```ts\n(.*?)^```$(?:\n\nIt prints:\n\n^```text\n(.*?)^```$)?/gms)].map(
-    ([, text = '', prints], index) => ({ name: `${basename(path, '.md')}-${index}.ts`, text, prints }),
+    ([, text = '', prints], index) => ({ name: `${path.replace(/\.md$/, '')}/${/^\/\/ ([\w-]+)\.ts\n/.exec(text)?.[1] ?? index}.ts`, text, prints }),
   ),
 );
 const printing = programs.flatMap(({ name, prints }) => (prints === undefined ? [] : [{ name, prints }]));
@@ -21,19 +22,22 @@ beforeAll(() => {
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction');
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
   const options = { typeRoots: [join(ROOT, 'node_modules', '@types')] };
-  // The package is compiled from its sources here, and so needs what they declare for a package without types.
-  const include = ['*.ts', join(ROOT, 'src/transports/wire/protocol/snappyjs.d.ts')];
+  // Pulsework is compiled from source here, so its ambient declarations are needed too.
+  const include = ['README', 'docs', join(ROOT, 'src/transports/wire/protocol/snappyjs.d.ts')];
   const tsconfig = { extends: join(ROOT, 'tsconfig.json'), include, compilerOptions: options };
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(tsconfig));
-  for (const { name, text } of programs) writeFileSync(join(folder, name), text);
+  for (const { name, text } of programs) {
+mkdirSync(dirname(join(folder, name)), { recursive: true });
+writeFileSync(join(folder, name), text);
+}
 });
 
 afterAll(() => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-it('there are programs in the documents', () => {
-  expect(programs.map(({ name }) => name)).toContain('wire-client-0.ts');
+it('finds every TypeScript code block', () => {
+  expect(programs).toHaveLength(documents.flatMap((path) => textOf(path).match(/```(ts|typescript)\b/g) ?? []).length);
 });
 
 it('every program in the documents compiles', { timeout: 240_000 }, () => {
@@ -51,7 +55,7 @@ it.each(printing)('$name prints what the document says', { timeout: 60_000 }, as
 });
 
 it(
-  'the service in observability.md ends in order at a signal, also without a collector',
+  'the observability sample shuts down cleanly on SIGTERM when the collector is unreachable',
   { timeout: 60_000 },
   async () => {
     const service = programs.find(({ text }) => text.includes('OTLPTraceExporter'))?.name ?? '';
@@ -79,12 +83,30 @@ it(
   },
 );
 
+it('the reprocessing sample gives a dead letter new attempts and does not republish it', { timeout: 60_000 }, async () => {
+  const sample = programs.find(({ text }) => text.includes('export const reprocess'))?.name ?? '';
+  const program = join(folder, 'reprocess.ts');
+  writeFileSync(program, `import { defineHandler, hours, retry } from 'pulsework';
+    import { testRuntime } from 'pulsework/testing';
+    import { reprocess } from './${sample}';
+
+    const broken = defineHandler({ name: 'charge', source: 'orders', subscription: 'billing', handle: () => retry() });
+    const kit = await testRuntime([broken, reprocess]);
+    await kit.publish('orders', { id: 'A-1' });
+    await kit.advanceBy(hours(1));
+    console.log('attempt', kit.outcomes().find(({ handler }) => handler === 'reprocess').attempt);
+    console.log('orders', kit.published('orders').length);
+    await kit.close();`);
+
+  expect(await runProgram(program, { tsconfig: join(folder, 'tsconfig.json') })).toEqual({ stdout: 'charged A-1\nattempt 1\norders 1\n', stderr: '', exit: 0 });
+});
+
 function compile(): string {
   const tsc = join(ROOT, 'node_modules/typescript/bin/tsc');
   try {
     return execFileSync(process.execPath, [tsc, '-p', folder], { encoding: 'utf8', stdio: 'pipe' });
   } catch (error) {
-    // What is wrong stands on standard output.
+    // The compiler writes its errors to standard output.
     return (error as { readonly stdout: string }).stdout;
   }
 }

@@ -1,4 +1,4 @@
-// Every hook of several plugins, in the order that docs/plugins.md states, when things fail.
+// Every hook of several plugins, in the order that docs/guides/plugins.md states, when things fail.
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Delivery, HandlerOptions, Outcome, Plugin, Runtime } from '../../../src/index.js';
 import { defineHandler, fatal, fixedBackoff, poison, retry, seconds, success, topic } from '../../../src/index.js';
