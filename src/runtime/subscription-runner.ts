@@ -3,7 +3,7 @@ import { isClosed, toError } from '../core/errors.js';
 import type { MessageKey } from '../core/message.js';
 import type { Clock } from '../ports/clock.js';
 import type { BlockedKey, PauseReason, SubscriptionHealth } from '../ports/runtime-view.js';
-import type { Subscription, SubscriptionState } from '../ports/transport.js';
+import type { Subscription } from '../ports/transport.js';
 import { AckTimeoutTracker } from '../redelivery/ack-timeout-tracker.js';
 import type { StallRegistry } from '../system/stall-registry.js';
 import { ConsumerLoop } from './consumer-loop.js';
@@ -112,10 +112,8 @@ export class SubscriptionRunner {
       clock,
       logger,
       onFatal,
-      ...{
-        onState: (state: SubscriptionState) => this.#stalls.stateChanged(state),
-        onReceiveFailed: (error: Error) => this.#stalls.receiveFailed(error),
-      },
+      onState: (state) => this.#stalls.stateChanged(state),
+      onReceiveFailed: (error) => this.#stalls.receiveFailed(error),
     });
   }
 

@@ -239,6 +239,17 @@ describe('of health', () => {
     });
   });
 
+  it('counts stalls by kind, and reports 0 once they have ended', async () => {
+    const { sdk, runtime } = started();
+    const stalls = ['connection', 'connection', 'storage'].map((kind) => ({ kind, reason: 'down', durationMs: 5_000 }));
+    Object.assign(runtime, { stalls: () => stalls });
+    const counts = () => valuesBy(sdk, 'pulsework.stalls', 'pulsework.stall.kind');
+
+    expect(await counts()).toMatchObject({ connection: 2, storage: 1, publish: 0 });
+    stalls.length = 0;
+    expect(await counts()).toMatchObject({ connection: 0, storage: 0 });
+  });
+
   it('a backlog that is unknown has no point', async () => {
     const { sdk, runtime } = started();
     runtime.healths = [health()];
