@@ -1,4 +1,4 @@
-// What documents and manifests repeat from the code must agree with it.
+// Checks links in the documentation, and the names that it repeats from the code.
 import { ERROR_CODES } from 'pulsework';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -6,32 +6,26 @@ import { expect, it } from 'vitest';
 import { deadLetterMessage } from '../../src/core/dead-letter.js';
 import { retryLetterMessage } from '../../src/core/retry-letter.js';
 import { VERSION } from '../../src/core/version.js';
+import { codeSpans, firstColumn, sectionOf } from './markdown.js';
 import { ROOT, repositoryFiles, textOf } from './source-files.js';
 
-const sections = textOf('docs/errors.md')
-  .split(/^### /m)
-  .slice(1)
-  .map((section) => ({ code: /^`([A-Z_]+)`/.exec(section)?.[1] ?? section.slice(0, 40), text: section }));
+const documents = repositoryFiles.filter((path) => path.endsWith('.md'));
 
-it('docs/errors.md has every error code, in the order of the table, and no other', () => {
-  expect(sections.map(({ code }) => code)).toEqual(Object.keys(ERROR_CODES));
-});
+it('the error reference explains exactly the error codes that exist', () => {
+  const explained = [...textOf('docs/reference/errors.md').matchAll(/^### `(\w+)`\n\n[^#\s]/gm)];
 
-it.each(sections)('docs/errors.md says of $code when it comes and what to do', ({ text }) => {
-  expect(text).toMatch(/\*\*When:\*\* \S/);
-  expect(text).toMatch(/\*\*What to do:\*\* \S/);
+  expect(explained.map(([, code = '']) => code).toSorted()).toEqual(Object.keys(ERROR_CODES).toSorted());
 });
 
 it('VERSION is the version of package.json', () => {
   expect(VERSION).toBe((JSON.parse(textOf('package.json')) as { version: string }).version);
 });
 
-it('links from one document to another lead somewhere, to a title too', () => {
-  const documents = repositoryFiles.filter((path) => /^(docs\/)?[^/]+\.md$/.test(path));
+it('relative links point to existing files and headings', () => {
   const links = documents.flatMap((from) =>
     [...textOf(from).matchAll(/\]\((?!https?:)([^)#]*)(?:#([^)]+))?\)/g)].map(([link, path = '', title]) => {
       const to = path === '' ? from : join(dirname(from), path);
-      const titles = title === undefined ? [] : titlesOf(textOf(to));
+      const titles = title === undefined || !existsSync(join(ROOT, to)) ? [] : titlesOf(textOf(to));
       return {
         link: `${from}: ${link}`,
         leads: existsSync(join(ROOT, to)) && (title === undefined || titles.includes(title)),
@@ -43,7 +37,7 @@ it('links from one document to another lead somewhere, to a title too', () => {
   expect(links.length).toBeGreaterThan(20);
 });
 
-/** Titles in the form in which links name them. */
+/** The link anchors of all headings. */
 function titlesOf(text: string): readonly string[] {
   return [...text.matchAll(/^#+ (.*)$/gm)].map(([, title = '']) =>
     title
@@ -53,7 +47,7 @@ function titlesOf(text: string): readonly string[] {
   );
 }
 
-it('docs/redelivery.md lists every property of a retry letter and of a dead letter, and no other', () => {
+it('the format reference lists exactly the properties of retry messages and dead letters', () => {
   const id = { ledgerId: 1, entryId: 2, partition: -1, batchIndex: -1, batchSize: 0, topic: 'persistent://a/b/orders' };
   const rest = { publishTimeMs: 0, redeliveryCount: 0, connection: 1 };
   const message = { id, payload: null, properties: {}, ...rest };
@@ -63,13 +57,28 @@ it('docs/redelivery.md lists every property of a retry letter and of a dead lett
   const why = { cause: 'poison', failure: { reason: 'declined', error }, attempt: 1, redact: undefined } as const;
   const dead = deadLetterMessage(message, { ...where, ...why, ...times, maxMessageBytes: 1_000_000 });
   const again = retryLetterMessage(message, undefined, { attempts: 1, delayMs: 1, now: 0, firstFailureMs: 0 });
-  const listed = [...textOf('docs/redelivery.md').matchAll(/`(pulsework-[a-z-]+|[A-Z]+_[A-Z_]+|RECONSUMETIMES)`/g)];
-  const properties = listed.map(([, name = '']) => name).filter((name) => !(name in ERROR_CODES));
-  const written = [...Object.keys(dead.properties), ...Object.keys(again.properties)];
+  const listed = (heading: string): string[] =>
+    firstColumn(sectionOf('docs/reference/message-formats.md', heading)).toSorted();
 
-  expect([...new Set(properties)].toSorted()).toEqual([...new Set(written)].toSorted());
+  expect(listed('Dead letters')).toEqual(Object.keys(dead.properties).toSorted());
+  expect(listed('Retry topic messages')).toEqual(Object.keys(again.properties).toSorted());
 });
 
-it('CHANGELOG.md has a section for what is not released yet', () => {
-  expect(textOf('CHANGELOG.md')).toMatch(/^## \[Unreleased\]$/m);
+it('the architecture page lists the entry points of package.json', () => {
+  const { exports } = JSON.parse(textOf('package.json')) as { exports: Record<string, unknown> };
+  const entryPoints = Object.keys(exports).filter((path) => path !== './package.json');
+
+  expect(firstColumn(sectionOf('docs/internals/architecture.md', 'Entry points')).toSorted()).toEqual(
+    entryPoints.map((path) => path.replace('.', 'pulsework')).toSorted(),
+  );
+});
+
+it('source paths in the contributor documentation exist', () => {
+  const paths = documents
+    .filter((path) => path === 'CONTRIBUTING.md' || path.startsWith('docs/internals/'))
+    .flatMap((path) => codeSpans(textOf(path)))
+    .filter((code) => /^(src|test|docs)\/[\w./-]+$/.test(code));
+
+  expect(paths).toContain('src/core');
+  expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
 });

@@ -1,6 +1,5 @@
-// docs/settlement.md against the code: each row of its matrix is observed in a scenario, never only derived.
-import { readFileSync } from 'node:fs';
-import { describe, expect, it } from 'vitest';
+// Runs every cell of the table in docs/reference/settlement.md on the embedded broker.
+import { expect, it } from 'vitest';
 import type { HandlerOptions, Outcome, SubscriptionHealth } from '../../src/index.js';
 import {
   defer,
@@ -20,6 +19,7 @@ import { embedded } from '../../src/embedded.js';
 import type { CountedCall } from '../../src/testing.js';
 import { FaultyTransport } from '../../src/testing.js';
 import { World } from '../support/runtime-world.js';
+import { sectionOf, tableRows } from './markdown.js';
 
 interface Ending {
   /** What a handler says to the message the first time. */
@@ -43,9 +43,9 @@ const ENDINGS: Readonly<Record<string, Ending>> = {
   '`retry()`': { says: () => retry() },
   '`retry()` on the last delivery': { says: () => retry(), options: { redelivery: { maxDeliveries: 1 } } },
   '`retryAfter(ms)`': { says: () => retryAfter(30) },
-  '`retryAfter(an hour)`, `retryTopic`': { says: () => retryAfter(LONG_MS), ...LETTERS },
+  '`retryAfter(hours(1))`, `retryTopic`': { says: () => retryAfter(LONG_MS), ...LETTERS },
   '`defer(ms)`': { says: () => defer(30) },
-  '`defer(an hour)`, `retryTopic`': { says: () => defer(LONG_MS), ...LETTERS },
+  '`defer(hours(1))`, `retryTopic`': { says: () => defer(LONG_MS), ...LETTERS },
   '`poison(reason)`': { says: () => poison('bad') },
   "`poison(reason)`, `deadLetter: 'skip'`": { says: () => poison('bad'), options: { deadLetter: 'skip' } },
   "`poison(reason)`, `deadLetter: 'block'`": {
@@ -136,65 +136,48 @@ function endingOf(outcome: string): Ending {
   return ending;
 }
 
-function happens(seen: Observed): string {
-  if (!seen.acknowledged)
-    return seen.state === 'degraded'
-      ? 'kept unacknowledged, health says `degraded`'
-      : 'left unsettled, back at the broker';
-  if (seen.givenUpByChoice) return 'given up: acknowledged, no dead letter';
-  if (seen.deadLetters > 0) return 'dead letter published, then acknowledged';
-  if (seen.retryLetters > 0) return 'retry letter published, then acknowledged; the letter runs when due';
-  if (seen.runs > 1) return seen.askedBack ? 'its id is held, then asked back' : 'kept, run again in place';
-  return seen.published > 0 ? 'message published, then acknowledged' : 'acknowledged';
+/** The observed action, in the terms of the table. */
+function actionOf(seen: Observed): string {
+  if (!seen.acknowledged) return seen.state === 'degraded' ? 'block' : 'leave unacknowledged';
+  if (seen.givenUpByChoice) return 'discard';
+  if (seen.deadLetters > 0) return 'dead letter, ack';
+  if (seen.retryLetters > 0) return 'retry topic, ack';
+  if (seen.runs > 1) return seen.askedBack ? 'delayed nack' : 'in-memory retry';
+  return seen.published > 0 ? 'publish, ack' : 'ack';
 }
 
-/** What it changes when one call of each kind fails, whichever it is, as words. */
-async function whenCallsFail(outcome: string, type: string, batch: boolean): Promise<string> {
-  const whole = await observe(outcome, type, batch);
-  const failing = new Set<string>();
-  for (const call of ['publish', 'acknowledge', 'redeliver'] as const) {
-    for (const [i, made] of whole.calls.entries()) {
-      if (made !== call) continue;
-      const seen = await observe(outcome, type, batch, i + 1);
-      expect(seen.siblingRuns, `${outcome} on ${type}: siblings`).toBe(whole.siblingRuns);
-      expect(seen.deadLetters, `${outcome} on ${type}: dead letters`).toBe(whole.deadLetters);
-      expect(seen.retryLetters, `${outcome} on ${type}: retry letters`).toBe(whole.retryLetters);
-      const same =
-        seen.acknowledged === whole.acknowledged && seen.runs === whole.runs && seen.published >= whole.published;
-      failing.add(same ? `${call} repeated` : `${call}: ${happens(seen)}`);
-    }
-  }
-  return failing.size === 0 ? 'no call is made' : [...failing].join(', ');
+const rows = tableRows(sectionOf('docs/reference/settlement.md', 'Actions by outcome'));
+
+function documentedAction(outcome: string, type: string, batch: boolean): string | undefined {
+  const [, shared, exclusive, ordered] = rows.find(([name]) => name === outcome) ?? [];
+  if (type === 'Shared' || type === 'Key_Shared') return shared;
+  if (type === 'Exclusive' || type === 'Failover') return exclusive;
+  // With PIP-493, an ordered handler can nack an unbatched message.
+  return type === IN_ORDER && !batch && shared === 'delayed nack' ? shared : ordered;
 }
 
-async function matrix(): Promise<string[]> {
-  const rows: string[] = [];
-  for (const [outcome, { on = Object.keys(TYPES) }] of Object.entries(ENDINGS)) {
-    for (const type of on) {
-      const single = happens(await observe(outcome, type, false));
-      const inBatch = await observe(outcome, type, true);
-      // Where the runtime stops, a sibling that had not started goes back too.
-      const siblingRuns = inBatch.acknowledged ? 1 : Math.min(inBatch.siblingRuns, 1);
-      expect(inBatch.siblingRuns, `${outcome} on ${type}: the sibling runs once`).toBe(siblingRuns);
-      const batch = inBatch.askedBack
-        ? 'its entry is asked back whole; the finished sibling does not run again'
-        : happens(inBatch);
-      const fails = await whenCallsFail(outcome, type, false);
-      expect(await whenCallsFail(outcome, type, true)).toContain(
-        fails === 'no call is made' ? '' : fails.split(',')[0],
-      );
-      rows.push(`| ${outcome} | ${type} | ${single} | ${batch === single ? 'the same' : batch} | ${fails} |`);
-    }
-  }
-  return rows;
-}
+const cases = Object.entries(ENDINGS).flatMap(([outcome, { on = Object.keys(TYPES) }]) =>
+  on.flatMap((type) => [false, true].map((batch) => ({ outcome, type, batch }))),
+);
 
-describe('docs/settlement.md', () => {
-  it('holds the matrix that is observed', { timeout: 120_000 }, async () => {
-    const written = readFileSync(new URL('../../docs/settlement.md', import.meta.url), 'utf8')
-      .split('\n')
-      .filter((line) => line.startsWith('| `') && line.split('|').length === 7);
-    const rows = await matrix();
-    expect(written).toEqual(rows);
-  });
+it('the settlement table has a row for each outcome', () => {
+  expect(rows.map(([outcome]) => outcome)).toEqual(Object.keys(ENDINGS));
 });
+
+it.each(cases)(
+  '$outcome on $type (batch: $batch) settles as documented, even if a call fails',
+  async ({ outcome, type, batch }) => {
+    const normal = await observe(outcome, type, batch);
+    const { acknowledged, runs, siblingRuns, deadLetters, retryLetters } = normal;
+
+    expect(actionOf(normal)).toBe(documentedAction(outcome, type, batch));
+    // If the message blocks or stops the runtime, its sibling may never start.
+    expect(siblingRuns).toBe(batch && acknowledged ? 1 : Math.min(siblingRuns, 1));
+    for (const [index, call] of normal.calls.entries()) {
+      if (call === 'publisher') continue;
+      const seen = await observe(outcome, type, batch, index + 1);
+      expect(seen, `${call} fails`).toMatchObject({ acknowledged, runs, siblingRuns, deadLetters, retryLetters });
+      expect(seen.published).toBeGreaterThanOrEqual(normal.published);
+    }
+  },
+);

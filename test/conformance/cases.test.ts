@@ -2,6 +2,7 @@
 import type { ConformanceCase } from 'pulsework/testing';
 import { ConformanceFailure, conformanceCases, missingFor } from 'pulsework/testing';
 import { expect, it } from 'vitest';
+import { sectionOf, tableRows } from '../architecture/markdown.js';
 import { textOf } from '../architecture/source-files.js';
 import { expectEqual } from '../../src/testing/conformance/expectations.js';
 
@@ -17,10 +18,12 @@ const NUMBERS = numbersOf(
   'G 1-23',
 );
 
-/** What is found in `test/conformance/not-covered.md`, by number: whatever stands behind it in its row. */
-const NOT_COVERED = rowsOf('test/conformance/not-covered.md', /^\| ([NADKYTSG]-\d{2}) \|(.*)\|$/gm);
+const PAGE = 'docs/internals/broker-semantics.md';
+const COVERAGE = sectionOf(PAGE, 'Conformance coverage');
+/** Rules without a conformance case, each with the rest of its table row. */
+const NOT_COVERED = rulesIn(COVERAGE);
 /** The rules that code and tests name. */
-const IN_USE = rowsOf('docs/semantics.md', /^\| ([NADKYSG]-\d{2}) \|(.*)\|$/gm);
+const IN_USE = rulesIn(textOf(PAGE).replace(COVERAGE, ''));
 
 const numbersOfCase = ({ rules }: ConformanceCase): readonly string[] => rules.map((rule) => rule.slice(0, 4));
 const COVERED = new Set(conformanceCases.flatMap(numbersOfCase));
@@ -37,7 +40,7 @@ it('covers each number, or says why no case can, and knows no other one', () => 
   ).toEqual([]);
   expect(
     [...NOT_COVERED.keys()].filter((number) => COVERED.has(number)),
-    'in a case, and in not-covered.md',
+    'has a case, but is documented as having none',
   ).toEqual([]);
 });
 
@@ -117,6 +120,10 @@ function numbersOf(...series: readonly string[]): readonly string[] {
   });
 }
 
-function rowsOf(file: string, row: RegExp): ReadonlyMap<string, string> {
-  return new Map([...textOf(file).matchAll(row)].map(([, number = '', rest = '']) => [number, rest]));
+function rulesIn(text: string): ReadonlyMap<string, string> {
+  return new Map(
+    tableRows(text).flatMap(([numbers = '', ...rest]) =>
+      numbers.split(', ').map((number) => [number, rest.join(' ')] as const),
+    ),
+  );
 }

@@ -1,4 +1,4 @@
-// docs/observability.md lists every metric, attribute and option, and no other.
+// docs/reference/telemetry.md lists every metric, attribute and option, and no other.
 import { describe, expect, it } from 'vitest';
 import { COUNTERS, GAUGES, HISTOGRAMS } from '../../../src/telemetry/instruments.js';
 import { resolveOpenTelemetryOptions } from '../../../src/telemetry/open-telemetry-options.js';
@@ -7,7 +7,7 @@ import { WORKFLOW_METRICS } from '../../../src/telemetry/workflow-instruments.js
 import * as workflowNames from '../../../src/telemetry/workflow-semconv.js';
 import { textOf } from '../../architecture/source-files.js';
 
-const page = textOf('docs/observability.md');
+const page = textOf('docs/reference/telemetry.md');
 
 /** Rows of the tables of a section, cell by cell. */
 function rowsOf(title: string): readonly (readonly string[])[] {
@@ -25,7 +25,7 @@ function quoted(cells: readonly string[]): string[] {
   return cells.flatMap((cell) => [...cell.matchAll(/`([^`]+)`/g)].map(([, name = '']) => name));
 }
 
-describe('docs/observability.md', () => {
+describe('docs/reference/telemetry.md', () => {
   it('lists every metric with its unit', () => {
     const all = [COUNTERS, GAUGES, HISTOGRAMS].flatMap((table) => Object.values(table));
     const listed = rowsOf('Metrics').map(([name = '', , unit]) => `${quoted([name])[0] ?? ''} ${unit ?? ''}`);

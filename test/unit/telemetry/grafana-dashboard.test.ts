@@ -79,8 +79,9 @@ async function inTime(clock: FakeClock, work: Promise<void>): Promise<void> {
   await noted;
 }
 
-it('docs/observability.md names metrics and labels of Prometheus that are exported', () => {
-  const written = [...textOf('docs/observability.md').matchAll(/\b(?:pulsework|messaging)_\w+/g)].map(([word]) => word);
+it('the Prometheus metrics and labels in the documentation are exported', () => {
+  const pages = textOf('docs/guides/observability.md') + textOf('docs/reference/telemetry.md');
+  const written = [...pages.matchAll(/\b(?:pulsework|messaging)_\w+/g)].map(([word]) => word);
   const known = new Set([...exported].flatMap(([metric, labels]) => [metric, ...labels]));
 
   expect(written.filter((word) => !known.has(word))).toEqual([]);

@@ -1,0 +1,114 @@
+// The defaults in the reference tables must equal the defaults in the code.
+import { embedded } from 'pulsework/embedded';
+import { expect, it } from 'vitest';
+import { DEFAULT_BROKER_OPTIONS } from '../../src/broker/broker-options.js';
+import { DEFAULT_COORDINATOR_OPTIONS } from '../../src/broker/transactions/coordinator-options.js';
+import { DEFAULT_BACKOFF } from '../../src/core/backoff.js';
+import { DEFAULT_BATCH_LIMITS } from '../../src/core/batch-handler.js';
+import { DEFAULT_DELIVERY_PAUSE } from '../../src/core/delivery-pause.js';
+import { DEFAULT_TRANSACTIONAL } from '../../src/core/transactional-options.js';
+import type { HandlerOptions } from '../../src/index.js';
+import { deadLetterTopicName, defineHandler, retryTopicName, success } from '../../src/index.js';
+import { DEFAULT_NEGATIVE_ACK_TRACKER } from '../../src/redelivery/negative-ack-options.js';
+import type { HandlerPlan } from '../../src/runtime/handler-plan.js';
+import { DEFAULT_HANDLER_OPTIONS, planHandler } from '../../src/runtime/handler-plan.js';
+import { DEFAULT_RUNTIME_OPTIONS, resolveRuntimeOptions } from '../../src/runtime/runtime-options.js';
+import { DEFAULT_PULSAR_OPTIONS } from '../../src/transports/pulsar/pulsar-options.js';
+import { DEFAULT_BATCHING, DEFAULT_WIRE_PUBLISHER } from '../../src/transports/wire/publisher-options.js';
+import { DEFAULT_WIRE_SUBSCRIPTION } from '../../src/transports/wire/wire-consumer-options.js';
+import { DEFAULT_WIRE_OPTIONS } from '../../src/transports/wire/wire-options.js';
+import { DEFAULT_WORKFLOWS_OPTIONS } from '../../src/workflow/workflows-options.js';
+import { codeSpans, sectionOf, tableRows } from './markdown.js';
+
+const UNITS: Record<string, number> = {
+  '': 1,
+  ms: 1,
+  s: 1_000,
+  min: 60_000,
+  days: 86_400_000,
+  KiB: 1024,
+  MiB: 1024 ** 2,
+};
+
+/** Parses a cell such as "30 s", "`'shared'`" or "none". Text after a semicolon is ignored. */
+function parseDefault(cell: string): unknown {
+  const text = cell.replace(/;.*/, '').replaceAll(/[`']/g, '');
+  const [, digits, unit = ''] = /^([\d,]+) ?(\w*)$/.exec(text) ?? [];
+  if (digits !== undefined) return Number(digits.replaceAll(',', '')) * (UNITS[unit] ?? NaN);
+  if (text === 'true' || text === 'false') return text === 'true';
+  return cell === 'none' ? undefined : text;
+}
+
+function documentedDefaults(page: string, heading: string): Record<string, unknown> {
+  const rows = tableRows(sectionOf(`docs/reference/${page}.md`, heading));
+  return Object.fromEntries(
+    rows.flatMap(([names = '', cell = '']) => codeSpans(names).map((name) => [name, parseDefault(cell)] as const)),
+  );
+}
+
+function planOf(options: HandlerOptions = {}): HandlerPlan {
+  const handler = defineHandler({ name: 'a', source: 't', subscription: 's', ...options, handle: () => success() });
+  return planHandler(handler, {
+    fullName: (name) => name,
+    consumerName: (name) => name,
+    redelivery: undefined,
+    namespace: 'public/default',
+    capabilities: new Set(['delayed-delivery']),
+  });
+}
+
+const plan = planOf();
+const { namespace, telemetry, attemptStore, outbox } = resolveRuntimeOptions({ transport: embedded(), handlers: [] });
+const handlerDefaults = {
+  ...DEFAULT_HANDLER_OPTIONS,
+  type: plan.spec.type,
+  initialPosition: plan.spec.initialPosition,
+  concurrency: plan.concurrency,
+  ordering: plan.ordering,
+  timeoutMs: plan.timeoutMs,
+  ackTimeoutMs: plan.ackTimeoutMs,
+  deliveryPause: plan.deliveryPause,
+  retryTopic: plan.retry !== undefined,
+  deadLetter: plan.deadLetter,
+  deadLetterTopic: deadLetterTopicName('<topic>', '<subscription>'),
+  onDeadLetterRefused: plan.onDeadLetterRefused,
+};
+
+it.each<[string, string, object]>([
+  ['options', 'Handler definition', { batch: plan.batch }],
+  ['options', 'Handler options', handlerDefaults],
+  ['options', 'redelivery', { maxDeliveries: plan.policy.maxDeliveries }],
+  ['options', 'exponentialBackoff', DEFAULT_BACKOFF],
+  ['options', 'batch', DEFAULT_BATCH_LIMITS],
+  ['options', 'deliveryPause', DEFAULT_DELIVERY_PAUSE],
+  ['options', 'transactional', DEFAULT_TRANSACTIONAL],
+  ['options', 'Runtime.start', { ...DEFAULT_RUNTIME_OPTIONS, namespace, telemetry, attemptStore, outbox }],
+  ['transports', 'wire', DEFAULT_WIRE_OPTIONS],
+  ['transports', 'pulsar', DEFAULT_PULSAR_OPTIONS],
+  ['transports', 'Broker options', DEFAULT_BROKER_OPTIONS],
+  ['transports', 'Transaction options', DEFAULT_COORDINATOR_OPTIONS],
+  ['workflows', 'Workflows.start', DEFAULT_WORKFLOWS_OPTIONS],
+  ['wire-client', 'Publisher options', DEFAULT_WIRE_PUBLISHER],
+  ['wire-client', 'Batching', DEFAULT_BATCHING],
+  ['wire-client', 'Consumer options', DEFAULT_WIRE_SUBSCRIPTION],
+  ['wire-client', 'Building your own consumer', DEFAULT_NEGATIVE_ACK_TRACKER],
+])('%s.md has the right defaults under "%s"', (page, heading, defaults) => {
+  expect(documentedDefaults(page, heading)).toMatchObject(defaults);
+});
+
+it('handler defaults that depend on other options are as documented', () => {
+  expect(documentedDefaults('options', 'Handler options')).toMatchObject({
+    prefetch: 'same as concurrency',
+    abandonAfterMs: 'same as timeoutMs',
+    deadLetterSubscription: 'same as subscription',
+    delayedDelivery: 'auto',
+  });
+  expect(planOf({ concurrency: 7 }).spec.prefetch).toBe(7);
+  expect(planOf({ timeoutMs: 7_000 }).abandonAfterMs).toBe(7_000);
+  expect(plan).toMatchObject({ deadLetterSubscription: 's', delaysInClient: false });
+  expect(planOf({ type: 'exclusive' })).toMatchObject({ concurrency: 1, delaysInClient: true });
+  expect(planOf({ type: 'failover' })).toMatchObject({ concurrency: 1, delaysInClient: true });
+  expect(sectionOf('docs/reference/options.md', 'Handler options')).toContain(
+    retryTopicName('<topic>', '<subscription>'),
+  );
+});

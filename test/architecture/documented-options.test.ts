@@ -1,0 +1,143 @@
+// Every member of a public option type must appear in its section of the reference.
+import ts from 'typescript-6';
+import { expect, it } from 'vitest';
+import { codeSpans, firstColumn, sectionOf } from './markdown.js';
+import { filesUnder, isTypeScript, parse, textOf } from './source-files.js';
+
+/** Type names by page and section. */
+const SECTIONS: Record<string, Record<string, string[]>> = {
+  options: {
+    'Handler definition': ['HandlerDefinitionOptions', 'BatchHandlerDefinitionOptions', 'SubscribeOptions'],
+    'Handler options': ['HandlerOptions'],
+    redelivery: ['RedeliveryPolicyOptions'],
+    exponentialBackoff: ['ExponentialBackoffOptions'],
+    batch: ['BatchOptions'],
+    outage: ['OutageRule'],
+    deliveryPause: ['DeliveryPauseOptions'],
+    fairness: ['FairnessOptions'],
+    transactional: ['TransactionalOptions'],
+    idempotent: ['IdempotentOptions'],
+    effects: ['EffectsOptions'],
+    Outcomes: ['RetryOptions', 'DependencyDownOptions'],
+    Delivery: ['Delivery'],
+    topic: ['TopicOptions'],
+    'Message options': ['MessageOptions'],
+    'Runtime.start': ['RuntimeOptions'],
+    'Runtime members': ['Runtime'],
+    'Subscription health': ['SubscriptionHealth'],
+    'Outbox health': ['OutboxHealth'],
+    explain: ['ExplainOptions'],
+    drainOnSignals: ['DrainOnSignalsOptions'],
+    healthEndpoint: ['HealthEndpointOptions'],
+    rateLimit: ['RateLimitOptions'],
+    slowHandlerWarning: ['SlowHandlerWarningOptions'],
+    auditLog: ['AuditLogOptions', 'AuditRecord'],
+    testRuntime: ['TestRuntimeOptions'],
+    FakeClock: ['AdvanceUntilOptions'],
+    'broker.inject': ['FaultOptions', 'FaultRule'],
+    FaultyTransport: ['FaultPlan'],
+    checkPlugin: ['PluginCheckOptions'],
+    RecordingTelemetry: ['RecordingTelemetryOptions'],
+  },
+  transports: {
+    wire: ['WireOptions'],
+    TLS: ['TlsOptions'],
+    Authentication: ['BasicAuthenticationOptions'],
+    oauth2Authentication: ['OAuth2Options'],
+    pulsar: ['PulsarOptions'],
+    'TLS and authentication for pulsar': ['PulsarTlsOptions'],
+    embedded: ['EmbeddedOptions', 'EmbeddedPublisherOptions'],
+    'Broker options': ['BrokerOptions'],
+    EmbeddedBroker: ['EmbeddedBrokerOptions', 'BrokerTransactionOptions'],
+    'Transaction options': ['CoordinatorOptions'],
+    sqliteStore: ['SqliteStoreOptions'],
+  },
+  stores: {
+    PostgreSQL: ['PostgresStoreOptions', 'PostgresAttemptOptions', 'PostgresOutboxOptions'],
+    SQLite: ['SqliteTableOptions', 'SqliteAttemptOptions', 'SqliteUserDatabaseOptions'],
+    sqliteMetadataStore: ['SqliteMetadataStoreOptions', 'PutOptions'],
+    File: ['FileAttemptStoreOptions'],
+    Memory: ['MemoryIdempotencyStoreOptions', 'MemoryAttemptStoreOptions'],
+  },
+  telemetry: { Options: ['OpenTelemetryOptions'], consoleLogger: ['ConsoleLoggerOptions'] },
+  workflows: {
+    'Defining a workflow': ['WorkflowOptions'],
+    'Workflows.start': ['WorkflowsOptions'],
+    'Controlling workflows': ['StartOptions', 'ResultOptions', 'SignalSendOptions', 'WorkflowHandle'],
+    'Listing workflows': ['WorkflowFilter'],
+    'Progress events': ['ProgressOptions'],
+    'The flow object': ['Flow', 'SignalOptions', 'ChildOptions', 'FailureOptions'],
+    Steps: ['StepOptions', 'StepPolicy', 'StepContext'],
+    'Remote steps': ['RemoteStep', 'StepFailureOptions'],
+    testWorkflow: ['TestWorkflowOptions'],
+    replayHistory: ['ReplayHistoryOptions'],
+    workflowCrashes: ['CrashScenario', 'CrashOptions'],
+  },
+  'wire-client': {
+    'Publisher options': ['WirePublisherOptions'],
+    Batching: ['BatchingOptions'],
+    'Consumer options': ['WireSubscribeOptions', 'WireConsumerOptions'],
+    Readers: ['WireReaderOptions'],
+    Transactions: ['TransactionOptions'],
+    'Building your own consumer': ['NegativeAckTrackerOptions', 'AckTimeoutTrackerOptions', 'OrderedAdmissionOptions'],
+  },
+};
+
+const documented = Object.entries(SECTIONS).flatMap(([page, sections]) =>
+  Object.entries(sections).flatMap(([heading, types]) =>
+    types.map((type) => ({ path: `docs/reference/${page}.md`, heading, type })),
+  ),
+);
+const sources = filesUnder('src', 'decorators').filter(isTypeScript).map(textOf);
+
+/** The public instance members that an interface or class declares itself. */
+function membersOf(type: string): string[] {
+  const declares = new RegExp(`^export (interface|class) ${type}\\b`, 'm');
+  const hidden = ts.ModifierFlags.Static | ts.ModifierFlags.Private;
+  return sources
+    .filter((text) => declares.test(text))
+    .flatMap((text) => [...parse(text).statements])
+    .filter((node) => ts.isInterfaceDeclaration(node) || ts.isClassDeclaration(node))
+    .filter(({ name }) => name?.text === type)
+    .flatMap(({ members }) => [...members])
+    .filter((member) => (ts.getCombinedModifierFlags(member) & hidden) === 0)
+    .flatMap(({ name }) => (name !== undefined && ts.isIdentifier(name) ? [name.text] : []));
+}
+
+it.each(documented)('$path documents every member of $type', ({ path, heading, type }) => {
+  const words = new Set(codeSpans(sectionOf(path, heading)).flatMap((code) => code.split(/\W+/)));
+  const members = membersOf(type);
+
+  expect(members).not.toEqual([]);
+  expect(members.filter((name) => !words.has(name))).toEqual([]);
+});
+
+const TABULATED = [
+  'HandlerOptions',
+  'RuntimeOptions',
+  'Runtime',
+  'MessageOptions',
+  'Delivery',
+  'WireOptions',
+  'PulsarOptions',
+  'BrokerOptions',
+  'WorkflowsOptions',
+];
+
+it.each(documented.filter(({ type }) => TABULATED.includes(type)))(
+  '$path has exactly one row for each member of $type',
+  ({ path, heading, type }) => {
+    const listed = firstColumn(sectionOf(path, heading)).map((code) => code.replace(/\(.*/, ''));
+
+    expect(listed.toSorted()).toEqual([...new Set(membersOf(type))].toSorted());
+  },
+);
+
+it('every exported option type has a section', () => {
+  const exported = textOf('test/architecture/public-api.txt').match(/\b\w+Options\b/g) ?? [];
+  // ListOptions is an alias for Partial<WorkflowFilter>.
+  const covered = new Set(['ListOptions', ...documented.map(({ type }) => type)]);
+
+  expect(exported).toContain('HandlerOptions');
+  expect(exported.filter((type) => !covered.has(type))).toEqual([]);
+});
