@@ -36,6 +36,7 @@ function parseDefault(cell: string): unknown {
   const [, digits, unit = ''] = /^([\d,]+) ?(\w*)$/.exec(text) ?? [];
   if (digits !== undefined) return Number(digits.replaceAll(',', '')) * (UNITS[unit] ?? NaN);
   if (text === 'true' || text === 'false') return text === 'true';
+  if (text === '[]') return [];
   return cell === 'none' ? undefined : text;
 }
 

@@ -18,13 +18,14 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
     transactional: ['TransactionalOptions'],
     idempotent: ['IdempotentOptions'],
     effects: ['EffectsOptions'],
-    Outcomes: ['RetryOptions', 'DependencyDownOptions'],
+    Outcomes: ['DependencyDownOptions'],
     Delivery: ['Delivery'],
     topic: ['TopicOptions'],
     'Message options': ['MessageOptions'],
     'Runtime.start': ['RuntimeOptions'],
     'Runtime members': ['Runtime'],
     'Subscription health': ['SubscriptionHealth'],
+    Stalls: ['StallHealth'],
     'Outbox health': ['OutboxHealth'],
     explain: ['ExplainOptions'],
     drainOnSignals: ['DrainOnSignalsOptions'],
@@ -88,15 +89,14 @@ const documented = Object.entries(SECTIONS).flatMap(([page, sections]) =>
     types.map((type) => ({ path: `docs/reference/${page}.md`, heading, type })),
   ),
 );
-const sources = filesUnder('src', 'decorators').filter(isTypeScript).map(textOf);
+const sources = filesUnder('src', 'decorators').filter(isTypeScript).map(textOf).map((text) => ({ text, declares: new Set(text.match(/(?<=^export (?:interface|class) )\w+/gm)) }));
 
 /** The public instance members that an interface or class declares itself. */
 function membersOf(type: string): string[] {
-  const declares = new RegExp(`^export (interface|class) ${type}\\b`, 'm');
   const hidden = ts.ModifierFlags.Static | ts.ModifierFlags.Private;
   return sources
-    .filter((text) => declares.test(text))
-    .flatMap((text) => [...parse(text).statements])
+    .filter(({ declares }) => declares.has(type))
+    .flatMap(({ text }) => [...parse(text).statements])
     .filter((node) => ts.isInterfaceDeclaration(node) || ts.isClassDeclaration(node))
     .filter(({ name }) => name?.text === type)
     .flatMap(({ members }) => [...members])

@@ -34,7 +34,7 @@ describe('docs/reference/telemetry.md', () => {
   });
 
   it('lists every attribute of spans', () => {
-    const onMetricsOnly: unknown[] = [names.PAUSE_REASON, names.SETTLEMENT_CALL, names.OUTBOX_STORE];
+    const onMetricsOnly: unknown[] = [names.PAUSE_REASON, names.SETTLEMENT_CALL, names.OUTBOX_STORE, names.STALL_KIND];
     const all = Object.values(names).filter(
       (name) => typeof name === 'string' && /[a-z]\.[a-z]/.test(name) && !onMetricsOnly.includes(name),
     );
