@@ -14,6 +14,8 @@ import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import type { ProducerHandle } from '../../broker/producer-handle.js';
 import { partitionFor } from '../../broker/routing.js';
 import { publishInChunks } from './chunked-publish.js';
+import type { StallReporter } from '../../ports/stall-slot.js';
+import { StorageStall } from './storage-stall.js';
 import { NamedTopics } from './topic-source.js';
 
 /** Between two attempts to get a new partition that somebody has for himself. */
@@ -27,6 +29,7 @@ export interface EmbeddedPublisherParts {
   readonly accessMode: AccessMode;
   /** `Infinity` for as much as fits; undefined to cut nothing. */
   readonly maxChunkBytes: number | undefined;
+  readonly reports: StallReporter;
   /** Called once at close. */
   readonly forget: () => void;
 }
@@ -34,6 +37,7 @@ export interface EmbeddedPublisherParts {
 export class EmbeddedPublisher implements Publisher {
   readonly topic: string;
   readonly #parts: EmbeddedPublisherParts;
+  readonly #storage: StorageStall;
   readonly #source: NamedTopics;
   /** By number of the partition; grows with the topic. */
   readonly #producers: ProducerHandle[] = [];
@@ -52,6 +56,7 @@ export class EmbeddedPublisher implements Publisher {
   constructor(parts: EmbeddedPublisherParts) {
     this.topic = parts.topic;
     this.#parts = parts;
+    this.#storage = new StorageStall(parts.reports, parts.broker.clock, parts.topic);
     this.#source = new NamedTopics(parts.broker, [parts.topic]);
   }
 
@@ -100,6 +105,7 @@ export class EmbeddedPublisher implements Publisher {
     if (this.#closed) return;
     this.#closed = true;
     this.#source.close();
+    this.#storage.close();
     this.#growAgain?.cancel();
     this.#joining?.close();
     for (const producer of this.#producers) producer.close();
@@ -162,9 +168,13 @@ export class EmbeddedPublisher implements Publisher {
     transaction?: string,
   ): Promise<MessageId> {
     const { maxChunkBytes, broker } = this.#parts;
-    if (maxChunkBytes === undefined) return producer.publish(message, sequenceId, undefined, transaction);
-    const sizes = { maxChunkBytes, maxEntryBytes: broker.options.maxMessageBytes };
-    return publishInChunks(producer, message, sequenceId, sizes, transaction);
+    const maxEntryBytes = broker.options.maxMessageBytes;
+    const receipt =
+      maxChunkBytes === undefined
+        ? producer.publish(message, sequenceId, undefined, transaction)
+        : publishInChunks(producer, message, sequenceId, { maxChunkBytes, maxEntryBytes }, transaction);
+    this.#storage.watch(broker.written());
+    return receipt;
   }
 
   /** @throws TransportError, also ALREADY_CLOSED: what connects after the close would never leave. */
