@@ -88,7 +88,7 @@ it('what was changed on its way and comes after later ones fails where the broke
   await expect(lost).rejects.toMatchObject({
     code: 'BROKER_ERROR',
     retriable: false,
-    message: expect.stringMatching(/is not stored/) as unknown,
+    message: expect.stringMatching(/may not be stored/) as unknown,
   });
   await expect(before).resolves.toMatchObject({ ledgerId: 7, entryId: 0 });
   // Its first copy was stored; the receipt of the second says so.
