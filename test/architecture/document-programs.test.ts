@@ -11,7 +11,11 @@ import { ROOT, repositoryFiles, textOf } from './source-files.js';
 const documents = repositoryFiles.filter((path) => /^(README|docs\/.+)\.md$/.test(path));
 const programs = documents.flatMap((path) =>
   [...textOf(path).matchAll(/^```ts\n(.*?)^```$(?:\n\nIt prints:\n\n^```text\n(.*?)^```$)?/gms)].map(
-    ([, text = '', prints], index) => ({ name: `${path.replace(/\.md$/, '')}/${/^\/\/ ([\w-]+)\.ts\n/.exec(text)?.[1] ?? index}.ts`, text, prints }),
+    ([, text = '', prints], index) => ({
+      name: `${path.replace(/\.md$/, '')}/${/^\/\/ ([\w-]+)\.ts\n/.exec(text)?.[1] ?? index}.ts`,
+      text,
+      prints,
+    }),
   ),
 );
 const printing = programs.flatMap(({ name, prints }) => (prints === undefined ? [] : [{ name, prints }]));
@@ -27,9 +31,9 @@ beforeAll(() => {
   const tsconfig = { extends: join(ROOT, 'tsconfig.json'), include, compilerOptions: options };
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(tsconfig));
   for (const { name, text } of programs) {
-mkdirSync(dirname(join(folder, name)), { recursive: true });
-writeFileSync(join(folder, name), text);
-}
+    mkdirSync(dirname(join(folder, name)), { recursive: true });
+    writeFileSync(join(folder, name), text);
+  }
 });
 
 afterAll(() => {
@@ -83,10 +87,15 @@ it(
   },
 );
 
-it('the reprocessing sample gives a dead letter new attempts and does not republish it', { timeout: 60_000 }, async () => {
-  const sample = programs.find(({ text }) => text.includes('export const reprocess'))?.name ?? '';
-  const program = join(folder, 'reprocess.ts');
-  writeFileSync(program, `import { defineHandler, hours, retry } from 'pulsework';
+it(
+  'the reprocessing sample gives a dead letter new attempts and does not republish it',
+  { timeout: 60_000 },
+  async () => {
+    const sample = programs.find(({ text }) => text.includes('export const reprocess'))?.name ?? '';
+    const program = join(folder, 'reprocess.ts');
+    writeFileSync(
+      program,
+      `import { defineHandler, hours, retry } from 'pulsework';
     import { testRuntime } from 'pulsework/testing';
     import { reprocess } from './${sample}';
 
@@ -96,10 +105,16 @@ it('the reprocessing sample gives a dead letter new attempts and does not republ
     await kit.advanceBy(hours(1));
     console.log('attempt', kit.outcomes().find(({ handler }) => handler === 'reprocess').attempt);
     console.log('orders', kit.published('orders').length);
-    await kit.close();`);
+    await kit.close();`,
+    );
 
-  expect(await runProgram(program, { tsconfig: join(folder, 'tsconfig.json') })).toEqual({ stdout: 'charged A-1\nattempt 1\norders 1\n', stderr: '', exit: 0 });
-});
+    expect(await runProgram(program, { tsconfig: join(folder, 'tsconfig.json') })).toEqual({
+      stdout: 'charged A-1\nattempt 1\norders 1\n',
+      stderr: '',
+      exit: 0,
+    });
+  },
+);
 
 function compile(): string {
   const tsc = join(ROOT, 'node_modules/typescript/bin/tsc');
