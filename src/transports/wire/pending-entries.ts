@@ -21,6 +21,8 @@ export interface PendingEntry {
   isUnsent?: boolean;
   /** The broker may have stored a higher sequence id without this entry. */
   mayBeSkipped?: boolean;
+  /** The broker's last SEND_ERROR for this entry. */
+  sendError?: Error;
   readonly transaction?: OpenTransaction | undefined;
 }
 

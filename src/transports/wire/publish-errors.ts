@@ -8,9 +8,12 @@ export function endedUnsent(topic: string): TransportError {
 }
 
 /** Resending could commit the message twice. */
-export function receiptLostInTransaction(topic: string): TransportError {
-  const text = `SEND to ${topic}: the producer reconnected before the receipt arrived; abort the transaction and start a new one`;
-  return new TransportError('CONNECTION_LOST', text, { retriable: true });
+export function receiptLostInTransaction(topic: string, cause: Error | undefined): TransportError {
+  const reason = cause?.message ?? `SEND to ${topic}: the producer reconnected before the receipt arrived`;
+  return new TransportError('CONNECTION_LOST', `${reason}; abort the transaction and start a new one`, {
+    retriable: true,
+    cause,
+  });
 }
 
 /** @param cause why the producer is not connected, if it is not. */

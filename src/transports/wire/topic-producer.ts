@@ -34,6 +34,7 @@ import { SendTimeout } from './send-timeout.js';
 import { SERVER_ERROR, alreadyClosed, connectionLost, isQuotaException, serverError } from './server-errors.js';
 import type { HostPort } from './service-url.js';
 import { TopicPlace } from './topic-place.js';
+import { transactionBufferError } from './transaction-buffer-errors.js';
 import type { WireContext } from './wire-context.js';
 
 /** The place of an entry that the broker had before, under another receipt. */
@@ -222,13 +223,18 @@ export class TopicProducer implements ProducerSide {
   sendFailed({ sequenceId, error, message }: CommandBody<'SEND_ERROR'>): void {
     const failure = serverError(`SEND to ${this.topic}`, error, message);
     if (error === SERVER_ERROR.topicTerminated) return this.#die(failure);
-    if (error === SERVER_ERROR.notAllowed || this.#isCorrupt(sequenceId, error)) {
+    const entries = this.#pending.withId(sequenceId);
+    const transaction = entries[0]?.transaction;
+    const bufferError = transaction && transactionBufferError(failure, this.topic, transaction.id);
+    if (bufferError !== undefined || error === SERVER_ERROR.notAllowed || this.#isCorrupt(sequenceId, error)) {
       const refused = this.#pending.refused(sequenceId);
-      return refused === undefined ? undefined : this.#giveUp(refused, failure);
+      return refused === undefined ? undefined : this.#giveUp(refused, bufferError ?? failure);
     }
     if (error === SERVER_ERROR.quotaExceeded) this.#failAll(failure);
-    if (!failure.message.includes(STILL_WRITING))
-      for (const entry of this.#pending.withId(sequenceId)) entry.mayBeSkipped = true;
+    for (const entry of entries) {
+      entry.sendError = failure;
+      entry.mayBeSkipped ||= !failure.message.includes(STILL_WRITING);
+    }
     // For all others sending again is the way out: over the same connection, which others use as well.
     this.#registerAgain();
   }
@@ -291,7 +297,7 @@ export class TopicProducer implements ProducerSide {
     // A failure makes room for waiting messages, which must follow the resent ones.
     for (const entry of unsendable) {
       const isOpen = entry.transaction?.mayChange === true;
-      this.#giveUp(entry, isOpen ? receiptLostInTransaction(this.topic) : endedUnsent(this.topic));
+      this.#giveUp(entry, isOpen ? receiptLostInTransaction(this.topic, entry.sendError) : endedUnsent(this.topic));
     }
   }
 
