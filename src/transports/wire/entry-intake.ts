@@ -144,8 +144,9 @@ export class EntryIntake {
   #corrupt(arrival: Arrival, { reason, hasMetadata }: Extract<DecodedEntry, { kind: 'corrupt' }>): Verdict {
     const { topic, spec, logger } = this.#parts;
     const { position } = arrival;
-    // On Key_Shared, later messages of the key would overtake a single redelivery.
-    const resubscribes = spec.type === 'key-shared' || !hasMetadata;
+    // On Key_Shared, later messages of the key would overtake a single redelivery. Without metadata the permits charged are
+    // unknown: a Shared consumer corrects them from the broker's statistics, and the others start from zero.
+    const resubscribes = spec.type === 'key-shared' || (!hasMetadata && spec.type !== 'shared');
     const again = topic.startsWith('persistent:') && this.#suspects.arrivedCorrupt(position, !resubscribes);
     if (!again) return this.#cannotRead(arrival, reason);
     logger?.error(`${this.#unreadable.nameOf(position)} is corrupt and is requested again: ${reason}`);

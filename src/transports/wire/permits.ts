@@ -31,6 +31,11 @@ export class Permits {
     this.#queued += kept;
   }
 
+  /** Adopts the broker's own count. */
+  correct(atBroker: number): void {
+    this.#atBroker = atBroker;
+  }
+
   /** Messages left the queue, handed on or dropped. */
   left(messages: number): void {
     this.#queued -= messages;

@@ -367,6 +367,10 @@ export class TopicConsumer implements ConsumerSide {
     this.#unackedWatch = new UnackedWatch(this.#context, {
       ...{ topic: this.topic, partition: this.#partition, subscription, consumerId: this.#id, connection },
       isStarved: () => this.#permits.areLeft && this.#permits.queued === 0,
+      permitsLost: (atBroker) => {
+        this.#permits.correct(atBroker);
+        this.grantUpTo(this.#target);
+      },
     });
   }
 

@@ -28,6 +28,8 @@ export interface UnackedWatchParts {
   readonly connection: Connection;
   /** Whether the consumer wants messages and has none queued. */
   readonly isStarved: () => boolean;
+  /** The broker has no permits left although the consumer counts some, as after a batch with damaged metadata. */
+  readonly permitsLost: (atBroker: number) => void;
 }
 
 /** Watches one registration of a Shared or Key_Shared consumer. */
@@ -40,6 +42,7 @@ export class UnackedWatch {
   /** Redeliveries continue while a subscription is blocked, so only a newer entry is progress. */
   #newest: EntryPosition | undefined;
   #progressed = false;
+  #arrivals = 0;
   /** Whether the consumer may hold unacknowledged messages. */
   #holds = false;
   #blocked = false;
@@ -61,6 +64,7 @@ export class UnackedWatch {
 
   arrived(position: EntryPosition): void {
     this.#holds = true;
+    this.#arrivals += 1;
     if (this.#newest === undefined || comparePositions(position, this.#newest) > 0) {
       this.#newest = position;
       this.#progressed = true;
@@ -96,17 +100,24 @@ export class UnackedWatch {
 
   async #findCause(): Promise<Error | undefined> {
     const { connection, consumerId, topic } = this.#parts;
-    const newest = this.#newest;
+    const arrivals = this.#arrivals;
     const answer = await connection.request('CONSUMER_STATS', { consumerId }, topic);
     if (answer.name !== 'CONSUMER_STATS_RESPONSE' || answer.body.errorCode !== undefined) return undefined;
     const { blockedConsumerOnUnackedMsgs, unackedMessages: unacked = 0, msgBacklog: backlog = 0 } = answer.body;
     if (blockedConsumerOnUnackedMsgs === true)
       return unackedLimitError('consumer', topic, 'maxUnackedMessagesPerConsumer');
-    if (unacked <= 0 && newest === this.#newest) this.#holds = false;
+    if (arrivals === this.#arrivals) this.#adopt(unacked, answer.body.availablePermits);
     if (backlog === 0) return undefined;
     const isBlocked = await this.#askAdmin();
     if (isBlocked === undefined) return this.#guess(unacked, backlog);
     return isBlocked ? unackedLimitError('subscription', topic, 'maxUnackedMessagesPerSubscription') : undefined;
+  }
+
+  /** Uses the broker's counts. No entry arrived while they were requested. */
+  #adopt(unacked: number, permits: number | undefined): void {
+    if (unacked <= 0) this.#holds = false;
+    if (permits !== undefined && permits <= 0 && !this.#closed && this.#parts.isStarved())
+      this.#parts.permitsLost(permits);
   }
 
   /** Undefined if the admin API is not configured or fails. */

@@ -61,6 +61,20 @@ it('a corrupt batch returns the permits of all its messages', async () => {
   expect(granted()).toBe(8);
 });
 
+it('permits lost to a batch with damaged metadata are granted again', async () => {
+  const { deliver, after, granted } = await start(
+    { prefetch: 10 },
+    {
+      CONSUMER_STATS: ({ requestId }, peer) =>
+        peer.send('CONSUMER_STATS_RESPONSE', { requestId, availablePermits: -90 }),
+    },
+  );
+  deliver(0, Buffer.from('noise'));
+  for (let step = 0; step < 10; step++) await after(500);
+
+  expect(granted()).toBe(110);
+});
+
 it.each([
   ['a blocked consumer', { blockedConsumerOnUnackedMsgs: true, unackedMessages: 50 }, ['progress stalled']],
   [
