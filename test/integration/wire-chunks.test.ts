@@ -13,7 +13,7 @@ import {
   subscribeChunked,
 } from '../support/chunked-messages.js';
 import { openClient } from '../support/fault-clients.js';
-import { eventually, receive } from '../support/received.js';
+import { receive } from '../support/received.js';
 import { test } from '../support/real-pulsar/integration-test.js';
 import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
 
@@ -124,20 +124,16 @@ describe('through the runtime', () => {
     expect(await backlogOf(pulsar, name, (entries) => entries === 0)).toBe(0);
   });
 
-  test('a dead letter that is larger is refused: the message stays and health says why', async ({ pulsar }) => {
+  test('a dead letter above the broker limit is published whole', async ({ pulsar }) => {
     const name = pulsar.newTopic();
-    const runtime = await handle(pulsar, name, () => poison('burnt'));
-    await publishChunked(pulsar, name, largeText(SIX_MB), { batching: false, chunking: true });
+    const payload = largeText(SIX_MB);
+    const letters = await subscribeChunked(pulsar, `${name}-s-DLQ`, { subscription: 'reader' });
+    await handle(pulsar, name, () => poison('burnt'));
+    await publishChunked(pulsar, name, payload, { batching: false, chunking: true });
 
-    const health = await eventually(
-      () => Promise.resolve(runtime.subscription('s', name).health()),
-      ({ reason }) => reason !== undefined,
-    );
+    const [letter] = await receive(letters, 1, 60_000);
 
-    expect(health).toMatchObject({
-      state: 'degraded',
-      reason: expect.stringMatching(/MESSAGE_TOO_LARGE|bytes/) as string,
-    });
-    expect(await backlogOf(pulsar, name, (entries) => entries === 2)).toBe(2);
+    expect(Buffer.from(payload).equals(letter!.payload!)).toBe(true);
+    expect(await backlogOf(pulsar, name, (entries) => entries === 0)).toBe(0);
   });
 });
