@@ -35,6 +35,7 @@ test('never more than one receive() is under way, nothing is asked back that nee
     nAckRedeliverTimeoutMs: 102,
     ackTimeoutMs: 0,
     batchIndexAckEnabled: true,
+    cryptoFailureAction: 'CONSUME',
   });
   expect(producer).toMatchObject({
     batchingEnabled: false,

@@ -84,6 +84,7 @@ test('what is closed goes, but no consumer before its last receive() has ended (
     const subscription = await transport.subscribe(specOf('t'));
     await transport.publisher('t');
     void subscription.receive(new AbortController().signal);
+    client.consumers[0]!.keepsReceives = true;
     client.letGo();
     await transport.close();
     const [consumer] = client.consumers.splice(0);

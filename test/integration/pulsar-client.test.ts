@@ -96,47 +96,6 @@ describe.concurrent('the adapter on the real addon', () => {
     await transport.close();
   });
 
-  test('a loss of the connection is told, and what is unsettled comes again over the next one (R7)', async ({
-    module,
-    pulsar,
-  }) => {
-    const transport = pulsarTransport({ module, serviceUrl: pulsar.serviceUrl });
-    const topic = pulsar.newTopic();
-    const subscription = await transport.subscribe(specOf(topic));
-    const states: SubscriptionState[] = [];
-    let lost: () => void = () => undefined;
-    const isLost = new Promise<void>((resolve) => (lost = resolve));
-    subscription.onState((state) => {
-      states.push(state);
-      if (state.state === 'lost') lost();
-    });
-    await publishAll(
-      await transport.publisher(topic),
-      ['a', 'b', 'c'].map((text) => message(text)),
-    );
-    const [a, b] = await take(subscription, 3);
-    await subscription.acknowledge([b!.id]);
-    // The official client sends acknowledgements late, and has no receipt for them.
-    const backlog = async () => (await pulsar.admin.stats(topic)).subscriptions['s']?.msgBacklog;
-    expect(await eventually(backlog, (left) => left === 2)).toBe(2);
-    await pulsar.admin.unload(topic);
-    await isLost;
-    // An acknowledgement now would be lost without a word.
-    await expect(subscription.acknowledge([a!.id])).rejects.toMatchObject({ code: 'CONNECTION_LOST', retriable: true });
-    await expect(subscription.redeliver([a!.id])).rejects.toMatchObject({ code: 'CONNECTION_LOST' });
-    const again = await take(subscription, 2);
-    expect(again.map((one) => [textOf(one), one.connection, one.redeliveryCount])).toEqual([
-      ['a', 2, 0],
-      ['c', 2, 0],
-    ]);
-    expect(states.map(({ state, connection }) => `${state} ${connection}`)).toEqual([
-      'connected 1',
-      'lost 1',
-      'connected 2',
-    ]);
-    await transport.close();
-  });
-
   test('properties are read whatever they are called, and what cannot be read is said (R11)', async ({
     module,
     pulsar,
@@ -248,7 +207,7 @@ describe.concurrent('the adapter on the real addon', () => {
     await transport.close();
   });
 
-  test('a message of a batch is acknowledged alone, and one that was never here not at all (R8)', async ({
+  test('acknowledging one message keeps its batch, and a message of an unknown batch is rejected (R8)', async ({
     module,
     pulsar,
     java,
@@ -263,7 +222,8 @@ describe.concurrent('the adapter on the real addon', () => {
     const unknown = { ...a!.id, entryId: a!.id.entryId + 7 };
     await expect(subscription.acknowledge([a!.id, unknown])).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
     await transport.close();
-    expect(await leftOn(pulsar, topic, 2)).toEqual(['a', 'c']);
+    // A stock broker keeps the whole batch until all of its messages are acknowledged.
+    expect(await leftOn(pulsar, topic, 3)).toEqual(['a', 'b', 'c']);
   });
 
   for (const type of ['key-shared', 'exclusive'] as const) {
@@ -307,4 +267,48 @@ describe.concurrent('the adapter on the real addon', () => {
       expect(runs).toEqual(['0:1:0', '0:2:0', '0:3:0', '1:1:0', '2:1:0']);
     });
   }
+});
+
+test('a loss of the connection is told, and what is unsettled comes again over the next one (R7)', async ({
+  module,
+  pulsar,
+  proxy,
+}) => {
+  const transport = pulsarTransport({ module, serviceUrl: proxy.serviceUrl });
+  const topic = pulsar.newTopic();
+  const subscription = await transport.subscribe(specOf(topic));
+  const states: SubscriptionState[] = [];
+  let whenLost: () => void = () => undefined;
+  subscription.onState((state) => {
+    states.push(state);
+    if (state.state === 'lost') whenLost();
+  });
+  await publishAll(
+    await transport.publisher(topic),
+    ['a', 'b', 'c'].map((text) => message(text)),
+  );
+  const [a, b] = await take(subscription, 3);
+  await subscription.acknowledge([b!.id]);
+  // The official client sends acknowledgements late, and has no receipt for them.
+  const backlog = async () => (await pulsar.admin.stats(topic)).subscriptions['s']?.msgBacklog;
+  expect(await eventually(backlog, (left) => left === 2)).toBe(2);
+  const lost = new Promise<void>((resolve) => (whenLost = resolve));
+  proxy.refuse();
+  proxy.reset();
+  await lost;
+  // The client would silently drop an acknowledgement now.
+  await expect(subscription.acknowledge([a!.id])).rejects.toMatchObject({ code: 'CONNECTION_LOST', retriable: true });
+  await expect(subscription.redeliver([a!.id])).rejects.toMatchObject({ code: 'CONNECTION_LOST' });
+  proxy.heal();
+  const again = await take(subscription, 2);
+  expect(again.map((one) => [textOf(one), one.connection, one.redeliveryCount])).toEqual([
+    ['a', 2, 0],
+    ['c', 2, 0],
+  ]);
+  expect(states.map(({ state, connection }) => `${state} ${connection}`)).toEqual([
+    'connected 1',
+    'lost 1',
+    'connected 2',
+  ]);
+  await transport.close();
 });

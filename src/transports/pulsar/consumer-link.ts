@@ -1,24 +1,33 @@
 // One consumer of the official client, on one topic or partition, and what must be known about it: whether it is connected,
-// over which connection, which of its messages are unsettled, and the one `receive()` it may have under way.
-import { toError } from '../../core/errors.js';
+// over which connection, and which of its messages are unsettled.
+import { TransportError, toError } from '../../core/errors.js';
 import type { ReceivedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';
 import type { SubscriptionSpec } from '../../core/subscription-spec.js';
 import { redeliversSingly } from '../../core/subscription-spec.js';
 import type { SeekTarget } from '../../core/topic-parts.js';
-import type { SubscriptionState } from '../../ports/transport.js';
-import { hold, release } from './held-objects.js';
+import { seeksMessage } from '../../core/topic-parts.js';
+import { StallSlot } from '../../ports/stall-slot.js';
+import type { Stall, SubscriptionState } from '../../ports/transport.js';
+import { ConsumerKeeper } from './consumer-keeper.js';
 import { NEGATIVE_ACK_DELAY_MS, NegativeAckQueue } from './negative-ack-queue.js';
-import type { OfficialConsumer, OfficialMessage, OfficialMessageId } from './official-client.js';
-import type { Official } from './official-connection.js';
-import { closeQuietly, connectionLost, notSupported, transportError } from './official-errors.js';
-import { officialIdOf, portIdOf } from './official-ids.js';
-import type { ResolvedPulsarOptions } from './pulsar-options.js';
+import type {
+  OfficialConsumer,
+  OfficialConsumerConfig,
+  OfficialMessage,
+  OfficialMessageId,
+} from './official-client.js';
+import type { OfficialConnection } from './official-connection.js';
+import { connectionLost, notSupported, transportError } from './official-errors.js';
+import { officialIdOf, portIdOf, seekIdOf } from './official-ids.js';
 import { receivedMessageOf } from './received-message.js';
 import { UnsettledIds } from './unsettled-ids.js';
 
 const TYPES = { exclusive: 'Exclusive', failover: 'Failover', shared: 'Shared', 'key-shared': 'KeyShared' } as const;
 const POSITIONS = { earliest: 'Earliest', latest: 'Latest' } as const;
+
+/** Pulsar's default `maxUnackedMessagesPerConsumer`. The addon cannot ask the broker whether it has stopped delivering. */
+const DEFAULT_UNACKED_LIMIT = 50_000;
 
 /** What a link tells the subscription it belongs to. */
 export interface LinkOwner {
@@ -32,17 +41,23 @@ export interface LinkOwner {
 
 export class ConsumerLink {
   readonly topic: string;
-  readonly #official: Official;
-  readonly #consumer: OfficialConsumer;
+  readonly #official: OfficialConnection;
+  readonly #keeper: ConsumerKeeper;
   readonly #owner: LinkOwner;
   readonly #singly: boolean;
   readonly #ids = new UnsettledIds();
   readonly #nacks: NegativeAckQueue;
-  readonly #acknowledging = new Set<Promise<unknown>>();
+  readonly #ordered: boolean;
+  readonly #unreadable: StallSlot;
+  readonly #disconnected: StallSlot;
+  readonly #unackedLimit: StallSlot;
+  #arrivedSinceReport = false;
   #connection = 1;
   #connected = true;
-  /** Whether a `receive()` is under way. Its continuation refers to this link: until it has ended, the consumer stays. */
-  #receiving = false;
+  /** Set behind an unreadable entry that later messages must not overtake. */
+  #halted = false;
+  /** The target of the last seek, if it is inside a batch. The broker sends the whole batch. */
+  #seekStart: MessageId | undefined;
   #seeking: Promise<unknown> = Promise.resolve();
   /** What came while a seek was under way. */
   #heldBySeek: OfficialMessage[] | undefined;
@@ -51,14 +66,29 @@ export class ConsumerLink {
   private constructor(
     topic: string,
     spec: SubscriptionSpec,
-    parts: { official: Official; consumer: OfficialConsumer; owner: LinkOwner; options: ResolvedPulsarOptions },
+    parts: {
+      official: OfficialConnection;
+      config: OfficialConsumerConfig;
+      consumer: OfficialConsumer;
+      owner: LinkOwner;
+    },
   ) {
     this.topic = topic;
     this.#official = parts.official;
-    this.#consumer = parts.consumer;
+    this.#keeper = new ConsumerKeeper(parts.official, parts.config, parts.consumer, {
+      arrived: (message) => this.#arrived(message),
+      failed: (error) => parts.owner.failed(error),
+      changed: () => this.#setConnected(this.#keeper.isConnected),
+    });
+    this.#ordered = spec.type !== 'shared';
+    const slot = (kind: Stall['kind']): StallSlot =>
+      new StallSlot(parts.official.reports, { kind, topic, subscription: spec.subscription });
+    this.#unreadable = slot('unreadable-entry');
+    this.#disconnected = slot('connection');
+    this.#unackedLimit = slot('unacked-limit');
     this.#owner = parts.owner;
     this.#singly = redeliversSingly(spec.type);
-    this.#nacks = new NegativeAckQueue(parts.options.clock, (entry, id) => this.#handBack(entry, id));
+    this.#nacks = new NegativeAckQueue(parts.official.options.clock, (entry, id) => this.#handBack(entry, id));
   }
 
   /** @param queueSize messages that may lie in the client, at least 1. @throws TransportError */
@@ -66,9 +96,9 @@ export class ConsumerLink {
     topic: string,
     spec: SubscriptionSpec,
     queueSize: number,
-    parts: { official: Official; owner: LinkOwner; options: ResolvedPulsarOptions },
+    parts: { official: OfficialConnection; owner: LinkOwner },
   ): Promise<ConsumerLink> {
-    const opening = parts.official.client.subscribe({
+    const config: OfficialConsumerConfig = {
       topic,
       subscription: spec.subscription,
       subscriptionType: TYPES[spec.type],
@@ -80,12 +110,10 @@ export class ConsumerLink {
       ackTimeoutMs: 0,
       // Without it nothing is acknowledged of a batch before all of it is, and one failure repeats all.
       batchIndexAckEnabled: true,
-    });
-    const consumer = await opening.catch((error: unknown) => {
-      throw transportError(`subscribing to "${topic}" as "${spec.subscription}"`, error);
-    });
-    hold(consumer);
-    return new ConsumerLink(topic, spec, { ...parts, consumer });
+      // By default the client skips an encrypted entry without telling the application.
+      cryptoFailureAction: 'CONSUME',
+    };
+    return new ConsumerLink(topic, spec, { ...parts, config, consumer: await parts.official.subscribe(config) });
   }
 
   get state(): SubscriptionState {
@@ -94,29 +122,28 @@ export class ConsumerLink {
 
   /** Asks for one message, unless one is being asked for. It cannot be taken back: what comes late waits in the queue. */
   ask(): void {
-    if (this.#receiving || this.#closed) return;
-    this.#receiving = true;
-    this.#consumer.receive().then(
-      (message) => {
-        this.#receiving = false;
-        if (!this.#closed) this.#arrived(message);
-      },
-      (error: unknown) => {
-        this.#receiving = false;
-        if (!this.#closed) this.#owner.failed(transportError(`receiving from "${this.topic}"`, error));
-      },
-    );
+    if (!this.#halted) this.#keeper.ask();
   }
 
   /** Looks whether the connection is what it was. The client does not tell when it changes, so it is asked often. */
   look(): void {
     if (this.#closed) return;
-    const connected = this.#consumer.isConnected();
-    if (connected === this.#connected) return;
-    this.#connected = connected;
-    if (connected) this.#connection += 1;
-    else this.#lost();
-    this.#owner.stateChanged(this.state);
+    const connected = this.#keeper.isConnected;
+    const hasReconnected = connected && !this.#connected && this.#heldBySeek === undefined;
+    // Without the client's log, a rejected reconnect looks like a successful one.
+    if (hasReconnected && !this.#official.log.isReading) this.#keeper.replace(this.#keeper.outage);
+    else this.#setConnected(connected);
+  }
+
+  /** Called periodically. */
+  reportStalls(): void {
+    if (this.#connected) this.#disconnected.clear();
+    else this.#disconnected.set(this.#keeper.outage);
+    const count = this.#singly && !this.#arrivedSinceReport ? this.#ids.countUnacknowledged() : 0;
+    this.#arrivedSinceReport = false;
+    if (count < DEFAULT_UNACKED_LIMIT) return this.#unackedLimit.clear();
+    const text = `the consumer of "${this.topic}" holds ${count} unacknowledged messages, and by default the broker stops delivering at ${DEFAULT_UNACKED_LIMIT}; use a retry topic for long delays`;
+    this.#unackedLimit.set(new TransportError('BROKER_ERROR', text, { retriable: true }));
   }
 
   /** What an acknowledgement given now would be: lost without a word. @throws TransportError CONNECTION_LOST (retriable). */
@@ -137,7 +164,7 @@ export class ConsumerLink {
   async acknowledge(id: MessageId): Promise<void> {
     const known = this.#ids.find(id);
     const official = known ?? officialIdOf(this.#official.module, id);
-    await this.#settle('acknowledging', this.#consumer.acknowledgeId(official));
+    await this.#settle('acknowledging', this.#keeper.consumer.acknowledgeId(official));
     // One that fails leaves it unsettled: it can be acknowledged again, or asked back. So does a copy that came meanwhile.
     if (this.#ids.find(id) !== known) return;
     if (this.#ids.acknowledged(id)) this.#nacks.forget(UnsettledIds.keyOf(id));
@@ -145,7 +172,7 @@ export class ConsumerLink {
 
   async acknowledgeCumulative(id: MessageId): Promise<void> {
     const official = this.#ids.find(id) ?? officialIdOf(this.#official.module, id);
-    await this.#settle('acknowledging cumulatively', this.#consumer.acknowledgeCumulativeId(official));
+    await this.#settle('acknowledging cumulatively', this.#keeper.consumer.acknowledgeCumulativeId(official));
     this.#ids.acknowledgedUpTo(id);
   }
 
@@ -184,18 +211,27 @@ export class ConsumerLink {
 
   async #close(): Promise<void> {
     this.#nacks.close();
-    await Promise.allSettled(this.#acknowledging);
-    const closing = closeQuietly(this.#consumer.close(), `closing the consumer of "${this.topic}"`);
-    await closing.finally(() => release(this.#consumer));
+    for (const stall of [this.#unreadable, this.#disconnected, this.#unackedLimit]) stall.clear();
+    await this.#keeper.close();
+  }
+
+  #setConnected(connected: boolean): void {
+    if (connected === this.#connected) return;
+    this.#connected = connected;
+    if (connected) this.#connection += 1;
+    else this.#lost();
+    this.#owner.stateChanged(this.state);
   }
 
   async #seek(to: SeekTarget): Promise<void> {
     const seeking = this.#seekTo(to);
     this.#heldBySeek = [];
     try {
-      await seeking;
+      await this.#official.unlessDestroyed(seeking);
       if (this.#closed) return;
-      this.#forgetAll();
+      this.#ids.clear();
+      this.#restart();
+      this.#seekStart = seeksMessage(to) && to.batchIndex > 0 ? to : undefined;
       // It has connected again, whether that was seen or not.
       this.#owner.stateChanged({ ...this.state, state: 'lost' });
       this.#connected = true;
@@ -220,53 +256,79 @@ export class ConsumerLink {
     try {
       const official = message.getMessageId();
       const id = portIdOf(official, () => this.topic);
+      if (message.getEncryptionContext?.()?.isDecryptionFailed === true) return this.#encrypted(id);
+      if (this.#isBeforeSeekStart(id)) {
+        // Otherwise the batch would never be acknowledged completely. If this fails, the message is redelivered.
+        this.#keeper.consumer.acknowledgeId(official).catch(() => undefined);
+        return this.ask();
+      }
       this.#ids.received(id, official);
-      this.#nacks.forget(UnsettledIds.keyOf(id));
+      // A message of a batch may have been waiting in the client's queue, so it does not show that the entry was redelivered.
+      if (id.batchIndex < 0) this.#nacks.forget(UnsettledIds.keyOf(id));
       received = receivedMessageOf(message, id, this.#connection);
     } catch (error) {
       // Without an id it can be neither handed on nor settled.
       this.#owner.failed(toError(error));
       return;
     }
+    this.#arrivedSinceReport = true;
     this.#owner.arrived(received);
+  }
+
+  #isBeforeSeekStart({ ledgerId, entryId, batchIndex }: MessageId): boolean {
+    const start = this.#seekStart;
+    return (
+      start?.ledgerId === ledgerId && start.entryId === entryId && batchIndex >= 0 && batchIndex < start.batchIndex
+    );
+  }
+
+  /** The entry stays unacknowledged. A dead letter would lack the metadata that is needed to decrypt it. */
+  #encrypted(id: MessageId): void {
+    const remedy = 'consume it with a client that has the key, or skip it, then unload the topic';
+    this.#unreadable.set(
+      notSupported(`entry ${UnsettledIds.keyOf(id)} of "${this.topic}" is encrypted and cannot be read; ${remedy}`),
+    );
+    this.#halted = this.#ordered;
+    this.ask();
+  }
+
+  /** The broker sends everything again, including an unreadable entry that is still there. */
+  #restart(): void {
+    this.#nacks.clear();
+    this.#halted = false;
+    this.#unreadable.clear();
+    this.#owner.dropQueued(this.topic);
   }
 
   #handBack(entry: string, id: OfficialMessageId): void {
     if (this.#closed) return;
-    this.#consumer.negativeAcknowledgeId(id);
+    // The client would request only the last chunk and then wait for the others forever. A new consumer gets all of them.
+    if (this.#singly && portIdOf(id, () => this.topic).firstChunk !== undefined)
+      return this.#keeper.replace(connectionLost(`the consumer of "${this.topic}"`));
+    this.#keeper.consumer.negativeAcknowledgeId(id);
     if (this.#singly) this.#ids.handedBack(entry);
     else this.#ids.clear();
   }
 
   #lost(): void {
-    this.#nacks.clear();
     this.#ids.connectionLost();
     if (this.#heldBySeek !== undefined) this.#heldBySeek = [];
-    this.#owner.dropQueued(this.topic);
-  }
-
-  #forgetAll(): void {
-    this.#ids.clear();
-    this.#nacks.clear();
-    this.#owner.dropQueued(this.topic);
+    this.#restart();
   }
 
   #seekTo(to: SeekTarget): Promise<unknown> {
     const { module } = this.#official;
-    if (to instanceof Date) return this.#consumer.seekTimestamp(Math.max(0, to.getTime()));
-    if (to === 'earliest') return this.#consumer.seek(module.MessageId.earliest());
-    if (to === 'latest') return this.#consumer.seek(module.MessageId.latest());
-    return this.#consumer.seek(this.#ids.find(to) ?? officialIdOf(module, to, { withBatchIndex: true }));
+    if (to instanceof Date) return this.#keeper.consumer.seekTimestamp(Math.max(0, to.getTime()));
+    if (to === 'earliest') return this.#keeper.consumer.seek(module.MessageId.earliest());
+    if (to === 'latest') return this.#keeper.consumer.seek(module.MessageId.latest());
+    return this.#keeper.consumer.seek(seekIdOf(module, to));
   }
 
   async #settle(what: string, settling: Promise<unknown>): Promise<void> {
-    this.#acknowledging.add(settling);
     try {
       await settling;
     } catch (error) {
       throw transportError(`${what} on "${this.topic}"`, error);
-    } finally {
-      this.#acknowledging.delete(settling);
     }
   }
 }

@@ -19,6 +19,6 @@ export function release(object: object): void {
 const firstClients = new Map<object, object>();
 
 /** The addon reads its log level from the first client of the process, also when that one was closed long ago. */
-export function holdFirst(module: object, client: object): void {
-  if (!firstClients.has(module)) firstClients.set(module, client);
+export function holdFirst(module: object, client: () => object): void {
+  if (!firstClients.has(module)) firstClients.set(module, client());
 }

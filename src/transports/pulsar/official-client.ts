@@ -19,6 +19,7 @@ export interface OfficialMessage {
   getPartitionKey(): string;
   getOrderingKey(): string;
   getProducerName(): string;
+  getEncryptionContext?(): { readonly isDecryptionFailed: boolean } | null;
 }
 
 export interface OfficialConsumer {
@@ -35,6 +36,7 @@ export interface OfficialConsumer {
 
 export interface OfficialProducer {
   send(message: OfficialOutgoingMessage): Promise<OfficialMessageId>;
+  getProducerName?(): string;
   flush(): Promise<unknown>;
   close(): Promise<unknown>;
 }
@@ -60,6 +62,7 @@ export interface OfficialConsumerConfig {
   nAckRedeliverTimeoutMs: number;
   ackTimeoutMs: number;
   batchIndexAckEnabled: boolean;
+  cryptoFailureAction?: 'CONSUME';
 }
 
 export interface OfficialProducerConfig {

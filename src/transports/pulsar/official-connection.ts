@@ -1,33 +1,63 @@
-// The official client of one transport: loaded when first needed, made once, held until it is closed.
+// The official client of one transport, and the lifetime of its consumers and producers. Every pending call into the addon
+// keeps the process alive, so shutdown must make all of them end.
 import { toError } from '../../core/errors.js';
+import { partitionOf } from '../../core/topic-name.js';
+import { safeLogger } from '../../system/safe-logger.js';
+import { TransportReports } from '../../system/transport-reports.js';
+import { ClientLog } from './client-log.js';
+import { createClient, hasTokenSupplier } from './create-client.js';
 import { hold, holdFirst, release } from './held-objects.js';
-import type { OfficialClient, OfficialModule } from './official-client.js';
+import type {
+  OfficialClient,
+  OfficialConsumer,
+  OfficialConsumerConfig,
+  OfficialModule,
+  OfficialProducer,
+  OfficialProducerConfig,
+} from './official-client.js';
 import { loadOfficialModule } from './official-client.js';
 import { alreadyClosed, closeQuietly, transportError } from './official-errors.js';
-import type { PulsarAuthentication, ResolvedPulsarOptions } from './pulsar-options.js';
-import { listenToLog, safeTokenSupplier } from './safe-callbacks.js';
+import type { ResolvedPulsarOptions } from './pulsar-options.js';
+import { releaseTokenSuppliers, safeTokenSupplier } from './token-supplier.js';
 
-const LOG_LEVELS = { debug: 0, info: 1, warn: 2, error: 3 } as const;
+/** How often a topic is checked for new partitions. The same as in Pulsar's own clients. */
+export const PARTITION_CHECK_INTERVAL_MS = 60_000;
 
-export interface Official {
-  readonly module: OfficialModule;
-  readonly client: OfficialClient;
-}
+type Handle = OfficialConsumer | OfficialProducer;
 
 export class OfficialConnection {
-  readonly #options: ResolvedPulsarOptions;
-  #opening: Promise<Official> | undefined;
-  #stopListening: () => void = () => undefined;
-  #closed = false;
+  readonly options: ResolvedPulsarOptions;
+  readonly reports: TransportReports;
+  readonly log: ClientLog;
+  /** Consumers and producers that have not finished closing. */
+  readonly #handles = new Set<Handle>();
+  /** Calls that would never end if the client were closed first. */
+  readonly #unfinished = new Set<Promise<unknown>>();
+  readonly #onDestroy = new Set<() => void>();
+  #module: OfficialModule | undefined;
+  /** No other object of the transport refers to the client, so that it can be collected after closing. */
+  #client: OfficialClient | undefined;
+  #opening: Promise<void> | undefined;
+  #closing: Promise<void> | undefined;
+  #creating = 0;
+  #destroyed = false;
 
   constructor(options: ResolvedPulsarOptions) {
-    this.#options = options;
+    this.options = options;
+    this.reports = new TransportReports(options.clock, options.logger && safeLogger(options.logger));
+    this.log = new ClientLog(this.reports.logger, options.logLevel, options.clock);
+  }
+
+  /** Available once `open` has resolved. */
+  get module(): OfficialModule {
+    if (this.#module === undefined) throw closedError();
+    return this.#module;
   }
 
   /** @throws PulseworkError PEER_NOT_INSTALLED, PEER_NOT_LOADABLE; TransportError ALREADY_CLOSED. */
-  open(): Promise<Official> {
-    if (this.#closed) return Promise.reject(alreadyClosed('the pulsar transport'));
-    // What failed is tried again: the package may have been installed meanwhile.
+  open(): Promise<void> {
+    if (this.#closing !== undefined) return Promise.reject(closedError());
+    // A failure is not cached: the package may have been installed meanwhile.
     this.#opening ??= this.#open().catch((error: unknown) => {
       this.#opening = undefined;
       throw toError(error);
@@ -35,82 +65,156 @@ export class OfficialConnection {
     return this.#opening;
   }
 
-  /** Closes the client that was made here; one that was given stays open. */
-  async close(): Promise<void> {
-    if (this.#closed) return;
-    this.#closed = true;
-    const official = await this.#opening?.catch(() => undefined);
-    if (official !== undefined && this.#options.client === undefined) {
-      await closeQuietly(official.client.close(), 'closing the client').finally(() => release(official.client));
-    } else if (official !== undefined) {
-      release(official.client);
-    }
-    this.#stopListening();
-  }
-
-  async #open(): Promise<Official> {
-    const { logger, client: given } = this.#options;
-    const module = this.#options.module ?? (await loadOfficialModule());
-    // Who brings a client has said where its lines go.
-    if (logger !== undefined && given === undefined) this.#stopListening = listenToLog(module, logger);
-    const client = given ?? this.#newClient(module);
-    holdFirst(module, client);
-    hold(client);
-    return { module, client };
-  }
-
-  #newClient(module: OfficialModule): OfficialClient {
+  /** The partitions of a topic, or the topic itself. Always asks a broker. @throws TransportError */
+  async partitionsOf(topic: string): Promise<readonly string[]> {
     try {
-      return new module.Client(this.#config(module));
+      const names = await this.unlessDestroyed(this.#openClient().getPartitionsForTopic(topic));
+      return names.length === 0 || partitionOf(topic) >= 0 ? [topic] : names;
     } catch (error) {
-      throw transportError('making the client', error);
+      throw transportError(`looking up the partitions of "${topic}"`, error);
     }
   }
 
-  /** A new object for each client: the client writes into it. Absent options are left out: `undefined` is a value to it. */
-  #config(module: OfficialModule): Record<string, unknown> {
-    const { authentication, tls, ...options } = this.#options;
-    const config: Record<string, unknown> = {
-      serviceUrl: options.serviceUrl,
-      operationTimeoutSeconds: Math.ceil(options.operationTimeoutMs / 1_000),
-      connectionTimeoutMs: Math.ceil(options.connectTimeoutMs),
-      ioThreads: options.ioThreads,
-      listenerName: options.listenerName,
-      logLevel: LOG_LEVELS[options.logLevel],
-      tlsTrustCertsFilePath: tls.trustCertsFilePath,
-      tlsCertificateFilePath: tls.certificateFilePath,
-      tlsPrivateKeyFilePath: tls.privateKeyFilePath,
-      tlsValidateHostname: tls.validateHostname ?? true,
-      tlsAllowInsecureConnection: tls.allowInsecureConnection ?? false,
-      authentication: authentication && this.#authenticationOf(module, authentication),
-    };
-    return Object.fromEntries(Object.entries(config).filter(([, value]) => value !== undefined));
+  /** Shutdown cannot cancel this call, so call `partitionsOf` first to find out whether a broker answers at all. */
+  subscribe(config: OfficialConsumerConfig): Promise<OfficialConsumer> {
+    return this.#create(`subscribing to "${config.topic}" as "${config.subscription}"`, (client) =>
+      client.subscribe(config),
+    );
   }
 
-  #authenticationOf(module: OfficialModule, given: PulsarAuthentication): object {
-    switch (given.method) {
-      case 'token': {
-        const { token } = given;
-        const safe = typeof token === 'string' ? token : safeTokenSupplier(token, this.#options.logger);
-        return new module.AuthenticationToken({ token: safe });
-      }
-      case 'basic':
-        return new module.AuthenticationBasic({ username: given.username, password: given.password });
-      case 'tls':
-        return new module.AuthenticationTls({
-          certificatePath: given.certificatePath,
-          privateKeyPath: given.privateKeyPath,
-        });
-      case 'oauth2':
-        return new module.AuthenticationOauth2({
-          type: 'client_credentials',
-          issuer_url: given.issuerUrl,
-          ...(given.clientId !== undefined && { client_id: given.clientId }),
-          ...(given.clientSecret !== undefined && { client_secret: given.clientSecret }),
-          ...(given.privateKey !== undefined && { private_key: given.privateKey }),
-          ...(given.audience !== undefined && { audience: given.audience }),
-          ...(given.scope !== undefined && { scope: given.scope }),
-        });
+  /** Fails at the first rejection. After one, the client does not ask again but waits for its timeout. */
+  resubscribe(config: OfficialConsumerConfig): Promise<OfficialConsumer> {
+    const prefix = `[${config.topic}, ${config.subscription}, `;
+    return this.#unlessLogged(this.subscribe(config), prefix, /Temporary error in creating consumer/);
+  }
+
+  /** See `subscribe`. Before version 4.2 the client retries a terminated topic until its timeout. */
+  createProducer(config: OfficialProducerConfig): Promise<OfficialProducer> {
+    const creating = this.#create(`opening a producer on "${config.topic}"`, (client) => client.createProducer(config));
+    return this.#unlessLogged(creating, `[${config.topic}, `, /creating producer: TopicTerminated$/);
+  }
+
+  /** @param subject for the error message. @throws TransportError */
+  async closeHandle(handle: Handle, subject: string): Promise<void> {
+    if (!this.#handles.has(handle)) return;
+    const closing = handle.close().finally(() => {
+      if (this.#handles.delete(handle)) release(handle);
+    });
+    await closeQuietly(this.unlessDestroyed(closing), subject);
+  }
+
+  /** Keeps the client open until the call has ended. */
+  finishBeforeClosing(call: Promise<unknown>): void {
+    const forget = (): void => void this.#unfinished.delete(call);
+    this.#unfinished.add(call);
+    call.then(forget, forget);
+  }
+
+  /** Settles like `call`, or rejects with ALREADY_CLOSED when the transport is destroyed. */
+  unlessDestroyed<T>(call: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const abandon = (): void => reject(closedError());
+      if (this.#destroyed) abandon();
+      else this.#onDestroy.add(abandon);
+      void call.then(resolve, reject).then(() => this.#onDestroy.delete(abandon));
+    });
+  }
+
+  /** Closes the client, unless the user supplied it. If a consumer or producer is being created, that happens later. */
+  close(): Promise<void> {
+    if (this.#closing === undefined) {
+      const closing = closeQuietly(this.unlessDestroyed(this.#close()), 'closing the client');
+      closing.catch(() => undefined);
+      this.#closing = this.#creating === 0 ? closing : Promise.resolve();
+    }
+    return this.#closing;
+  }
+
+  destroy(): void {
+    if (this.#destroyed) return;
+    this.#destroyed = true;
+    this.log.stop();
+    for (const handle of this.#handles) closeAtOnce(handle);
+    for (const abandon of this.#onDestroy) abandon();
+    this.close().catch(() => undefined);
+  }
+
+  async #open(): Promise<void> {
+    const { options } = this;
+    const module = options.module ?? (await loadOfficialModule());
+    if (this.#closing !== undefined) throw closedError();
+    this.#module = module;
+    if (options.client === undefined) this.log.start(module);
+    const client = options.client ?? this.#createClient(module);
+    holdFirst(module, () => client);
+    hold(client);
+    this.#client = client;
+  }
+
+  /** Separate from `#open`, so that the supplier's closure does not refer to the client. */
+  #createClient(module: OfficialModule): OfficialClient {
+    return createClient(module, this.options, (supplier) =>
+      safeTokenSupplier(() => this.unlessDestroyed(Promise.resolve(supplier())), this.reports.logger),
+    );
+  }
+
+  #openClient(): OfficialClient {
+    if (this.#client === undefined) throw closedError();
+    return this.#client;
+  }
+
+  async #create<T extends Handle>(subject: string, create: (client: OfficialClient) => Promise<T>): Promise<T> {
+    this.#creating += 1;
+    try {
+      const creating = create(this.#openClient()).then((handle) => {
+        if (this.#destroyed) closeAtOnce(handle);
+        else hold(handle);
+        this.#handles.add(handle);
+        return handle;
+      });
+      this.finishBeforeClosing(creating);
+      return await this.unlessDestroyed(creating);
+    } catch (error) {
+      throw transportError(subject, error);
+    } finally {
+      this.#creating -= 1;
     }
   }
+
+  /** Stops waiting for a consumer or producer when the client logs that the broker rejected it. */
+  #unlessLogged<T extends Handle>(creating: Promise<T>, prefix: string, rejection: RegExp): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const stopWatching = this.log.watch(prefix, (line) => {
+        if (!rejection.test(line)) return;
+        stopWatching();
+        reject(transportError('the broker rejected the request', new Error(line)));
+        creating.then((late) => this.closeHandle(late, 'closing')).catch(() => undefined);
+      });
+      void creating.finally(stopWatching).then(resolve, reject);
+    });
+  }
+
+  async #close(): Promise<void> {
+    const client = this.#client;
+    this.#client = undefined;
+    this.log.stop();
+    if (client === undefined) return;
+    try {
+      if (this.options.client !== undefined) return;
+      await Promise.allSettled(this.#unfinished);
+      await client.close();
+    } finally {
+      release(client);
+      if (hasTokenSupplier(this.options)) void releaseTokenSuppliers(this.reports.logger);
+    }
+  }
+}
+
+/** The first `close()` waits for the broker. A second one ends the pending calls, and the client then no longer waits. */
+function closeAtOnce(handle: Handle): void {
+  void Promise.allSettled([handle.close(), handle.close()]);
+}
+
+function closedError(): Error {
+  return alreadyClosed('the pulsar transport');
 }

@@ -62,10 +62,11 @@ export function transportError(subject: string, error: unknown): TransportError 
 }
 
 /** Of a send: when no receipt came in time, whether the message is stored is unknown. */
-export function publishError(topic: string, error: unknown): TransportError {
+export function publishError(topic: string, error: unknown, rejection?: Error): TransportError {
   const subject = `publishing to "${topic}"`;
   if (resultOf(error) !== 'TimeOut') return transportError(subject, error);
-  const text = `${subject} gave no receipt in time; whether the message is stored is unknown`;
+  const why = rejection === undefined ? '' : ` (${toError(rejection.cause).message})`;
+  const text = `${subject} gave no receipt in time${why}; whether the message is stored is unknown`;
   return new TransportError('CALL_TIMED_OUT', text, { retriable: true, cause: toError(error) });
 }
 
@@ -86,6 +87,7 @@ export async function closeQuietly(closing: Promise<unknown>, subject: string): 
   try {
     await closing;
   } catch (error) {
-    if (resultOf(error) !== 'AlreadyClosed') throw transportError(subject, error);
+    const failure = transportError(subject, error);
+    if (failure.code !== 'ALREADY_CLOSED') throw failure;
   }
 }

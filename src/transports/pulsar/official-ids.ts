@@ -11,12 +11,15 @@ import type { OfficialMessageId, OfficialModule } from './official-client.js';
  */
 export const UNKNOWN_BATCH_SIZE = 2 ** 31 - 1;
 
+type Position = Pick<MessageId, 'ledgerId' | 'entryId'>;
+
 /** Fields of MessageIdData. */
 const LEDGER = 1;
 const ENTRY = 2;
 const PARTITION = 3;
 const BATCH_INDEX = 4;
 const BATCH_SIZE = 6;
+const FIRST_CHUNK = 7;
 
 const VARINT = 0;
 const LENGTH_DELIMITED = 2;
@@ -25,7 +28,7 @@ const MINUS_ONE = 2 ** 64;
 
 /** @param topicOf the full topic name for a partition, -1 for none. @throws PulseworkError MESSAGE_ID_INVALID. */
 export function portIdOf(id: OfficialMessageId, topicOf: (partition: number) => string): MessageId {
-  const fields = readFields(id.serialize());
+  const { fields, firstChunk } = readFields(id.serialize());
   const partition = fields[PARTITION] ?? -1;
   const batchIndex = fields[BATCH_INDEX] ?? -1;
   const batchSize = fields[BATCH_SIZE] ?? 0;
@@ -36,33 +39,48 @@ export function portIdOf(id: OfficialMessageId, topicOf: (partition: number) => 
     batchIndex,
     batchSize: batchIndex < 0 ? 0 : batchSize > 0 ? batchSize : UNKNOWN_BATCH_SIZE,
     topic: topicOf(partition),
+    ...(firstChunk !== undefined && { firstChunk: { ...firstChunk, partition } }),
   };
   checkMessageId(result);
   return result;
 }
 
-/**
- * Of the entry as a whole, unless told otherwise: to acknowledge, an index without its batch means the whole entry anyway.
- * @throws PulseworkError MESSAGE_ID_INVALID.
- */
-export function officialIdOf(
-  { MessageId: ids }: OfficialModule,
-  id: MessageId,
-  { withBatchIndex = false }: { readonly withBatchIndex?: boolean } = {},
-): OfficialMessageId {
+/** The id of the whole entry. @throws PulseworkError MESSAGE_ID_INVALID. */
+export function officialIdOf({ MessageId: ids }: OfficialModule, id: MessageId): OfficialMessageId {
   checkMessageId(id);
-  const fields = [
-    [LEDGER, id.ledgerId],
-    [ENTRY, id.entryId],
-  ] as const;
-  const bytes = fields.flatMap(([field, value]) => [field << 3, ...varint(BigInt.asUintN(64, BigInt(value)))]);
+  const bytes = positionBytes(id);
   if (id.partition >= 0) bytes.push(PARTITION << 3, ...varint(BigInt(id.partition)));
-  if (withBatchIndex && id.batchIndex >= 0) bytes.push(BATCH_INDEX << 3, ...varint(BigInt(id.batchIndex)));
   return ids.deserialize(Buffer.from(bytes));
 }
 
+/**
+ * An id that makes a seek include its target. After a seek the client drops messages up to and including the id. For a
+ * chunked id it seeks to the first chunk but compares with the last, so the last is set to a position before all messages.
+ * @throws PulseworkError MESSAGE_ID_INVALID.
+ */
+export function seekIdOf({ MessageId: ids }: OfficialModule, id: MessageId): OfficialMessageId {
+  checkMessageId(id);
+  const first = positionBytes(id.firstChunk ?? id);
+  const last = positionBytes({ ledgerId: -1, entryId: -1 });
+  return ids.deserialize(Buffer.from([...last, (FIRST_CHUNK << 3) | LENGTH_DELIMITED, first.length, ...first]));
+}
+
+function positionBytes({ ledgerId, entryId }: Position): number[] {
+  const unsigned = (value: number): number[] => varint(BigInt.asUintN(64, BigInt(value)));
+  return [LEDGER << 3, ...unsigned(ledgerId), ENTRY << 3, ...unsigned(entryId)];
+}
+
+function readPosition(bytes: Uint8Array): Position {
+  const { fields } = readFields(bytes);
+  return { ledgerId: required(fields[LEDGER]), entryId: required(fields[ENTRY]) };
+}
+
 /** Numbers by field; other fields are passed over. This is done for each message: no BigInt, no Map. */
-function readFields(bytes: Uint8Array): readonly (number | undefined)[] {
+function readFields(bytes: Uint8Array): {
+  fields: readonly (number | undefined)[];
+  firstChunk: Position | undefined;
+} {
+  let firstChunk: Position | undefined;
   const fields: (number | undefined)[] = [];
   let at = 0;
   const next = (): number => {
@@ -82,10 +100,11 @@ function readFields(bytes: Uint8Array): readonly (number | undefined)[] {
     if (wireType !== VARINT && wireType !== LENGTH_DELIMITED) throw unreadable();
     const value = next();
     const field = Math.floor(tag / 8);
+    if (field === FIRST_CHUNK) firstChunk = readPosition(bytes.subarray(at, at + value));
     if (wireType === LENGTH_DELIMITED) at += value;
     else if (field <= BATCH_SIZE) fields[field] = value;
   }
-  return fields;
+  return { fields, firstChunk };
 }
 
 function unreadable(): PulseworkError {

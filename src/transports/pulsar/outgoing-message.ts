@@ -17,6 +17,8 @@ const MAX_METADATA_BYTES = 32 * 1024;
 const PROPERTY_OVERHEAD_BYTES = 8;
 
 const NUL = '\0';
+/** Dead letter properties that describe a failure. They may quote a binary payload, which must not block the dead letter. */
+const FAILURE_TEXT = /^pulsework-(reason|fingerprint|error-name|error-message|stack|cause-chain)$/;
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
@@ -57,8 +59,10 @@ function dataOf(topic: string, payload: Uint8Array | null): Buffer {
 function propertiesOf(topic: string, { properties, deliverAtMs }: EncodedMessage): Record<string, string> {
   const copy = Object.create(null) as Record<string, string>;
   for (const [name, value] of Object.entries(properties)) {
-    if (name.includes(NUL) || value.includes(NUL)) throw hasNul(topic, `property ${JSON.stringify(name)}`);
-    copy[name] = value;
+    if (!name.includes(NUL) && !value.includes(NUL)) copy[name] = value;
+    // One byte for one byte: the dead letter was already cut to fit the size limit.
+    else if (FAILURE_TEXT.test(name)) copy[name] = value.replaceAll(NUL, '?');
+    else throw hasNul(topic, `property ${JSON.stringify(name)}`);
   }
   if (deliverAtMs !== undefined) copy[DELIVER_AT_PROPERTY] = String(Math.ceil(deliverAtMs));
   return copy;

@@ -8,7 +8,7 @@ import type { Logger } from '../../ports/logger.js';
 import { systemClock } from '../../system/system-clock.js';
 import type { OfficialClient, OfficialModule } from './official-client.js';
 import { missingInModule } from './official-client.js';
-import type { TokenSupplier } from './safe-callbacks.js';
+import type { TokenSupplier } from './token-supplier.js';
 
 export type PulsarAuthentication =
   | { readonly method: 'token'; readonly token: string | TokenSupplier }
@@ -40,7 +40,10 @@ export interface PulsarTlsOptions {
 export interface PulsarOptions {
   /** `pulsar://host:6650[,host:port…]` or `pulsar+ssl://host:6651`. Not with `client`. */
   readonly serviceUrl?: string | undefined;
-  /** A `Client` of `pulsar-client` that is yours: it stays open when the transport closes. @default one is made */
+  /**
+   * Your own `Client` from `pulsar-client`. It stays open when the transport closes. It does not enable end-to-end
+   * encryption, which is a producer setting. @default the transport creates one
+   */
   readonly client?: OfficialClient | undefined;
   /** What `import('pulsar-client')` gives, for programs where this package cannot find it (bundlers). @default it is imported */
   readonly module?: OfficialModule | undefined;
@@ -69,7 +72,7 @@ export interface PulsarOptions {
    * @default 5 MiB less 64 KiB: Pulsar's limit, with room for what is stored beside it
    */
   readonly maxMessageBytes?: number | undefined;
-  /** Gets the client's lines too; it has one log handler and one level for the whole process. @default none, it is silent */
+  /** Gets the client's lines too; it has one log handler and one level for the whole process. @default the runtime's */
   readonly logger?: Logger | undefined;
   /** Of the first client in the process. @default 'warn' */
   readonly logLevel?: 'debug' | 'info' | 'warn' | 'error' | undefined;

@@ -1,78 +1,65 @@
-// The Publisher port over the official client: one unbatched producer, never more messages in it than its queue takes, and a
-// close that waits for receipts. The client itself drops what has none when it closes, and says so of what is stored too.
+// The Publisher port over the official client. It routes to partitions itself, because the client's "Java" hash differs from
+// Java's for non-ASCII keys. It never overfills the client's queue, and it waits for receipts before it closes.
 import { toError } from '../../core/errors.js';
+import { javaStringHash, murmur3 } from '../../core/key-hash.js';
 import type { EncodedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';
-import { partitionName } from '../../core/topic-name.js';
 import type { Publisher } from '../../ports/transport.js';
-import { hold, release } from './held-objects.js';
-import type { OfficialMessageId, OfficialOutgoingMessage, OfficialProducer } from './official-client.js';
-import type { Official } from './official-connection.js';
-import { alreadyClosed, closeQuietly, publishError, transportError } from './official-errors.js';
-import { portIdOf } from './official-ids.js';
+import { closeAll, openAll } from './link-groups.js';
+import type { OfficialOutgoingMessage } from './official-client.js';
+import type { OfficialConnection } from './official-connection.js';
+import { PARTITION_CHECK_INTERVAL_MS } from './official-connection.js';
+import { alreadyClosed } from './official-errors.js';
 import { officialMessageOf } from './outgoing-message.js';
-import type { ResolvedPulsarOptions } from './pulsar-options.js';
+import { ProducerLink } from './producer-link.js';
 
-const HASHES = { java: 'JavaStringHash', murmur3: 'Murmur3_32Hash' } as const;
+interface PublisherSetup {
+  /** Full name. */
+  readonly topic: string;
+  readonly partitions: readonly string[];
+  readonly producerName: string | undefined;
+  /** Called once, when the publisher has closed. */
+  readonly forget: (closed: PulsarPublisher) => void;
+}
 
 interface Waiting {
   readonly message: OfficialOutgoingMessage;
-  readonly resolve: (id: MessageId) => void;
+  readonly resolve: (id: Promise<MessageId>) => void;
   readonly reject: (error: Error) => void;
 }
 
 export class PulsarPublisher implements Publisher {
   readonly topic: string;
-  readonly #producer: OfficialProducer;
-  readonly #options: ResolvedPulsarOptions;
-  readonly #forget: (closed: PulsarPublisher) => void;
+  readonly #official: OfficialConnection;
+  readonly #setup: PublisherSetup;
+  /** Indexed by partition. */
+  readonly #links: ProducerLink[] = [];
   readonly #sending = new Set<Promise<unknown>>();
-  /** In the order of the calls. */
-  #waiting: Waiting[] = [];
-  #lastSequenceId = -1;
+  /** In call order. */
+  readonly #waiting: Waiting[] = [];
+  #lastSequenceId: number;
+  /** Round robin for messages without a key. The start varies, so that short-lived publishers spread their load. */
+  #turn: number;
+  #nextPartitionCheckMs: number;
   #closing: Promise<void> | undefined;
 
-  private constructor(
-    topic: string,
-    producer: OfficialProducer,
-    options: ResolvedPulsarOptions,
-    forget: (closed: PulsarPublisher) => void,
-  ) {
-    this.topic = topic;
-    this.#producer = producer;
-    this.#options = options;
-    this.#forget = forget;
+  private constructor(official: OfficialConnection, setup: PublisherSetup) {
+    const { clock } = official.options;
+    this.topic = setup.topic;
+    this.#official = official;
+    this.#setup = setup;
+    // A deduplicating broker drops ids that a producer of this name has used before, and the addon does not reveal the
+    // last one. The time in microseconds is above it, because the addon cannot send a message per microsecond.
+    this.#lastSequenceId = setup.producerName === undefined ? -1 : Math.floor(clock.now() * 1_000);
+    this.#turn = Math.floor(clock.now());
+    this.#nextPartitionCheckMs = clock.elapsedMs() + PARTITION_CHECK_INTERVAL_MS;
   }
 
-  /** @param topic full name. @param own `forget` is called once at close. @throws TransportError */
-  static async open(
-    { client }: Official,
-    topic: string,
-    options: ResolvedPulsarOptions,
-    own: {
-      readonly forget: (closed: PulsarPublisher) => void;
-      /** @default the broker makes one */
-      readonly producerName: string | undefined;
-    },
-  ): Promise<PulsarPublisher> {
-    const creating = client.createProducer({
-      topic,
-      ...(own.producerName !== undefined && { producerName: own.producerName }),
-      sendTimeoutMs: Math.ceil(options.sendTimeoutMs),
-      maxPendingMessages: options.maxPendingMessages,
-      // A batch is redelivered, and on Key_Shared delivered, as one: no key has its own fate.
-      batchingEnabled: false,
-      // It would stop the whole process from running.
-      blockIfQueueFull: false,
-      messageRoutingMode: 'RoundRobinDistribution',
-      hashingScheme: HASHES[options.keyHash],
-      compressionType: options.compression,
-    });
-    const producer = await creating.catch((error: unknown) => {
-      throw transportError(`opening a producer on "${topic}"`, error);
-    });
-    hold(producer);
-    return new PulsarPublisher(topic, producer, options, own.forget);
+  /** @throws TransportError */
+  static async open(official: OfficialConnection, setup: PublisherSetup): Promise<PulsarPublisher> {
+    const publisher = new PulsarPublisher(official, setup);
+    await publisher.#attach(setup.partitions);
+    return publisher;
   }
 
   nextSequenceId(): number {
@@ -82,56 +69,66 @@ export class PulsarPublisher implements Publisher {
 
   async publish(message: EncodedMessage, sequenceId: number): Promise<MessageId> {
     if (this.#closing !== undefined) throw alreadyClosed(`publisher of "${this.topic}"`);
-    const official = officialMessageOf(this.topic, message, sequenceId, this.#options.maxMessageBytes);
-    if (this.#sending.size < this.#options.maxPendingMessages) return this.#send(official);
-    // The client copies bytes when it sends; until then they are the caller's, who may change them.
+    const { clock, maxMessageBytes, maxPendingMessages } = this.#official.options;
+    const official = officialMessageOf(this.topic, message, sequenceId, maxMessageBytes);
+    this.#lastSequenceId = Math.max(this.#lastSequenceId, sequenceId);
+    const isPartitioned = this.#setup.partitions[0] !== this.topic;
+    if (isPartitioned && clock.elapsedMs() >= this.#nextPartitionCheckMs) void this.#findNewPartitions();
+    if (this.#sending.size < maxPendingMessages) return this.#send(official);
+    // The client copies the bytes when it sends. Until then the caller could change them.
     official.data = Buffer.from(official.data);
     return new Promise((resolve, reject) => this.#waiting.push({ message: official, resolve, reject }));
   }
 
-  /** What waits for room fails; what was sent is waited for, as long as `sendTimeoutMs`. */
+  /** Rejects messages that wait for room, and waits up to `sendTimeoutMs` for the receipts of the others. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
   }
 
   async #close(): Promise<void> {
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const { reject } of waiting) reject(alreadyClosed(`publisher of "${this.topic}"`));
+    for (const { reject } of this.#waiting.splice(0)) reject(alreadyClosed(`publisher of "${this.topic}"`));
     await Promise.allSettled(this.#sending);
-    const subject = `closing the producer of "${this.topic}"`;
+    await closeAll(this.#links).finally(() => this.#setup.forget(this));
+  }
+
+  async #attach(partitions: readonly string[]): Promise<void> {
+    const added = partitions.slice(this.#links.length);
+    const links = await openAll(added.map((name) => ProducerLink.open(this.#official, name, this.#setup.producerName)));
+    if (this.#closing === undefined) this.#links.push(...links);
+    else await closeAll(links);
+  }
+
+  /** Started by a publish, because a timer would keep an idle process alive. */
+  async #findNewPartitions(): Promise<void> {
+    const { options, reports } = this.#official;
+    this.#nextPartitionCheckMs = Infinity;
     try {
-      await closeQuietly(this.#producer.flush(), subject);
-    } finally {
-      // Whatever flushing says, it must not stay open.
-      const closing = closeQuietly(this.#producer.close(), subject);
-      await closing.finally(() => {
-        release(this.#producer);
-        this.#forget(this);
-      });
+      await this.#attach(await this.#official.partitionsOf(this.topic));
+    } catch (error) {
+      if (this.#closing === undefined)
+        reports.logger.warn('checking for new partitions failed', { topic: this.topic, error: toError(error) });
     }
+    this.#nextPartitionCheckMs = options.clock.elapsedMs() + PARTITION_CHECK_INTERVAL_MS;
   }
 
   async #send(message: OfficialOutgoingMessage): Promise<MessageId> {
-    let sending: Promise<OfficialMessageId> | undefined;
+    const sending = this.#linkFor(message).send(message);
+    this.#sending.add(sending);
     try {
-      // Inside: who waits for room goes on, also where the client throws at once.
-      sending = this.#producer.send(message);
-      this.#sending.add(sending);
-      const id = await sending;
-      return portIdOf(id, (partition) => (partition < 0 ? this.topic : partitionName(this.topic, partition)));
-    } catch (error) {
-      throw publishError(this.topic, error);
+      return await sending;
     } finally {
-      if (sending !== undefined) this.#sending.delete(sending);
-      this.#sendNext();
+      this.#sending.delete(sending);
+      const next = this.#waiting.shift();
+      next?.resolve(this.#send(next.message));
     }
   }
 
-  #sendNext(): void {
-    const next = this.#waiting.shift();
-    if (next === undefined) return;
-    this.#send(next.message).then(next.resolve, (error: unknown) => next.reject(toError(error)));
+  #linkFor({ partitionKey }: OfficialOutgoingMessage): ProducerLink {
+    const hash = this.#official.options.keyHash === 'java' ? javaStringHash : murmur3;
+    const position = partitionKey === undefined ? this.#turn++ : hash(partitionKey);
+    const link = this.#links[position % this.#links.length];
+    if (link === undefined) throw alreadyClosed(`publisher of "${this.topic}"`);
+    return link;
   }
 }

@@ -8,16 +8,17 @@ import { ReceiveQueue, signalProblem } from '../../core/receive-queue.js';
 import { StateListener } from '../../core/state-listener.js';
 import type { SubscriptionSpec } from '../../core/subscription-spec.js';
 import { redeliversSingly } from '../../core/subscription-spec.js';
-import { partitionOf } from '../../core/topic-name.js';
 import type { SeekTarget } from '../../core/topic-parts.js';
 import { groupedByPart, notOfSubscription, partOf, seeksMessage } from '../../core/topic-parts.js';
 import type { Timer } from '../../ports/clock.js';
 import type { Subscription, SubscriptionState } from '../../ports/transport.js';
 import { ConsumerLink } from './consumer-link.js';
 import type { LinkOwner } from './consumer-link.js';
-import type { Official } from './official-connection.js';
-import { alreadyClosed, notSupported, transportError } from './official-errors.js';
-import type { ResolvedPulsarOptions } from './pulsar-options.js';
+import { closeAll, openAll } from './link-groups.js';
+import type { OfficialConnection } from './official-connection.js';
+import { PARTITION_CHECK_INTERVAL_MS } from './official-connection.js';
+import { alreadyClosed, notSupported } from './official-errors.js';
+import { STALL_CHECK_INTERVAL_MS, SilenceWatch } from './silence-watch.js';
 import { MAX_INT32 } from './pulsar-options.js';
 
 /** How often connections are looked at. The client waits about 100 ms before it connects again, so no loss is missed. */
@@ -25,7 +26,8 @@ export const LOOK_INTERVAL_MS = 25;
 
 export class PulsarSubscription implements Subscription, LinkOwner {
   readonly #spec: SubscriptionSpec;
-  readonly #options: ResolvedPulsarOptions;
+  readonly #official: OfficialConnection;
+  readonly #silence: SilenceWatch;
   readonly #forget: (closed: PulsarSubscription) => void;
   readonly #queue = new ReceiveQueue();
   /** By full topic name, partitions one by one. */
@@ -33,34 +35,35 @@ export class PulsarSubscription implements Subscription, LinkOwner {
   readonly #listener = new StateListener<SubscriptionState>();
   /** Fails the `receive` that waits. */
   #reject: (error: Error) => void = () => undefined;
-  #timer: Timer | undefined;
+  readonly #timers = new Set<Timer>();
+  #warnedAboutKeys = false;
   #paused = false;
   #closing: Promise<void> | undefined;
 
   private constructor(
     spec: SubscriptionSpec,
-    options: ResolvedPulsarOptions,
+    official: OfficialConnection,
     forget: (closed: PulsarSubscription) => void,
   ) {
     this.#spec = spec;
-    this.#options = options;
+    this.#official = official;
+    this.#silence = new SilenceWatch(official, spec);
     this.#forget = forget;
   }
 
   /** All topics or none. @param forget is called once at close. @throws TransportError */
   static async open(
-    official: Official,
+    official: OfficialConnection,
     spec: SubscriptionSpec,
-    options: ResolvedPulsarOptions,
     forget: (closed: PulsarSubscription) => void,
   ): Promise<PulsarSubscription> {
     if (spec.prefetch < 1) {
       const text = `subscription "${spec.subscription}" has a prefetch of 0: with it "pulsar-client" never delivers the rest of a producer batch; use 1 or more`;
       throw notSupported(text);
     }
-    const topics = [...new Set((await Promise.all(spec.topics.map((topic) => partitionsOf(official, topic)))).flat())];
-    const subscription = new PulsarSubscription(spec, options, forget);
-    await subscription.#openAll(official, topics);
+    const subscription = new PulsarSubscription(spec, official, forget);
+    await subscription.#attach(spec);
+    subscription.#startChecks();
     return subscription;
   }
 
@@ -142,16 +145,16 @@ export class PulsarSubscription implements Subscription, LinkOwner {
   }
 
   async #close(): Promise<void> {
-    this.#timer?.cancel();
+    for (const timer of this.#timers) timer.cancel();
+    this.#silence.close();
     this.#queue.remove(() => true);
     this.#queue.answer(undefined);
-    const closing = await Promise.allSettled([...this.#links.values()].map((link) => link.close()));
-    this.#forget(this);
-    const failed = closing.find((result) => result.status === 'rejected');
-    if (failed !== undefined) throw toError(failed.reason);
+    await closeAll(this.#links.values()).finally(() => this.#forget(this));
   }
 
   arrived(message: ReceivedMessage): void {
+    this.#silence.arrived();
+    if (message.key === undefined && message.orderingKey === undefined) this.#warnAboutKeys(message);
     this.#queue.push(message);
     if (this.#queue.hasWaiter) this.#queue.answer(this.#queue.take());
   }
@@ -171,20 +174,41 @@ export class PulsarSubscription implements Subscription, LinkOwner {
     this.#queue.answer(undefined);
   }
 
-  async #openAll(official: Official, topics: readonly string[]): Promise<void> {
-    const share = Math.floor(this.#spec.prefetch / topics.length);
-    const queueSize = Math.min(Math.max(1, share), MAX_INT32);
-    const parts = { official, owner: this, options: this.#options };
-    const opened = await Promise.allSettled(
-      topics.map((topic) => ConsumerLink.open(topic, this.#spec, queueSize, parts)),
+  /** Opens a consumer on every topic or partition that has none yet. */
+  async #attach(spec: SubscriptionSpec): Promise<void> {
+    const official = this.#official;
+    const topics = new Set((await Promise.all(spec.topics.map((topic) => official.partitionsOf(topic)))).flat());
+    const queueSize = Math.min(Math.max(1, Math.floor(spec.prefetch / topics.size)), MAX_INT32);
+    const added = [...topics].filter((topic) => !this.#links.has(topic));
+    const links = await openAll(
+      added.map((topic) => ConsumerLink.open(topic, spec, queueSize, { official, owner: this })),
     );
-    for (const result of opened) if (result.status === 'fulfilled') this.#links.set(result.value.topic, result.value);
-    const failed = opened.find((result) => result.status === 'rejected');
-    if (failed !== undefined) {
-      await this.close();
-      throw toError(failed.reason);
+    if (this.#closed) return closeAll(links);
+    for (const link of links) {
+      this.#links.set(link.topic, link);
+      this.stateChanged(link.state);
     }
-    this.#lookAgain();
+    if (this.#queue.hasWaiter) this.#ask();
+  }
+
+  async #findNewPartitions(): Promise<void> {
+    try {
+      // Producers may have found a new partition first.
+      await this.#attach({ ...this.#spec, initialPosition: 'earliest' });
+    } catch (error) {
+      const fields = { subscription: this.#spec.subscription, error: toError(error) };
+      if (!this.#closed) this.#official.reports.logger.warn('checking for new partitions failed', fields);
+    }
+  }
+
+  /** The addon cuts a key at its first zero byte, so a key that starts with one cannot be told from a missing key. */
+  #warnAboutKeys({ id }: ReceivedMessage): void {
+    if (this.#warnedAboutKeys || this.#spec.type !== 'key-shared') return;
+    this.#warnedAboutKeys = true;
+    this.#official.reports.logger.warn(
+      'a message arrived without a key and is not ordered; pulsar-client cannot read binary ordering keys, so use pulsework/wire if the producer sets them',
+      { topic: id.topic, subscription: this.#spec.subscription },
+    );
   }
 
   #ask(): void {
@@ -192,11 +216,24 @@ export class PulsarSubscription implements Subscription, LinkOwner {
     for (const link of this.#links.values()) link.ask();
   }
 
-  #lookAgain(): void {
-    this.#timer = this.#options.clock.setTimer(LOOK_INTERVAL_MS, () => {
-      for (const link of this.#links.values()) link.look();
-      if (!this.#closed) this.#lookAgain();
+  #startChecks(): void {
+    this.#repeat(LOOK_INTERVAL_MS, () => this.#links.forEach((link) => link.look()));
+    this.#repeat(STALL_CHECK_INTERVAL_MS, () => {
+      const links = [...this.#links.values()];
+      for (const link of links) link.reportStalls();
+      this.#silence.check(links.some(({ state }) => state.state === 'lost'));
     });
+    this.#repeat(PARTITION_CHECK_INTERVAL_MS, () => this.#findNewPartitions());
+  }
+
+  /** Runs `task` until the subscription closes, with a pause before each run. */
+  #repeat(pauseMs: number, task: () => Promise<void> | void): void {
+    if (this.#closed) return;
+    const timer = this.#official.options.clock.setTimer(pauseMs, () => {
+      this.#timers.delete(timer);
+      void Promise.resolve(task()).then(() => this.#repeat(pauseMs, task));
+    });
+    this.#timers.add(timer);
   }
 
   #linkOf(id: MessageId): ConsumerLink {
@@ -213,16 +250,5 @@ export class PulsarSubscription implements Subscription, LinkOwner {
 
   #checkOpen(): void {
     if (this.#closed) throw alreadyClosed(`subscription "${this.#spec.subscription}"`);
-  }
-}
-
-/** The topics to attach to: the topic itself, or each of its partitions. */
-async function partitionsOf({ client }: Official, topic: string): Promise<readonly string[]> {
-  if (partitionOf(topic) >= 0) return [topic];
-  try {
-    const names = await client.getPartitionsForTopic(topic);
-    return names.length === 0 ? [topic] : names;
-  } catch (error) {
-    throw transportError(`looking up the partitions of "${topic}"`, error);
   }
 }

@@ -1,14 +1,24 @@
 // The Transport port over the official client, `pulsar-client`: what the runtime relies on, on top of an addon that ends
 // the process over a wrong argument, loses acknowledgements and forgets what is not held.
+import { TransportError } from '../../core/errors.js';
 import { OptionChecker } from '../../core/options.js';
 import type { SubscriptionSpec } from '../../core/subscription-spec.js';
 import { SUBSCRIPTION_FIELDS, checkSubscriptionFields } from '../../core/subscription-spec.js';
 import { fullTopicName } from '../../core/topic-name.js';
-import type { Capability, Publisher, PublisherRequest, Subscription, Transport } from '../../ports/transport.js';
+import type {
+  Capability,
+  Publisher,
+  PublisherRequest,
+  Subscription,
+  Transport,
+  TransportObserver,
+} from '../../ports/transport.js';
+import { safeLogger } from '../../system/safe-logger.js';
+import type { Closable } from './link-groups.js';
+import { closeAll } from './link-groups.js';
 import { NEGATIVE_ACK_DELAY_MS } from './negative-ack-queue.js';
-import type { Official } from './official-connection.js';
 import { OfficialConnection } from './official-connection.js';
-import { alreadyClosed, closeQuietly, notSupported, resultOf, transportError } from './official-errors.js';
+import { alreadyClosed, notSupported } from './official-errors.js';
 import { PulsarPublisher } from './pulsar-publisher.js';
 import type { PulsarOptions, ResolvedPulsarOptions } from './pulsar-options.js';
 import { resolvePulsarOptions } from './pulsar-options.js';
@@ -20,6 +30,11 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
   'redelivery-count',
   'delayed-delivery',
 ]);
+
+/** The addon ignores encryption settings on a `Client`, and nothing shows whether the user passed any. */
+const SUPPLIED_CLIENT_WARNING =
+  'the "client" option does not enable end-to-end encryption: Pulsework sets no encryption keys on producers. ' +
+  'Connection errors and discarded corrupt entries appear only in the log of that client; use "serviceUrl" to see them here';
 
 /**
  * A transport on real Pulsar through the official client, an optional peer. Nothing is loaded or connected before it is
@@ -34,7 +49,8 @@ export class PulsarTransport implements Transport {
   readonly capabilities = CAPABILITIES;
   readonly #options: ResolvedPulsarOptions;
   readonly #connection: OfficialConnection;
-  readonly #open = new Set<{ close(): Promise<void> }>();
+  readonly #open = new Set<Closable>();
+  #warnedAboutClient = false;
   #closing: Promise<void> | undefined;
 
   /** Use `pulsar(...)`. */
@@ -51,11 +67,9 @@ export class PulsarTransport implements Transport {
   async subscribe(spec: SubscriptionSpec): Promise<Subscription> {
     checkSpec(spec);
     const topics = spec.topics.map((topic) => checkedTopic(topic));
-    const official = await this.#connection.open();
+    const official = await this.#connect();
     const checked = { ...spec, topics };
-    return this.#keep(
-      await PulsarSubscription.open(official, checked, this.#options, (closed) => void this.#open.delete(closed)),
-    );
+    return this.#keep(await PulsarSubscription.open(official, checked, (closed) => void this.#open.delete(closed)));
   }
 
   /** @throws also PulseworkError PEER_NOT_INSTALLED, PEER_NOT_LOADABLE. */
@@ -65,10 +79,19 @@ export class PulsarTransport implements Transport {
     checkName('initialSubscription', initialSubscription, check);
     checkName('producerName', producerName, check);
     check.throwIfAny();
-    const official = await this.#connection.open();
-    if (initialSubscription !== undefined) await createSubscription(official, full, initialSubscription);
+    const official = await this.#connect();
+    const partitions = await official.partitionsOf(full);
+    if (initialSubscription !== undefined)
+      await Promise.all(partitions.map((name) => createSubscription(official, name, initialSubscription)));
     const forget = (closed: PulsarPublisher): void => void this.#open.delete(closed);
-    return this.#keep(await PulsarPublisher.open(official, full, this.#options, { forget, producerName }));
+    return this.#keep(await PulsarPublisher.open(official, { topic: full, partitions, forget, producerName }));
+  }
+
+  observe(observer: TransportObserver): void {
+    this.#connection.reports.observe({
+      logger: safeLogger(observer.logger),
+      stalled: (stall) => observer.stalled(stall),
+    });
   }
 
   close(): Promise<void> {
@@ -76,14 +99,34 @@ export class PulsarTransport implements Transport {
     return this.#closing;
   }
 
+  /** A consumer or producer that is still being created keeps the process alive for up to `operationTimeoutMs`. */
+  destroy(): void {
+    this.close().catch(() => undefined);
+    this.#connection.destroy();
+  }
+
   async #closeAll(): Promise<void> {
-    const closing = await Promise.allSettled([...this.#open].map((opened) => opened.close()));
-    await this.#connection.close();
-    for (const result of closing) if (result.status === 'rejected') throw result.reason as Error;
+    this.#connection.reports.close();
+    try {
+      await closeAll(this.#open);
+    } finally {
+      await this.#connection.close();
+    }
+  }
+
+  async #connect(): Promise<OfficialConnection> {
+    if (this.#closing !== undefined) throw alreadyClosed('the pulsar transport');
+    await this.#connection.open();
+    const { logger } = this.#connection.reports;
+    if (this.#options.client !== undefined && !this.#warnedAboutClient && logger.isEnabled?.('warn') === true) {
+      this.#warnedAboutClient = true;
+      logger.warn(SUPPLIED_CLIENT_WARNING);
+    }
+    return this.#connection;
   }
 
   /** What was opened while the transport closed must not stay. */
-  async #keep<T extends { close(): Promise<void> }>(opened: T): Promise<T> {
+  async #keep<T extends Closable>(opened: T): Promise<T> {
     this.#open.add(opened);
     if (this.#closing === undefined) return opened;
     await opened.close();
@@ -116,10 +159,10 @@ function checkedTopic(topic: string): string {
 }
 
 /** The client's producers cannot name one, so a consumer opens and closes. One that is busy is there already. */
-async function createSubscription({ client }: Official, topic: string, subscription: string): Promise<void> {
+async function createSubscription(official: OfficialConnection, topic: string, subscription: string): Promise<void> {
   const subject = `creating subscription "${subscription}" on "${topic}"`;
   try {
-    const consumer = await client.subscribe({
+    const consumer = await official.subscribe({
       topic,
       subscription,
       subscriptionType: 'Shared',
@@ -129,8 +172,8 @@ async function createSubscription({ client }: Official, topic: string, subscript
       ackTimeoutMs: 0,
       batchIndexAckEnabled: true,
     });
-    await closeQuietly(consumer.close(), subject);
+    await official.closeHandle(consumer, subject);
   } catch (error) {
-    if (resultOf(error) !== 'ConsumerBusy') throw transportError(subject, error);
+    if (!(error instanceof TransportError && error.code === 'CONSUMER_BUSY')) throw error;
   }
 }

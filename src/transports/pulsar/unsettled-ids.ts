@@ -28,6 +28,14 @@ export class UnsettledIds {
     return this.#entries.size;
   }
 
+  /** Unacknowledged messages as a stock broker counts them: a batch counts in full until all of it is acknowledged. */
+  countUnacknowledged(): number {
+    let count = 0;
+    for (const { isFresh, ids, unsettled } of this.#entries.values())
+      if (isFresh && unsettled.size > 0) count += ids.size;
+    return count;
+  }
+
   received(id: MessageId, official: OfficialMessageId): void {
     const key = UnsettledIds.keyOf(id);
     let entry = this.#entries.get(key);

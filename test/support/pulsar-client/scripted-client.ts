@@ -57,6 +57,8 @@ export class ScriptedConsumer implements OfficialConsumer {
   readonly acknowledged: string[] = [];
   readonly nacked: string[] = [];
   connected = true;
+  /** Whether a pending `receive()` outlasts `close()`. In the addon it can, briefly. */
+  keepsReceives = false;
 
   constructor(config: OfficialConsumerConfig) {
     this.config = config;
@@ -97,8 +99,11 @@ export class ScriptedConsumer implements OfficialConsumer {
     return this.connected;
   }
 
-  close(): Promise<unknown> {
-    return this.closes.made();
+  async close(): Promise<void> {
+    await this.closes.made();
+    if (this.keepsReceives) return;
+    for (const { reject } of this.receives.open.splice(0))
+      reject(new Error('Failed to receive message: AlreadyClosed'));
   }
 }
 

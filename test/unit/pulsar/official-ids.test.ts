@@ -33,8 +33,8 @@ it('reads what a broker that dropped a repetition answers with', () => {
   expect(portIdOf(official, topicOf)).toEqual({ ...plain, ledgerId: -1, entryId: -1 });
 });
 
-it('passes over fields that it does not know, such as the first chunk of a chunked message', () => {
-  expect(portIdOf(bytesOf(0x08, 7, 0x10, 3, 0x3a, 2, 0x08, 1), topicOf)).toEqual(plain);
+it('skips unknown fields', () => {
+  expect(portIdOf(bytesOf(0x08, 7, 0x10, 3, 0x42, 2, 0x08, 1), topicOf)).toEqual(plain);
 });
 
 it.each([
@@ -46,11 +46,9 @@ it.each([
   expect(() => portIdOf(bytesOf(...bytes), topicOf)).toThrow(PulseworkError);
 });
 
-it('makes an id that the client can read, of the whole entry unless told otherwise (R8)', () => {
-  const known = (id: MessageId, options?: { withBatchIndex: boolean }) =>
-    portIdOf(officialIdOf(module, id, options), topicOf);
+it('makes an id that the client can read, of the whole entry (R8)', () => {
+  const known = (id: MessageId) => portIdOf(officialIdOf(module, id), topicOf);
   expect(known({ ...plain, partition: 2, batchIndex: 5, batchSize: 9 })).toEqual({ ...plain, partition: 2 });
-  expect(known({ ...plain, batchIndex: 5 }, { withBatchIndex: true })).toMatchObject({ batchIndex: 5 });
 });
 
 it('an id that is none never reaches the client, which would end the process over it (R8, R11)', () => {

@@ -5,7 +5,7 @@ import type { SubscriptionSpec } from 'pulsework';
 import { pulsar } from 'pulsework/pulsar';
 import type { OfficialClient, OfficialModule, PulsarOptions } from 'pulsework/pulsar';
 import { expect, it } from 'vitest';
-import { safeTokenSupplier } from '../../../src/transports/pulsar/safe-callbacks.js';
+import { safeTokenSupplier } from '../../../src/transports/pulsar/token-supplier.js';
 import { loadOfficialModule } from '../../../src/transports/pulsar/official-client.js';
 import { SILENT } from '../../support/pulsar-client/message-kit.js';
 import { ScriptedClient, moduleMaking, turn } from '../../support/pulsar-client/scripted-client.js';

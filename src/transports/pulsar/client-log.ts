@@ -1,0 +1,89 @@
+// Reads the official client's log. It is the only place where the client says why a connection failed, that the broker
+// rejected a reconnect, or that it discarded an entry.
+import type { Clock } from '../../ports/clock.js';
+import type { LineLevel, Logger } from '../../ports/logger.js';
+import type { OfficialModule } from './official-client.js';
+
+/** Indexed by the client's LogLevel. */
+export const LOG_LEVELS: readonly LineLevel[] = ['debug', 'info', 'warn', 'error'];
+
+/** The client's longest pause between connection attempts. An older line belongs to an earlier outage. */
+const CAUSE_LIFETIME_MS = 60_000;
+
+/** The client has one log handler for the whole process, so all transports receive all lines. */
+const readers = new WeakMap<OfficialModule, Set<ClientLog>>();
+
+interface Watcher {
+  readonly prefix: string;
+  readonly onLine: (line: string) => void;
+}
+
+export class ClientLog {
+  readonly #logger: Logger;
+  readonly #minLevel: number;
+  readonly #clock: Clock;
+  readonly #watchers = new Set<Watcher>();
+  #module: OfficialModule | undefined;
+  #lastProblem: { readonly line: string; readonly atMs: number } | undefined;
+
+  /** @param logger must not throw: an exception in the log handler ends the process. */
+  constructor(logger: Logger, minLevel: LineLevel, clock: Clock) {
+    this.#logger = logger;
+    this.#minLevel = LOG_LEVELS.indexOf(minLevel);
+    this.#clock = clock;
+  }
+
+  /** False for a client that the user supplied, whose log handler is left in place. */
+  get isReading(): boolean {
+    return this.#module !== undefined;
+  }
+
+  /** The latest warning or error, if it is recent. */
+  get lastProblem(): string | undefined {
+    const last = this.#lastProblem;
+    return last !== undefined && this.#clock.elapsedMs() - last.atMs <= CAUSE_LIFETIME_MS ? last.line : undefined;
+  }
+
+  start(module: OfficialModule): void {
+    const logs = readers.get(module) ?? new Set();
+    if (!readers.has(module)) {
+      readers.set(module, logs);
+      module.Client.setLogHandler((level, file, line, message) => {
+        for (const log of logs) log.#read(level, message, `${file}:${line}`);
+      });
+    }
+    logs.add(this);
+    this.#module = module;
+  }
+
+  stop(): void {
+    if (this.#module !== undefined) readers.get(this.#module)?.delete(this);
+  }
+
+  /** Calls `onLine` with each warning or error that starts with `prefix`, until the returned function is called. */
+  watch(prefix: string, onLine: (line: string) => void): () => void {
+    const watcher = { prefix, onLine };
+    this.#watchers.add(watcher);
+    return () => void this.#watchers.delete(watcher);
+  }
+
+  #read(level: number, line: string, at: string): void {
+    const name = LOG_LEVELS[level] ?? 'info';
+    if (level >= this.#minLevel && this.#logger.isEnabled?.(name) !== false)
+      this.#logger[name](`pulsar-client: ${line}`, { at });
+    if (name !== 'warn' && name !== 'error') return;
+    this.#lastProblem = { line, atMs: this.#clock.elapsedMs() };
+    for (const { prefix, onLine } of this.#watchers) if (line.startsWith(prefix)) onLine(line);
+  }
+}
+
+/** The broker's answer, if the line reports a rejected reconnect, in the form of the client's own errors. */
+export function rejectedReconnect(line: string): Error | undefined {
+  const text = /Failed to reconnect (?:consumer|producer): \w+/.exec(line)?.[0];
+  return text === undefined ? undefined : new Error(text);
+}
+
+/** `ledger:entry`, if the line reports that the client acknowledged a corrupt entry instead of delivering it. */
+export function discardedEntry(line: string): string | undefined {
+  return /Discarding corrupted message at (\d+:\d+)/.exec(line)?.[1];
+}

@@ -1,0 +1,105 @@
+// One unbatched producer of the official client, on one topic or partition. If the broker rejects a reconnect, the client
+// keeps trying and reports only send timeouts, so the real cause is taken from its log.
+import type { TransportError } from '../../core/errors.js';
+import type { MessageId } from '../../core/message-id.js';
+import { partitionOf } from '../../core/topic-name.js';
+import { StallSlot } from '../../ports/stall-slot.js';
+import { rejectedReconnect } from './client-log.js';
+import type { OfficialOutgoingMessage, OfficialProducer } from './official-client.js';
+import type { OfficialConnection } from './official-connection.js';
+import { closeQuietly, publishError, transportError } from './official-errors.js';
+import { portIdOf } from './official-ids.js';
+
+export class ProducerLink {
+  readonly #topic: string;
+  readonly #partition: number;
+  readonly #official: OfficialConnection;
+  readonly #producer: OfficialProducer;
+  readonly #stall: StallSlot;
+  readonly #stopWatching: () => void;
+  #pending = 0;
+  /** Why the broker rejected the latest reconnect, until the next receipt. */
+  #rejection: TransportError | undefined;
+  #failure: TransportError | undefined;
+  #closing: Promise<void> | undefined;
+
+  private constructor(official: OfficialConnection, topic: string, producer: OfficialProducer) {
+    this.#topic = topic;
+    this.#partition = partitionOf(topic);
+    this.#official = official;
+    this.#producer = producer;
+    this.#stall = new StallSlot(official.reports, { kind: 'publish', topic });
+    const prefix = `[${topic}, ${producer.getProducerName?.() ?? ''}]`;
+    this.#stopWatching = official.log.watch(prefix, (line) => this.#logged(line));
+  }
+
+  /** @throws TransportError */
+  static async open(
+    official: OfficialConnection,
+    topic: string,
+    producerName: string | undefined,
+  ): Promise<ProducerLink> {
+    const { options } = official;
+    const producer = await official.createProducer({
+      topic,
+      ...(producerName !== undefined && { producerName }),
+      sendTimeoutMs: Math.ceil(options.sendTimeoutMs),
+      maxPendingMessages: options.maxPendingMessages,
+      // A batch is redelivered as a whole, and Key_Shared sends all of it to one consumer.
+      batchingEnabled: false,
+      // Blocking would stop the event loop.
+      blockIfQueueFull: false,
+      messageRoutingMode: 'RoundRobinDistribution',
+      hashingScheme: options.keyHash === 'java' ? 'JavaStringHash' : 'Murmur3_32Hash',
+      compressionType: options.compression,
+    });
+    return new ProducerLink(official, topic, producer);
+  }
+
+  /** @throws TransportError */
+  async send(message: OfficialOutgoingMessage): Promise<MessageId> {
+    if (this.#failure !== undefined) throw this.#failure;
+    if (this.#rejection !== undefined) this.#stall.set(this.#rejection);
+    this.#pending += 1;
+    try {
+      const id = portIdOf(await this.#producer.send(message), () => this.#topic);
+      this.#rejection = undefined;
+      return { ...id, partition: this.#partition };
+    } catch (error) {
+      throw this.#errorOf(error);
+    } finally {
+      this.#pending -= 1;
+      if (this.#pending === 0 || this.#rejection === undefined) this.#stall.clear();
+    }
+  }
+
+  async close(): Promise<void> {
+    try {
+      await closeQuietly(this.#producer.flush(), `flushing the producer of "${this.#topic}"`);
+    } finally {
+      await this.#closeProducer();
+    }
+  }
+
+  #errorOf(error: unknown): TransportError {
+    return this.#failure ?? publishError(this.#topic, error, this.#rejection);
+  }
+
+  #logged(line: string): void {
+    const answer = rejectedReconnect(line);
+    if (answer === undefined) return;
+    this.#rejection = transportError(`publishing to "${this.#topic}"`, answer);
+    // An idle producer is left to reconnect: the cause may be gone before the next message.
+    if (this.#pending === 0 && this.#rejection.code !== 'TOPIC_TERMINATED') return;
+    if (this.#rejection.retriable) return this.#stall.set(this.#rejection);
+    this.#failure = this.#rejection;
+    // Closing fails the pending sends.
+    this.#closeProducer().catch(() => undefined);
+  }
+
+  #closeProducer(): Promise<void> {
+    this.#stopWatching();
+    this.#closing ??= this.#official.closeHandle(this.#producer, `closing the producer of "${this.#topic}"`);
+    return this.#closing;
+  }
+}
