@@ -10,6 +10,7 @@ import { FakeClock } from 'pulsework/testing';
 import { wire } from 'pulsework/wire';
 import { expect, onTestFinished } from 'vitest';
 import { PARTITION_CHECK_INTERVAL_MS } from '../../src/transports/pulsar/official-connection.js';
+import { encodeSend } from '../../src/transports/wire/protocol/frames.js';
 import { realBrokerHarness } from '../conformance/real-broker-harness.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 import type { Addon } from '../support/pulsar-client/addon.js';
@@ -26,6 +27,7 @@ import {
 import { PATIENT, observedTransport } from '../support/pulsar-client/observed-transport.js';
 import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
 import { texts } from '../support/received.js';
+import { WireServer, messageFrame, sectionOf } from '../support/wire-server.js';
 
 const wireOf = ({ serviceUrl }: SharedPulsar) => closedAfterTest(wire({ serviceUrl }));
 const backlogOf = async ({ admin }: SharedPulsar, topic: string) =>
@@ -97,6 +99,21 @@ test('a chunked message is redelivered whole', async ({ module, pulsar }) => {
   expect(texts(again)).toEqual(['x'.repeat(3_500)]);
   await subscription.acknowledge(again.map(({ id }) => id));
   await expect.poll(() => backlogOf(pulsar, topic), PATIENT).toBe(0);
+});
+
+test('interleaved chunks of 20 producers are all assembled', async ({ module }) => {
+  const server = closedAfterTest(await WireServer.start());
+  const { transport } = observedTransport({ module, serviceUrl: server.url });
+  const subscription = await transport.subscribe(specOf('t'));
+  const { consumerId } = await server.command('FLOW');
+  for (let entryId = 0; entryId < 40; entryId++) {
+    const producerName = `producer-${entryId % 20}`;
+    const chunk = { uuid: producerName, chunkId: Math.floor(entryId / 20), numChunksFromMsg: 2, totalChunkMsgSize: 2 };
+    const metadata = { producerName, sequenceId: 0, publishTime: Date.now(), ...chunk };
+    const section = sectionOf(encodeSend({ producerId: 0, sequenceId: 0 }, metadata, Buffer.from('x')));
+    server.peers[0]!.raw(messageFrame({ consumerId, messageId: { ledgerId: 1, entryId } }, section));
+  }
+  expect(texts(await take(subscription, 20))).toEqual(numbers(20).map(() => 'xx'));
 });
 
 test('a payload with a zero byte is dead-lettered unchanged', async ({ module, pulsar }) => {

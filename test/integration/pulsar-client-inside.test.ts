@@ -36,6 +36,7 @@ test('never more than one receive() is under way, nothing is asked back that nee
     ackTimeoutMs: 0,
     batchIndexAckEnabled: true,
     cryptoFailureAction: 'CONSUME',
+    maxPendingChunkedMessage: 1_000,
   });
   expect(producer).toMatchObject({
     batchingEnabled: false,

@@ -164,7 +164,10 @@ describe.concurrent('the adapter on the real addon', () => {
     const held = await other.client.publisher(`${topic}-s-DLQ`, { accessMode: 'exclusive' });
     let refused: (error: unknown) => void = () => undefined;
     const isRefused = new Promise<unknown>((resolve) => (refused = resolve));
-    const error = (_: string, fields: { readonly error?: unknown } = {}): void => refused(fields.error);
+    const error = (_: string, fields: { readonly error?: unknown } = {}): void => {
+      // Lines of the client itself have no error field.
+      if (fields.error !== undefined) refused(fields.error);
+    };
     const runtime = await Runtime.start({
       transport,
       logger: { ...SILENT, error },

@@ -112,6 +112,8 @@ export class ConsumerLink {
       batchIndexAckEnabled: true,
       // By default the client skips an encrypted entry without telling the application.
       cryptoFailureAction: 'CONSUME',
+      // The client silently drops incomplete chunked messages beyond this number, by default 10.
+      maxPendingChunkedMessage: 1_000,
     };
     return new ConsumerLink(topic, spec, { ...parts, config, consumer: await parts.official.subscribe(config) });
   }

@@ -62,6 +62,7 @@ export interface OfficialConsumerConfig {
   nAckRedeliverTimeoutMs: number;
   ackTimeoutMs: number;
   batchIndexAckEnabled: boolean;
+  maxPendingChunkedMessage?: number;
   cryptoFailureAction?: 'CONSUME';
 }
 
