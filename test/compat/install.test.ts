@@ -1,0 +1,130 @@
+// Installs the package outside the checkout, as a tarball and from a git URL, and runs released programs on it.
+import { execFile } from 'node:child_process';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { ROOT, repositoryFiles } from '../architecture/source-files.js';
+import { RELEASE, releaseFile } from './stored-data.js';
+
+const timeout = 600_000;
+const TSC = join(ROOT, 'node_modules/typescript/bin/tsc');
+const PNPM = join(ROOT, 'node_modules/pnpm/bin/pnpm.cjs');
+// `npm test` exports this project's settings, which a user's shell does not have.
+const env = {
+  ...process.env,
+  npm_config_ignore_scripts: undefined,
+  npm_config_local_prefix: undefined,
+  npm_config_prefer_offline: 'true',
+  npm_config_audit: 'false',
+  PULSAR_URL: undefined,
+};
+
+let lab: string;
+let gitUrl: string;
+let tarball: string;
+
+function run(cwd: string, command: string, ...args: string[]): Promise<string> {
+  return new Promise((resolve, reject) => {
+    execFile(command, args, { cwd, env, timeout }, (error, stdout) => {
+      if (error === null) resolve(stdout.trim());
+      else reject(new Error(`${error.message}\n${stdout}`));
+    });
+  });
+}
+
+function newProject(): string {
+  const project = mkdtempSync(join(lab, 'project-'));
+  const compilerOptions = {
+    strict: true,
+    target: 'es2023',
+    module: 'nodenext',
+    types: ['node'],
+    experimentalDecorators: true,
+    skipLibCheck: true,
+  };
+  writeFileSync(join(project, 'package.json'), JSON.stringify({ type: 'module' }));
+  writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
+  return project;
+}
+
+/** Compiles the project against the installed declarations. The program's other dependencies come from this checkout. */
+async function compile(project: string, ...dependencies: string[]): Promise<void> {
+  for (const name of ['@types/node', 'zod', ...dependencies]) {
+    const link = join(project, 'node_modules', name);
+    mkdirSync(dirname(link), { recursive: true });
+    symlinkSync(join(ROOT, 'node_modules', name), link);
+  }
+  await run(project, 'node', TSC);
+}
+
+beforeAll(async () => {
+  lab = mkdtempSync(join(tmpdir(), 'pulsework-install-'));
+  const repository = join(lab, 'repository');
+  const git = (...args: string[]) =>
+    run(repository, 'git', '-c', 'user.name=test', '-c', 'user.email=test@example.com', ...args);
+  for (const file of repositoryFiles) cpSync(join(ROOT, file), join(repository, file));
+  await git('init', '-q');
+  await git('add', '.');
+  await git('commit', '-q', '--no-gpg-sign', '-m', 'Working tree');
+  gitUrl = `git+${pathToFileURL(repository).href}#${await git('rev-parse', 'HEAD')}`;
+
+  symlinkSync(join(ROOT, 'node_modules'), join(repository, 'node_modules'));
+  await run(repository, 'npm', 'run', 'build');
+  tarball = join(repository, (await run(repository, 'npm', 'pack', '--silent')).split('\n').at(-1)!);
+}, timeout);
+
+afterAll(() => rmSync(lab, { recursive: true, force: true }), timeout);
+
+const INSTALLS: Record<string, (project: string) => Promise<string>> = {
+  'npm from the tarball': (project) => run(project, 'npm', 'install', tarball),
+  'npm from a git URL': (project) => run(project, 'npm', 'install', gitUrl),
+  'pnpm from a git URL': (project) => {
+    writeFileSync(join(project, 'pnpm-workspace.yaml'), `onlyBuiltDependencies: ['pulsework@${gitUrl}']\n`);
+    return run(project, 'node', PNPM, 'add', gitUrl, '--store-dir', join(lab, 'pnpm-store'));
+  },
+};
+
+it.each(Object.entries(INSTALLS))(
+  'installed by %s, runs a released program with its own transport, codec and stores',
+  { timeout },
+  async (_, install) => {
+    const project = newProject();
+    await install(project);
+    cpSync(releaseFile('own-ports.ts'), join(project, 'main.ts'));
+    await compile(project);
+
+    expect(JSON.parse(await run(project, 'node', 'main.js'))).toEqual({
+      result: 'placed',
+      committed: ['TEA attempt 2', 'milk 2 attempt 2'],
+      unacknowledged: ['persistent://public/default/orders-billing-DLQ'],
+      complete: true,
+    });
+  },
+);
+
+it('compiles and runs the examples of the release', { timeout }, async ({ skip }) => {
+  await run(ROOT, 'git', 'cat-file', '-e', RELEASE).catch(() => skip(`this clone does not contain commit ${RELEASE}`));
+  const project = newProject();
+  await run(project, 'npm', 'install', tarball);
+  await run(ROOT, 'git', 'archive', '-o', join(project, 'examples.tar'), RELEASE, 'examples');
+  await run(project, 'tar', 'xf', 'examples.tar');
+  await compile(
+    project,
+    '@opentelemetry',
+    '@types/pg',
+    'inversify',
+    'libsql',
+    'pg',
+    'reflect-metadata',
+    'tsx',
+    'vitest',
+  );
+
+  const examples = readdirSync(join(project, 'examples')).filter(
+    (name) => /^\d/.test(name) && !name.includes('postgres'),
+  );
+  expect(examples).toHaveLength(13);
+  for (const name of examples) expect(await run(project, 'node', `examples/${name}/main.js`), name).not.toBe('');
+});

@@ -1,0 +1,46 @@
+// Records the data, reports and API of a release: npx tsx test/compat/record.ts CHECKOUT
+// CHECKOUT is a checkout of the release with its dependencies installed. Needs PostgreSQL's binaries.
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { bundledProgram } from '../support/bundled-program.js';
+import { PostgresServer } from '../support/postgres/postgres-server.js';
+import { apiMembers } from './api-members.js';
+import { DUMP_FILE, DUMP_SCHEMA, RELEASE, archive, releaseFile } from './stored-data.js';
+
+const checkout = resolve(process.argv[2] ?? '.');
+if (!execFileSync('git', ['rev-parse', 'HEAD'], { cwd: checkout, encoding: 'utf8' }).startsWith(RELEASE))
+  throw new Error(`${checkout} is not a checkout of ${RELEASE}`);
+
+writeFileSync(releaseFile('api.json'), JSON.stringify(apiMembers(checkout), undefined, 2));
+
+// Keeps the name of this machine out of the data.
+const anonymous = `import os from 'node:os'; import m from 'node:module'; os.hostname = () => 'worker-1'; m.syncBuiltinESMExports();`;
+const service = [
+  '--import',
+  `data:text/javascript,${anonymous}`,
+  ...(await bundledProgram(releaseFile('service.ts'), join(checkout, 'tsconfig.json'))),
+];
+const options = { encoding: 'utf8', env: { ...process.env, PULSEWORK_LOG_LEVEL: 'silent' } } as const;
+const server = await PostgresServer.start();
+try {
+  for (const database of ['sqlite', 'postgres'] as const) {
+    const dir = mkdtempSync(join(tmpdir(), 'pulsework-compat-'));
+    const args = database === 'postgres' ? [dir, server.url, DUMP_SCHEMA] : [dir];
+    const { signal, stderr } = spawnSync(process.execPath, [...service, 'write', ...args], options);
+    if (signal !== 'SIGKILL') throw new Error(stderr);
+    if (database === 'postgres') {
+      const dump = execFileSync('pg_dump', ['--inserts', '--no-owner', '-n', DUMP_SCHEMA, server.url], options);
+      writeFileSync(join(dir, DUMP_FILE), dump.replace(/^(\\|--).*\n/gm, ''));
+    }
+    archive(dir, database);
+    writeFileSync(
+      releaseFile(`${database}-report.json`),
+      execFileSync(process.execPath, [...service, 'resume', ...args], options),
+    );
+    rmSync(dir, { recursive: true });
+  }
+} finally {
+  await server.stop();
+}

@@ -1,0 +1,45 @@
+// Archives of the data that a release stored, and the report that the same release printed after resuming from them.
+import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { gunzipSync, gzipSync } from 'node:zlib';
+import type { PostgresPlace } from '../support/postgres/postgres-test.js';
+import { runProgram } from '../support/run-node.js';
+
+export type Database = 'sqlite' | 'postgres';
+
+export const RELEASE = '141e795';
+export const DUMP_FILE = 'postgres.sql';
+export const DUMP_SCHEMA = 'released_schema';
+
+export const releaseFile = (name: string) => fileURLToPath(new URL(`${RELEASE}/${name}`, import.meta.url));
+
+export function archive(dir: string, database: Database): void {
+  const names = readdirSync(dir).filter((name) => !/(\.lock|-shm)$/.test(name));
+  const files = names.map((name) => [name, readFileSync(join(dir, name), 'hex')]);
+  writeFileSync(releaseFile(`${database}-data.json.gz`), gzipSync(JSON.stringify(files), { level: 9 }));
+}
+
+export function releasedReport(database: Database): object {
+  return JSON.parse(readFileSync(releaseFile(`${database}-report.json`), 'utf8')) as object;
+}
+
+/** Restores the archive and runs the released service on the current source. Returns its report. */
+export async function resumeStoredData(postgres?: PostgresPlace): Promise<unknown> {
+  const dir = mkdtempSync(join(tmpdir(), 'pulsework-compat-'));
+  try {
+    const packed = readFileSync(releaseFile(`${postgres ? 'postgres' : 'sqlite'}-data.json.gz`));
+    for (const [name, hex] of JSON.parse(gunzipSync(packed).toString()) as [string, string][])
+      writeFileSync(join(dir, name), hex, 'hex');
+    await postgres
+      ?.newPool()
+      .query(readFileSync(join(dir, DUMP_FILE), 'utf8').replaceAll(DUMP_SCHEMA, postgres.schema));
+    const args = ['resume', dir, ...(postgres ? [postgres.url, postgres.schema] : [])];
+    const { exit, stdout, stderr } = await runProgram(releaseFile('service.ts'), { args });
+    if (exit !== 0) throw new Error(`the service exited with ${exit}: ${stderr}`);
+    return JSON.parse(stdout);
+  } finally {
+    rmSync(dir, { recursive: true, force: true });
+  }
+}
