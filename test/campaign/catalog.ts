@@ -9,6 +9,7 @@ import { durableKillsCampaign } from './durable-kills-campaign.js';
 import { faultsCampaign } from './faults-campaign.js';
 import { differentialCampaign } from './differential-campaign.js';
 import { killCampaign } from './kill-campaign.js';
+import { longOutagesCampaign } from './long-outages/long-outages-campaign.js';
 import { nackScheduleCampaign } from './nack-schedule-campaign.js';
 import { orderingModelCampaign } from './ordering-model-campaign.js';
 import { otelLinesCampaign } from './otel-lines-campaign.js';
@@ -27,6 +28,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
   conformanceCampaign,
   crashCampaign,
   faultsCampaign,
+  longOutagesCampaign,
   killCampaign,
   durableKillsCampaign,
   orderingKillsCampaign,

@@ -1,6 +1,7 @@
 // Random programs for crash injection: messages of every kind of ending go to one handler, one call of the service goes
 // wrong, and afterwards every message is counted.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { EmbeddedBroker } from '../../../src/embedded.js';
 import type { Delivery, HandlerOptions, Outcome, Runtime } from '../../../src/index.js';
 import {
   Runtime as PulseworkRuntime,
@@ -118,12 +119,17 @@ export interface CrashResult {
 /** Long enough for six waits of 12 minutes one after the other, every repeated call and the backoffs between them. */
 const AFTERWARDS_MS = minutes(120);
 
+class DeduplicatingWorld extends CrashWorld {
+  override readonly broker = new EmbeddedBroker({ clock: this.clock, deduplication: true });
+}
+
 export async function runCrashProgram(program: CrashProgram, cut: Cut): Promise<CrashResult> {
   const runs = new Map<string, number>();
   const handled = new Map<string, number>();
   const memory = new AttemptMemory();
   const idempotency = memoryIdempotencyStore();
-  const world: CrashWorld = new CrashWorld(cut, start, () => memory.processDied());
+  const World = program.seed % 2 === 0 ? DeduplicatingWorld : CrashWorld;
+  const world: CrashWorld = new World(cut, start, () => memory.processDied());
 
   function handle(delivery: Delivery<Job>): Outcome {
     const { id, kind } = delivery.payload;

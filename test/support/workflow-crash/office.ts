@@ -53,7 +53,7 @@ export interface Seen {
 
 export class Office implements WorkerPlace {
   readonly clock = new FakeClock();
-  readonly broker = new EmbeddedBroker({ clock: this.clock });
+  readonly broker: EmbeddedBroker;
   readonly store: WorkflowStore;
   readonly #program: CrashProgram;
   readonly #mistake: Mistake | undefined;
@@ -70,6 +70,7 @@ export class Office implements WorkerPlace {
   #toHappen = 0;
 
   constructor(program: CrashProgram, mistake?: Mistake) {
+    this.broker = new EmbeddedBroker({ clock: this.clock, deduplication: program.setting.seed % 2 === 0 });
     this.#program = program;
     this.#mistake = mistake;
     this.#chance = scattered(program.setting.seed);
