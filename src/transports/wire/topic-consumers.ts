@@ -3,6 +3,7 @@
 import { TransportError, toError } from '../../core/errors.js';
 import { partitionOf, withoutPartition } from '../../core/topic-name.js';
 import type { Timer } from '../../ports/clock.js';
+import type { StallSlot } from '../../ports/stall-slot.js';
 import { ConcurrencyLimit } from './concurrency-limit.js';
 import { reconnectWaits } from './repeat-passing.js';
 import type { TopicConsumer } from './topic-consumer.js';
@@ -16,6 +17,8 @@ const MAX_DEPARTED = 1_000;
 export interface TopicConsumersParts {
   /** For logs. */
   readonly subject: string;
+  /** Set while a new topic or partition has no consumer. */
+  readonly stall: StallSlot;
   /** @param isNewPartition of a topic that other partitions were read of before. */
   readonly make: (topic: string, isNewPartition: boolean) => TopicConsumer;
   /** Whether a topic that does not exist is left out: it was deleted after it was listed. */
@@ -80,6 +83,7 @@ export class TopicConsumers {
 
   async close(): Promise<void> {
     this.#closed = true;
+    this.#parts.stall.clear();
     this.#timer?.cancel();
     await Promise.all(this.all().map((consumer) => consumer.close()));
   }
@@ -106,12 +110,15 @@ export class TopicConsumers {
     const gone = this.all().filter(({ topic }) => !wanted.has(topic));
     await Promise.all(gone.map((consumer) => this.#leave(consumer)));
     const fresh = [...wanted].filter((topic) => !this.#byTopic.has(topic));
+    if (fresh.length > 0 && this.#failures === 0 && !this.#closed)
+      this.#parts.stall.set(new Error(`${this.#parts.subject}: the broker has not accepted a consumer on a new topic`));
     const joins = fresh.map(async (topic) => {
       const consumer = await this.#join(topic, partitionOf(topic) >= 0 && read.has(withoutPartition(topic)));
       if (consumer !== undefined) this.#parts.joined(consumer);
     });
     const failed = (await Promise.allSettled(joins)).filter((join) => join.status === 'rejected');
     if (failed.length > 0 && !this.#closed) this.#tell(failed.length, failed[0]?.reason);
+    else this.#parts.stall.clear();
     return failed.length;
   }
 
@@ -150,6 +157,7 @@ export class TopicConsumers {
   }
 
   #tell(count: number, reason: unknown): void {
+    this.#parts.stall.set(toError(reason));
     const text = `${this.#parts.subject}: ${count} topics could not be attached and are tried again`;
     this.#options.logger?.warn(`${text}, the first because ${toError(reason).message}`);
   }

@@ -15,6 +15,7 @@ import { groupedByPart, notOfSubscription, partOf, seeksMessage } from '../../co
 import { alreadyClosed } from './server-errors.js';
 import type { ConsumerSpec } from './subscribe-command.js';
 import { SuspensionLog } from './ordered-negative-ack.js';
+import { StallSlot } from '../../ports/stall-slot.js';
 import { TopicConsumer } from './topic-consumer.js';
 import type { ConsumerOwner } from './topic-consumer.js';
 import { TopicConsumers } from './topic-consumers.js';
@@ -74,6 +75,7 @@ export class WireSubscription implements Subscription {
     const grown: ConsumerSpec = { ...spec, initialPosition: 'earliest' };
     const consumers: TopicConsumersParts = {
       subject: `subscription "${spec.subscription}" on ${parts.source.text}`,
+      stall: new StallSlot(context.reports, { kind: 'connection', subscription: spec.subscription }),
       make: (topic, isNewPartition) => new TopicConsumer(context, topic, isNewPartition ? grown : spec, owner),
       skipsMissing: spec.createTopics === false,
       joined: (consumer) => consumer.grantUpTo(this.#target),
