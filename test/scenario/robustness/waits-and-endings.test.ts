@@ -256,15 +256,16 @@ describe('after the runtime has closed', () => {
   });
 
   it('nothing is left to wait of a settlement that failed while the subscription was closing', async () => {
+    // Closing begins after 1 s and must end before the shutdown is forced. The publish fails in between.
     const transport = embeddedWith((inner) => ({
       subscribe: async (spec) => {
         const subscription = await inner.subscribe(spec);
         const close = subscription.close.bind(subscription);
-        subscription.close = () => wait(seconds(10)).then(close);
+        subscription.close = () => wait(400).then(close);
         return subscription;
       },
       publisher: async () => {
-        await wait(seconds(3));
+        await wait(1_200);
         throw new TransportError('CONNECTION_LOST', 'x', { retriable: true });
       },
     }));

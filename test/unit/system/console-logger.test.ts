@@ -8,7 +8,12 @@ function lines(level: 'debug' | 'info' | 'warn' | 'error' | 'silent' | undefined
   written: unknown[];
 } {
   const written: unknown[] = [];
-  return { logger: consoleLogger({ level, write: (line) => void written.push(JSON.parse(line)) }), written };
+  const write = (line: string): void => {
+    const { timestamp, ...rest } = JSON.parse(line) as { timestamp: string };
+    expect(new Date(timestamp).toISOString()).toBe(timestamp);
+    written.push(rest);
+  };
+  return { logger: consoleLogger({ level, write }), written };
 }
 
 describe('consoleLogger', () => {
