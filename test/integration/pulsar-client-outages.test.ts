@@ -36,6 +36,14 @@ test('an unreachable broker degrades health and is logged by the runtime with th
   expect(lines).toContainEqual(expect.stringMatching(/^pulsar-client: .*Connection refused/));
 });
 
+test("transports with different module objects all receive the client's log", async ({ module }) => {
+  const server = await WireServer.start();
+  const both = [module, { ...module }].map((each) => observedTransport({ module: each, serviceUrl: server.url }));
+  for (const { transport } of both) await transport.publisher('t');
+  await server.close();
+  for (const { linesWith } of both) await expect.poll(() => linesWith('Connection refused'), PATIENT).not.toEqual([]);
+});
+
 test('a silent broker is reported until it answers again', async ({ module, pulsar, proxy }) => {
   const { transport, stalls } = observedTransport({ module, serviceUrl: proxy.serviceUrl });
   await transport.subscribe(specOf(pulsar.newTopic()));

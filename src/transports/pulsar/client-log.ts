@@ -10,8 +10,11 @@ export const LOG_LEVELS: readonly LineLevel[] = ['debug', 'info', 'warn', 'error
 /** The client's longest pause between connection attempts. An older line belongs to an earlier outage. */
 const CAUSE_LIFETIME_MS = 60_000;
 
-/** The client has one log handler for the whole process, so all transports receive all lines. */
-const readers = new WeakMap<OfficialModule, Set<ClientLog>>();
+/**
+ * The addon has one log handler for the whole process, so all transports receive all lines. The key is its `MessageId`
+ * class, because one addon can appear as several module objects, such as a namespace and its default export.
+ */
+const readers = new WeakMap<OfficialModule['MessageId'], Set<ClientLog>>();
 
 interface Watcher {
   readonly prefix: string;
@@ -45,9 +48,9 @@ export class ClientLog {
   }
 
   start(module: OfficialModule): void {
-    const logs = readers.get(module) ?? new Set();
-    if (!readers.has(module)) {
-      readers.set(module, logs);
+    const logs = readers.get(module.MessageId) ?? new Set();
+    if (!readers.has(module.MessageId)) {
+      readers.set(module.MessageId, logs);
       module.Client.setLogHandler((level, file, line, message) => {
         for (const log of logs) log.#read(level, message, `${file}:${line}`);
       });
@@ -57,7 +60,7 @@ export class ClientLog {
   }
 
   stop(): void {
-    if (this.#module !== undefined) readers.get(this.#module)?.delete(this);
+    if (this.#module !== undefined) readers.get(this.#module.MessageId)?.delete(this);
   }
 
   /** Calls `onLine` with each warning or error that starts with `prefix`, until the returned function is called. */
