@@ -87,6 +87,11 @@ export class Auditor {
     );
   }
 
+  /** Publishes in a transaction and aborts it. Returns the error if the publish failed. */
+  async tryTransaction(partition: string): Promise<string | undefined> {
+    return ((await this.#peer.request('try-transaction', { topic: partition })) as readonly string[])[0];
+  }
+
   /** Reads a whole partition. This appends an end marker, so stop the workers first. */
   async read(partition: string): Promise<readonly StoredMessage[]> {
     return (await this.#peer.request('read', { topic: partition })) as readonly StoredMessage[];

@@ -57,7 +57,14 @@ class ClusterCampaign implements Campaign {
       run.faults.flatMap((fault) => [...reportDelays(fault, run.samples).values()]),
     );
     const recoveries = faults.map(({ endedAtMs, recoveredAtMs = Infinity }) => recoveredAtMs - endedAtMs);
-    return `${faults.length} faults, ${inputs} inputs, slowest stall report: ${slowest(reports)}, slowest recovery: ${slowest(recoveries)}, logs in ${LOG_FOLDER}`;
+    return [
+      `${faults.length} faults`,
+      `${inputs} inputs`,
+      `slowest stall report: ${slowest(reports)}`,
+      `slowest recovery: ${slowest(recoveries)}`,
+      `${this.#runs.flatMap((run) => run.repairs).length} stuck transaction buffers unloaded`,
+      `logs in ${LOG_FOLDER}`,
+    ].join(', ');
   }
 }
 

@@ -24,6 +24,8 @@ export interface HealthSample {
   readonly live: boolean;
   /** When the runtime last logged a warning or an error that was not about a poison input. 0 if it never did. */
   readonly warnedAtMs: number;
+  /** A partition that the log told the operator to unload since the previous sample. */
+  readonly unloadAdvised?: string | undefined;
 }
 
 /** By full topic name and input number: when the broker confirmed the input, or when the result first arrived. */
@@ -38,4 +40,6 @@ export interface Evidence {
   /** In time order for each runtime. */
   readonly samples: readonly HealthSample[];
   readonly faults: readonly FaultRecord[];
+  /** Partitions that had to be unloaded because the broker's transaction buffer was stuck. */
+  readonly repairs: readonly string[];
 }

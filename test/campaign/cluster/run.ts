@@ -57,6 +57,7 @@ class Run {
   readonly #options: RunOptions;
   readonly #auditor: Auditor;
   readonly #workers: Workers;
+  readonly #repairs: string[] = [];
 
   constructor(options: RunOptions, auditor: Auditor, workers: Workers) {
     this.#options = options;
@@ -82,6 +83,7 @@ class Run {
       sent,
       sightings,
       faults,
+      repairs: this.#repairs,
       samples: this.#workers.samples,
       stored: await this.#readAll(),
     };
@@ -122,10 +124,30 @@ class Run {
     const [first, sinceMs] = [this.#auditor.sent, Date.now()];
     await this.#auditor.send(BURST);
     return eventually(async () => {
+      await this.#repairTransactionBuffers();
       // The window moves on, so that a lost result is reported as a loss and does not end the run.
       const from = Math.max(first, this.#auditor.sent - 2 * BURST);
       return (await this.#auditor.hasResults(from, from + BURST)) && this.#workers.healthySince(sinceMs);
     });
+  }
+
+  /**
+   * On Pulsar 4.0.7, one failed transactional write makes a partition reject all later ones, from every client, until it is
+   * unloaded (https://github.com/apache/pulsar/pull/24945). The run unloads it as an operator would, but only if a worker's
+   * log advises that and the Java client fails on the partition too.
+   */
+  async #repairTransactionBuffers(): Promise<void> {
+    const { cluster } = this.#options;
+    if (cluster.version !== '4.0.7') return;
+    for (const partition of Array.from(this.#workers.unloadAdvised)) {
+      const error = await this.#auditor.tryTransaction(partition);
+      if (error !== undefined) {
+        this.#log(`unloading ${partition}, where the Java client also fails: ${error}`);
+        await this.#retry(() => cluster.admin.unload(partition));
+        this.#repairs.push(partition);
+      }
+      this.#workers.unloadAdvised.delete(partition);
+    }
   }
 
   async #readAll(): Promise<Evidence['stored']> {
@@ -140,7 +162,7 @@ class Run {
   }
 
   /** Broker starts and admin calls can fail while the cluster elects a leader or waits for a session to expire. */
-  async #retry(operation: () => Promise<void>): Promise<void> {
+  async #retry(operation: () => Promise<unknown>): Promise<void> {
     const succeeded = await eventually(() =>
       operation().then(
         () => true,

@@ -86,11 +86,13 @@ async function serve(namespace: Namespace, stop: AbortSignal): Promise<void> {
   });
 
   let warnedAtMs = 0;
+  let unloadAdvised: string | undefined;
   const logger = consoleLogger({
     level: 'info',
     write(line, level) {
       if (line.includes(POISON_REASON)) return;
       if (level === 'warn' || level === 'error') warnedAtMs = Date.now();
+      unloadAdvised ??= /pulsar-admin topics unload ([\w:/-]+)/.exec(line)?.[1];
       console.error(new Date().toISOString(), namespace, line);
     },
   });
@@ -122,7 +124,9 @@ async function serve(namespace: Namespace, stop: AbortSignal): Promise<void> {
       ready,
       live,
       warnedAtMs,
+      unloadAdvised,
     };
+    unloadAdvised = undefined;
     console.log(JSON.stringify(sample));
     await sleep(SAMPLE_INTERVAL_MS);
   }

@@ -48,6 +48,8 @@ export async function buildWorker(packageFolder?: string): Promise<readonly stri
 
 export class Workers {
   readonly samples: HealthSample[] = [];
+  /** Partitions that a worker's log told the operator to unload. */
+  readonly unloadAdvised = new Set<string>();
   readonly #latest = new Map<string, HealthSample>();
   readonly #children: readonly ChildProcess[];
 
@@ -61,6 +63,7 @@ export class Workers {
       createInterface({ input: child.stdout! }).on('line', (line) => {
         const sample = JSON.parse(line) as HealthSample;
         this.samples.push(sample);
+        if (sample.unloadAdvised !== undefined) this.unloadAdvised.add(sample.unloadAdvised);
         this.#latest.set(`${worker} ${sample.namespace}`, sample);
       });
       return child;

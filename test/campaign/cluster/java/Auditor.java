@@ -19,15 +19,18 @@ import org.apache.pulsar.client.api.PulsarClient;
 import org.apache.pulsar.client.api.Reader;
 import org.apache.pulsar.client.api.SubscriptionInitialPosition;
 import org.apache.pulsar.client.api.SubscriptionType;
+import org.apache.pulsar.client.api.transaction.Transaction;
 
 public final class Auditor {
     private static final ObjectMapper JSON = new ObjectMapper();
 
+    private final String serviceUrl;
     private final PulsarClient client;
     private final Map<String, Producer<byte[]>> producers = new HashMap<>();
     private final BlockingQueue<Object> sightings = new LinkedBlockingQueue<>();
 
     private Auditor(String serviceUrl) throws Exception {
+        this.serviceUrl = serviceUrl;
         // Short timeouts: the auditor must recover before the workers, or its own delay would look like their stall.
         client = PulsarClient.builder().serviceUrl(serviceUrl)
             .keepAliveInterval(4, TimeUnit.SECONDS)
@@ -60,6 +63,7 @@ public final class Auditor {
             case "watch" -> watch(topic);
             case "poll" -> sightings.drainTo(results);
             case "read" -> read(topic, results);
+            case "try-transaction" -> tryTransaction(topic, results);
             default -> throw new IllegalArgumentException("unknown command: " + request.get("command"));
         }
         return results;
@@ -82,6 +86,20 @@ public final class Auditor {
                 consumer.acknowledgeAsync(message);
             })
             .subscribe();
+    }
+
+    private void tryTransaction(String partition, List<Object> errors) throws Exception {
+        try (PulsarClient own = PulsarClient.builder().serviceUrl(serviceUrl).enableTransaction(true).build()) {
+            Producer<byte[]> producer = own.newProducer().topic(partition).sendTimeout(0, TimeUnit.SECONDS).create();
+            Transaction transaction = own.newTransaction().withTransactionTimeout(10, TimeUnit.SECONDS).build().get();
+            try {
+                producer.newMessage(transaction).value(new byte[0]).sendAsync().get(8, TimeUnit.SECONDS);
+            } catch (Exception error) {
+                errors.add("transaction " + transaction.getTxnID() + ": " + error);
+            }
+            producer.close();
+            transaction.abort().exceptionally(error -> null).get(); // If the abort fails, the transaction times out.
+        }
     }
 
     private void sighted(String topic, String value) {

@@ -10,10 +10,12 @@ import type { PulsarVersion } from './versions.js';
 const LOOKUP_TIMEOUT_MS = 60_000;
 
 export class PulsarCluster {
+  readonly version: PulsarVersion;
   readonly storage: ClusterNode;
   readonly brokers: readonly ClusterBroker[];
 
-  private constructor(storage: ClusterNode, brokers: readonly ClusterBroker[]) {
+  private constructor(version: PulsarVersion, storage: ClusterNode, brokers: readonly ClusterBroker[]) {
+    this.version = version;
     this.storage = storage;
     this.brokers = brokers;
   }
@@ -24,6 +26,7 @@ export class PulsarCluster {
     const installation = await install(version);
     const [zooKeeper = 0, ...ports] = await freePorts(5);
     const cluster = new PulsarCluster(
+      version,
       new ClusterNode(installation, ['storage', String(zooKeeper)]),
       [0, 2].map((at) => new ClusterBroker(installation, { zooKeeper, broker: ports[at]!, web: ports[at + 1]! })),
     );
