@@ -70,6 +70,7 @@ export class ConsumerLoop {
   readonly #placeless: PlacelessMessages;
   /** Only where order per key is asked for. */
   readonly #mixedEntries: MixedEntries | undefined;
+  #hasWarnedOfBatches = false;
   #draining = false;
   /** What is still being settled goes back. */
   #over = false;
@@ -246,6 +247,7 @@ export class ConsumerLoop {
     if (this.#draining) return; // it came too late to be taken: it goes back when the subscription closes
     if (this.connections.isOutdated(message)) return;
     this.#mixedEntries?.arrived(message);
+    if (this.#options.plan.transactional !== undefined && message.id.batchSize > 1) this.#warnOfBatches(message);
     const arrival = registry.admit(this.#placeless.placed(message));
     if (arrival instanceof DeliveryRecord) {
       if (orderedNegativeAcks.sendsBack(message)) registry.giveBack(arrival);
@@ -280,6 +282,16 @@ export class ConsumerLoop {
     if (!byId || letter !== undefined) return false;
     registry.defer(record, record.dueMs);
     return true;
+  }
+
+  /** By default, a broker never deletes a batch whose messages were committed by different consumers. */
+  #warnOfBatches({ id }: ReceivedMessage): void {
+    if (this.#hasWarnedOfBatches) return;
+    this.#hasWarnedOfBatches = true;
+    this.#options.logger.warn(
+      'transactional handler received a producer batch, which can stay in the backlog after a restart; set acknowledgmentAtBatchIndexLevelEnabled=true on the brokers or turn off producer batching',
+      { handler: this.#options.plan.name, topic: id.topic },
+    );
   }
 
   #enter(record: DeliveryRecord): void {

@@ -41,6 +41,10 @@ export class Outage implements DependencyWatcher {
 
   /** Which are down. */
   get down(): readonly string[] {
+    return this.#isOutputStalled ? [...this.#dependenciesDown(), 'output topic'] : this.#dependenciesDown();
+  }
+
+  #dependenciesDown(): readonly string[] {
     return [...this.#needed].filter((name) => this.#options.dependencies.isDown(name));
   }
 
@@ -98,7 +102,7 @@ export class Outage implements DependencyWatcher {
   }
 
   dependenciesChanged(): void {
-    const isDown = this.down.length > 0;
+    const isDown = this.#dependenciesDown().length > 0;
     if (isDown === this.#isDown) return;
     this.#isDown = isDown;
     this.#options.pauses.set('outage', isDown || this.#isOutputStalled);

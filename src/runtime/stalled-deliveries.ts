@@ -11,7 +11,7 @@ export class StalledDeliveries {
   readonly #limit: number;
 
   constructor(plan: HandlerPlan, reporter: StallReporter) {
-    this.#stalls = new TopicStalls(reporter, plan.spec.subscription);
+    this.#stalls = new TopicStalls(reporter, { handler: plan.name, subscription: plan.spec.subscription });
     this.#limit = plan.maxInFlight;
   }
 

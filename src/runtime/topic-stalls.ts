@@ -1,6 +1,6 @@
 // Reports one stall per topic, however many messages wait for that topic.
 import { StallSlot } from '../ports/stall-slot.js';
-import type { StallReporter } from '../ports/stall-slot.js';
+import type { RuntimeStall, StallReporter } from '../ports/stall-slot.js';
 
 /** Why a message cannot proceed. */
 export interface StallCause {
@@ -8,6 +8,9 @@ export interface StallCause {
   /** The topic that does not accept the message. Omitted for other broker calls, such as an acknowledgement. */
   readonly topic?: string | undefined;
 }
+
+/** The affected handler. Empty if the stall concerns the whole runtime. */
+type Scope = Pick<RuntimeStall, 'handler' | 'subscription'>;
 
 interface Group {
   readonly topic: string | undefined;
@@ -17,13 +20,13 @@ interface Group {
 
 export class TopicStalls<Waiter> {
   readonly #reporter: StallReporter;
-  readonly #subscription: string | undefined;
+  readonly #scope: Scope;
   readonly #byTopic: Map<string | undefined, Group> = new Map();
   readonly #byWaiter: Map<Waiter, Group> = new Map();
 
-  constructor(reporter: StallReporter, subscription?: string) {
+  constructor(reporter: StallReporter, scope: Scope = {}) {
     this.#reporter = reporter;
-    this.#subscription = subscription;
+    this.#scope = scope;
   }
 
   set(waiter: Waiter, { topic, error }: StallCause): void {
@@ -53,7 +56,7 @@ export class TopicStalls<Waiter> {
 
   #addGroup(topic: string | undefined): Group {
     const kind = topic === undefined ? 'connection' : 'publish';
-    const slot = new StallSlot(this.#reporter, { kind, topic, subscription: this.#subscription });
+    const slot = new StallSlot(this.#reporter, { kind, topic, ...this.#scope });
     const group: Group = { topic, slot, waiters: 0 };
     this.#byTopic.set(topic, group);
     return group;
