@@ -1,0 +1,318 @@
+// Failed publishes on a deduplicating broker: nothing is lost or reordered, and a failing destination uses no attempts.
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import type {
+  ErrorCode,
+  HandlerOptions,
+  Outcome,
+  OutgoingMessage,
+  Runtime,
+  RuntimeOptions,
+  Transport,
+} from 'pulsework';
+import { TransportError, defineHandler, hours, minutes, poison, retryAfter, success, topic } from 'pulsework';
+import { EmbeddedBroker, embedded, memoryMetadataStore } from 'pulsework/embedded';
+import { memoryOutbox } from 'pulsework/testing';
+import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
+import { readTopic } from '../../../src/testing/read-topic.js';
+import { World, payloadOf } from '../../support/runtime-world.js';
+import { transportWith } from '../../support/transport-with.js';
+
+const orders = topic<number>('orders');
+const receipts = topic<number>('receipts');
+const full = (name: string): string => (name.includes('://') ? name : `persistent://public/default/${name}`);
+const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
+const forward = (value: number): Outcome => success(receipts.message(value));
+
+class Service {
+  readonly world = new World();
+  readonly clock = this.world.clock;
+  readonly broker = new EmbeddedBroker({
+    clock: this.clock,
+    deduplication: true,
+    transactions: { store: memoryMetadataStore() },
+  });
+  readonly outbox = memoryOutbox({ clock: this.clock });
+  readonly rejections = new Map<string, TransportError>();
+  readonly attempts: number[] = [];
+  runtime!: Runtime;
+
+  async start(
+    handle: (value: number) => Outcome | Promise<Outcome>,
+    options: HandlerOptions = {},
+    more: Partial<RuntimeOptions> = {},
+  ): Promise<void> {
+    onTestFinished(() => this.world.end());
+    const handler = defineHandler({
+      name: 'h',
+      source: orders,
+      subscription: 's',
+      ...options,
+      handle: ({ payload, attempt }) => {
+        this.attempts.push(attempt);
+        return handle(payload);
+      },
+    });
+    this.runtime = await this.world.start({ transport: this.#transport(), handlers: [handler], ...more });
+  }
+
+  async send(...values: number[]): Promise<void> {
+    for (const value of values)
+      await this.broker.publish('orders', { payload: Buffer.from(`${value}`), properties: {} });
+    await this.clock.advanceBy(1);
+  }
+
+  async addToOutbox(...messages: OutgoingMessage[]): Promise<void> {
+    const transaction = this.outbox.begin();
+    this.outbox.add(transaction, ...messages);
+    transaction.commit();
+    await this.clock.advanceBy(1);
+  }
+
+  async stored(name = 'receipts'): Promise<unknown[]> {
+    return (await readTopic(this.broker, this.clock, name, 'reader')).map(payloadOf);
+  }
+
+  failOnce(name: string): void {
+    this.broker.inject({ topics: [name], failPublish: { times: 1, stored: false } });
+  }
+
+  reject(name: string, code: ErrorCode, retriable = false): void {
+    this.rejections.set(full(name), new TransportError(code, `rejected with ${code}`, { retriable }));
+  }
+
+  /** Checks that the outage is reported in time, lets it outlast every attempt, and ends it. */
+  async outlastOutage(name = 'receipts'): Promise<void> {
+    await this.clock.advanceBy(10_000);
+    expect(this.runtime.stalls().filter(({ kind }) => kind !== 'paused')).toMatchObject([
+      { kind: 'publish', topic: full(name) },
+    ]);
+    expect(this.runtime.health()[0]?.state).toBe('degraded');
+    expect(this.runtime.health()[0]?.reason).toContain('rejected with');
+    await this.clock.advanceBy(minutes(10));
+    this.rejections.clear();
+    await this.clock.advanceBy(minutes(2));
+    expect(this.runtime.stalls()).toEqual([]);
+    expect(this.runtime.health()[0]?.state).toBe('running');
+  }
+
+  /** A producer stays dead after a rejection, as in Pulsar's own clients. */
+  #transport(): Transport {
+    const inner = embedded({ broker: this.broker });
+    return transportWith(inner, {
+      newTransaction: (options) => inner.newTransaction(options),
+      publisher: async (name, request) => {
+        let error = this.rejections.get(name);
+        if (error !== undefined) throw error;
+        const publisher = await inner.publisher(name, request);
+        return {
+          topic: name,
+          nextSequenceId: () => publisher.nextSequenceId(),
+          close: () => publisher.close(),
+          publish: (...args) => {
+            if (error?.retriable !== false) error = this.rejections.get(name);
+            return error === undefined ? publisher.publish(...args) : Promise.reject(error);
+          },
+        };
+      },
+    });
+  }
+}
+
+describe('a retry behind a later message', () => {
+  it.each([
+    ['receipts', forward],
+    ['orders-s-DLQ', () => poison('invalid')],
+    ['orders-s-RETRY', () => retryAfter(hours(1), 'later')],
+  ])('is stored in %s', async (name, handle) => {
+    const service = new Service();
+    await service.start(handle, { retryTopic: true });
+    service.failOnce(name);
+    await service.send(1, 2);
+    await service.clock.advanceBy(5_000);
+
+    expect(await service.stored(name)).toEqual([2, 1]);
+  });
+
+  it('keeps the order of outgoing messages with one key', async () => {
+    const service = new Service();
+    await service.start(() => success(...range(3).map((value) => receipts.message(value, { key: 'k' }))));
+    service.failOnce('receipts');
+    await service.send(0);
+    await service.clock.advanceBy(5_000);
+
+    expect(await service.stored()).toEqual([0, 1, 2]);
+  });
+
+  it('is stored by an outbox that uses two names for one topic', async () => {
+    const service = new Service();
+    await service.start(forward, {}, { outbox: service.outbox });
+    service.failOnce('receipts');
+    await service.addToOutbox(receipts.message(1, { key: 'k' }), topic(full('receipts')).message(2, { key: 'k' }));
+    await service.clock.advanceBy(5_000);
+
+    expect(await service.stored()).toEqual([1, 2]);
+  });
+});
+
+describe.each<[ErrorCode, boolean]>([
+  ['TOPIC_NOT_FOUND', false],
+  ['NOT_ALLOWED', false],
+  ['AUTHENTICATION_FAILED', false],
+  ['CONNECTION_LOST', true],
+])('a destination that fails with %s', (code, retriable) => {
+  it.each([false, true])('pauses the handler and uses no attempts (transactional: %s)', async (transactional) => {
+    const service = new Service();
+    await service.start(forward, { transactional, concurrency: 2 });
+    await service.send(0);
+    service.reject('receipts', code, retriable);
+    await service.send(...range(10).slice(1));
+    expect(service.runtime.health()[0]).toMatchObject({ pausedBy: ['outage'], dependenciesDown: ['output topic'] });
+    expect(service.attempts.length).toBeLessThanOrEqual(4);
+    await service.outlastOutage();
+
+    expect(((await service.stored()) as number[]).toSorted((a, b) => a - b)).toEqual(range(10));
+    expect(service.attempts).toEqual(range(10).map(() => 1));
+  });
+
+  it.each([false, true])(
+    'uses no attempts of a handler that awaits a publisher (in a transaction: %s)',
+    async (inTransaction) => {
+      const service = new Service();
+      await service.start(async (value) => {
+        if (inTransaction) await service.runtime.transaction((open) => open.publisher(receipts).publish(value));
+        else await service.runtime.publisher(receipts).publish(value);
+        return success();
+      });
+      await service.send(0);
+      service.reject('receipts', code, retriable);
+      await service.send(1);
+      await service.outlastOutage();
+
+      expect(await service.stored()).toEqual([0, 1]);
+      expect(new Set(service.attempts)).toEqual(new Set([1]));
+    },
+  );
+
+  it('keeps a dead letter, even if onDeadLetterRefused would drop it', async () => {
+    const service = new Service();
+    await service.start(() => poison('invalid'), { onDeadLetterRefused: () => 'acknowledge' });
+    await service.send(0);
+    service.reject('orders-s-DLQ', code, retriable);
+    await service.send(1);
+    await service.outlastOutage('orders-s-DLQ');
+
+    expect(await service.stored('orders-s-DLQ')).toEqual([0, 1]);
+  });
+
+  it('delays outbox rows without rejecting them', async () => {
+    const service = new Service();
+    await service.start(forward, {}, { outbox: service.outbox });
+    await service.addToOutbox(receipts.message(0, { key: 'k' }));
+    service.reject('receipts', code, retriable);
+    await service.addToOutbox(receipts.message(1, { key: 'k' }));
+    await service.outlastOutage();
+
+    expect(await service.stored()).toEqual([0, 1]);
+  });
+
+  it('delays the messages and steps of a workflow', async () => {
+    const service = new Service();
+    await service.start(forward);
+    const publish = async (): Promise<void> => void (await service.runtime.publisher(receipts).publish(2));
+    const job = defineWorkflow({
+      name: 'job',
+      version: 1,
+      input: z.null(),
+      run: async (flow) => {
+        await flow.publish(receipts, 1);
+        await flow.step('second', publish, { redelivery: { maxDeliveries: 1 } });
+      },
+    });
+    const workflows = await Workflows.start({
+      runtime: service.runtime,
+      store: memoryWorkflowStore(),
+      definitions: [job],
+    });
+    await service.send(0);
+    service.reject('receipts', code, retriable);
+    await workflows.start(job, { id: '1', input: null });
+    await service.outlastOutage();
+
+    expect(new Set(await service.stored())).toEqual(new Set([0, 1, 2]));
+  });
+});
+
+describe('a failure caused by the message', () => {
+  const once = { redelivery: { maxDeliveries: 1 } };
+
+  it.each<[ErrorCode, number | undefined]>([
+    ['MESSAGE_TOO_LARGE', undefined],
+    ['NOT_ALLOWED', hours(1)],
+  ])('uses an attempt: %s with the delay %s', async (code, deliverAfterMs) => {
+    const service = new Service();
+    await service.start(async (value) => {
+      await service.runtime.publisher(receipts).publish(value, { deliverAfterMs });
+      return success();
+    }, once);
+    await service.send(0);
+    service.reject('receipts', code);
+    await service.send(1);
+
+    expect(await service.stored('orders-s-DLQ')).toEqual([1]);
+  });
+
+  it('uses an attempt if its reply address does not exist', async () => {
+    const service = new Service();
+    await service.start((value) => success({ ...receipts.message(value), replyTo: full('unknown') }), once);
+    service.reject('unknown', 'TOPIC_NOT_FOUND');
+    await service.send(1);
+
+    expect(await service.stored('orders-s-DLQ')).toEqual([1]);
+  });
+
+  it('does not stop messages for other topics', async () => {
+    const service = new Service();
+    await service.start((value) => success(topic(`tenant-${value}`).message(value)));
+    service.reject('tenant-1', 'TOPIC_NOT_FOUND');
+    await service.send(1);
+    await service.send(2);
+
+    expect(await service.stored('tenant-2')).toEqual([2]);
+  });
+});
+
+it('warns at start about non-persistent dead letter and retry topics', async () => {
+  const service = new Service();
+  const [deadLetterTopic, retryTopic] = [
+    'non-persistent://public/default/dead',
+    'non-persistent://public/default/retry',
+  ];
+  await service.start(forward, { deadLetterTopic, retryTopic });
+
+  const warnings = service.world.log.filter(({ level }) => level === 'warn');
+  expect(warnings.map(({ fields }) => fields['topic'])).toEqual([deadLetterTopic, retryTopic]);
+});
+
+it('warns once if a transactional handler receives producer batches', async () => {
+  const service = new Service();
+  await service.start(forward, { transactional: true });
+  await service.broker.publishBatch(
+    'orders',
+    range(3).map((value) => ({ payload: Buffer.from(`${value}`), properties: {} })),
+  );
+  await service.clock.advanceBy(1);
+
+  expect(service.world.log.filter(({ message }) => message.includes('producer batch'))).toHaveLength(1);
+});
+
+it('starts although the check for missing topics hangs', async () => {
+  const service = new Service();
+  const transport = transportWith(embedded({ broker: service.broker }), {
+    isTopicMissing: () => new Promise(() => undefined),
+  });
+  await service.start(forward, { publishes: [receipts] }, { transport });
+  await service.send(1);
+
+  expect(await service.stored()).toEqual([1]);
+});
