@@ -243,13 +243,16 @@ export class Effects<Tx extends object = object, P = unknown> {
   async #call<T>(
     doing: 'beginning a transaction' | 'committing',
     call: () => Promise<T>,
-    { calls }: EffectsContext,
+    { calls, storeStalls }: EffectsContext,
   ): Promise<T> {
     const { store } = this.#options;
     try {
-      return await calls.run(`${doing} for the effects of a handler`, call);
+      const answer = await calls.run(`${doing} for the effects of a handler`, call);
+      storeStalls?.clear(doing);
+      return answer;
     } catch (error) {
       const cause = toError(error);
+      storeStalls?.failed(doing, cause);
       if (cause instanceof PulseworkError && cause.code.startsWith('STORE_')) throw cause;
       const subject = `effect store ${describeValue(store.name)}: ${doing}`;
       throw doing === 'committing'

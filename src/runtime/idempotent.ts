@@ -17,6 +17,7 @@ import type { ClaimAnswer, IdempotencyStore } from '../ports/idempotency-store.j
 import type { Logger } from '../ports/logger.js';
 import { idempotencyKey } from './idempotency-key.js';
 import type { Provenance } from './message-encoder.js';
+import type { OperationStalls } from './operation-stalls.js';
 import type { PortCalls } from './port-calls.js';
 
 export interface IdempotentOptions<P = unknown> {
@@ -46,6 +47,7 @@ export interface IdempotencyContext {
   readonly clock: Clock;
   /** No call to the store hangs for ever. */
   readonly calls: Pick<PortCalls, 'run'>;
+  readonly storeStalls?: Pick<OperationStalls, 'failed' | 'clear'> | undefined;
   readonly logger: Logger;
   /** Names this process among others, e.g. host and process id. */
   readonly processName: string;
@@ -273,9 +275,13 @@ class ClaimedKey {
   async #call<T>(doing: string, call: () => Promise<T>): Promise<T> {
     const { store } = this.#options;
     try {
-      return await this.#context.calls.run(`${doing} an idempotency key`, call);
+      const answer = await this.#context.calls.run(`${doing} an idempotency key`, call);
+      this.#context.storeStalls?.clear(doing);
+      return answer;
     } catch (error) {
       const cause = toError(error);
+      // The message proceeds after a failed renewal or release.
+      if (doing === 'claiming' || doing === 'recording') this.#context.storeStalls?.failed(doing, cause);
       this.#log('error', `${doing} an idempotency key failed`, cause);
       if (cause instanceof PulseworkError && cause.code.startsWith('STORE_')) throw cause;
       const message = `idempotency store ${describeValue(store.name)}: ${doing} the key failed; the run counts as failed`;

@@ -34,15 +34,22 @@ export class OperationStalls {
   /** The stall lasts at least until the returned function is called, even if other calls succeed. Call it once. */
   hanging(name: string, error: Error): () => void {
     if (this.#closed) return () => undefined;
-    const { clock, expiryMs } = this.#options;
     const operation = this.#operations.get(name) ?? this.#start(name, error);
     operation.stall.error = error;
     operation.expiry?.cancel();
     operation.hanging += 1;
     return () => {
       operation.hanging -= 1;
-      if (operation.hanging === 0 && !this.#closed) operation.expiry = clock.setTimer(expiryMs, () => this.clear(name));
+      this.clearAfter(name, this.#options.expiryMs);
     };
+  }
+
+  /** Ends an existing stall after `delayMs`, unless the operation hangs or fails again. */
+  clearAfter(name: string, delayMs: number): void {
+    const operation = this.#operations.get(name);
+    if (operation?.hanging !== 0) return;
+    operation.expiry?.cancel();
+    operation.expiry = this.#options.clock.setTimer(delayMs, () => this.clear(name));
   }
 
   clear(name: string): void {

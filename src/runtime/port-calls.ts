@@ -11,6 +11,8 @@ import { OperationStalls } from './operation-stalls.js';
 const SLOW_CALL_MS = 8_000;
 /** How long the stall of a timed-out call waits for a retry or a late answer. */
 const RETRY_WITHIN_MS = 60_000;
+/** A slow call that fails has not recovered. Its stall lasts until the caller's own stall, or the next slow call, is reported. */
+const HANDOVER_MS = 15_000;
 
 export class PortCalls {
   /** Where callers report a port that keeps failing. */
@@ -38,18 +40,20 @@ export class PortCalls {
     if (this.#closed) return Promise.reject(this.#over(what));
     return new Promise<T>((resolve, reject) => {
       let deadline: Deadline = this.#untilSlow.add(() => (deadline = this.#awaitSlowCall(what, reject)));
-      const answered = (settle: () => void): void => {
+      const succeeded = (value: T): void => {
         deadline.remove();
         this.#slowCalls.clear(what);
-        settle();
+        resolve(value);
+      };
+      const failed = (error: unknown): void => {
+        deadline.remove();
+        this.#slowCalls.clearAfter(what, HANDOVER_MS);
+        reject(toError(error));
       };
       try {
-        call().then(
-          (value) => answered(() => resolve(value)),
-          (error: unknown) => answered(() => reject(toError(error))),
-        );
+        call().then(succeeded, failed);
       } catch (error) {
-        answered(() => reject(toError(error)));
+        failed(error);
       }
     });
   }

@@ -249,7 +249,14 @@ export class SubscriptionRunner {
   #newDispatcher({ options, plugins, telemetry, calls }: RunnerContext, followUps: FollowUps): Dispatcher {
     const { clock, logger, currentDelivery, environment } = options;
     const processName = `${environment.host}:${environment.processId}`;
-    const shared = { clock, calls, logger, processName, random: environment.random };
+    const shared = {
+      clock,
+      calls,
+      storeStalls: this.#stalls.handlerStore,
+      logger,
+      processName,
+      random: environment.random,
+    };
     return new Dispatcher({
       plan: this.plan,
       plugins,

@@ -13,6 +13,8 @@ import { STORE_AGAIN_MS } from './recorded-runs.js';
 
 /** A failure that has not recurred within this many retry intervals is over. */
 const EXPIRY_INTERVALS = 3;
+/** Calls to an idempotency or effect store are retried with their message, at no fixed interval. */
+const HANDLER_STORE_AGAIN_MS = 30_000;
 
 const PAUSE_CAUSES: Readonly<Record<Exclude<PauseReason, 'operator'>, string>> = {
   outage: 'a dependency is down',
@@ -24,6 +26,8 @@ const PAUSE_CAUSES: Readonly<Record<Exclude<PauseReason, 'operator'>, string>> =
 
 export class SubscriptionStalls {
   readonly attemptStore: OperationStalls;
+  /** The handler's idempotency or effect store. */
+  readonly handlerStore: OperationStalls;
   readonly #receiving: OperationStalls;
   readonly #plan: HandlerPlan;
   readonly #registry: StallRegistry;
@@ -38,6 +42,7 @@ export class SubscriptionStalls {
     const retried = (kind: RuntimeStall['kind'], intervalMs: number): OperationStalls =>
       new OperationStalls({ clock, stalls, scope: { ...this.#scope, kind }, expiryMs: EXPIRY_INTERVALS * intervalMs });
     this.attemptStore = retried('storage', STORE_AGAIN_MS);
+    this.handlerStore = retried('storage', HANDLER_STORE_AGAIN_MS);
     this.#receiving = retried('connection', RECEIVE_AGAIN_MS);
   }
 
@@ -59,7 +64,7 @@ export class SubscriptionStalls {
   pauseChanged(reason: PauseReason, paused: boolean, dependenciesDown: readonly string[]): void {
     this.#end(reason);
     if (!paused || reason === 'operator') return;
-    const names = reason === 'outage' ? ` (${dependenciesDown.join(', ')})` : '';
+    const names = reason === 'outage' ? ` (${dependenciesDown.join(', ') || 'the broker or an output topic'})` : '';
     const error = new Error(`the subscription is paused: ${PAUSE_CAUSES[reason]}${names}`);
     this.#ends.set(reason, this.#registry.stalled({ ...this.#scope, kind: 'paused', error }));
   }
@@ -71,6 +76,7 @@ export class SubscriptionStalls {
   close(): void {
     for (const key of this.#ends.keys()) this.#end(key);
     this.attemptStore.close();
+    this.handlerStore.close();
     this.#receiving.close();
   }
 

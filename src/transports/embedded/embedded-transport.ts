@@ -179,7 +179,6 @@ export class EmbeddedTransport implements Transport {
         broker: this.broker,
         spec: { ...spec },
         source,
-        logger: this.#reports.logger,
         reports: this.#reports,
         forget,
       },

@@ -2,7 +2,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import type { RuntimeOptions, Subscription, SubscriptionState, Transport } from 'pulsework';
-import { defineHandler, retryAfter, success, topic } from 'pulsework';
+import { defineHandler, effects, idempotent, memoryIdempotencyStore, retryAfter, success, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { healthEndpoint } from 'pulsework/plugins';
 import { memoryAttemptStore, memoryOutbox } from 'pulsework/testing';
@@ -26,10 +26,10 @@ async function start(world: World, options: Partial<RuntimeOptions>) {
     runtime,
     lines,
     /** Also checks that the stall lasts without interruption. */
-    async expectStall(kind: string, cause: string) {
+    async expectStall(kind: string, cause: string, ...otherKinds: string[]) {
       await world.clock.advanceBy(10_000);
       const reason: unknown = expect.stringContaining(cause);
-      expect(runtime.stalls()).toMatchObject([{ kind, reason }]);
+      expect(runtime.stalls()).toMatchObject([{ kind, reason }, ...otherKinds.map((other) => ({ kind: other }))]);
       for (const health of runtime.health()) expect(health).toMatchObject({ state: 'degraded', reason });
       const ready = await probe('/readyz');
       expect([ready.status, (await probe('/livez')).status]).toEqual([503, 200]);
@@ -42,7 +42,7 @@ async function start(world: World, options: Partial<RuntimeOptions>) {
       expect(lines('stall ended')).toEqual([]);
     },
     async expectRecovery() {
-      await world.clock.advanceBy(70_000);
+      await world.clock.advanceBy(130_000);
       expect(runtime.stalls()).toEqual([]);
       expect((await probe('/readyz')).status).toBe(200);
       expect(lines('stall ended')).toHaveLength(lines('progress stalled').length);
@@ -132,6 +132,33 @@ describe('a failing store', () => {
     const free = fillDisk(attemptStore, 'begin');
     await world.publish('orders', 1);
     await worker.expectStall('storage', 'no space left');
+    free();
+    await worker.expectRecovery();
+    expect(world.backlog('orders', 's')).toBe(0);
+  });
+
+  it.each(['claim', 'record'] as const)('stalls an idempotent handler when %s fails', async (method) => {
+    const world = new World();
+    const store = memoryIdempotencyStore();
+    const once = idempotent({ store, key: ({ originId }) => originId, ttlMs: 3_600_000 });
+    const worker = await start(world, { handlers: [defineHandler({ ...BILLING, idempotent: once })] });
+    const free = fillDisk(store, method);
+    await world.publish('orders', 1);
+    await worker.expectStall('storage', 'no space left');
+    free();
+    await worker.expectRecovery();
+    expect(world.backlog('orders', 's')).toBe(0);
+  });
+
+  it('stalls a handler with effects', async () => {
+    const world = new World();
+    const store = memoryOutbox({ clock: world.clock }).effects();
+    const worker = await start(world, {
+      handlers: [defineHandler({ ...BILLING, effects: effects({ store, ttlMs: 3_600_000 }) })],
+    });
+    const free = fillDisk(store, 'begin');
+    await world.publish('orders', 1);
+    await worker.expectStall('storage', 'no space left', 'paused');
     free();
     await worker.expectRecovery();
     expect(world.backlog('orders', 's')).toBe(0);

@@ -6,6 +6,7 @@ import { closedAfterTest } from '../../support/closed-after-test.js';
 import { TestAuthority } from '../../support/test-certificates.js';
 import { SocketClock, WireServer } from '../../support/wire-server.js';
 import type { Script } from '../../support/wire-server.js';
+import { cluster } from './transaction-kit.js';
 
 const SERVICE_NOT_READY = 6;
 const AUTHORIZATION_ERROR = 4;
@@ -25,8 +26,7 @@ function clientOf(...servers: readonly WireServer[]) {
   return { client, clock };
 }
 
-async function worker(sources: readonly string[]) {
-  const script: Script = {};
+async function worker(sources: readonly string[], script: Script = {}) {
   const server = await broker(script);
   const clock = new SocketClock();
   const log: string[] = [];
@@ -66,6 +66,22 @@ describe('a worker', () => {
     await clock.advanceUntil(() => runtime.stalls().length === 0, { stepMs: 500 });
     expect(server.received.filter(({ name }) => name === 'SUBSCRIBE' || name === 'PRODUCER')).toHaveLength(2);
     expect(count('stall ended')).toBe(1);
+  });
+
+  it('reports a new partition that rejects its consumer', async () => {
+    let partitions = 1;
+    const { script, clock, runtime } = await worker(['orders'], {
+      PARTITIONED_METADATA: ({ requestId }, peer) =>
+        peer.send('PARTITIONED_METADATA_RESPONSE', { requestId, partitions, response: 0 }),
+    });
+    script.SUBSCRIBE = ({ requestId }, peer) =>
+      peer.send('ERROR', { requestId, error: AUTHORIZATION_ERROR, message: 'no permission' });
+    partitions = 2;
+    await clock.advanceUntil(() => runtime.stalls().length > 0, { stepMs: 250, maxMs: 120_000 });
+    expect(runtime.health()[0]?.reason).toContain('no permission');
+
+    delete script.SUBSCRIBE;
+    await clock.advanceUntil(() => runtime.health()[0]?.state === 'running', { maxMs: 70_000 });
   });
 
   it('degrades only the handler whose consumer is rejected on reconnect', async () => {
@@ -145,23 +161,26 @@ describe('lookups', () => {
 });
 
 it('destroy ends pending calls and retries, and leaves no timer', async () => {
-  const script: Script = { SEND: ignore, CLOSE_CONSUMER: ignore };
+  const script: Script = cluster({ SEND: ignore, CLOSE_CONSUMER: ignore, END_TXN: ignore });
   const server = await broker(script);
   const { client, clock } = clientOf(server);
   await client.subscribe({ topics: ['a'], subscription: 's' });
   const publisher = await client.publisher('a', { batching: false });
+  const transaction = await client.newTransaction();
   script.LOOKUP = notReady;
   const calls = Promise.allSettled([
     publisher.publish({ payload: Buffer.from('x'), properties: {} }),
     client.publisher('b'),
+    transaction.commit(),
   ]);
-  await server.command('LOOKUP', 3);
+  await server.command('END_TXN');
+  await server.command('LOOKUP', 4);
   await clock.advanceBy(0);
   const closing = client.close();
   client.destroy();
   await closing;
 
-  expect(await calls).toMatchObject([{ status: 'rejected' }, { status: 'rejected' }]);
+  expect(await calls).toMatchObject([{ status: 'rejected' }, { status: 'rejected' }, { status: 'rejected' }]);
   expect(clock.pendingTimers).toEqual([]);
 });
 
