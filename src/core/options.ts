@@ -101,7 +101,7 @@ export class OptionChecker {
 
   nonEmptyString(name: string, value: unknown): void {
     if (value === undefined || (typeof value === 'string' && value.trim() !== '')) return;
-    this.problem(`${JSON.stringify(name)} must be a text that is not empty, got ${describeValue(value)}`);
+    this.problem(`${JSON.stringify(name)} must be a non-empty string, got ${describeValue(value)}`);
   }
 
   /** @param hint where to get one, e.g. `fixedBackoff(500)`. */

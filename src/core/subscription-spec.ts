@@ -81,7 +81,7 @@ export function checkSubscriptionFields(
   check.required(spec, {
     topics: 'a list of at least one topic name',
     subscription: 'the name of a subscription',
-    consumerName: 'a text that is not empty',
+    consumerName: 'a non-empty string',
     type: `one of ${SUBSCRIPTION_TYPES.join(', ')}`,
     initialPosition: 'earliest or latest',
     prefetch: 'a whole number of 0 or more',

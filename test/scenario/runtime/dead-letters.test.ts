@@ -199,7 +199,7 @@ describe('a handler without dead letters', () => {
 
   it.each([
     [{ deadLetter: false }, /"deadLetter" must be one of publish, block, skip/],
-    [{ deadLetterSubscription: '' }, /"deadLetterSubscription" must be a text that is not empty/],
+    [{ deadLetterSubscription: '' }, /"deadLetterSubscription" must be a non-empty string/],
     [{ onDeadLetterRefused: 'drop' }, /"onDeadLetterRefused" must be "hold", \{ fallbackTopic \} or a function/],
     [{ onDeadLetterRefused: { fallbackTopic: 'a/b' } }, /topic name "a\/b" is not valid/],
   ])('%j is refused at start', async (options, reason) => {

@@ -202,7 +202,7 @@ describe('a dependency that is down', () => {
   });
 
   it.each([
-    [[{ dependency: '', errors: [BankDown] }], /"outage\[0\].dependency" must be a text that is not empty/],
+    [[{ dependency: '', errors: [BankDown] }], /"outage\[0\].dependency" must be a non-empty string/],
     [[{ dependency: 'x', errors: [Error, 'x'] }], /"outage\[0\].errors" takes error classes, item 1 is "x"/],
     [[{ dependency: 'x', errors: [BankDown], after: 1 }], /unknown option "outage\[0\].after"/],
     [[{ errors: [BankDown] }], /"outage\[0\].dependency" is missing; it must be the name of what may be down/],

@@ -196,7 +196,7 @@ describe('with a retry letter topic', () => {
   it.each([
     [{ type: 'exclusive' }, /"retryTopic" lets later messages pass/],
     [{ type: 'key-shared', ordering: 'key' }, /"retryTopic" lets later messages pass/],
-    [{ retryTopic: '' }, /"retryTopic" must be a text that is not empty/],
+    [{ retryTopic: '' }, /"retryTopic" must be a non-empty string/],
     [{ retryTopic: 'jobs' }, /its retry letter topic persistent:\/\/public\/default\/jobs is one of its own topics/],
     [{ retryTopic: 'x', deadLetterTopic: 'x' }, /is its retry letter topic too/],
   ] as const)('%j is refused at start', async (options, reason) => {

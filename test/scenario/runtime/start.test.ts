@@ -80,7 +80,7 @@ describe('what is wrong with the options', () => {
       'handler "d": "abandonAfterMs" says what follows a time limit; set "timeoutMs" too',
       'handler "d": "ordering: partition" cannot hold on a key-shared subscription, which spreads a partition over consumers; use type "failover"',
       'handler "e": "source" is missing; it must be a topic(), a list of them, a topic name or { pattern }',
-      'handler "e": "subscription" must be a text that is not empty, got ""',
+      'handler "e": "subscription" must be a non-empty string, got ""',
       'handler "f": its list of topics is empty; name at least one',
       'handler "g": topic name "a/b" is not valid: use "topic", "tenant/namespace/topic" or "persistent://tenant/namespace/topic"',
       'handler "h": its pattern must be like "orders-.*", "tenant/namespace/orders-.*" or "persistent://tenant/namespace/orders-.*", got "/a\\\\/b/"',
@@ -130,11 +130,11 @@ describe('what is wrong with the options', () => {
       'handler "d": unknown option "handler", did you mean "handle"?',
       'handler "e": "handle" must be a function, got "charge"',
       'a handler without a name: "source" is missing; it must be a topic(), a list of them, a topic name or { pattern }',
-      'a handler without a name: "name" is missing; it must be a text that is not empty',
+      'a handler without a name: "name" is missing; it must be a non-empty string',
       'a handler without a name: "handle" is missing; it must be a function',
       'a handler without a name: "subscription" is missing; it must be the subscription\'s name',
-      'a handler without a name: "subscription" must be a text that is not empty, got 5',
-      'a handler without a name: "name" must be a text that is not empty, got " "',
+      'a handler without a name: "subscription" must be a non-empty string, got 5',
+      'a handler without a name: "name" must be a non-empty string, got " "',
       'a handler without a name: its source must be a topic(), a list of them, a topic name or { pattern }, got 5',
     ]);
   });

@@ -91,7 +91,7 @@ describe('values from outside', () => {
     await expect(test.signal(Job, '1', 'other', 1)).rejects.toThrow(/accepts no signal "other"; it has more/);
     await expect(test.start('unknown', START)).rejects.toMatchObject({ code: 'WORKFLOW_NOT_FOUND' });
     await expect(test.query(Job, '1', 'q')).rejects.toMatchObject({ code: 'WORKFLOW_NOT_FOUND' });
-    expect(() => test.workflows.handle(Job, '')).toThrow(/"id" must be a text that is not empty/);
+    expect(() => test.workflows.handle(Job, '')).toThrow(/"id" must be a non-empty string/);
   });
 
   it.each([

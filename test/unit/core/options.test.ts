@@ -85,7 +85,7 @@ describe('values', () => {
     ['oneOf', '"type" must be one of a, b, got "c"', (check: OptionChecker) => check.oneOf('type', 'c', ['a', 'b'])],
     [
       'nonEmptyString',
-      '"x" must be a text that is not empty, got " "',
+      '"x" must be a non-empty string, got " "',
       (check: OptionChecker) => check.nonEmptyString('x', ' '),
     ],
     [

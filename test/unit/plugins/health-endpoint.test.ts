@@ -280,7 +280,7 @@ describe('options', () => {
     expect(problemsOf(() => healthEndpoint({ port: 70_000, host: '', metrics: 'x', hots: 1 } as never))).toEqual([
       'healthEndpoint: unknown option "hots", did you mean "host"?',
       'healthEndpoint: "port" must be a whole number from 0 to 65535, got 70000',
-      'healthEndpoint: "host" must be a text that is not empty, got ""',
+      'healthEndpoint: "host" must be a non-empty string, got ""',
       'healthEndpoint: "metrics" must be a function, got "x"',
     ]);
   });

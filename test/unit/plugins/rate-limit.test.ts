@@ -182,7 +182,7 @@ describe('options', () => {
       'rateLimit: "perSecond" must be a finite number above 0, got 0',
       'rateLimit: "burst" must be a finite number of 1 or more, got 0.5',
       'rateLimit: "by" must be one of runtime, handler, got "topic"',
-      'rateLimit: "name" must be a text that is not empty, got ""',
+      'rateLimit: "name" must be a non-empty string, got ""',
       'rateLimit: "handlers" must be a list of at least one handler name, got an array of 0',
     ]);
   });

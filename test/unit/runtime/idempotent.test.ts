@@ -191,7 +191,7 @@ describe('the options', () => {
           'idempotent: "store" must have the methods claim, renew, record, release (e.g. memoryIdempotencyStore()), got an object',
           'idempotent: "ttlMs" must be a duration of at least 1 ms (in milliseconds), got 0',
           'idempotent: "leaseMs" must be a duration of at least 100 ms (in milliseconds), got 5',
-          'idempotent: "scope" must be a text that is not empty, got ""',
+          'idempotent: "scope" must be a non-empty string, got ""',
         ],
       }) as Error,
     );

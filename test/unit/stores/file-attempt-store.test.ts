@@ -322,7 +322,7 @@ describe('its options', () => {
       expect.objectContaining({
         problems: [
           'fileAttemptStore: unknown option "pth", did you mean "path"?',
-          'fileAttemptStore: "path" must be a text that is not empty, got " "',
+          'fileAttemptStore: "path" must be a non-empty string, got " "',
           'fileAttemptStore: "maxRecords" must be a positive integer, got 0',
           'fileAttemptStore: "takeOverFromOtherHosts" must be true or false, got "yes"',
         ],

@@ -314,7 +314,7 @@ it('names every problem of its options at once', () => {
     expect.objectContaining({
       problems: [
         expect.stringContaining('unknown option "drivr", did you mean "driver"?'),
-        expect.stringContaining('"path" must be a text that is not empty'),
+        expect.stringContaining('"path" must be a non-empty string'),
         expect.stringContaining('"busyTimeoutMs"'),
         expect.stringContaining('needs either "path", a file, or "database"'),
         expect.stringContaining('"database" must be an open database'),

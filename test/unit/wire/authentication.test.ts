@@ -150,7 +150,7 @@ describe('options', () => {
     expect(thrownBy(() => basicAuthentication(wrong))).toMatchObject({
       problems: [
         'basicAuthentication: unknown option "passwort", did you mean "password"?',
-        'basicAuthentication: "password" must be a text that is not empty, or a function that gives one, got a number',
+        'basicAuthentication: "password" must be a non-empty string, or a function that gives one, got a number',
         'basicAuthentication: "username" must not have a ":"',
       ],
     });

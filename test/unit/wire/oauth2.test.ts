@@ -252,8 +252,8 @@ describe('options', () => {
     const wrong = { clientId: '', clientSecret: { secret: SECRET }, audience: 5, keyfile: SECRET, requestTimeoutMs: 0 };
     expect(problemsOf(wrong as unknown as OAuth2Options)).toEqual([
       'oauth2Authentication: unknown option "keyfile", did you mean "keyFile"?',
-      'oauth2Authentication: "clientId" must be a text that is not empty, given or in "keyFile", got an empty text',
-      'oauth2Authentication: "clientSecret" must be a text that is not empty, given or in "keyFile", got an object',
+      'oauth2Authentication: "clientId" must be a non-empty string, given or in "keyFile", got an empty text',
+      'oauth2Authentication: "clientSecret" must be a non-empty string, given or in "keyFile", got an object',
       issuer('must be like "https://issuer.example.com", got undefined'),
       expect.stringContaining('"audience" must be a text'),
       expect.stringContaining('"requestTimeoutMs" must be a duration of at least 1 ms'),
