@@ -89,7 +89,10 @@ const documented = Object.entries(SECTIONS).flatMap(([page, sections]) =>
     types.map((type) => ({ path: `docs/reference/${page}.md`, heading, type })),
   ),
 );
-const sources = filesUnder('src', 'decorators').filter(isTypeScript).map(textOf).map((text) => ({ text, declares: new Set(text.match(/(?<=^export (?:interface|class) )\w+/gm)) }));
+const sources = filesUnder('src', 'decorators')
+  .filter(isTypeScript)
+  .map(textOf)
+  .map((text) => ({ text, declares: new Set(text.match(/(?<=^export (?:interface|class) )\w+/gm)) }));
 
 /** The public instance members that an interface or class declares itself. */
 function membersOf(type: string): string[] {
