@@ -87,6 +87,8 @@ function causeOf(error: Error): unknown {
 /** NOT_ALLOWED covers two broker errors: AuthorizationError, and NotAllowedError for a delay above the topic's limit. */
 function exceedsMaxDelay(error: TransportError, message: EncodedMessage | undefined): boolean {
   return (
-    error.code === 'NOT_ALLOWED' && message?.deliverAtMs !== undefined && !error.message.includes('AuthorizationError')
+    error.code === 'NOT_ALLOWED' &&
+    message?.deliverAtMs !== undefined &&
+    /NotAllowedError|delivery delay/.test(error.message)
   );
 }
