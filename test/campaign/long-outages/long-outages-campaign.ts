@@ -98,8 +98,9 @@ class OutageRun {
   #checkReported(): void {
     for (const [worker, sinceMs] of this.#network.affectedSinceMs) {
       if (this.#clock.now() - sinceMs < REPORT_WITHIN_MS) continue;
-      if (!this.#warned.has(worker)) this.#violated(`worker ${worker} logged no warning`);
-      if (!this.#workers[worker]!.health().some(({ state }) => state === 'degraded'))
+      const owners = worker === 'any' ? [...this.#workers.keys()] : [worker];
+      if (!owners.some((owner) => this.#warned.has(owner))) this.#violated(`worker ${worker} logged no warning`);
+      if (!owners.flatMap((owner) => this.#workers[owner]!.health()).some(({ state }) => state === 'degraded'))
         this.#violated(`worker ${worker} is not degraded`);
     }
   }

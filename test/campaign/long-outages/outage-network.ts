@@ -19,7 +19,7 @@ const unauthorized = () => new TransportError('NOT_ALLOWED', 'no permission to p
 
 export class OutageNetwork {
   /** For each worker, when the current outage first affected one of its publishes. */
-  readonly affectedSinceMs = new Map<number, number>();
+  readonly affectedSinceMs = new Map<number | 'any', number>();
   readonly #clock: Clock;
   readonly #queued = new Set<() => void>();
   #outage: { kind: OutageKind; topics: RegExp } | undefined;
@@ -70,7 +70,9 @@ export class OutageNetwork {
     if (this.#outage?.topics.test(topic) !== true) return undefined;
     // A rejected retry letter stops nothing: the worker falls back to a delayed nack.
     const stalls = this.#outage.kind !== 'unauthorized' || !topic.endsWith('-RETRY');
-    if (stalls && !this.affectedSinceMs.has(worker)) this.affectedSinceMs.set(worker, this.#clock.now());
+    // A workflow's outgoing message moves to another worker when its lease expires.
+    const owner = topic.endsWith('/workflow-out') ? 'any' : worker;
+    if (stalls && !this.affectedSinceMs.has(owner)) this.affectedSinceMs.set(owner, this.#clock.now());
     return this.#outage.kind;
   }
 
