@@ -14,6 +14,7 @@ const written = new Map<string, number>();
 let isBusy = true;
 let atOnce = 0;
 let most = 0;
+const waiting: (() => void)[] = [];
 
 const { statement, closing } = monthClosing({
   lock: async (month) => void log.push(`${month} is locked`),
@@ -26,7 +27,11 @@ const { statement, closing } = monthClosing({
     if (account === BROKEN) return poison('it does not add up');
     atOnce += 1;
     most = Math.max(most, atOnce);
-    await new Promise((resolve) => setTimeout(resolve, 100));
+    // The first accounts stay busy until six overlap, so the output is the same on a slow machine.
+    await new Promise<void>((resolve) => {
+      waiting.push(resolve);
+      if (most > 5) for (const proceed of waiting.splice(0)) proceed();
+    });
     atOnce -= 1;
     return Number(account.slice(4)) * 10;
   },

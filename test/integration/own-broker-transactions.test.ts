@@ -214,13 +214,13 @@ describe('transactions', PATIENT, () => {
     const ended = { code: 'TRANSACTION_ENDED' };
     await expect(raw.coordinators.commit(one.id)).rejects.toMatchObject(ended);
     await raw.coordinators.commit(long.id);
-    const metadata = `/transactions/transactionMetadata/${short.id.mostBits}/${short.id.leastBits}`;
-    const isKnown = () =>
-      broker.admin.call('GET', metadata).then(
+    // Adding a topic succeeds for as long as the transaction is open.
+    const isOpen = () =>
+      raw.coordinators.addPartition(short.id, publisher.topic).then(
         () => true,
         () => false,
       );
-    expect(await eventually(isKnown, (known) => !known)).toBe(false);
+    expect(await eventually(isOpen, (open) => !open)).toBe(false);
     await expect(raw.coordinators.commit(short.id)).rejects.toMatchObject(ended);
     await Promise.all([short, long].map((each) => each.close()));
   });

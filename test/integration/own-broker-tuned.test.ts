@@ -40,13 +40,6 @@ describe('with batch index acknowledgement', PATIENT, () => {
     expect(await runExactlyOnce(plan, broker, java, totals)).toEqual([]);
     expect(totals.kills).toBe(3);
   });
-
-  test.concurrent.for([1, 2, 3, 4])(
-    'the embedded broker gives the same results for seed %i',
-    async (seed, { broker }) => {
-      expect(await differenceOf(programFrom(seed), new SharedPulsar(broker), 20_000)).toBeUndefined();
-    },
-  );
 });
 
 describe.concurrent('conformance with batch index acknowledgement and strict delays', PATIENT, () => {
@@ -57,4 +50,12 @@ describe.concurrent('conformance with batch index acknowledgement and strict del
       runOnRealBroker(conformanceCase, wireHarness(new SharedPulsar(broker), java), skip),
     );
   }
+});
+
+test('the embedded broker gives the same results with batch index acknowledgement', PATIENT, async ({ broker }) => {
+  // With transactions on, Pulsar 4.0.7 still withholds the acknowledged messages of a batch after a seek.
+  await broker.restart({ transactions: false });
+  const differences = [1, 2, 3, 4].map((seed) => differenceOf(programFrom(seed), new SharedPulsar(broker), 30_000));
+
+  expect((await Promise.all(differences)).filter((found) => found !== undefined)).toEqual([]);
 });

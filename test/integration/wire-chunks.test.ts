@@ -25,6 +25,8 @@ afterEach(async () => {
 describe('a message in three chunks', () => {
   test('is asked for again as one, comes again after an unload, and is sought as one', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
+    // Keeps the acknowledged messages for the seek.
+    await pulsar.admin.createSubscription(topic, 'keep');
     const consumer = await subscribeChunked(pulsar, topic, { prefetch: 1 });
     const payload = largeText(5_000);
     const id = await publishChunked(pulsar, topic, payload, SMALL_CHUNKS);

@@ -91,6 +91,8 @@ test('publishing to a terminated topic fails for good', async ({ pulsar }) => {
 
 test('10,000 messages while their topic is unloaded 20 times: each is stored, in order', async ({ pulsar, java }) => {
   const topic = pulsar.newTopic();
+  // Without a subscription, the broker trims the ledgers that an unload closes.
+  await pulsar.admin.createSubscription(topic, 'keep');
   const publisher = await clientOf(pulsar).publisher(topic, { batching: { maxMessages: 50 } });
   const receipts: Promise<MessageId>[] = [];
 

@@ -87,6 +87,8 @@ describe('a reader begins', () => {
 
 test('a reader goes on behind the last message it gave out when its topic is unloaded', async ({ pulsar }) => {
   const topic = pulsar.newTopic();
+  // A reader retains nothing, and the broker trims the ledger that an unload closes.
+  await pulsar.admin.createSubscription(topic, 'keep');
   await produce(pulsar, topic, names(20), 4);
   const reader = await readerOf(pulsar, { topic, start: 'earliest' });
   const read: string[] = [];

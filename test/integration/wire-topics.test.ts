@@ -14,6 +14,12 @@ function clientOf({ serviceUrl }: SharedPulsar): WireClient {
 async function newNamespace({ admin }: SharedPulsar): Promise<string> {
   const namespace = `public/topics-${randomUUID().slice(0, 8)}`;
   await admin.createNamespace(namespace);
+  // By default, the broker deletes a topic that has had no subscription or producer for a minute.
+  await admin.call('POST', `/namespaces/${namespace}/inactiveTopicPolicies`, {
+    inactiveTopicDeleteMode: 'delete_when_no_subscriptions',
+    maxInactiveDurationSeconds: 3_600,
+    deleteWhileInactive: false,
+  });
   return namespace;
 }
 
@@ -46,7 +52,7 @@ test('a pattern reads 1,000 topics, and 50 that are made while it does', async (
   const old = topics('orders', 1_000).filter((_, index) => index % 50 === 0);
   await publishToEach(publishing, old, 'old');
 
-  const received = await receive(consumer, 70, 20_000);
+  const received = await receive(consumer, 70);
   await consumer.acknowledge(received.map(({ id }) => id));
   expect(received.map(({ id }) => id.topic).sort()).toEqual([...late, ...old].sort());
   await pulsar.admin.deleteTopic(late[7]!);

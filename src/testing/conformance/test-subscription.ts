@@ -124,12 +124,19 @@ export async function takeFromAny(
   };
   if (count === 0) end.abort();
   const taking = Promise.all(subscriptions.map((subscription, i) => takeAll(subscription, taken[i] ?? [])));
-  const came = await world.comes(taking, PATIENCE_MS);
+  // Keeps waiting while messages arrive: a busy broker is slow, but not stalled.
+  let came = false;
+  for (let before = -1; !came && total() > before;) {
+    before = total();
+    came = await world.comes(taking, PATIENCE_MS);
+  }
   end.abort();
   await taking;
   if (came && total() === count) return taken;
   const got = taken.map((messages) => `[${textsOf(messages).slice(0, 20).join(', ')}]`).join(' and ');
-  throw new ConformanceFailure(`expected ${count} messages, got ${total()} within ${PATIENCE_MS} ms: ${got}`);
+  throw new ConformanceFailure(
+    `expected ${count} messages, got ${total()} and then none for ${PATIENCE_MS} ms: ${got}`,
+  );
 }
 
 function idsOf(messages: readonly (ReceivedMessage | undefined)[]): MessageId[] {

@@ -177,7 +177,11 @@ const ends: readonly ConformanceCase[] = [
     async run(world) {
       const topic = await world.newTopic();
       const subscription = await world.subscribe(topic);
-      const transaction = await world.begin({ timeoutMs: 1_500 });
+      // The first transaction on a topic is slow, and the publish below has to be stored before the timeout.
+      const first = await world.begin();
+      await world.publishIn(first, topic, 'aborted');
+      await world.abort(first);
+      const transaction = await world.begin({ timeoutMs: 5_000 });
       await world.publishIn(transaction, topic, 'never');
       await world.publish(topic, 'behind');
       await subscription.expectTexts('behind');
