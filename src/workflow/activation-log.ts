@@ -1,4 +1,4 @@
-// What one activation writes into the log, for people.
+// Log lines written by an activation.
 import type { JournalEntry } from '../core/workflow-journal.js';
 import type { LogFields, Logger } from '../ports/logger.js';
 import type { InboxEvent, WorkflowKey } from '../ports/workflow-store.js';
@@ -14,27 +14,34 @@ export class ActivationLog {
     this.#logger = logger;
   }
 
-  /** An attempt of a step failed, or the step did. @param entry that it leaves; of others nothing is said */
+  /** Logs a failed attempt or step. Ignores other journal entries. */
   stepEnded(command: Command, entry: JournalEntry): void {
     if (entry.kind !== 'failed' && entry.kind !== 'attempt-failed' && entry.kind !== 'stuck') return;
     const level = entry.kind === 'attempt-failed' ? 'warn' : 'error';
-    const what = entry.kind === 'stuck' ? 'workflow is stuck: a compensation gave up' : 'workflow step failed';
+    const what =
+      entry.kind === 'stuck'
+        ? 'workflow is stuck: a compensation failed permanently; fix the cause, then call resume()'
+        : 'workflow step failed';
     const { at, attempts: attempt } = command;
     this.#write(level, what, { step: commandText(command), at, attempt, reason: entry.error.message });
   }
 
-  leftAlone(command: Command): void {
+  backingOff(command: Command): void {
     const { attempts, nextMs: untilMs } = command;
-    const what = 'workflow waits: attempts of a step left nothing behind, one after the other';
+    const what = 'workflow is backing off: a step was interrupted repeatedly and may be crashing its workers';
     this.#write('warn', what, { step: commandText(command), attempts, untilMs });
   }
 
   blocked(problem: Error): void {
-    this.#write('error', 'workflow is blocked: its code does not fit its journal', { error: problem });
+    this.#write(
+      'error',
+      'workflow is blocked: its code is invalid or does not match its history; deploy corrected code',
+      { error: problem },
+    );
   }
 
-  putOff(version: number): void {
-    this.#write('warn', 'workflow is put off: no definition of its version is here', { version });
+  postponed(version: number): void {
+    this.#write('warn', 'workflow postponed: its version is not registered on this worker', { version });
   }
 
   dropped({ name, eventId }: InboxEvent, reason: string): void {

@@ -1,5 +1,5 @@
-// What one activation tells those who listen and those who observe: of what it does while it does it, and of what has happened
-// once that is written down. Where nobody wants to know, nothing is made.
+// Reports an activation to listeners and telemetry. Spans are reported live; progress events wait until they are
+// persisted. No events are allocated if nobody is listening.
 import type { JournalEntry } from '../core/workflow-journal.js';
 import type { MessageProperties } from '../core/properties.js';
 import type { WorkflowProgress } from '../ports/workflow-progress.js';
@@ -12,12 +12,12 @@ import { progressOf } from './progress.js';
 
 type Parts = Pick<ActivationParts, 'clock' | 'feed' | 'telemetry'>;
 
-export class ActivationNews {
+export class ActivationReporter {
   readonly #parts: Parts;
   #record: WorkflowRecord | undefined;
   #observer: ActivationObserver | undefined;
-  /** What is not written down yet. */
-  #noted: WorkflowProgress[] = [];
+  /** Progress that is not persisted yet. */
+  #unpersisted: WorkflowProgress[] = [];
   readonly #steps = new Map<Command, StepObserver>();
   #end: ActivationEnd = { status: 'lost' };
 
@@ -30,21 +30,21 @@ export class ActivationNews {
     const { name: workflow, id, run, version, context = {} } = record;
     const causes = inbox.map((event) => event.context).filter((cause) => cause !== undefined);
     this.#observer = this.#parts.telemetry.startActivation({ workflow, id, run, version, context, causes });
-    if (this.#parts.feed.isHeard) this.#parts.feed.tell({ ...this.#about(record), kind: 'activated' });
+    if (this.#parts.feed.hasListeners) this.#parts.feed.tell({ ...this.#about(record), kind: 'activated' });
   }
 
-  /** @param command of the entry, as it stands before the entry */
+  /** @param command the entry's command, before the entry is applied */
   note(entry: JournalEntry, command: Command | undefined): void {
-    if (!this.#parts.feed.isHeard || this.#record === undefined) return;
+    if (!this.#parts.feed.hasListeners || this.#record === undefined) return;
     const progress = progressOf(this.#record, entry, command);
-    if (progress !== undefined) this.#noted.push(progress);
+    if (progress !== undefined) this.#unpersisted.push(progress);
   }
 
-  /** @param wakeMs where it let go of the workflow */
+  /** @param wakeMs the next wake time, if the write released the lease */
   written(change: WorkflowChange, released: boolean, wakeMs: number | undefined): void {
     if (released) this.#end = { status: change.status, ...('error' in change && { error: change.error }) };
-    for (const progress of this.#noted.splice(0)) this.#parts.feed.tell(progress);
-    if (!released || !this.#parts.feed.isHeard || this.#record === undefined) return;
+    for (const progress of this.#unpersisted.splice(0)) this.#parts.feed.tell(progress);
+    if (!released || !this.#parts.feed.hasListeners || this.#record === undefined) return;
     const about = this.#about(this.#record);
     if (change.status === 'continued') this.#parts.feed.tell({ ...about, kind: 'continued' });
     else if (change.status === 'blocked' && change.error !== undefined)
@@ -58,12 +58,12 @@ export class ActivationNews {
       });
   }
 
-  /** `properties` of a message, with what it is to carry. */
+  /** Adds the trace context to message properties. */
   carried(properties: MessageProperties): MessageProperties {
     return this.#observer?.propertiesOf(properties) ?? properties;
   }
 
-  /** `work`, as a part of what observes this attempt. */
+  /** Wraps `work` so that it runs inside the attempt's observer. */
   observed(command: Command, work: (context: StepContext) => unknown): (context: StepContext) => unknown {
     if (this.#observer === undefined) return work;
     const { name, attempts: attempt } = command;
@@ -74,7 +74,7 @@ export class ActivationNews {
     return (context) => step.within(() => work(context));
   }
 
-  /** @param entry that the attempt leaves; none where it was cut short */
+  /** @param entry the attempt's journal entry, or undefined if it was interrupted */
   stepEnded(command: Command, entry: JournalEntry | undefined): void {
     const step = this.#steps.get(command);
     if (step === undefined) return;
@@ -82,7 +82,7 @@ export class ActivationNews {
     step.ended(stepEnd(entry));
   }
 
-  /** Nothing more is done here. */
+  /** Ends all open observers. */
   over(): void {
     for (const step of this.#steps.values()) step.ended({ outcome: 'cut' });
     this.#steps.clear();

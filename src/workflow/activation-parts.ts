@@ -1,4 +1,4 @@
-// What activations share: the store, the clock, the definitions, and the ways out.
+// Dependencies shared by all activations.
 import type { Clock } from '../ports/clock.js';
 import type { Logger } from '../ports/logger.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../ports/workflow-store.js';
@@ -11,14 +11,14 @@ import type { ProgressFeed } from './progress-feed.js';
 import type { WorkflowTelemetry } from './workflow-telemetry.js';
 
 export interface ActivationParts {
-  /** A call to the store, with a time limit. */
+  /** Calls the store with a timeout. */
   store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
   /** Like `store`, for calls that progress does not depend on: a failure is not reported as a stall. */
   storeOnce<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly random: () => number;
-  /** For the lease: this process. */
+  /** Identifies this worker as the lease owner. */
   readonly owner: string;
   readonly leaseMs: number;
   readonly heartbeatMs: number;
@@ -26,15 +26,15 @@ export interface ActivationParts {
   readonly feed: ProgressFeed;
   readonly telemetry: WorkflowTelemetry;
   readonly outgoing: OutgoingRowsOptions;
-  /** Resolves when all promises that can settle have done so. */
+  /** Resolves once the microtask queue is empty. */
   turn(): Promise<void>;
   workflowFor(record: Pick<WorkflowRecord, 'name' | 'version'>): PlannedWorkflow | undefined;
-  /** What a new run begins with. */
+  /** Returns the highest registered version, which new runs use. */
   newest(name: string): PlannedWorkflow | undefined;
   newSeed(): string;
-  /** Another work for a step, in tests. */
+  /** Returns the test stub for a step, if any. */
   workFor(workflow: WorkflowKey, command: Command): ((context: StepContext) => unknown) | undefined;
-  /** A workflow of that name is started as a child. */
+  /** Called when a child workflow is started. */
   onChild(name: string): void;
   onOutgoing(): void;
   onEnded(key: WorkflowKey): void;

@@ -1,11 +1,11 @@
-// One stretch of work on one workflow, under its lease: replays it, takes what has happened to it, runs its steps, and writes
-// down all of that before anything depends on it. It ends when there is nothing to do but wait.
+// An activation runs one workflow under its lease until it can only wait. It replays the journal, consumes events and
+// runs steps. Each change is persisted before anything depends on it.
 import { minutes } from '../core/options.js';
 import type { JournalEntry, WorkflowWait } from '../core/workflow-journal.js';
 import type { AcquiredWorkflow, WorkflowChange, WorkflowKey, WriteAnswer } from '../ports/workflow-store.js';
 import { isStill } from '../ports/workflow-state.js';
 import { ActivationLog } from './activation-log.js';
-import { ActivationNews } from './activation-news.js';
+import { ActivationReporter } from './activation-news.js';
 import type { ActivationParts } from './activation-parts.js';
 import { Batch } from './batch.js';
 import type { Command } from './command.js';
@@ -14,7 +14,7 @@ import { Execution } from './execution.js';
 import { Inbox } from './inbox.js';
 import { Lease } from './lease.js';
 import { OutgoingRows } from './outgoing-rows.js';
-import { dueEntry, lostStep, newEntries, waitsOf, wakeMsOf } from './new-commands.js';
+import { dueEntry, stepInBackoff, newEntries, waitsOf, wakeMsOf } from './new-commands.js';
 import type { AttemptEnd, StepFacts } from './step-end.js';
 import { entryOf } from './step-end.js';
 import { StepRun } from './step-run.js';
@@ -24,18 +24,18 @@ import { idempotencyKeyOf } from './workflow-ids.js';
 import { WorkflowError, keyOf, workflowCancelled } from './workflow-errors.js';
 import { journalError } from '../core/workflow-journal.js';
 
-/** A definition of its version may come with a deploy, or be here in another process. */
-const PUT_OFF_MS = minutes(1);
-/** A correction comes with a deploy, which tries all blocked ones at its start: this is for several deploys at once. */
+/** Retry delay for an unregistered version. Another worker or a later deploy may have it. */
+const POSTPONE_MS = minutes(1);
+/** Retry delay for blocked workflows. Workers also retry them at startup; this covers overlapping deploys. */
 const BLOCKED_MS = minutes(10);
-/** So that a method that never waits still gets its work written down. */
+/** Forces a write even if the workflow method never waits. */
 const MAX_BATCH = 100;
 
 export class Activation {
   readonly key: WorkflowKey;
   readonly #parts: ActivationParts;
   readonly #lease: Lease;
-  readonly #news: ActivationNews;
+  readonly #reporter: ActivationReporter;
   readonly #log: ActivationLog;
   readonly #rows: OutgoingRows;
   readonly #batch = new Batch();
@@ -44,7 +44,7 @@ export class Activation {
   #execution!: Execution;
   #inbox!: Inbox;
   #draining = false;
-  #wasTaken = false;
+  #wasAcquired = false;
   #isAwake = false;
   #wakeUp: (() => void) | undefined;
 
@@ -52,21 +52,21 @@ export class Activation {
     this.key = key;
     this.#parts = parts;
     this.#lease = new Lease(key, parts, () => this.wake());
-    this.#news = new ActivationNews(parts);
+    this.#reporter = new ActivationReporter(parts);
     this.#log = new ActivationLog(key, parts.logger);
-    this.#rows = new OutgoingRows(parts.outgoing, (properties) => this.#news.carried(properties));
+    this.#rows = new OutgoingRows(parts.outgoing, (properties) => this.#reporter.carried(properties));
   }
 
   /**
-   * @returns when it is to be looked at again, undefined when only an event can do that, or another process has it.
-   * @throws what the store threw, WORKFLOW_LEASE_LOST included: then another activation finds what is left.
+   * @returns the next wake time, or undefined if only an event can wake the workflow or another worker holds it
+   * @throws store errors, including WORKFLOW_LEASE_LOST; a later activation resumes the work
    */
   async run(): Promise<number | undefined> {
     const kept = this.#parts.kept.take(this.key);
     const acquired = await this.#lease.acquire(kept?.known);
     if (acquired === undefined) return undefined;
-    this.#wasTaken = true;
-    this.#news.begin(acquired);
+    this.#wasAcquired = true;
+    this.#reporter.begin(acquired);
     try {
       const { writeVersion, record } = acquired;
       return await this.#work(
@@ -75,63 +75,63 @@ export class Activation {
       );
     } finally {
       this.#lease.end();
-      const message = `workflow ${keyOf(this.key)}: this process works on it no longer`;
+      const message = `workflow ${keyOf(this.key)}: this worker no longer holds its lease`;
       if (this.#running.size > 0) this.#abortSteps(new WorkflowError('WORKFLOW_LEASE_LOST', message));
-      this.#news.over();
+      this.#reporter.over();
     }
   }
 
-  /** Something has happened: look. */
+  /** Makes the activation check for new events and results. */
   wake(): void {
     this.#isAwake = true;
     this.#wakeUp?.();
   }
 
-  /** It had the lease. */
-  get wasTaken(): boolean {
-    return this.#wasTaken;
+  /** Whether the lease was acquired. */
+  get wasAcquired(): boolean {
+    return this.#wasAcquired;
   }
 
-  /** Something has happened that it has not looked at. */
+  /** Whether a wake-up is still unprocessed. */
   get wasWoken(): boolean {
     return this.#isAwake;
   }
 
-  /** Starts nothing new; ends when what runs has ended. */
+  /** Starts no new steps, and ends once running steps finish. */
   drain(): void {
     this.#draining = true;
     this.wake();
   }
 
-  /** What runs is told to end; without a result it is in doubt. */
+  /** Aborts running steps. A step that returns no result stays in doubt. */
   interrupt(reason: Error): void {
     this.#abortSteps(reason);
   }
 
-  /** Another one will find it when its lease is over. */
+  /** Stops without writing. Another worker takes over when the lease expires. */
   abandon(): void {
     this.#lease.lose();
   }
 
-  /** @param kept where nobody has written since: it need not be replayed */
+  /** @param kept a cached execution that is still current and needs no replay */
   async #work(acquired: AcquiredWorkflow, kept: Execution | undefined): Promise<number | undefined> {
     const { record, journal } = acquired;
     this.#inbox = new Inbox(acquired.inbox);
     const workflow = this.#parts.workflowFor(record);
     if (this.#inbox.has('terminate')) return this.#terminate();
-    if (workflow === undefined) return this.#putOff(record.version);
+    if (workflow === undefined) return this.#postpone(record.version);
     this.#execution = kept ?? new Execution(workflow, record, () => this.#parts.turn());
     if (kept === undefined) {
       await this.#execution.replay(journal);
-      await this.#follow([]);
+      await this.#applyEntries([]);
     }
-    return this.#goOn();
+    return this.#runUntilIdle();
   }
 
-  async #goOn(): Promise<number | undefined> {
+  async #runUntilIdle(): Promise<number | undefined> {
     if (this.#inbox.has('terminate')) return this.#terminate();
-    const lost = lostStep(this.#execution, this.#parts.clock.now());
-    if (lost !== undefined && this.#execution.problem === undefined) return this.#leaveAlone(lost);
+    const lost = stepInBackoff(this.#execution, this.#parts.clock.now());
+    if (lost !== undefined && this.#execution.problem === undefined) return this.#backOffAfterCrash(lost);
     await this.#startSteps(({ inDoubt }) => inDoubt);
     for (;;) {
       await this.#advance();
@@ -145,8 +145,8 @@ export class Activation {
       }
       await this.#startSteps(() => true);
       if (this.#inbox.has('terminate')) continue;
-      if (this.#running.size > 0) await this.#nap();
-      // A step whose work could not be sent has ended without running.
+      if (this.#running.size > 0) await this.#waitForWork();
+      // A remote step that could not be sent may have ended the workflow without running.
       else if (!this.#execution.isOver) {
         const released = await this.#release();
         if (released !== undefined) return released.wakeMs;
@@ -155,7 +155,7 @@ export class Activation {
     }
   }
 
-  /** All that needs no waiting, one thing after the other. */
+  /** Processes finished attempts, events and due timers, one at a time. */
   async #advance(): Promise<void> {
     for (;;) {
       this.#lease.check();
@@ -170,7 +170,7 @@ export class Activation {
     }
   }
 
-  /** Nothing of what may still come in counts. */
+  /** Whether further events can no longer affect the execution. */
   get #isAtEnd(): boolean {
     const { problem, ending } = this.#execution;
     return problem !== undefined || ending !== undefined || this.#inbox.has('terminate');
@@ -180,7 +180,7 @@ export class Activation {
     const { command } = run;
     this.#running.delete(command);
     const entry = entryOf(command, end, this.#facts);
-    this.#news.stepEnded(command, entry);
+    this.#reporter.stepEnded(command, entry);
     if (entry !== undefined) await this.#record(entry);
   }
 
@@ -188,7 +188,7 @@ export class Activation {
     return { nowMs: this.#parts.clock.now(), random: this.#parts.random };
   }
 
-  /** @returns false when there is none that can be taken now */
+  /** @returns false if no event can be consumed now */
   async #takeEvent(): Promise<boolean> {
     const taken = await this.#inbox.next(this.#execution, this.#facts);
     if (taken === undefined) return false;
@@ -202,20 +202,20 @@ export class Activation {
 
   async #record(entry: JournalEntry): Promise<void> {
     this.#add(entry);
-    // From what has happened nothing follows any more where it is to be ended.
-    if (!this.#inbox.has('terminate')) await this.#follow([entry]);
+    // Do not advance a workflow that is about to be terminated.
+    if (!this.#inbox.has('terminate')) await this.#applyEntries([entry]);
   }
 
-  /** The method goes on over `entries`, and over all that follows from them without waiting, which it may do for ever. */
-  async #follow(entries: readonly JournalEntry[]): Promise<void> {
+  /** Applies `entries` and every entry that follows from them without waiting. The method may loop forever. */
+  async #applyEntries(entries: readonly JournalEntry[]): Promise<void> {
     const left = [...entries];
     do {
       this.#lease.check();
-      // A code that stands still has no part in what its steps still bring.
+      // The workflow is blocked: record step results, but do not apply them.
       if (this.#execution.problem !== undefined) return;
       const entry = left.shift();
       if (entry !== undefined) await this.#execution.apply(entry);
-      left.push(...(await this.#asked()));
+      left.push(...(await this.#recordNewCommands()));
       if (this.#batch.entries.length < MAX_BATCH) continue;
       await this.#write({ status: 'running', waits: this.#waits() });
       await this.#fetch();
@@ -223,8 +223,8 @@ export class Activation {
     } while (left.length > 0);
   }
 
-  /** Takes what the method has asked for. @returns what is done by being written down, with it */
-  async #asked(): Promise<readonly JournalEntry[]> {
+  /** Records new commands. @returns the results of commands that settle as soon as they are recorded */
+  async #recordNewCommands(): Promise<readonly JournalEntry[]> {
     if (this.#execution.problem !== undefined) return [];
     const asked = await newEntries(this.#execution, this.#rows, this.#parts);
     this.#batch.outgoing.push(...asked.outgoing);
@@ -238,7 +238,7 @@ export class Activation {
 
   #add(entry: JournalEntry): void {
     const command = 'at' in entry ? this.#execution.commands[entry.at] : undefined;
-    this.#news.note(entry, command);
+    this.#reporter.note(entry, command);
     if (command?.step !== undefined) this.#log.stepEnded(command, entry);
     this.#batch.entries.push(entry);
   }
@@ -262,7 +262,7 @@ export class Activation {
         await this.#record({ kind: 'attempt', at, attempt: attempts + 1, atMs: nowMs });
       else await this.#sendAttempt(command, step.remote);
     }
-    // Written down before it runs: otherwise nobody would know that it may have.
+    // Persist the attempt first, so that recovery knows that the step may have run.
     await this.#write({ status: 'running', waits: this.#waits(starting) });
     for (const command of starting) if (command.inDoubt && !command.isSent) this.#start(command);
   }
@@ -283,14 +283,14 @@ export class Activation {
     this.#running.set(command, run);
     const own = command.step?.run ?? (() => undefined);
     const key = idempotencyKeyOf(this.#execution, command.at);
-    run.start(this.#news.observed(command, this.#parts.workFor(record, command) ?? own), key);
+    run.start(this.#reporter.observed(command, this.#parts.workFor(record, command) ?? own), key);
   }
 
   async #release(): Promise<{ readonly wakeMs: number | undefined } | undefined> {
     const nowMs = this.#parts.clock.now();
     const isStuck = this.#execution.open.some(({ stuck }) => stuck);
     const wakeMs = wakeMsOf(this.#execution);
-    // Time has gone on: what is due is done here, unless somebody else is to do it.
+    // More work became due in the meantime. Keep the lease unless the worker is shutting down.
     if (!this.#draining && wakeMs !== undefined && wakeMs <= nowMs) return undefined;
     const error = this.#execution.open.find(({ stuck }) => stuck)?.stuckBy;
     const change: WorkflowChange = { status: isStuck ? 'stuck' : 'running', waits: this.#waits(), error };
@@ -303,11 +303,11 @@ export class Activation {
   #block(problem: Error): Promise<number | undefined> {
     this.#log.blocked(problem);
     const change = { status: 'blocked', waits: [], error: journalError(problem) } as const;
-    return this.#leave(change, this.#parts.clock.now() + BLOCKED_MS);
+    return this.#park(change, this.#parts.clock.now() + BLOCKED_MS);
   }
 
-  /** It cannot go on here, whatever comes in, unless it is to be ended. */
-  async #leave(change: WorkflowChange, wakeMs: number): Promise<number | undefined> {
+  /** Releases a workflow that cannot run on this worker. Only a terminate event is still processed. */
+  async #park(change: WorkflowChange, wakeMs: number): Promise<number | undefined> {
     for (;;) {
       const { released } = await this.#write(change, { seen: this.#inbox.seen, wakeMs });
       if (released) return wakeMs;
@@ -320,20 +320,20 @@ export class Activation {
     return this.#inbox.fetch((afterSeq) => this.#lease.inbox(afterSeq));
   }
 
-  #putOff(version: number): Promise<number | undefined> {
-    this.#log.putOff(version);
+  #postpone(version: number): Promise<number | undefined> {
+    this.#log.postponed(version);
     const change = { status: 'running', waits: this.#lease.record.waits } as const;
-    return this.#leave(change, this.#parts.clock.now() + PUT_OFF_MS);
+    return this.#park(change, this.#parts.clock.now() + POSTPONE_MS);
   }
 
-  /** It may be what ends its processes, and others are at work in this one. */
-  #leaveAlone(command: Command): Promise<number | undefined> {
+  /** This step may have crashed earlier workers. Delay it to protect other workflows. */
+  #backOffAfterCrash(command: Command): Promise<number | undefined> {
     const { name, nextMs } = command;
-    // Once, however much happens to it meanwhile: it is the first of the waits then.
+    // Log once per backoff: a step that was already logged is first in `waits`.
     const [known] = this.#lease.record.waits;
-    if (known?.name !== name || known.untilMs !== nextMs) this.#log.leftAlone(command);
+    if (known?.name !== name || known.untilMs !== nextMs) this.#log.backingOff(command);
     const others = this.#execution.open.filter((each) => each !== command);
-    return this.#leave({ status: 'running', waits: this.#waits([], [command, ...others]) }, nextMs);
+    return this.#park({ status: 'running', waits: this.#waits([], [command, ...others]) }, nextMs);
   }
 
   #terminate(): Promise<number | undefined> {
@@ -352,7 +352,7 @@ export class Activation {
     this.#batch.outgoing.push(...outgoing);
     const isContinued = change.status === 'continued';
     const wakeMs = isContinued ? this.#parts.clock.now() : undefined;
-    // What has come in meanwhile is for the next run, which begins at once.
+    // Unseen events stay in the inbox for the next run, which starts immediately.
     await this.#write(change, { seen: Number.MAX_SAFE_INTEGER, wakeMs });
     if (!isContinued) this.#parts.onEnded(this.key);
     return wakeMs;
@@ -366,16 +366,16 @@ export class Activation {
     const released = release === undefined ? {} : { release };
     try {
       const answer = await this.#lease.write({ ...this.#batch.take(), change, ...released });
-      this.#news.written(change, answer.released, release?.wakeMs);
+      this.#reporter.written(change, answer.released, release?.wakeMs);
       return answer;
     } finally {
-      // Also where nobody knows whether it was written: it may have been.
+      // Wake the relay even after an error, because the write may have succeeded.
       if (sends) this.#parts.onOutgoing();
     }
   }
 
-  /** Until something happens, or the next wait is over. */
-  async #nap(): Promise<void> {
+  /** Waits for a wake-up or the next due time. */
+  async #waitForWork(): Promise<void> {
     if (!this.#batch.isEmpty) await this.#write({ status: 'running', waits: this.#waits() });
     const wakeMs = wakeMsOf(this.#execution, (command) => !this.#running.has(command));
     const delayMs = (wakeMs ?? Infinity) - this.#parts.clock.now();
@@ -388,7 +388,7 @@ export class Activation {
     this.#lease.check();
   }
 
-  /** @param starting steps that run as soon as this is written down */
+  /** @param starting steps that start as soon as this write completes */
   #waits(starting: readonly Command[] = [], open = this.#execution.open): readonly WorkflowWait[] {
     return waitsOf(open, (command) => this.#running.has(command) || starting.includes(command));
   }

@@ -1,5 +1,5 @@
-// Which workflows are worked on now: what has become due or had something happen to it, a bounded number at a time. What is due
-// is found by a scan; what becomes due before the next one has a timer of its own.
+// Schedules activations, with bounded concurrency, for workflows that are due or have new events. A periodic scan finds
+// due workflows. Those that become due before the next scan get a timer.
 import { PulseworkError, toError } from '../core/errors.js';
 import { hours, seconds } from '../core/options.js';
 import type { Timer } from '../ports/clock.js';
@@ -8,14 +8,14 @@ import { Activation } from './activation.js';
 import type { ActivationParts } from './activation-parts.js';
 import { keyText } from './workflow-ids.js';
 
-/** Of one scan: more are found by the next one, which follows at once. */
+/** Maximum workflows per scan. A full page brings the next scan forward. */
 const SCAN_LIMIT = 1_000;
 const PURGE_LIMIT = 1_000;
-/** Between two scans, when there is more than one of them finds. */
+/** Minimum delay between scans after a full page. */
 const MIN_SCAN_MS = 100;
-/** After what failed: a store that is down is asked again so often. */
+/** Delay after a failed scan. */
 const RETRY_MS = seconds(5);
-/** Ended workflows may stay so much longer than was asked for. */
+/** Finished workflows may outlive `retentionMs` by this much. */
 const PURGE_INTERVAL_MS = hours(1);
 
 export interface ActivationsOptions {
@@ -31,7 +31,7 @@ export interface ActivationsOptions {
 export class Activations {
   readonly #options: ActivationsOptions;
   readonly #active = new Map<string, Activation>();
-  /** In the order in which they came. */
+  /** In arrival order. */
   readonly #queue = new Map<string, WorkflowKey>();
   readonly #timers = new Map<string, { readonly wakeMs: number; readonly timer: Timer }>();
   #scan: Timer | undefined;
@@ -47,7 +47,7 @@ export class Activations {
     void this.#scanNow();
   }
 
-  /** Something has happened to it, or it is due. */
+  /** Activates a workflow that is due or has a new event. */
   wake(key: WorkflowKey): void {
     const text = keyText(key);
     if (!this.#isOpen) return;
@@ -57,7 +57,7 @@ export class Activations {
     this.#fill();
   }
 
-  /** Takes nothing new; resolves when what runs has ended. */
+  /** Stops scheduling, and resolves once running activations finish. */
   async drain(): Promise<void> {
     this.#close();
     for (const activation of this.#active.values()) activation.drain();
@@ -68,7 +68,7 @@ export class Activations {
     for (const activation of this.#active.values()) activation.interrupt(reason);
   }
 
-  /** What still runs is left to other processes. */
+  /** Leaves running workflows to other workers. */
   abandon(): void {
     this.#close();
     for (const activation of this.#active.values()) activation.abandon();
@@ -98,19 +98,19 @@ export class Activations {
     try {
       wakeMs = await activation.run();
     } catch (error) {
-      // Its lease ends, and whoever finds it then goes on.
+      // Any worker can resume the workflow once the lease expires.
       const isLost = error instanceof PulseworkError && error.code === 'WORKFLOW_LEASE_LOST';
       const { logger } = this.#options.parts;
       const about = { workflow: key.name, id: key.id, error: toError(error) };
-      if (isLost) logger.info('workflow is left to another process', about);
-      else logger.warn('workflow activation failed; it is tried again', about);
+      if (isLost) logger.info('workflow lease lost; another worker may take over', about);
+      else logger.warn('workflow activation failed and will be retried', about);
       hasFailed = true;
-      // It may hold a lease of which it does not know.
+      // A failed acquire may still have taken the lease, so wait for it to expire.
       wakeMs = this.#options.parts.clock.now() + this.#options.parts.leaseMs;
     }
     this.#active.delete(text);
     if (this.#isOpen) {
-      // What woke it in its last moment may not have been seen.
+      // The activation may have missed a wake-up just before it ended.
       if (activation.wasWoken && !hasFailed) this.wake(key);
       else this.#wakeLater(key, activation, wakeMs);
       this.#fill();
@@ -118,9 +118,9 @@ export class Activations {
     if (this.#active.size === 0) this.#onIdle?.();
   }
 
-  /** A timer that is set stays where another one has the workflow: that one's lease may be nobody's. */
-  #wakeLater(key: WorkflowKey, { wasTaken }: Activation, wakeMs: number | undefined): void {
-    if (wasTaken) this.#cancel(keyText(key));
+  /** Keeps the existing timer if the lease was not acquired, because its holder may be dead. */
+  #wakeLater(key: WorkflowKey, { wasAcquired }: Activation, wakeMs: number | undefined): void {
+    if (wasAcquired) this.#cancel(keyText(key));
     if (wakeMs !== undefined) this.#wakeAt(key, wakeMs);
   }
 
@@ -129,7 +129,7 @@ export class Activations {
     this.#timers.delete(text);
   }
 
-  /** When it is due before the next scan; the others are found by that. */
+  /** Sets a timer if the workflow is due before the next scan. */
   #wakeAt(key: WorkflowKey, wakeMs: number): void {
     const delayMs = wakeMs - this.#options.parts.clock.now();
     const text = keyText(key);
@@ -149,8 +149,8 @@ export class Activations {
     try {
       const nowMs = parts.clock.now();
       const question = { names, beforeMs: nowMs + scanIntervalMs, limit: SCAN_LIMIT };
-      const due = await parts.store('looking for what is due', (store) => store.due(question));
-      // There are more: behind the last of these.
+      const due = await parts.store('scanning for due workflows', (store) => store.due(question));
+      // A full page means that more workflows may be due after the last one.
       const last = due.length === SCAN_LIMIT ? due.at(-1) : undefined;
       if (last !== undefined) nextMs = Math.min(scanIntervalMs, Math.max(MIN_SCAN_MS, last.wakeMs - nowMs));
       for (const { name, id, wakeMs } of due) {
@@ -171,7 +171,7 @@ export class Activations {
     const { parts, retentionMs } = this.#options;
     if (nowMs - this.#purgedMs < PURGE_INTERVAL_MS) return;
     const times = { nowMs, endedBeforeMs: nowMs - retentionMs, limit: PURGE_LIMIT };
-    const purged = await parts.storeOnce('forgetting ended workflows', (store) => store.purge(times));
+    const purged = await parts.storeOnce('purging finished workflows', (store) => store.purge(times));
     if (purged < PURGE_LIMIT) this.#purgedMs = nowMs;
   }
 }

@@ -1,4 +1,4 @@
-// What is to be written next.
+// Changes collected for the next store write.
 import type { JournalEntry } from '../core/workflow-journal.js';
 import type { OutgoingRow, WorkflowWrite } from '../ports/workflow-store.js';
 
@@ -11,7 +11,7 @@ export class Batch {
     return this.entries.length + this.consumed.length + this.outgoing.length === 0;
   }
 
-  /** All of it: a write that fails is repeated as it is. */
+  /** Empties the batch. A failed write is retried unchanged. */
   take(): Pick<WorkflowWrite, 'entries' | 'consumed' | 'outgoing'> {
     const { entries, consumed, outgoing } = this;
     this.entries = [];

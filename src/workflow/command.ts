@@ -1,5 +1,5 @@
-// One thing that the method asked for, and how it stands. The facts of steps come from the journal alone, so that a replay
-// knows what the first run knew.
+// An operation requested by the workflow method, and its state. Step state comes only from the journal, so a replay
+// sees the same state as the first run.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { MessageOptions } from '../core/message.js';
 import type { RedeliveryPolicy } from '../core/redelivery-policy.js';
@@ -13,7 +13,7 @@ export interface PlannedPolicy {
   readonly timeoutMs: number | undefined;
 }
 
-/** `run` is done here, `remote` by a handler: one of them. */
+/** Has either `run` for a local step or `remote` for a step that a handler runs. */
 export interface StepWork extends PlannedPolicy {
   readonly run?: ((context: StepContext) => unknown) | undefined;
   readonly remote?: RemoteWork | undefined;
@@ -36,7 +36,7 @@ export interface PublishWork {
   readonly options: MessageOptions | undefined;
 }
 
-/** What the command is about, by its kind. */
+/** The arguments of each kind of command. */
 export type CommandWork =
   | { readonly command: 'step' | 'compensate'; readonly step: StepWork }
   | { readonly command: 'sleep'; readonly until: number | Date }
@@ -54,31 +54,31 @@ export class Command {
   readonly name: string;
   readonly work: CommandWork;
   readonly promise: Promise<unknown>;
-  /** `withdrawn`: nobody waits for it any more. */
+  /** `withdrawn` means that the workflow no longer waits for the command. */
   state: 'open' | 'settled' | 'withdrawn' = 'open';
-  /** It has its entry in the journal. */
+  /** Whether the command is in the journal. */
   recorded = false;
-  /** When the method asked for it. */
+  /** When the method issued the command. */
   askedMs = 0;
-  /** When its last attempt began. */
+  /** When the latest attempt started. */
   startedMs: number | undefined;
-  /** When a wait is over, also that for an answer. */
+  /** When a sleep ends, or a signal or remote step times out. */
   dueMs: number | undefined;
-  /** Attempts that began. */
+  /** Number of attempts started. */
   attempts = 0;
-  /** Attempts that failed and count. */
+  /** Failed attempts that count towards the retry limit. */
   failures = 0;
-  /** Failures in a row that do not count. */
+  /** Consecutive failures that do not count towards the retry limit. */
   unspent = 0;
-  /** Attempts in a row that left nothing behind, before the one that is in doubt. */
+  /** Consecutive attempts without a recorded result, excluding the current one. */
   lost = 0;
-  /** An attempt began, and how it ended is not written down. */
+  /** An attempt started, but its result is not recorded. */
   inDoubt = false;
   /** The last attempt was sent to a handler. */
   sent = false;
-  /** When it may be tried again. */
+  /** Earliest time of the next attempt. */
   nextMs = -Infinity;
-  /** It gave up and waits for a person. */
+  /** A compensation failed permanently and needs manual intervention. */
   stuck = false;
   stuckBy: JournalError | undefined;
   #resolve!: (value: unknown) => void;
@@ -92,7 +92,7 @@ export class Command {
       this.#resolve = resolve;
       this.#reject = reject;
     });
-    // Nobody need wait for it: its failure is in the journal.
+    // Avoid an unhandled rejection. The journal records the failure.
     this.promise.catch(() => undefined);
   }
 
@@ -100,22 +100,22 @@ export class Command {
     return this.work.command;
   }
 
-  /** Undefined for what is no step. */
+  /** Undefined unless the command is a step or compensation. */
   get step(): StepWork | undefined {
     return this.work.command === 'step' || this.work.command === 'compensate' ? this.work.step : undefined;
   }
 
-  /** Of a value that comes from outside. */
+  /** The schema for a signal payload or remote step result. */
   get resultSchema(): StandardSchemaV1 | undefined {
     return this.work.command === 'signal' ? this.work.schema : this.step?.remote?.result;
   }
 
-  /** A handler has its work, or will have: there is nothing to do but wait for the answer, until `dueMs`. */
+  /** Whether a remote attempt is waiting for its reply, at most until `dueMs`. */
   get isSent(): boolean {
     return this.inDoubt && this.sent && this.step?.remote !== undefined;
   }
 
-  /** A wait that can be given up without a trace. */
+  /** Whether the command can be withdrawn without side effects. */
   get isWait(): boolean {
     return this.kind === 'sleep' || this.kind === 'signal';
   }
@@ -137,7 +137,7 @@ const WORDS: Readonly<Partial<Record<CommandKind, string>>> = {
   publish: 'publish to',
 };
 
-/** `step "charge"`, for people. */
+/** Formats a command for messages, for example `step "charge"`. */
 export function commandText({ kind, name }: { readonly kind: CommandKind; readonly name: string }): string {
   return `${WORDS[kind] ?? kind} ${JSON.stringify(name)}`;
 }

@@ -1,4 +1,4 @@
-// What would have to be undone, in the order in which it was done.
+// Completed steps that have a compensation, in completion order.
 import type { StepContext } from './flow.js';
 import type { Command, PlannedCompensation, StepWork } from './command.js';
 
@@ -9,7 +9,7 @@ export class Compensations {
     if (command.step?.compensate !== undefined) this.#done.push({ command, value });
   }
 
-  /** The last result first. */
+  /** Most recently completed step first. */
   reversed(): readonly { readonly command: Command; readonly undo: StepWork }[] {
     return this.#done.toReversed().flatMap(({ command, value }) => {
       const compensate = command.step?.compensate;

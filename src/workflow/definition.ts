@@ -1,5 +1,5 @@
-// What a workflow is: a name, a version, schemas and a method. `@Workflow` and `defineWorkflow` both end here; nothing is
-// checked before `Workflows.start`, where all problems of all definitions are reported together.
+// Workflow definitions: `@Workflow` and `defineWorkflow`. `Workflows.start` validates them and reports all problems
+// together.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { OptionChecker } from '../core/options.js';
 import type { Flow } from './flow.js';
@@ -8,14 +8,14 @@ export interface WorkflowOptions<
   I extends StandardSchemaV1 = StandardSchemaV1,
   R extends StandardSchemaV1 = StandardSchemaV1,
 > {
-  /** A positive integer. A workflow goes on under the version that it began with; new ones begin with the highest. */
+  /** A positive integer. Running workflows keep their version; new workflows use the highest one. */
   readonly version: number;
   readonly input: I;
-  /** Of what the method returns. @default unchecked */
+  /** Schema for the method's return value. @default unchecked */
   readonly result?: R | undefined;
-  /** By name: what is accepted from outside. Others are refused. @default any name, unchecked */
+  /** Payload schemas by signal name. Other signals are rejected. @default any name, unchecked */
   readonly signals?: Readonly<Record<string, StandardSchemaV1>> | undefined;
-  /** By name: what the method's `flow.query` answers. @default any name, unchecked */
+  /** Result schemas by query name; see `flow.query`. @default any name, unchecked */
   readonly queries?: Readonly<Record<string, StandardSchemaV1>> | undefined;
 }
 
@@ -27,20 +27,30 @@ export const WORKFLOW_OPTION_NAMES = [
   'queries',
 ] as const satisfies readonly (keyof WorkflowOptions)[];
 
-/** The method of a workflow. `Result` is what it must return, before the schema of `result` has seen it. */
+/** A workflow method. `Result` is its return type, before the `result` schema is applied. */
 export type WorkflowMethod<Input, Result> = (flow: Flow, input: Input) => Promise<Result>;
 
-/** A workflow as `Workflows` takes it. `In` is what starts give, `Out` what `result()` gives. */
+/** A workflow to register with `Workflows.start`. `start()` accepts `In`, and `result()` returns `Out`. */
 export interface WorkflowDefinition<In = unknown, Out = unknown> {
   readonly kind: 'workflow';
   readonly name: string;
   readonly options: WorkflowOptions;
   readonly run: WorkflowMethod<never, unknown>;
-  /** Only in the compiler's eyes. */
+  /** For type inference only; never set at runtime. */
   readonly types?: { readonly input: In; readonly result: Out } | undefined;
 }
 
-/** Declares a workflow without decorators. */
+/**
+ * Declares a workflow without decorators.
+ *
+ * @example
+ * const checkout = defineWorkflow({
+ *   name: 'checkout',
+ *   version: 1,
+ *   input: z.object({ orderId: z.string() }),
+ *   run: (flow, { orderId }) => flow.step('charge', ({ idempotencyKey }) => charge(orderId, idempotencyKey)),
+ * });
+ */
 export function defineWorkflow<I extends StandardSchemaV1, R extends StandardSchemaV1 = StandardSchemaV1>(
   options: WorkflowOptions<I, R> & {
     readonly name: string;
@@ -54,7 +64,7 @@ export function defineWorkflow<I extends StandardSchemaV1, R extends StandardSch
   return { kind: 'workflow', name, options: rest, run };
 }
 
-/** Where `@Workflow` leaves what it was given. `Workflows` reads nothing else of a class. */
+/** The class property in which `@Workflow` stores its arguments. */
 export const WORKFLOW_CLASS: unique symbol = Symbol.for('pulsework.workflow-class') as never;
 
 export interface WorkflowClassRecord {
@@ -62,14 +72,25 @@ export interface WorkflowClassRecord {
   readonly options: WorkflowOptions;
 }
 
-/** A class with a method `run`. */
+/** A class with a `run` method. */
 export type WorkflowClass<Input = never, Result = unknown> = abstract new (...args: never[]) => {
   run(flow: Flow, input: Input): Promise<Result>;
 };
 
 /**
- * Marks a class for `Workflows.start({ definitions: [...] })`. Its method `run` takes what the schema of `input` gives and
- * returns what that of `result` takes. Needs `"experimentalDecorators": true` in tsconfig.json.
+ * Marks a class for `Workflows.start({ definitions: [...] })`. Its `run` method receives the parsed `input` and must
+ * return a value that matches `result`. Requires `"experimentalDecorators": true` in tsconfig.json.
+ *
+ * @example
+ * ```ts
+ * @Workflow('reminder', { version: 1, input: z.string() })
+ * class Reminder {
+ *   async run(flow: Flow, email: string) {
+ *     await flow.sleep('wait', days(3));
+ *     await flow.step('send', () => sendReminder(email));
+ *   }
+ * }
+ * ```
  */
 export function Workflow<I extends StandardSchemaV1, R extends StandardSchemaV1 = StandardSchemaV1>(
   name: string,
@@ -80,10 +101,10 @@ export function Workflow<I extends StandardSchemaV1, R extends StandardSchemaV1 
     void Object.defineProperty(workflowClass, WORKFLOW_CLASS, { value: record, configurable: true });
 }
 
-/** How a workflow is named in a call: by its definition, its class, or its name (then without types). */
+/** Identifies a workflow by definition, class or name. A name carries no input or result types. */
 export type WorkflowReference = string | WorkflowDefinition | WorkflowClass;
 
-/** What the start of such a workflow takes. */
+/** The input type of a workflow. */
 export type WorkflowInput<W> =
   W extends WorkflowDefinition<infer In>
     ? In
@@ -91,7 +112,7 @@ export type WorkflowInput<W> =
       ? In
       : unknown;
 
-/** What such a workflow ends with. */
+/** The result type of a workflow. */
 export type WorkflowResult<W> =
   W extends WorkflowDefinition<unknown, infer Out>
     ? Out
@@ -99,14 +120,14 @@ export type WorkflowResult<W> =
       ? Out
       : unknown;
 
-/** What a topic's name may hold, so that the events of the workflow have one. */
+/** The workflow name becomes part of a topic name, so only topic characters are allowed. */
 const NAME = /^[A-Za-z0-9][A-Za-z0-9_.-]*$/;
 
 export function isWorkflowName(name: unknown): name is string {
   return typeof name === 'string' && NAME.test(name);
 }
 
-/** @returns undefined for what is no way to name a workflow. */
+/** @returns undefined if `reference` is not a workflow name, definition or class */
 export function referencedName(reference: unknown): string | undefined {
   if (typeof reference === 'string') return reference;
   if (isDefinition(reference)) return reference.name;
@@ -117,7 +138,7 @@ export function isDefinition(value: unknown): value is WorkflowDefinition {
   return typeof value === 'object' && value !== null && (value as { kind?: unknown }).kind === 'workflow';
 }
 
-/** The class's own: a subclass is not a workflow by its parent's name. */
+/** Ignores inherited metadata, so a subclass does not take its parent's workflow name. */
 export function recordOf(workflowClass: object): WorkflowClassRecord | undefined {
   if (!Object.hasOwn(workflowClass, WORKFLOW_CLASS)) return undefined;
   return (workflowClass as { readonly [WORKFLOW_CLASS]?: WorkflowClassRecord })[WORKFLOW_CLASS];

@@ -1,4 +1,4 @@
-// The handler of a workflow's events: it puts each into the inbox and says that it has happened, nothing else. No step runs here.
+// Consumes a workflow's event topic. Stores each event in the inbox and wakes the workflow; never runs steps.
 import { PulseworkError, isRefusedForGood, toError } from '../core/errors.js';
 import type { Delivery } from '../core/delivery.js';
 import type { HandlerDefinition } from '../core/handler-definition.js';
@@ -16,7 +16,7 @@ import type { PlannedWorkflow } from './planned-workflow.js';
 import { checkedValue } from './planned-workflow.js';
 import { WorkflowError, keyOf } from './workflow-errors.js';
 
-/** A signal may overtake the start that it is meant for by so much. */
+/** How long a signal is kept if it arrives before its workflow starts. */
 export const EARLY_SIGNAL_MS = hours(24);
 
 export interface EventHandlerParts extends Pick<
@@ -24,34 +24,37 @@ export interface EventHandlerParts extends Pick<
   'store' | 'clock' | 'logger' | 'newSeed' | 'feed' | 'telemetry'
 > {
   readonly storeName: string;
-  /** Of that name, the newest first. */
+  /** The registered versions of this workflow, newest first. */
   readonly versions: readonly PlannedWorkflow[];
   readonly onEvent: (key: WorkflowKey) => void;
 }
 
-/** While a deploy goes on; the process of the older code ends with it. */
-const LATER_MS = seconds(5);
+/** Delay for a start that needs a newer version. Old workers disappear as the deploy completes. */
+const DEFER_START_MS = seconds(5);
 
 type StartEvent = Extract<EventMessage, { kind: 'start' }>;
 
 export function eventHandler(name: string, parts: EventHandlerParts): HandlerDefinition {
   const told = new Set<number | undefined>();
   const later = ({ id, version }: StartEvent): Outcome => {
-    const what = 'workflow starts wait for a process with the version by which they were checked';
+    const what = 'workflow start deferred until a worker with the requested version receives it';
     if (!told.has(version)) parts.logger.warn(what, { workflow: name, id, version });
     told.add(version);
-    return defer(LATER_MS, `version ${version} of workflow ${keyOf({ name, id })} is not in this process`);
+    return defer(
+      DEFER_START_MS,
+      `version ${version} of workflow ${keyOf({ name, id })} is not registered on this worker`,
+    );
   };
   return defineHandler({
     name: eventTopicName(name),
     source: eventTopic(name),
     subscription: EVENT_SUBSCRIPTION,
-    // What is sent to one workflow comes in the order in which it was sent.
+    // Preserve the order of events for each workflow id.
     type: 'key-shared',
     ordering: 'key',
     handle: (delivery) => {
       const { payload } = delivery;
-      const isLater = payload.kind === 'start' && startedUnder(payload, parts.versions) === undefined;
+      const isLater = payload.kind === 'start' && versionToStart(payload, parts.versions) === undefined;
       return isLater ? later(payload) : handled(name, delivery, parts);
     },
   });
@@ -68,23 +71,23 @@ async function handled(
     const problem = await problemOf(key, payload, parts);
     if (problem !== undefined) {
       const error = new PulseworkError('WORKFLOW_VALUE_INVALID', `workflow ${keyOf(key)}: ${problem}`);
-      return refusedFor(key, payload, error, parts);
+      return rejectEvent(key, payload, error, parts);
     }
     if (payload.kind !== 'start') await happened(key, payload, context, parts);
-    else if (!(await started(key, payload, context, parts))) return await alreadyThere(key, payload, parts);
+    else if (!(await started(key, payload, context, parts))) return await handleExisting(key, payload, parts);
   } catch (error) {
-    if (isRefusedForGood(error)) return refusedFor(key, payload, toError(error), parts);
+    if (isRefusedForGood(error)) return rejectEvent(key, payload, toError(error), parts);
     return dependencyDown(`workflow store ${parts.storeName}`, { reason: toError(error) });
   }
   parts.onEvent(key);
   return success();
 }
 
-/** A dead letter, but for the start of a child: its parent waits for an end, and hears of this one. */
-function refusedFor(key: WorkflowKey, event: EventMessage, error: Error, { logger }: EventHandlerParts): Outcome {
+/** Dead-letters an invalid event. A rejected child start is reported to the waiting parent instead. */
+function rejectEvent(key: WorkflowKey, event: EventMessage, error: Error, { logger }: EventHandlerParts): Outcome {
   if (event.kind !== 'start' || event.parent === undefined) return poison(error);
   const { name, id, run, at } = event.parent;
-  logger.error('workflow child was not started', {
+  logger.error('child workflow could not be started', {
     workflow: key.name,
     id: key.id,
     parent: keyOf(event.parent),
@@ -95,16 +98,16 @@ function refusedFor(key: WorkflowKey, event: EventMessage, error: Error, { logge
   return success(eventTopic(name).message({ v: 1, id, kind: 'child-ended', eventId, payload }, { key: id }));
 }
 
-/** Most often the start came twice. A child that somebody else has started never tells this parent of its end. */
-async function alreadyThere(key: WorkflowKey, event: StartEvent, parts: EventHandlerParts): Promise<Outcome> {
+/** Usually a duplicate start. If this parent did not start the workflow, fail the child: it would never report back. */
+async function handleExisting(key: WorkflowKey, event: StartEvent, parts: EventHandlerParts): Promise<Outcome> {
   parts.onEvent(key);
   const { parent } = event;
   if (parent === undefined || (await isChildOf(parent, key, parts))) return success();
-  const rule = `there is a workflow ${keyOf(key)} already, which this one has not started; give the child another id`;
-  return refusedFor(key, event, new WorkflowError('WORKFLOW_FAILED', rule, { workflow: key }), parts);
+  const rule = `workflow ${keyOf(key)} already exists and was not started by this parent; use a different child id`;
+  return rejectEvent(key, event, new WorkflowError('WORKFLOW_FAILED', rule, { workflow: key }), parts);
 }
 
-/** Also where there is none of that id (any more). */
+/** Also true if the workflow does not exist. */
 async function isChildOf(parent: WorkflowParent, key: WorkflowKey, parts: EventHandlerParts): Promise<boolean> {
   const known = await parts.store('reading a workflow', (store) => store.get(key));
   if (known === undefined) return true;
@@ -112,7 +115,7 @@ async function isChildOf(parent: WorkflowParent, key: WorkflowKey, parts: EventH
   return name === parent.name && id === parent.id && run === parent.run && at === parent.at;
 }
 
-/** @returns whether it is new */
+/** @returns whether the workflow was created */
 async function started(
   key: WorkflowKey,
   event: StartEvent,
@@ -120,12 +123,12 @@ async function started(
   parts: EventHandlerParts,
 ): Promise<boolean> {
   const { input, attributes = {}, parent } = event;
-  const version = startedUnder(event, parts.versions)?.options.version ?? 0;
+  const version = versionToStart(event, parts.versions)?.options.version ?? 0;
   const kept = context === undefined ? {} : { context };
   const workflow = { version, input, seed: parts.newSeed(), attributes, parent, ...kept };
   const atMs = parts.clock.now();
   const isNew = await parts.store('starting a workflow', (store) => store.start(key, workflow, atMs));
-  if (!isNew || !parts.feed.isHeard) return isNew;
+  if (!isNew || !parts.feed.hasListeners) return isNew;
   const progress = { workflow: key.name, id: key.id, run: 1, atMs, kind: 'started', version } as const;
   parts.feed.tell(progress);
   return true;
@@ -137,31 +140,31 @@ async function happened(
   context: MessageProperties | undefined,
   parts: EventHandlerParts,
 ): Promise<void> {
-  // Whoever sends signals names what has happened to him: two of his signals may come of one thing.
+  // Callers choose signal event ids and may use the same id for signals with different names.
   const ownId = kind === 'signal' ? `${name}/${eventId}` : eventId;
   const event = { eventId: ownId, kind, name, payload, ...(context !== undefined && { context }) };
   const times = { nowMs: parts.clock.now(), keepMs: EARLY_SIGNAL_MS };
   const answer =
     parent === undefined || (await isChildOf(parent, key, parts))
-      ? await parts.store('putting an event into an inbox', (store) => store.append(key, event, times))
+      ? await parts.store('storing a workflow event', (store) => store.append(key, event, times))
       : 'of another parent';
   if (answer === 'ended' || answer === 'unknown' || answer === 'of another parent')
-    parts.logger.info('workflow event came for nothing', { workflow: key.name, id: key.id, event: kind, name, answer });
+    parts.logger.info('workflow event ignored', { workflow: key.name, id: key.id, event: kind, name, answer });
 }
 
-/** What makes the event one that no repeat will make right. */
+/** Returns the reason if the event is permanently invalid. */
 async function problemOf(
   key: WorkflowKey,
   event: EventMessage,
   { versions, store }: EventHandlerParts,
 ): Promise<string | undefined> {
   if (event.kind === 'start') {
-    const checked = await checkedValue(startedUnder(event, versions)?.options.input, event.input);
+    const checked = await checkedValue(versionToStart(event, versions)?.options.input, event.input);
     return 'problem' in checked ? `its input does not match the schema: ${checked.problem}` : undefined;
   }
   if (event.kind !== 'signal') return undefined;
   const problems = await Promise.all(versions.map(({ options }) => signalProblem(event, options.signals)));
-  // A workflow of an older version may take what the newest does not.
+  // An older version may accept a signal that the newest version rejects.
   if (problems.includes(undefined)) return undefined;
   const known = await store('reading a workflow', (kept) => kept.get(key));
   const isElsewhere = known !== undefined && !versions.some(({ options }) => options.version === known.version);
@@ -169,10 +172,10 @@ async function problemOf(
 }
 
 /**
- * By which definition a workflow begins: the one by which its input was checked, or the newest where that one is no longer here.
- * @returns undefined where a process of a later deploy has it
+ * Selects the version that validated the input, or the newest version if that one was removed.
+ * @returns undefined if the requested version is newer than any on this worker
  */
-function startedUnder({ version }: StartEvent, versions: readonly PlannedWorkflow[]): PlannedWorkflow | undefined {
+function versionToStart({ version }: StartEvent, versions: readonly PlannedWorkflow[]): PlannedWorkflow | undefined {
   const [newest] = versions;
   if (version === undefined) return newest;
   const own = versions.find(({ options }) => options.version === version);
@@ -184,7 +187,7 @@ async function signalProblem(
   signals: PlannedWorkflow['options']['signals'],
 ): Promise<string | undefined> {
   if (signals === undefined) return undefined;
-  if (!Object.hasOwn(signals, name)) return `it accepts no signal ${JSON.stringify(name)}`;
+  if (!Object.hasOwn(signals, name)) return `its definition does not declare the signal ${JSON.stringify(name)}`;
   const checked = await checkedValue(signals[name], payload);
   return 'problem' in checked
     ? `signal ${JSON.stringify(name)} does not match its schema: ${checked.problem}`

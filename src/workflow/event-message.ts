@@ -1,4 +1,5 @@
-// Events of workflows as messages: one topic per workflow name, keyed by the workflow's id, JSON that any service can write.
+// The message format of workflow events: JSON that any service can write, with one topic per workflow name and the
+// workflow id as key.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { describeValue } from '../core/errors.js';
 import type { Topic } from '../core/topic.js';
@@ -9,7 +10,7 @@ import { isJournalError, isStepDone } from './step-address.js';
 
 export const EVENT_SUBSCRIPTION = 'pulsework-workflows';
 
-/** How a child ended, for its parent. */
+/** A child's result or error, sent to its parent. */
 export interface ChildEnd {
   readonly run: number;
   readonly at: number;
@@ -17,27 +18,27 @@ export interface ChildEnd {
   readonly error?: { readonly name: string; readonly message: string; readonly code?: string | undefined } | undefined;
 }
 
-/** The JSON of a message on the topic of a workflow. */
+/** The JSON payload on a workflow's event topic. */
 export type EventMessage = {
   readonly v: 1;
-  /** Of the workflow. */
+  /** The workflow id. */
   readonly id: string;
 } & (
   | {
       readonly kind: 'start';
-      /** Of the definition by which the input was checked. @default the newest where it is read */
+      /** The version that validated the input. @default the newest version on the receiving worker */
       readonly version?: number | undefined;
       readonly input?: unknown;
       readonly attributes?: Readonly<Record<string, string>> | undefined;
       readonly parent?: WorkflowParent | undefined;
     }
   | (WorkflowEvent & {
-      /** Of a cancel: it is for the child that this one has started, for nobody else of that id. */
+      /** Restricts a cancel event to a workflow that this parent started. */
       readonly parent?: WorkflowParent | undefined;
     })
 );
 
-/** @param name of the workflow */
+/** @param name the workflow name */
 export function eventTopicName(name: string): string {
   return `pulsework-workflow-${name}`;
 }
@@ -48,7 +49,7 @@ export function eventTopic(name: string): Topic<EventMessage, EventMessage> {
 
 const KINDS: readonly unknown[] = ['start', 'signal', 'cancel', 'terminate', 'resume', 'child-ended', 'step-done'];
 
-/** Checks what anybody may have written. */
+/** Validates events, which may come from any producer. */
 export const eventSchema: StandardSchemaV1<EventMessage, EventMessage> = {
   '~standard': {
     version: 1,
@@ -68,31 +69,33 @@ function problemsOf(value: unknown): readonly string[] {
   >;
   const problems: string[] = [];
   if (v !== 1) problems.push(`"v" must be 1, got ${describeValue(v)}`);
-  if (!isText(id)) problems.push(`"id" must be a text that is not empty, got ${describeValue(id)}`);
+  if (!isNonEmptyString(id)) problems.push(`"id" must be a non-empty string, got ${describeValue(id)}`);
   if (!KINDS.includes(kind)) problems.push(`"kind" must be one of ${KINDS.join(', ')}, got ${describeValue(kind)}`);
-  else if (kind !== 'start' && !isText(eventId)) problems.push('"eventId" must be a text that is not empty');
-  if (kind === 'signal' && !isText(name)) problems.push('"name" of a signal must be a text that is not empty');
+  else if (kind !== 'start' && !isNonEmptyString(eventId)) problems.push('"eventId" must be a non-empty string');
+  if (kind === 'signal' && !isNonEmptyString(name)) problems.push('"name" of a signal must be a non-empty string');
   return [...problems, ...originProblems({ version, attributes, parent }), ...payloadProblems(kind, payload)];
 }
 
 function originProblems({ version, attributes, parent }: Readonly<Record<string, unknown>>): readonly string[] {
   const problems: string[] = [];
   if (version !== undefined && !Number.isSafeInteger(version))
-    problems.push(`"version" must be a whole number, got ${describeValue(version)}`);
-  if (attributes !== undefined && !areTexts(attributes)) problems.push('"attributes" must be an object of texts');
-  if (parent !== undefined && !isParent(parent))
-    problems.push('"parent" must have the name, id, run and at of a workflow');
+    problems.push(`"version" must be an integer, got ${describeValue(version)}`);
+  if (attributes !== undefined && !isStringMap(attributes))
+    problems.push('"attributes" must be an object with string values');
+  if (parent !== undefined && !isParent(parent)) problems.push('"parent" must be { name, id, run, at }');
   return problems;
 }
 
 function payloadProblems(kind: unknown, payload: unknown): readonly string[] {
   if (kind === 'child-ended' && !isChildEnd(payload))
-    return ['"payload" of child-ended must have run and at, and value, or error { name, message }'];
+    return ['"payload" of a child-ended event must be { run, at, value } or { run, at, error: { name, message } }'];
   if (kind !== 'step-done' || isStepDone(payload)) return [];
-  return ['"payload" of step-done must have run, at, attempt, and value, or error { name, message } and retry'];
+  return [
+    '"payload" of a step-done event must be { run, at, attempt, value } or { run, at, attempt, error: { name, message }, retry }',
+  ];
 }
 
-function isText(value: unknown): value is string {
+function isNonEmptyString(value: unknown): value is string {
   return typeof value === 'string' && value !== '';
 }
 
@@ -103,10 +106,10 @@ function isChildEnd(value: unknown): value is ChildEnd {
 
 function isParent(value: unknown): value is WorkflowParent {
   const { name, id, run, at } = (value ?? {}) as Readonly<Record<string, unknown>>;
-  return isWorkflowName(name) && isText(id) && typeof run === 'number' && typeof at === 'number';
+  return isWorkflowName(name) && isNonEmptyString(id) && typeof run === 'number' && typeof at === 'number';
 }
 
-export function areTexts(value: unknown): value is Readonly<Record<string, string>> {
+export function isStringMap(value: unknown): value is Readonly<Record<string, string>> {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return false;
   return Object.values(value).every((text) => typeof text === 'string');
 }

@@ -1,6 +1,5 @@
-// The method of a workflow, run over a journal. Entries are applied one by one, each followed by a turn in which the method
-// goes on as far as it can: in a replay and in what is new alike, so that both take the same way. It does nothing by itself:
-// what the method asks for is left for the activation to do.
+// Runs a workflow method against a journal. After each entry the method gets one turn to run as far as it can. Replayed
+// and new entries take the same path, so both behave alike. The activation performs the requested commands.
 import type { CommandEntry, JournalEntry } from '../core/workflow-journal.js';
 import type { WorkflowRecord } from '../ports/workflow-store.js';
 import { Command, commandText } from './command.js';
@@ -10,12 +9,12 @@ import { flowOf } from './flow-of.js';
 import type { PlannedWorkflow } from './planned-workflow.js';
 import { checkedValue } from './planned-workflow.js';
 import { SeededValues } from './seeded-values.js';
-import { lostWaitMs } from './step-end.js';
+import { crashBackoffMs } from './step-end.js';
 import {
   WorkflowError,
   childFailed,
   diverged,
-  isBroken,
+  isProgrammingError,
   isCancellation,
   methodProblem,
   recordedCause,
@@ -23,10 +22,10 @@ import {
   workflowCancelled,
 } from './workflow-errors.js';
 
-/** Of an entry without a result: a command with its promise, on the average. */
+/** Average memory per entry, including the command and its promise but not the result. */
 const ENTRY_BYTES = 500;
 
-/** How the method, and all that had to follow it, came out. */
+/** The outcome of the method, after pending work and compensations have finished. */
 export type Ending =
   | { readonly kind: 'completed'; readonly value: unknown }
   | { readonly kind: 'failed' | 'cancelled'; readonly error: unknown }
@@ -38,31 +37,31 @@ export class Execution {
   readonly commands: Command[] = [];
   readonly values: SeededValues;
   readonly queries = new Map<string, () => unknown>();
-  /** Children that nobody waits for any more since the last entry: they are to be told. */
+  /** Children abandoned since the last entry. They must be sent a cancel event. */
   readonly abandoned: Command[] = [];
   readonly #turn: () => Promise<void>;
-  /** Those of `commands` that may be open: what is settled is left out with each look. */
+  /** Commands that may be open. Settled commands are pruned on each read. */
   #open: Command[] = [];
   readonly #compensations = new Compensations();
   readonly #cancelled = new AbortController();
-  /** What the journal has of commands; those that are reached are compared. */
+  /** The journal's commands, which are compared with those that the method issues. */
   #recorded: readonly CommandEntry[] = [];
-  /** Entries of the journal that were not applied yet. */
-  #left = 0;
+  /** Number of journal entries still to replay. */
+  #replayRemaining = 0;
   #entries = 0;
   #characters = 0;
   #timeMs: number;
   #isTurn = false;
   #methodIsOver = false;
-  /** It has returned, and what it has left running is waited for. */
+  /** The method has returned, and its pending steps and children are being awaited. */
   #waitsForChildren = false;
   #cancelsNext = false;
   #continued: { readonly input: unknown } | undefined;
   ending: Ending | undefined;
-  /** Why it cannot go on with this code. */
+  /** Why the workflow is blocked. */
   problem: Error | undefined;
 
-  /** @param turn resolves when all that can go on without anything from outside has done so. */
+  /** @param turn resolves once the microtask queue is empty */
   constructor(workflow: PlannedWorkflow, record: WorkflowRecord, turn: () => Promise<void>) {
     this.workflow = workflow;
     this.record = record;
@@ -79,72 +78,72 @@ export class Execution {
     return this.#cancelled.signal;
   }
 
-  /** It has asked to begin anew: what comes in now is for the next run. */
+  /** Whether `continueAsNew` was called. New events then belong to the next run. */
   get continues(): boolean {
     return this.#continued !== undefined;
   }
 
-  /** It has come to its end, or cannot go on with this code. */
+  /** Whether the execution has ended or is blocked. */
   get isOver(): boolean {
     return this.ending !== undefined || this.problem !== undefined;
   }
 
-  /** Whether a cancellation would still reach the method, or what it has left running. */
+  /** Whether a cancellation can still reach the method or its pending work. */
   get takesCancellation(): boolean {
     const reaches = !this.#methodIsOver || this.#waitsForChildren;
     return reaches && !this.#cancelled.signal.aborted && this.#continued === undefined;
   }
 
-  /** The method itself is at work, not a step or what the method has awaited from elsewhere. */
+  /** True while the method runs; false inside a step or after awaiting a non-flow promise. */
   get isTurn(): boolean {
     return this.#isTurn;
   }
 
-  /** How many it has taken. */
+  /** Number of entries applied. */
   get entries(): number {
     return this.#entries;
   }
 
-  /** About how many bytes it takes: what it has made of each entry, and the results, as they were written. */
+  /** Estimated memory use: a fixed cost per entry plus the serialized results. */
   get bytes(): number {
     return this.#entries * ENTRY_BYTES + this.#characters;
   }
 
-  /** Asked for, and not settled. */
+  /** Commands that are issued but not settled. */
   get open(): readonly Command[] {
     this.#open = this.#open.filter(({ state }) => state === 'open');
     return this.#open;
   }
 
-  /** Starts the method and brings it to where the journal ends, or to its `problem`. */
+  /** Starts the method and runs it to the end of the journal, or until `problem` is set. */
   async replay(journal: readonly JournalEntry[]): Promise<void> {
     this.#recorded = journal.filter((entry) => entry.kind === 'command');
-    this.#left = journal.length;
+    this.#replayRemaining = journal.length;
     const input = await checkedValue(this.workflow.options.input, this.record.input);
     if ('problem' in input) {
-      this.problem = diverged(`its recorded input does not match the schema: ${input.problem}`);
+      this.problem = diverged(`the recorded workflow input does not match the schema: ${input.problem}`);
       return;
     }
-    await this.#go(() => void this.#program(input.value));
+    await this.#runTurn(() => void this.#program(input.value));
     for (const entry of journal) {
       if (this.problem !== undefined) return;
       this.abandoned.length = 0;
-      this.#left -= 1;
+      this.#replayRemaining -= 1;
       await this.apply(entry);
     }
   }
 
-  /** Takes an entry of the journal, old or new, and lets the method go on. */
+  /** Applies a replayed or new entry and advances the method. */
   async apply(entry: JournalEntry): Promise<void> {
     this.#entries += 1;
     if (entry.kind === 'completed' && entry.value !== undefined) this.#characters += JSON.stringify(entry.value).length;
     if (entry.kind !== 'command') this.#timeMs = Math.max(this.#timeMs, entry.atMs);
-    if (entry.kind === 'cancelled') return this.#go(() => this.#cancel());
+    if (entry.kind === 'cancelled') return this.#runTurn(() => this.#cancel());
     if (entry.kind === 'resumed') this.#resume();
     else if (entry.kind !== 'ended') await this.#applyTo(this.commands[entry.at], entry);
   }
 
-  /** What the method asks for. Compared with the journal as far as that goes. */
+  /** Registers a command and compares it with the journal, if it is recorded there. */
   issue(name: string, work: CommandWork): Command {
     if (!this.#isTurn) return this.#outOfTurn(name, work);
     if (this.#cancelsNext && work.command !== 'compensate' && work.command !== 'patched') {
@@ -153,7 +152,7 @@ export class Execution {
       refused.reject(workflowCancelled());
       return refused;
     }
-    if (work.command !== 'patched') this.#passPatches();
+    if (work.command !== 'patched') this.#skipRemovedPatches();
     const command = new Command(this.commands.length, name, work);
     this.#compare(command);
     this.commands.push(command);
@@ -161,11 +160,11 @@ export class Execution {
     return command;
   }
 
-  /** True where the journal says so, or where it has come to its end. */
+  /** True if the patch is recorded here, or replay has reached the end of the journal. */
   patched(change: string): boolean {
     const next = this.#recorded[this.commands.length];
     const isRecorded = next?.command === 'patched' && next.name === change;
-    if (!isRecorded && (next !== undefined || this.#left > 0)) return false;
+    if (!isRecorded && (next !== undefined || this.#replayRemaining > 0)) return false;
     const command = this.issue(change, { command: 'patched' });
     if (command.state === 'open') command.resolve(undefined);
     return true;
@@ -175,7 +174,7 @@ export class Execution {
     this.#continued ??= { input };
   }
 
-  /** The code breaks a rule: it stops here. */
+  /** Blocks the workflow because its code broke a rule. */
   refuse(sentence: string): void {
     this.problem ??= diverged(sentence);
   }
@@ -184,11 +183,13 @@ export class Execution {
     const recorded = this.#recorded[this.commands.length];
     if (recorded === undefined || (recorded.command === command.kind && recorded.name === command.name)) return;
     const was = commandText({ kind: recorded.command, name: recorded.name });
-    this.problem ??= diverged(`recorded ${was}, now ${commandText(command)} (command ${recorded.at})`);
+    this.problem ??= diverged(
+      `the history has ${was}, but the code requested ${commandText(command)} (command ${recorded.at})`,
+    );
   }
 
-  /** Calls of `patched` that were taken out again: everything that is older than them has gone past. */
-  #passPatches(): void {
+  /** Skips recorded patches whose `patched` call has since been removed from the code. */
+  #skipRemovedPatches(): void {
     for (;;) {
       const recorded = this.#recorded[this.commands.length];
       if (recorded?.command !== 'patched') return;
@@ -201,10 +202,10 @@ export class Execution {
   #outOfTurn(name: string, work: CommandWork): Command {
     const command = new Command(this.commands.length, name, work);
     const rule = diverged(
-      `${commandText(command)} was asked for inside a step or a query, or after the method had awaited something that is not of flow; ask for it in the method itself, and await only what flow gives`,
+      `${commandText(command)} was requested inside a step or a query, or after the method awaited a non-flow promise; call flow only from the workflow method, and await only promises returned by flow`,
     );
     this.problem ??= rule;
-    // A step or a query that awaits it must not stand for ever.
+    // Reject, so that a step or query that awaits the command does not hang.
     command.reject(rule);
     return command;
   }
@@ -215,7 +216,7 @@ export class Execution {
   ): Promise<void> {
     if (command === undefined) {
       if (entry.kind !== 'command') return;
-      this.#passPatches();
+      this.#skipRemovedPatches();
       if (this.commands[entry.at] === undefined) this.problem ??= this.#missing(entry);
       return;
     }
@@ -238,7 +239,7 @@ export class Execution {
         return this.#complete(command, entry);
       case 'failed':
         command.inDoubt = false;
-        return this.#go(() => command.reject(failureOf(command, entry)));
+        return this.#runTurn(() => command.reject(failureOf(command, entry)));
     }
   }
 
@@ -249,17 +250,17 @@ export class Execution {
     if (schema !== undefined) {
       const checked = await checkedValue(schema, value);
       if ('problem' in checked) {
-        this.problem ??= diverged(`recorded ${commandText(command)} does not match its schema now: ${checked.problem}`);
+        this.problem ??= diverged(`recorded ${commandText(command)} no longer matches its schema: ${checked.problem}`);
         return;
       }
       value = checked.value;
     }
     if (command.work.command === 'step') this.#compensations.add(command, value);
-    return this.#go(() => command.resolve(value));
+    return this.#runTurn(() => command.resolve(value));
   }
 
-  /** The method goes on as far as it can. What it then waits for must be something that can come. */
-  async #go(act: () => void = () => undefined): Promise<void> {
+  /** Runs the method as far as it can go. It must then have ended or be waiting for an open command. */
+  async #runTurn(act: () => void = () => undefined): Promise<void> {
     this.#isTurn = true;
     act();
     await this.#turn();
@@ -267,11 +268,11 @@ export class Execution {
     if (this.#continued !== undefined && !this.#methodIsOver) this.#continue(this.#continued.input);
     if (this.problem !== undefined || this.ending !== undefined || this.open.length > 0) return;
     this.problem = diverged(
-      `the method waits for something that is not of flow, or that nobody will bring${this.#last()}; put what is not of flow into flow.step()`,
+      `the workflow method is awaiting a non-flow promise, or one that can never settle${this.#last()}; wrap other asynchronous work in flow.step()`,
     );
   }
 
-  /** What still runs is waited for first: it may be a step whose result nobody has seen. */
+  /** Continues as new only after pending work settles, so that no step result is lost. */
   #continue(input: unknown): void {
     for (const command of this.open) if (command.isWait) command.state = 'withdrawn';
     if (this.open.length > 0) return;
@@ -288,20 +289,20 @@ export class Execution {
       await this.#whenSettled(true);
       this.ending ??= { kind: 'completed', value };
     } catch (error) {
-      if (isBroken(error)) {
+      if (isProgrammingError(error)) {
         this.problem ??= methodProblem(error);
         return;
       }
       if (this.#continued !== undefined || this.problem !== undefined) return;
       await this.#whenSettled(false);
-      // A repeat of what is in doubt comes before what undoes it: that is settled now.
+      // In-doubt steps have now been retried and settled, so it is safe to compensate.
       for (const { command, undo } of this.#compensations.reversed())
         await this.issue(command.name, { command: 'compensate', step: undo }).promise;
       this.ending ??= { kind: isCancellation(error) ? 'cancelled' : 'failed', error };
     }
   }
 
-  /** The method is over. Nobody waits for sleeps and signals, nor for children of one that failed. */
+  /** Waits for pending work after the method ends. Withdraws sleeps and signals, and children if it failed. */
   async #whenSettled(waitsForChildren: boolean): Promise<void> {
     this.#methodIsOver = true;
     this.#waitsForChildren = waitsForChildren;
@@ -314,7 +315,7 @@ export class Execution {
     this.#waitsForChildren = false;
   }
 
-  /** Waits end, once; a step that runs is told and has its end written down first. */
+  /** Rejects pending waits once. A running step is aborted, and its result is recorded first. */
   #cancel(): void {
     this.#cancelled.abort(workflowCancelled());
     this.#cancelsNext = true;
@@ -334,7 +335,7 @@ export class Execution {
   #missing(entry: CommandEntry): Error {
     const was = commandText({ kind: entry.command, name: entry.name });
     const now = this.ending === undefined ? 'the method waits for something else' : 'the method has ended';
-    return diverged(`recorded ${was}, now ${now} (command ${entry.at})`);
+    return diverged(`the history has ${was}, but ${now} (command ${entry.at})`);
   }
 
   #last(): string {
@@ -343,18 +344,18 @@ export class Execution {
   }
 }
 
-/** An attempt. Of what runs here a timer of the run has the time limit. */
+/** Applies an attempt entry. Only remote attempts get `dueMs`; `StepRun` times out local ones. */
 function begin(command: Command, entry: Extract<JournalEntry, { kind: 'attempt' }>, seed: string): void {
   const { attempt: attempts, atMs: startedMs, sent = false } = entry;
   const limitMs = sent ? command.step?.timeoutMs : undefined;
   const dueMs = limitMs === undefined ? undefined : startedMs + limitMs;
   const lost = command.inDoubt ? command.lost + 1 : 0;
-  const nextMs = lost === 0 ? -Infinity : startedMs + lostWaitMs(lost, spreadOf(command, attempts, seed));
+  const nextMs = lost === 0 ? -Infinity : startedMs + crashBackoffMs(lost, jitterOf(command, attempts, seed));
   Object.assign(command, { attempts, startedMs, inDoubt: true, lost, sent, dueMs, nextMs });
 }
 
-/** From 0 to 1: the same in each replay, and another one for each attempt of each step of each workflow. */
-function spreadOf({ at }: Command, attempt: number, seed: string): number {
+/** Jitter in [0, 1). Stable across replays, but different for each workflow, step and attempt. */
+function jitterOf({ at }: Command, attempt: number, seed: string): number {
   return new SeededValues(`${seed}/${at}`).next(attempt) / 2 ** 32;
 }
 

@@ -1,4 +1,4 @@
-// The face of an execution that the method sees: checks what it is given and turns it into commands.
+// Implements `Flow`: validates arguments and turns calls into commands.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { describeValue, toError } from '../core/errors.js';
 import { OptionChecker } from '../core/options.js';
@@ -6,7 +6,7 @@ import { isTopic, topic as topicNamed } from '../core/topic.js';
 import { commandText } from './command.js';
 import type { Command, CommandWork } from './command.js';
 import { isWorkflowName, referencedName } from './definition.js';
-import { areTexts } from './event-message.js';
+import { isStringMap } from './event-message.js';
 import type { Execution } from './execution.js';
 import type { Flow, StepOptions } from './flow.js';
 import { plainValue } from './plain-value.js';
@@ -16,15 +16,17 @@ import { stepOf } from './step-of.js';
 import { WorkflowError } from './workflow-errors.js';
 import { checkSchema } from './workflow-plans.js';
 
-/** Waits in a race that lost are given up: which commands a promise of `flow` waits for. */
+/** The commands behind each flow promise, so that a race can withdraw its losing waits. */
 const COMMANDS = new WeakMap<object, readonly Command[]>();
 
 export function flowOf(execution: Execution): Flow {
   const { record, values } = execution;
   const next = (): number => {
-    // Inside a step it would be taken in the first run and not in a replay: all later ones would be others.
+    // Replay skips steps, so a value drawn inside a step would shift all later values.
     if (!execution.isTurn)
-      execution.refuse('flow.random() or flow.uuid() was called inside a step; call it before, in the method itself');
+      execution.refuse(
+        'flow.random() or flow.uuid() was called inside a step; call it in the workflow method and pass the value to the step',
+      );
     return values.next(execution.commands.length);
   };
   const flow = {
@@ -50,7 +52,7 @@ export function flowOf(execution: Execution): Flow {
       });
     },
     all: (these: readonly unknown[]) => {
-      if (!Array.isArray(these)) return refused(execution, `flow.all() takes a list, got ${describeValue(these)}`);
+      if (!Array.isArray(these)) return refused(execution, `flow.all() expects an array, got ${describeValue(these)}`);
       refuseWithdrawn(execution, 'all', these);
       return waitingFor(these, Promise.all(these));
     },
@@ -96,19 +98,19 @@ function registered(execution: Execution, name: string, answer: () => unknown): 
   if (isName(name) && typeof answer === 'function') execution.queries.set(name, answer);
   else
     execution.refuse(
-      `flow.query() takes a name and a function that answers, got ${describeValue(name)} and ${describeValue(answer)}`,
+      `flow.query() expects a name and a function, got ${describeValue(name)} and ${describeValue(answer)}`,
     );
 }
 
-/** What was asked for wrongly stops the workflow: neither a retry nor a compensation would make it right. */
+/** Issues a command. Invalid arguments block the workflow, because no retry or compensation can fix them. */
 function asked(execution: Execution, name: string, workOf: () => CommandWork): Promise<unknown> {
   try {
-    if (!isName(name)) throw new TypeError(`it needs a name that is not empty, got ${describeValue(name)}`);
+    if (!isName(name)) throw new TypeError(`the name must be a non-empty string, got ${describeValue(name)}`);
     const command = execution.issue(name, workOf());
     COMMANDS.set(command.promise, [command]);
     return command.promise;
   } catch (error) {
-    return refused(execution, `flow was called wrongly: ${toError(error).message}`);
+    return refused(execution, `invalid flow call: ${toError(error).message}`);
   }
 }
 
@@ -133,7 +135,9 @@ function signalOf(
   check.durationMs('timeoutMs', options.timeoutMs);
   const { signals } = execution.workflow.options;
   if (signals !== undefined && !Object.hasOwn(signals, name))
-    check.problem(`the definition accepts no such signal; it has ${Object.keys(signals).join(', ') || 'none'}`);
+    check.problem(
+      `the workflow definition does not declare this signal; declared signals: ${Object.keys(signals).join(', ') || 'none'}`,
+    );
   check.throwIfAny();
   return { command: 'signal', schema: options.payload ?? signals?.[name], timeoutMs: options.timeoutMs };
 }
@@ -144,13 +148,13 @@ function childOf(execution: Execution, workflow: unknown, input: unknown, option
     throw new TypeError(`child() takes a workflow's name, definition or class, got ${describeValue(workflow)}`);
   const { name: ownName, id, run } = execution.record;
   const check = new OptionChecker(`child ${JSON.stringify(name)}`);
-  if (!isWorkflowName(name)) check.problem('no workflow can have that name: letters, digits, ".", "_" and "-"');
+  if (!isWorkflowName(name)) check.problem('a workflow name may contain only letters, digits, ".", "_" and "-"');
   check.options(options, ['id', 'attributes']);
   check.nonEmptyString('id', options.id);
   if (name === ownName && options.id === id)
-    check.problem(`"id" is that of this workflow, which would wait for itself`);
-  if (options.attributes !== undefined && !areTexts(options.attributes))
-    check.problem('"attributes" must be an object of texts');
+    check.problem(`"id" must differ from the id of the parent workflow, which would otherwise wait for itself`);
+  if (options.attributes !== undefined && !isStringMap(options.attributes))
+    check.problem('"attributes" must be an object with string values');
   check.throwIfAny();
   const own = options.id ?? `${ownName}/${id}/${run}/${execution.commands.length}`;
   const plain = plainValue(input, `the input of child ${JSON.stringify(name)}`);
@@ -161,20 +165,22 @@ function commandsOf(promise: unknown): readonly Command[] {
   return COMMANDS.get(Object(promise) as object) ?? [];
 }
 
-/** `promise`, which waits for what `these` wait for. */
+/** Associates `promise` with the commands behind `these`. */
 function waitingFor<T extends Promise<unknown>>(these: readonly unknown[], promise: T): T {
   COMMANDS.set(promise, these.flatMap(commandsOf));
   return promise;
 }
 
-/** It would be waited for in vain, without a word. */
+/** Blocks the workflow if it reuses a withdrawn wait, which would otherwise hang silently. */
 function refuseWithdrawn(execution: Execution, call: 'all' | 'race', these: readonly unknown[]): void {
   const withdrawn = these
     .flatMap((each) => commandsOf(each).filter(({ promise }) => promise === each))
     .find(({ state }) => state === 'withdrawn');
   if (withdrawn === undefined) return;
   const what = commandText(withdrawn);
-  execution.refuse(`flow.${call}() takes ${what}, which lost a race and is waited for no longer; ask for it anew`);
+  execution.refuse(
+    `flow.${call}() received ${what}, which lost an earlier race and was cancelled; call flow.sleep() or flow.signal() again`,
+  );
 }
 
 function isThenable(value: unknown): boolean {
@@ -184,7 +190,10 @@ function isThenable(value: unknown): boolean {
 function raceOf(execution: Execution, entries: Readonly<Record<string, PromiseLike<unknown>>>): Promise<unknown> {
   const isGiven = typeof entries === 'object' && (entries as unknown) !== null && !Array.isArray(entries);
   if (!isGiven || !Object.values(entries).every(isThenable))
-    return refused(execution, `flow.race() takes an object of what \`flow\` gave, got ${describeValue(entries)}`);
+    return refused(
+      execution,
+      `flow.race() expects an object of promises returned by flow, got ${describeValue(entries)}`,
+    );
   const names = Object.keys(entries);
   if (names.length === 0) execution.refuse('flow.race() needs at least one entry');
   const waits = Object.values(entries);

@@ -1,4 +1,4 @@
-// What a workflow's method can ask for. Everything it awaits must come from here: that is what makes it go on after a crash.
+// The API of a workflow method. To survive a crash, the method must await only promises from this API.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { MessageOptions } from '../core/message.js';
 import type { Defer, DependencyDown, Outcome, Poison, Retry, RetryAfter } from '../core/outcome.js';
@@ -7,24 +7,25 @@ import type { Topic } from '../core/topic.js';
 import type { WorkflowInput, WorkflowReference, WorkflowResult } from './definition.js';
 import type { WorkflowError } from './workflow-errors.js';
 
-/** What a step may return instead of a value: how its failure is to be taken. */
+/** Outcomes that a step can return instead of a value to control how its failure is handled. */
 export type StepOutcome = Retry | RetryAfter | Defer | Poison | DependencyDown;
 
 export interface StepContext {
-  /** The same in every attempt of this step, and of no other step: for services that recognise a repeated request. */
+  /** Unique to this step and stable across attempts. Pass it to services that deduplicate requests. */
   readonly idempotencyKey: string;
-  /** 1 in the first attempt, one more in each further one. */
+  /** The attempt number, starting at 1. */
   readonly attempt: number;
-  /** Aborts when the workflow is cancelled or terminated, at `timeoutMs`, when the lease is lost and past a drain's deadline. */
+  /** Aborts on cancellation, termination, timeout, lease loss, or when the shutdown deadline passes. */
   readonly signal: AbortSignal;
 }
 
 export interface StepPolicy {
-  /** How often and how fast it is tried again; fields that are absent have the defaults. @default 10 attempts, 1 s to 10 min */
+  /** The retry policy. Omitted fields use their defaults. @default 10 attempts, 1 s to 10 min */
   readonly redelivery?: RedeliveryPolicyOptions | undefined;
   /**
-   * Milliseconds one attempt may take: then its signal aborts and it counts as failed, once it has ended or has gone on for
-   * as long again. @default none
+   * Timeout per attempt, in milliseconds. On timeout the signal aborts. The attempt then fails when it ends, or at the
+   * latest after another `timeoutMs`.
+   * @default none
    */
   readonly timeoutMs?: number | undefined;
 }
@@ -33,20 +34,21 @@ export interface Compensation<Done> extends StepPolicy {
   readonly run: (done: Done, context: StepContext) => unknown;
 }
 
-/** A compensation that a handler does. */
+/** A compensation that a message handler runs. */
 export interface RemoteCompensation<Done> extends StepPolicy {
   readonly topic: Topic<never> | string;
-  /** Makes the payload. It must do nothing else: it is called for each attempt. */
+  /** Builds the payload. Called for each attempt, so it must have no side effects. */
   readonly input: (done: Done) => unknown;
-  /** @default the key is the workflow's id */
+  /** Options for the request message. @default the key is the workflow's id */
   readonly message?: MessageOptions | undefined;
 }
 
 export interface StepOptions<Done> extends StepPolicy {
   /**
-   * Undoes it, given its result, should the workflow fail or be cancelled later. Compensations run in the reverse order of
-   * results, each as a step of its own with the default policy, or that of `{ run, redelivery, timeoutMs }`; with `{ topic, input }`
-   * a handler does it. @default none
+   * Undoes the step if the workflow later fails or is cancelled. Receives the step's result. Compensations run as
+   * separate steps, in reverse order of completion. Pass `{ run, redelivery, timeoutMs }` to override the default
+   * policy, or `{ topic, input }` to run the compensation in a handler.
+   * @default none
    */
   readonly compensate?:
     | ((done: Done, context: StepContext) => unknown)
@@ -55,27 +57,30 @@ export interface StepOptions<Done> extends StepPolicy {
     | undefined;
 }
 
-/** Work of a step that a handler does, in this process or any other. */
+/** A step that a message handler runs, in this process or another one. */
 export interface RemoteStep<In, S extends StandardSchemaV1 | undefined = undefined> {
-  /** Where the handler takes it from. Its answer is `stepResult(delivery, value)` or `stepFailure(delivery, reason)`. */
+  /** The handler's topic. The handler replies with `stepResult(delivery, value)` or `stepFailure(delivery, reason)`. */
   readonly topic: Topic<In> | string;
   /** The payload. */
   readonly input: NoInfer<In>;
-  /** What the result must be: one that does not match it is a failed attempt. @default unchecked */
+  /** Schema for the result. A mismatch counts as a failed attempt. @default unchecked */
   readonly result?: S;
-  /** @default the key is the workflow's id */
+  /** Options for the request message. @default the key is the workflow's id */
   readonly message?: MessageOptions | undefined;
 }
 
 export interface SignalOptions<S extends StandardSchemaV1 | undefined> {
-  /** A signal that does not match it is dropped, with a warning, and waited on for. @default that of the definition, else unchecked */
+  /**
+   * Schema for the payload. A signal that does not match is dropped with a warning, and the wait continues.
+   * @default the definition's schema, otherwise unchecked
+   */
   readonly payload?: S;
-  /** Milliseconds after which it is waited for no longer: the result is then `undefined`. @default none */
+  /** Timeout in milliseconds, after which the result is `undefined`. @default none */
   readonly timeoutMs?: number | undefined;
 }
 
 export interface ChildOptions {
-  /** @default the parent's id, its run and the number of the command */
+  /** The child's workflow id. @default derived from the parent's name, id, run and command number */
   readonly id?: string | undefined;
   readonly attributes?: Readonly<Record<string, string>> | undefined;
 }
@@ -86,27 +91,34 @@ export interface FailureOptions {
 
 export type SignalPayload<S> = S extends StandardSchemaV1 ? StandardSchemaV1.InferOutput<S> : unknown;
 
-/** Which one of a race came first, and its value. */
+/** The name and value of the entry that won a race. */
 export type RaceResult<Entries extends Readonly<Record<string, PromiseLike<unknown>>>> = {
   readonly [Name in keyof Entries]: { readonly winner: Name; readonly value: Awaited<Entries[Name]> };
 }[keyof Entries];
 
 /**
- * Names of steps, sleeps and children are for people and for the check that the code still fits the journal: they need not
- * be unique. Call these only from the method itself, and await nothing else: every activation runs the method again from its
- * start over what is recorded, and so it must ask for the same things in the same order each time.
+ * Durable operations for a workflow method. Call them only from the method itself, and await nothing else. The method
+ * is replayed from its journal when the workflow resumes, so it must make the same calls in the same order each time.
+ *
+ * Names of steps, sleeps and children need not be unique. They appear in logs and detect incompatible code changes.
  */
 export interface Flow {
-  /** Of this workflow. */
+  /** The workflow id. */
   readonly id: string;
-  /** 1, and one more after each `continueAsNew`. */
+  /** The run number. Starts at 1 and increases with each `continueAsNew`. */
   readonly run: number;
   /** Aborted once a cancellation has reached the method. */
   readonly cancelled: AbortSignal;
 
   /**
-   * Any work. It runs at least once, and never again once its result is recorded. The result must be plain data that survives JSON.
-   * What it throws is tried again by its policy; in the end it rejects with WORKFLOW_STEP_FAILED.
+   * Runs a function at least once, and never again after its result is recorded. The result must be plain
+   * JSON-serializable data. Errors are retried according to the policy; after the last attempt the promise rejects with
+   * WORKFLOW_STEP_FAILED.
+   *
+   * @example
+   * const charge = await flow.step('charge', ({ idempotencyKey }) => payments.charge(order, idempotencyKey), {
+   *   compensate: (done) => payments.refund(done.id),
+   * });
    */
   step<R>(
     name: string,
@@ -114,18 +126,24 @@ export interface Flow {
     options?: StepOptions<Exclude<Awaited<R>, Outcome>>,
   ): Promise<Exclude<Awaited<R>, Outcome>>;
   /**
-   * Work for a handler: sent as a message with each attempt, always with the same idempotency key, and waited for as long as
-   * `timeoutMs` says, without a process. The first result counts, whichever attempt it is of. A cancellation does not reach the
-   * handler: the answer to what was sent is waited for, so that what was done is known.
+   * Runs a step in a message handler. Each attempt publishes a message with the same idempotency key and waits up to
+   * `timeoutMs` without occupying a worker. The first result from any attempt wins. Cancellation does not reach the
+   * handler: the workflow still waits for the reply, so that it knows what to compensate.
    */
   step<In, S extends StandardSchemaV1 | undefined = undefined>(
     name: string,
     work: RemoteStep<In, S>,
     options?: StepOptions<SignalPayload<S>>,
   ): Promise<SignalPayload<S>>;
-  /** @param until milliseconds from now, or a point in time. Never early. */
+  /** Sleeps durably and never wakes early. @param until a duration in milliseconds, or a date */
   sleep(name: string, until: number | Date): Promise<void>;
-  /** The next signal of that name that was not consumed yet, in the order of their arrival; `undefined` after `timeoutMs`. */
+  /**
+   * Waits for the next unconsumed signal with this name, in arrival order. Returns `undefined` after `timeoutMs`.
+   *
+   * @example
+   * const approval = await flow.signal('approved', { payload: Approval, timeoutMs: days(2) });
+   * if (approval === undefined) throw flow.failure('not approved in time');
+   */
   signal<S extends StandardSchemaV1 | undefined = undefined>(
     name: string,
     options: SignalOptions<S> & { readonly timeoutMs: number },
@@ -135,41 +153,42 @@ export interface Flow {
     options?: SignalOptions<S>,
   ): Promise<SignalPayload<S>>;
   /**
-   * Starts another workflow and waits for its end. Rejects with WORKFLOW_FAILED unless it completes. A cancellation or a
-   * failure of the parent cancels children that are waited for.
+   * Starts a child workflow and waits for its result. Rejects with WORKFLOW_FAILED unless the child completes. If the
+   * parent fails or is cancelled, pending children are cancelled.
    */
   child<W extends WorkflowReference>(
     workflow: W,
     input: WorkflowInput<W>,
     options?: ChildOptions,
   ): Promise<WorkflowResult<W>>;
-  /** Sends a message, at least once and always with the same `pulsework-message-id`. Resolves when it is recorded. */
+  /** Publishes a message at least once, always with the same `pulsework-message-id`. Resolves once it is recorded. */
   publish<In>(topic: Topic<In> | string, payload: In, options?: MessageOptions): Promise<void>;
 
-  /** All of them; rejects with the first that fails. */
+  /** Waits for all entries, like `Promise.all`. Rejects on the first failure. */
   all<const T extends readonly unknown[]>(these: T): Promise<{ -readonly [I in keyof T]: Awaited<T[I]> }>;
   /**
-   * The first to have a result or to fail. Of the others, sleeps and signals are waited for no longer (a signal that comes
-   * later is for whoever asks next); steps and children go on, and the workflow does not end before them.
+   * Settles with the first entry that settles. Losing sleeps and signal waits are cancelled; a signal that arrives
+   * later goes to the next `flow.signal` call. Losing steps and children keep running, and the workflow waits for them
+   * before it ends.
    */
   race<Entries extends Readonly<Record<string, PromiseLike<unknown>>>>(entries: Entries): Promise<RaceResult<Entries>>;
 
-  /** Epoch milliseconds of the last thing that happened to this workflow: the same in each replay. */
+  /** The time of the workflow's latest event, in epoch milliseconds. Stable across replays. */
   now(): number;
-  /** A number in [0, 1), the same in each replay. */
+  /** A random number in [0, 1). Stable across replays. */
   random(): number;
-  /** A version 4 UUID, the same in each replay. */
+  /** A version 4 UUID. Stable across replays. */
   uuid(): string;
 
-  /** What `workflows.query` asks for by that name. Register it before the first await. */
+  /** Registers a handler for `workflows.query`. Call it before the first await. */
   query(name: string, answer: () => unknown): void;
-  /** True in workflows that come here for the first time; false where an older version of the code has gone past it. */
+  /** Guards a code change. Returns false if the workflow passed this point under older code, otherwise true. */
   patched(change: string): boolean;
-  /** To throw: the workflow fails with it, and what was done is compensated. */
+  /** Creates an error to throw. The workflow then compensates its completed steps and fails. */
   failure(message: string, options?: FailureOptions): WorkflowError;
   /**
-   * Begins anew with another input and an empty journal; signals that nobody has consumed stay. Never resolves: `return` it.
-   * Compensations of this run are not taken along.
+   * Restarts the workflow with new input and an empty journal. Unconsumed signals carry over; compensations do not. The
+   * promise never resolves, so `return` it.
    */
   continueAsNew(input: unknown): Promise<never>;
 }

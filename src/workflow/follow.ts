@@ -1,12 +1,12 @@
-// The story of one workflow from its beginning to its end, told from its journal: whole, in order, and the same in whatever
-// processes it is worked on. Here it is looked at when something was written here, else once in a scan interval.
+// Streams a workflow's progress from its journal, in order, whichever workers run it. Reads the store after each local
+// write, and otherwise once per scan interval.
 import { hasEnded } from '../core/workflow-journal.js';
 import type { WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowKey, WorkflowSnapshot } from '../ports/workflow-store.js';
-import { JournalTeller } from './progress.js';
+import { JournalProgress } from './progress.js';
 import type { WorkflowMachine } from './workflow-machine.js';
 
-/** Ends with the workflow, with `signal`, and with the runtime. One that continues as new may lose what was not looked at. */
+/** Stops when the workflow ends, `signal` aborts or the runtime closes. `continueAsNew` may discard unread entries. */
 export async function* followed(
   machine: WorkflowMachine,
   key: WorkflowKey,
@@ -32,7 +32,7 @@ export async function* followed(
 class Story {
   #run = 0;
   #seen = 0;
-  #teller = new JournalTeller();
+  #progress = new JournalProgress();
   #wasBlocked = false;
 
   get hasBegun(): boolean {
@@ -48,9 +48,9 @@ class Story {
       if (run > 1) news.push({ ...about, run: run - 1, atMs: runStartedMs, kind: 'continued' });
       this.#run = run;
       this.#seen = 0;
-      this.#teller = new JournalTeller();
+      this.#progress = new JournalProgress();
     }
-    for (const progress of this.#teller.told(record, journal.slice(this.#seen))) news.push(progress);
+    for (const progress of this.#progress.told(record, journal.slice(this.#seen))) news.push(progress);
     const isBlocked = status === 'blocked' && error !== undefined;
     if (isBlocked && !this.#wasBlocked)
       news.push({ ...about, atMs: journal.at(-1)?.atMs ?? runStartedMs, kind: 'blocked', error });
@@ -66,7 +66,7 @@ interface Change {
   cancel(): void;
 }
 
-/** Set up before the store is asked: what is written between the two is not missed. */
+/** Call before reading the store, so that a concurrent write is not missed. */
 function nextChange(machine: WorkflowMachine, { name, id }: WorkflowKey, signal: AbortSignal | undefined): Change {
   let settle: () => void = () => undefined;
   const happened = new Promise<void>((resolve) => (settle = resolve));

@@ -1,4 +1,4 @@
-// What has happened to a workflow and was not taken yet, and which of it can be taken as things stand.
+// Holds a workflow's unconsumed events and selects the next one that can be applied.
 import type { JournalEntry } from '../core/workflow-journal.js';
 import type { InboxEvent } from '../ports/workflow-store.js';
 import type { ChildEnd } from './event-message.js';
@@ -10,7 +10,7 @@ import { checkedValue } from './planned-workflow.js';
 
 export interface TakenEvent {
   readonly event: InboxEvent;
-  /** Undefined where it changes nothing. */
+  /** Undefined if the event has no effect. */
   readonly entry?: JournalEntry | undefined;
   /** Why a signal was dropped. */
   readonly dropped?: string | undefined;
@@ -25,7 +25,7 @@ export class Inbox {
     this.#seen = events.at(-1)?.seq ?? 0;
   }
 
-  /** `seq` of the newest event that is known here. */
+  /** The `seq` of the latest event fetched. */
   get seen(): number {
     return this.#seen;
   }
@@ -40,7 +40,7 @@ export class Inbox {
     this.#seen = events.at(-1)?.seq ?? this.#seen;
   }
 
-  /** The first event that can be taken now; signals that nobody waits for stay. */
+  /** Removes and returns the first applicable event. Signals stay until the workflow waits for them. */
   async next(execution: Execution, facts: StepFacts): Promise<TakenEvent | undefined> {
     for (const event of this.#events) {
       const taken = await this.#take(event, execution, facts);

@@ -1,13 +1,12 @@
-// Long executions that wait, as they stood at their last write. Replaying a journal of hundreds of entries for each event that
-// comes would cost the square of it; who finds the workflow unchanged goes on with what is here. It is only a saving: what
-// is not here is replayed.
+// Caches waiting executions that have long journals, because a replay for every event would take quadratic time. An
+// entry is used only if the stored workflow is unchanged. A cache miss causes a replay.
 import type { KnownWorkflow, WorkflowKey } from '../ports/workflow-store.js';
 import type { Execution } from './execution.js';
 import { keyText } from './workflow-ids.js';
 
-/** Shorter ones are replayed in less time than it takes to think of them. */
+/** Shorter journals are cheap to replay. */
 const MIN_ENTRIES = 100;
-/** Of all that are kept: a small part of the memory of a process. */
+/** Memory budget for the whole cache. */
 const MAX_BYTES = 32 * 2 ** 20;
 
 interface Kept {
@@ -16,7 +15,7 @@ interface Kept {
 }
 
 export class KeptExecutions {
-  /** The one that was used last is the last. */
+  /** Least recently used first. */
   readonly #kept = new Map<string, Kept>();
   readonly #minEntries: number;
   #bytes = 0;
@@ -25,7 +24,7 @@ export class KeptExecutions {
     this.#minEntries = minEntries;
   }
 
-  /** @param writeVersion of the write by which it gave up its lease */
+  /** @param writeVersion the version of the write that released the lease */
   keep(key: WorkflowKey, execution: Execution, writeVersion: number): void {
     if (execution.entries < this.#minEntries || execution.bytes > MAX_BYTES) return;
     this.take(key);
@@ -37,7 +36,7 @@ export class KeptExecutions {
     }
   }
 
-  /** Whoever takes it works on it alone. Nobody has written since where the store names the same version. */
+  /** Removes the entry for exclusive use. It is current only if the store reports the same version. */
   take(key: WorkflowKey): Kept | undefined {
     return this.#remove(keyText(key));
   }

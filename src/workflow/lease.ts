@@ -1,4 +1,4 @@
-// The right to work on one workflow: taken, renewed, and lost for good once it is lost. All writes go through it, under its epoch.
+// Acquires and renews the lease on one workflow. A lost lease is never regained. Every write carries its epoch.
 import { PulseworkError, toError } from '../core/errors.js';
 import { seconds } from '../core/options.js';
 import type { Timer } from '../ports/clock.js';
@@ -15,7 +15,7 @@ import type {
 import type { ActivationParts } from './activation-parts.js';
 import { WorkflowError, keyOf } from './workflow-errors.js';
 
-/** Between two tries of a write whose result is unknown. */
+/** Delay before retrying a write with an unknown result. */
 const RETRY_MS = seconds(1);
 
 export class Lease {
@@ -26,25 +26,25 @@ export class Lease {
   #writeVersion = 0;
   #untilMs = -Infinity;
   #inboxSeq = 0;
-  #beat: Timer | undefined;
+  #heartbeat: Timer | undefined;
   #lost = false;
-  /** Ends waits between tries. */
+  /** Interrupts the retry delay. */
   #onLost: (() => void) | undefined;
 
-  /** @param onNews something came into the inbox, or the lease was lost */
+  /** @param onNews called when an event arrives or the lease is lost */
   constructor(key: WorkflowKey, parts: ActivationParts, onNews: () => void) {
     this.#key = key;
     this.#parts = parts;
     this.#onNews = onNews;
   }
 
-  /** As it was acquired. */
+  /** The record at the time of acquisition. */
   get record(): WorkflowRecord {
     if (this.#acquired === undefined) throw new Error('the lease was not acquired');
     return this.#acquired.record;
   }
 
-  /** @param known where it is still so, the journal is not needed */
+  /** @param known the cached version; if it is still current, the journal is not loaded */
   async acquire(known?: KnownWorkflow): Promise<AcquiredWorkflow | undefined> {
     const { clock, leaseMs, owner } = this.#parts;
     const nowMs = clock.now();
@@ -67,7 +67,7 @@ export class Lease {
     throw this.#error();
   }
 
-  /** Repeats what may have happened or not until it is known. @throws WorkflowError WORKFLOW_LEASE_LOST */
+  /** Retries the write until its result is known. @throws WorkflowError WORKFLOW_LEASE_LOST */
   async write(write: Omit<WorkflowWrite, 'epoch' | 'expectedVersion' | 'nowMs'>): Promise<WriteAnswer> {
     const epoch = this.#acquired?.epoch ?? 0;
     const whole: WorkflowWrite = {
@@ -76,14 +76,14 @@ export class Lease {
       nowMs: this.#parts.clock.now(),
       ...write,
     };
-    const answer = await this.#repeated('writing a workflow', (store) => store.write(this.#key, whole));
+    const answer = await this.#withRetries('writing a workflow', (store) => store.write(this.#key, whole));
     this.#writeVersion = answer.writeVersion;
     return answer;
   }
 
-  /** Events behind `afterSeq`. Asked for until there is an answer: for want of it nothing that has ended here is given up. */
+  /** Reads events after `afterSeq`. Retries, so that a failed read does not discard finished steps. */
   inbox(afterSeq: number): Promise<readonly InboxEvent[]> {
-    return this.#repeated('reading the inbox', (store) => store.inbox(this.#key, afterSeq));
+    return this.#withRetries('reading workflow events', (store) => store.inbox(this.#key, afterSeq));
   }
 
   lose(): void {
@@ -94,26 +94,26 @@ export class Lease {
     this.#onNews();
   }
 
-  /** Nothing is renewed any more. */
+  /** Stops renewing the lease. */
   end(): void {
-    this.#beat?.cancel();
-    this.#beat = undefined;
+    this.#heartbeat?.cancel();
+    this.#heartbeat = undefined;
   }
 
   #schedule(): void {
-    this.#beat = this.#parts.clock.setTimer(this.#parts.heartbeatMs, () => void this.#renew());
+    this.#heartbeat = this.#parts.clock.setTimer(this.#parts.heartbeatMs, () => void this.#renew());
   }
 
   async #renew(): Promise<void> {
     const { clock, leaseMs } = this.#parts;
     const nowMs = clock.now();
-    // Also when a call hangs: what runs has to be told in time.
+    // Abort running steps on expiry even if the renewal call hangs.
     const tooLate = clock.setTimer(Math.max(0, this.#untilMs - nowMs), () => this.lose());
     try {
       const renewed = await this.#parts.storeOnce('renewing a lease', (store) =>
         store.renew(this.#key, this.#acquired?.epoch ?? 0, { nowMs, leaseMs }),
       );
-      if (this.#beat === undefined) return;
+      if (this.#heartbeat === undefined) return;
       if (renewed === undefined) {
         this.lose();
         return;
@@ -126,12 +126,12 @@ export class Lease {
     } finally {
       tooLate.cancel();
     }
-    if (this.#beat === undefined) return;
+    if (this.#heartbeat === undefined) return;
     if (clock.now() >= this.#untilMs) this.lose();
     else this.#schedule();
   }
 
-  async #repeated<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
+  async #withRetries<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
     for (;;) {
       this.check();
       try {
@@ -157,6 +157,6 @@ export class Lease {
   }
 
   #error(): WorkflowError {
-    return new WorkflowError('WORKFLOW_LEASE_LOST', `the lease of workflow ${keyOf(this.#key)} is lost`);
+    return new WorkflowError('WORKFLOW_LEASE_LOST', `this worker lost its lease on workflow ${keyOf(this.#key)}`);
   }
 }

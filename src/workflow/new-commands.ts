@@ -1,4 +1,4 @@
-// From what the method has asked for to what is written down for it, and what is due of it when.
+// Converts new commands to journal entries and outgoing messages, and computes their due times.
 import { toError } from '../core/errors.js';
 import type { CommandEntry, JournalEntry, WorkflowWait } from '../core/workflow-journal.js';
 import { journalError } from '../core/workflow-journal.js';
@@ -13,17 +13,17 @@ import { messageIdOf } from './workflow-ids.js';
 
 type Parts = Pick<ActivationParts, 'clock' | 'newest' | 'onChild'>;
 
-/** They are for people, and written down each time. */
+/** Caps the list of waits, which is informational and part of every write. */
 const MAX_WAITS = 100;
 
 export interface NewEntries {
   readonly commands: readonly CommandEntry[];
   readonly outgoing: readonly OutgoingRow[];
-  /** Of commands that are done by being written down. */
+  /** Results of commands that settle as soon as they are recorded. */
   readonly settled: readonly JournalEntry[];
 }
 
-/** For commands that have no entry yet, and for children that nobody waits for any more. */
+/** Builds entries for unrecorded commands, and cancel events for abandoned children. */
 export async function newEntries(execution: Execution, rows: OutgoingRows, parts: Parts): Promise<NewEntries> {
   const asked = execution.commands.filter(({ recorded }) => !recorded);
   const nowMs = parts.clock.now();
@@ -55,7 +55,7 @@ function commandEntry({ at, name, work }: Command, atMs: number): CommandEntry {
   return entry;
 }
 
-/** What a publish, or the start of a child, sends. @throws PulseworkError PUBLISH_REFUSED when it can never be sent */
+/** Builds the message for a publish or child start. @throws PulseworkError PUBLISH_REFUSED if it can never be sent */
 async function messageOf(
   execution: Execution,
   { at, work }: Command,
@@ -72,7 +72,7 @@ async function messageOf(
   return rows.event(child.name, start, messageId);
 }
 
-/** Nothing where it cannot be sent: then the start of that child could not either. */
+/** Returns no row if the event cannot be sent. In that case the child could not have been started either. */
 function childCancel(execution: Execution, { at, work }: Command, rows: OutgoingRows): OutgoingRow[] {
   const { child } = work as Extract<Command['work'], { command: 'child' }>;
   const eventId = messageIdOf(execution, `${at}/cancel`);
@@ -84,12 +84,12 @@ function childCancel(execution: Execution, { at, work }: Command, rows: Outgoing
   }
 }
 
-/** @param at of the command that started the child */
+/** @param at the index of the command that started the child */
 function parentIn({ record: { name, id, run } }: Execution, at: number): WorkflowParent {
   return { name, id, run, at };
 }
 
-/** The wait that was over first. */
+/** Returns the entry for the earliest expired wait. */
 export function dueEntry(execution: Execution, facts: StepFacts): JournalEntry | undefined {
   const { nowMs } = facts;
   const due = execution.open.filter(({ dueMs = Infinity }) => dueMs <= nowMs);
@@ -103,7 +103,7 @@ export function dueEntry(execution: Execution, facts: StepFacts): JournalEntry |
   return first.kind === 'signal' ? { ...entry, timedOut: true } : entry;
 }
 
-/** When the next wait is over, or the next step is to run. @param which of the steps @default all */
+/** Returns when the next wait or step is due. @param which selects the steps to consider; all by default */
 export function wakeMsOf(execution: Execution, which: (command: Command) => boolean = () => true): number | undefined {
   const times = execution.open.flatMap((command) => {
     if (command.step === undefined || command.isSent) return command.dueMs ?? [];
@@ -112,13 +112,13 @@ export function wakeMsOf(execution: Execution, which: (command: Command) => bool
   return times.length === 0 ? undefined : Math.max(0, Math.min(...times));
 }
 
-/** The step that is left alone longest, of those that have left nothing behind again and again. */
-export function lostStep(execution: Execution, nowMs: number): Command | undefined {
+/** Returns the repeatedly interrupted step with the longest remaining backoff. */
+export function stepInBackoff(execution: Execution, nowMs: number): Command | undefined {
   const waiting = execution.open.filter(({ inDoubt, isSent, nextMs }) => inDoubt && !isSent && nextMs > nowMs);
   return waiting.toSorted((one, other) => other.nextMs - one.nextMs)[0];
 }
 
-/** The first of what is waited for. @param runs a step that runs here: it is over when its time limit has made it so */
+/** Describes the first open commands. @param runs whether a step is running locally, so that its timeout applies */
 export function waitsOf(open: readonly Command[], runs: (command: Command) => boolean): readonly WorkflowWait[] {
   return open.slice(0, MAX_WAITS).map((command) => {
     const { kind, name } = command;
@@ -130,6 +130,6 @@ export function waitsOf(open: readonly Command[], runs: (command: Command) => bo
 function endOf({ dueMs, nextMs, startedMs = 0, step, isSent }: Command, runs: boolean): number | undefined {
   if (step === undefined || isSent) return dueMs;
   if (!runs) return nextMs;
-  // One that does not end when it is told to is given up after as long again.
+  // A step that ignores its abort signal is abandoned after a second timeout.
   return step.timeoutMs === undefined ? undefined : startedMs + 2 * step.timeoutMs;
 }

@@ -1,5 +1,5 @@
-// What workflows want sent, as rows that the relay takes: whatever a broker would never take is refused here, where the method, or
-// whoever waits, still hears of it.
+// Builds outgoing rows for the relay. Rejects messages that the broker would never accept, while the error can still
+// reach the workflow.
 import { jsonCodec } from '../core/codec.js';
 import { PulseworkError, toError } from '../core/errors.js';
 import { messageBytes } from '../core/message-bytes.js';
@@ -17,34 +17,34 @@ import type { ChildEnd, EventMessage } from './event-message.js';
 import { eventTopicName } from './event-message.js';
 import { messageIdOf } from './workflow-ids.js';
 
-/** Of a message that is too large whole. */
+/** Length to which an error message is truncated if the event is too large. */
 const MAX_ERROR_BYTES = 4 * 1024;
 
 export interface OutgoingRowsOptions {
   readonly clock: Clock;
-  /** Of a topic. Throws for what is none. */
+  /** Resolves a full topic name. Throws if the name is invalid. */
   readonly fullName: (name: string) => string;
-  /** What the broker takes for one message: transports know it once they are connected. */
+  /** The broker's message size limit, which is known once the transport connects. */
   readonly maxMessageBytes: () => number;
 }
 
 export class OutgoingRows {
   readonly #options: OutgoingRowsOptions;
-  readonly #carried: (properties: MessageProperties) => MessageProperties;
+  readonly #withTraceContext: (properties: MessageProperties) => MessageProperties;
 
-  /** @param carried the properties of a message with what telemetry adds to them */
+  /** @param carried adds the trace context to message properties */
   constructor(options: OutgoingRowsOptions, carried: (properties: MessageProperties) => MessageProperties) {
     this.#options = options;
-    this.#carried = carried;
+    this.#withTraceContext = carried;
   }
 
-  /** A message of `flow.publish`, or the work of a step. @throws PulseworkError PUBLISH_REFUSED */
+  /** Builds the row for `flow.publish` or a remote step. @throws PulseworkError PUBLISH_REFUSED */
   async message({ topic, payload, options = {} }: PublishWork, messageId: string): Promise<OutgoingRow> {
     const message = await this.#encoded({ topic, payload, options }, messageId);
     return this.#row(this.#fullName(topic.name), message, messageId);
   }
 
-  /** What its schema throws is a refusal too: it must not cost the workflow what it has done before. */
+  /** Treats a throwing schema as a rejected publish, so that the workflow keeps its earlier progress. */
   async #encoded(outgoing: OutgoingMessage, messageId: string): Promise<EncodedMessage> {
     try {
       return await encodeMessage(outgoing, this.#options.clock, { messageId });
@@ -55,7 +55,7 @@ export class OutgoingRows {
     }
   }
 
-  /** The full name of the topic of events of the workflow `name`. @throws PulseworkError PUBLISH_REFUSED */
+  /** Returns the full name of a workflow's event topic. @throws PulseworkError PUBLISH_REFUSED */
   replyTo(name: string): string {
     return this.#fullName(eventTopicName(name));
   }
@@ -67,7 +67,10 @@ export class OutgoingRows {
     return this.#row(this.replyTo(name), message, messageId);
   }
 
-  /** For the parent, if there is one: how its child ended. A result that is too large is a failure for it, a failure is cut. */
+  /**
+   * Reports a child's end to its parent, if any. An oversized result becomes a failure; an oversized error is
+   * truncated.
+   */
   forParent({ name, id, run, parent }: WorkflowRecord, end: Pick<ChildEnd, 'value' | 'error'>): OutgoingRow[] {
     if (parent === undefined) return [];
     const messageId = messageIdOf({ record: { name, id, run } }, 'ended');
@@ -84,16 +87,16 @@ export class OutgoingRows {
   #row(topic: string, message: EncodedMessage, messageId: string): OutgoingRow {
     const maxBytes = this.#options.maxMessageBytes();
     const row = (sent: EncodedMessage) => ({ messageId, message: recordedMessage(new PreparedMessage(topic, sent)) });
-    const observed = { ...message, properties: this.#carried(message.properties) };
+    const observed = { ...message, properties: this.#withTraceContext(message.properties) };
     if (messageBytes(observed) <= maxBytes) return row(observed);
-    // Nothing is refused for what is only observed.
+    // Drop the trace context rather than reject the message because of it.
     const bytes = messageBytes(message);
     if (bytes <= maxBytes) return row(message);
-    const rule = `a message of ${bytes} bytes, with its envelope, is larger than the ${maxBytes} bytes that the broker takes`;
+    const rule = `a message of ${bytes} bytes, including metadata, is larger than the ${maxBytes} bytes that the broker allows`;
     throw new PulseworkError('PUBLISH_REFUSED', `${rule}: topic ${JSON.stringify(topic)}`);
   }
 
-  /** A topic that is none can never be published to: the same error as for a payload that does not fit. */
+  /** An invalid topic name is a permanent publish failure, like an oversized payload. */
   #fullName(name: string): string {
     try {
       return this.#options.fullName(name);

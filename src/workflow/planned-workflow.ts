@@ -1,4 +1,4 @@
-// A definition as the machine uses it: checked, its instance made.
+// A validated workflow definition, bound to its instance.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { toError } from '../core/errors.js';
 import { issuesText } from '../runtime/payload.js';
@@ -9,13 +9,13 @@ export interface PlannedWorkflow {
   readonly name: string;
   readonly options: WorkflowOptions;
   readonly run: WorkflowMethod<never, unknown>;
-  /** Undefined where nobody watches the method. */
+  /** Undefined if the determinism guard is off. */
   readonly watch?: MethodWatch | undefined;
 }
 
 export type Checked = { readonly value: unknown } | { readonly problem: string };
 
-/** The value as the schema gives it, or what is wrong with it. Without a schema everything is right. */
+/** Returns the parsed value or a validation problem. Without a schema, every value is valid. */
 export async function checkedValue(schema: StandardSchemaV1 | undefined, value: unknown): Promise<Checked> {
   if (schema === undefined) return { value };
   try {

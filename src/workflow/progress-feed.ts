@@ -1,32 +1,32 @@
-// Those who are told what workflows do here: telemetry, and whoever listens. A listener has its own bounded queue: one that is slow misses the oldest and is
-// told how many, and neither the workflows nor the other listeners wait for it.
+// Sends local workflow progress to telemetry and listeners. Each listener has a bounded queue. A slow listener loses
+// its oldest events and is told how many; it never delays workflows or other listeners.
 import { OptionChecker } from '../core/options.js';
 import type { WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowTelemetry } from './workflow-telemetry.js';
 
 export interface ProgressOptions {
-  /** Only workflows of this name. @default all */
+  /** Filters by workflow name. @default all */
   readonly name?: string | undefined;
-  /** Only the one of this id. @default all */
+  /** Filters by workflow id. @default all */
   readonly id?: string | undefined;
-  /** Ends the listening. @default it ends by `break`, and with the runtime */
+  /** Stops the iteration. @default it stops on `break` or when the runtime closes */
   readonly signal?: AbortSignal | undefined;
-  /** How many may wait to be taken; beyond that the oldest are dropped, and `missed` says how many. @default 1,000 */
+  /** Maximum buffered events. On overflow the oldest are dropped and counted in a `missed` event. @default 1,000 */
   readonly buffer?: number | undefined;
 }
 
 export const DEFAULT_PROGRESS_BUFFER = 1_000;
 
-/** `missed`: so many were dropped here, because they were not taken in time. */
+/** Workflow progress, or a `missed` event that counts events dropped because the listener was too slow. */
 export type ProgressEvent = WorkflowProgress | { readonly kind: 'missed'; readonly count: number };
 
 export class ProgressFeed {
-  readonly #observer: Pick<WorkflowTelemetry, 'isHeard' | 'tell'>;
+  readonly #observer: Pick<WorkflowTelemetry, 'hasListeners' | 'tell'>;
   readonly #listeners = new Set<Listener>();
   #isOpen = true;
 
-  /** @param observer is told first */
-  constructor(observer: Pick<WorkflowTelemetry, 'isHeard' | 'tell'>) {
+  /** @param observer notified before the listeners */
+  constructor(observer: Pick<WorkflowTelemetry, 'hasListeners' | 'tell'>) {
     this.#observer = observer;
   }
 
@@ -35,9 +35,9 @@ export class ProgressFeed {
     return this.#isOpen;
   }
 
-  /** Whether anybody listens: otherwise there is nothing to tell. */
-  get isHeard(): boolean {
-    return this.#listeners.size > 0 || this.#observer.isHeard;
+  /** Whether any listener or telemetry hook wants progress events. */
+  get hasListeners(): boolean {
+    return this.#listeners.size > 0 || this.#observer.hasListeners;
   }
 
   tell(progress: WorkflowProgress): void {
@@ -45,7 +45,7 @@ export class ProgressFeed {
     for (const listener of this.#listeners) listener.hear(progress);
   }
 
-  /** It hears what is told from now on. @throws ConfigurationError */
+  /** Subscribes to future events. @throws ConfigurationError */
   listen(options: ProgressOptions = {}): AsyncIterableIterator<ProgressEvent> {
     const check = new OptionChecker('events');
     check.options(options, ['name', 'id', 'signal', 'buffer']);
@@ -60,7 +60,7 @@ export class ProgressFeed {
     return listener;
   }
 
-  /** Each listener gets what waits for it, and then its end. */
+  /** Ends each listener after it has consumed its buffered events. */
   close(): void {
     this.#isOpen = false;
     for (const listener of this.#listeners) listener.end();
@@ -103,7 +103,7 @@ class Listener implements AsyncIterableIterator<ProgressEvent> {
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
-  /** Nobody listens any more: what waits is forgotten. */
+  /** Stops listening and discards buffered events. */
   return(): Promise<IteratorResult<ProgressEvent, undefined>> {
     this.#queue = [];
     this.#missed = 0;
@@ -111,7 +111,7 @@ class Listener implements AsyncIterableIterator<ProgressEvent> {
     return Promise.resolve({ done: true, value: undefined });
   }
 
-  /** Nothing more comes. */
+  /** Stops receiving new events. */
   end(): void {
     this.#isOver = true;
     this.#options.signal?.removeEventListener('abort', this.#abort);

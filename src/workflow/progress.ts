@@ -1,16 +1,16 @@
-// From entries of a journal to what is told of them. Pure.
+// Converts journal entries to progress events, without side effects.
 import type { CommandKind, JournalEntry } from '../core/workflow-journal.js';
 import type { WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowRecord } from '../ports/workflow-store.js';
 
-/** What an entry does not say of its command. */
+/** Command details that a journal entry does not contain. */
 export interface CommandFacts {
   readonly at: number;
   readonly kind: CommandKind;
   readonly name: string;
-  /** When the method asked for it. */
+  /** When the method issued the command. */
   readonly askedMs: number;
-  /** When its last attempt began. */
+  /** When the latest attempt started. */
   readonly startedMs: number | undefined;
   readonly dueMs?: number | undefined;
   readonly attempts: number;
@@ -19,8 +19,8 @@ export interface CommandFacts {
 export type ProgressRecord = Pick<WorkflowRecord, 'name' | 'id' | 'run' | 'createdMs'>;
 
 /**
- * @param facts of the command that the entry is of, as they were before it; of a command that is asked for they are not needed
- * @returns undefined for an entry whose command is not known
+ * @param facts the command's state before the entry; not needed for `command` entries
+ * @returns undefined if the entry's command is unknown
  */
 export function progressOf(
   { name: workflow, id, run, createdMs }: ProgressRecord,
@@ -82,11 +82,11 @@ function ofCommand(entry: OfCommand, facts: CommandFacts) {
   }
 }
 
-/** Tells a journal that is read without its method, one entry after the other. */
-export class JournalTeller {
+/** Derives progress from a journal without running the workflow method. */
+export class JournalProgress {
   readonly #byCommand = new Map<number, CommandFacts>();
 
-  /** What the next entries say. */
+  /** Returns the progress events for the next entries. */
   told(record: ProgressRecord, entries: readonly JournalEntry[]): readonly WorkflowProgress[] {
     return entries.flatMap((entry) => {
       const progress = progressOf(record, entry, this.#of(entry));
@@ -95,7 +95,7 @@ export class JournalTeller {
     });
   }
 
-  /** Of the command of an entry, as they were before it. */
+  /** Returns the state of the entry's command. */
   #of(entry: JournalEntry): CommandFacts | undefined {
     return 'at' in entry ? this.#byCommand.get(entry.at) : undefined;
   }

@@ -1,4 +1,4 @@
-// Looking at a workflow by running its method over what is recorded. Nothing is done: what the method asks for is left undone.
+// Answers a query by replaying the workflow's journal. No commands are performed.
 import { toError } from '../core/errors.js';
 import type { WorkflowKey } from '../ports/workflow-store.js';
 import { Execution } from './execution.js';
@@ -11,10 +11,10 @@ export async function answerOf(machine: WorkflowMachine, key: WorkflowKey, name:
   const snapshot = await machine.storeOnce('reading a workflow', (store) => store.read(key));
   const about = { workflow: key };
   if (snapshot === undefined)
-    throw new WorkflowError('WORKFLOW_NOT_FOUND', `there is no workflow ${keyOf(key)}`, about);
+    throw new WorkflowError('WORKFLOW_NOT_FOUND', `workflow ${keyOf(key)} was not found`, about);
   const workflow = machine.workflowFor(snapshot.record);
   if (workflow === undefined) {
-    const message = `no definition of workflow ${JSON.stringify(key.name)} version ${snapshot.record.version} is here`;
+    const message = `no definition of workflow ${JSON.stringify(key.name)} version ${snapshot.record.version} is registered on this worker`;
     throw new WorkflowError('WORKFLOW_NOT_FOUND', message, about);
   }
   const execution = new Execution(workflow, snapshot.record, () => machine.turn());
@@ -23,7 +23,7 @@ export async function answerOf(machine: WorkflowMachine, key: WorkflowKey, name:
   const answer = execution.queries.get(name);
   if (answer === undefined) {
     const known = [...execution.queries.keys()].join(', ') || 'none';
-    const message = `workflow ${keyOf(key)} answers no query ${JSON.stringify(name)}; it has ${known}`;
+    const message = `workflow ${keyOf(key)} has no query ${JSON.stringify(name)}; registered queries: ${known}`;
     throw new WorkflowError('WORKFLOW_NOT_FOUND', message, about);
   }
   let value: unknown;

@@ -1,5 +1,5 @@
-// Sends what workflows have written to be sent: at least once, always under the same message id, and of one workflow in order.
-// However much there is, few rows are in hand: a workflow whose next message could not be sent is left out until the next retry.
+// Publishes stored workflow messages at least once, with stable message ids, and in order per workflow. Memory use is
+// bounded: a workflow whose next message fails is skipped until the next retry.
 import { toError } from '../core/errors.js';
 import { seconds } from '../core/options.js';
 import { preparedMessage } from '../core/recorded-outcome.js';
@@ -13,11 +13,11 @@ import { TopicStalls } from '../runtime/topic-stalls.js';
 import type { ActivationParts } from './activation-parts.js';
 import { keyText } from './workflow-ids.js';
 
-/** Rows that are taken at a time. */
+/** Rows claimed per round. */
 const LIMIT = 100;
-/** Workflows that are left out, or rows that wait in passing: with so many no more are taken until the next retry. */
-const MOST_WAITING = 1_000;
-/** Until what could not be sent is tried again. */
+/** Stop claiming until the next retry once this many workflows are skipped or this many rows are waiting. */
+const MAX_WAITING = 1_000;
+/** Delay before retrying failed messages. */
 const RETRY_MS = seconds(5);
 
 export interface RelayOptions {
@@ -26,12 +26,12 @@ export interface RelayOptions {
   readonly publish: (pending: PendingPublish) => Promise<PublishFailure | undefined>;
 }
 
-/** What became of rows of one workflow. */
+/** The publish result for one workflow's rows. */
 interface Sending {
   readonly rows: readonly TakenOutgoing[];
-  /** How many of them, from the first. */
+  /** Number of leading rows that were published. */
   readonly sent: number;
-  /** Why the next one was not. @default all were, or the lease was over */
+  /** Why the next row failed. Undefined if all were published or the lease expired. */
   readonly stop?: 'away' | PublishFailure['kind'] | undefined;
 }
 
@@ -41,10 +41,10 @@ export class Relay {
   readonly #published: Set<string> = new Set();
   /** By workflow. */
   readonly #stalls: TopicStalls<string>;
-  /** By its text: whose next message could not be sent since the last retry. */
-  readonly #leftOut = new Map<string, WorkflowKey>();
-  /** Topics that took nothing since the last retry. */
-  readonly #away = new Set<string>();
+  /** Workflows whose next message has failed since the last retry, by `keyText`. */
+  readonly #skipped = new Map<string, WorkflowKey>();
+  /** Topics that have accepted no messages since the last retry. */
+  readonly #unavailableTopics = new Set<string>();
   #waitingRows = 0;
   #isRetry = false;
   #working: Promise<void> | undefined;
@@ -57,13 +57,13 @@ export class Relay {
     this.#stalls = new TopicStalls(options.stalls ?? { stalled: () => () => undefined });
   }
 
-  /** There may be something to send. */
+  /** Checks for messages to publish. */
   wake(): void {
     this.#again = true;
     this.#working ??= this.#work().finally(() => (this.#working = undefined));
   }
 
-  /** Tries all that there is. Resolves when it is sent, or has failed. */
+  /** Tries all pending messages. Resolves once they are published or have failed. */
   async drain(): Promise<void> {
     this.#tryAll();
     await this.#working;
@@ -93,25 +93,27 @@ export class Relay {
         await this.#round();
       }
     } catch (error) {
-      this.#options.parts.logger.warn('workflow messages could not be sent now', { error: toError(error) });
+      this.#options.parts.logger.warn('workflow messages could not be published and will be retried', {
+        error: toError(error),
+      });
       this.#retryLater();
     }
   }
 
   async #round(): Promise<void> {
-    if (this.#isRetry) this.#beginAnew();
-    if (this.#leftOut.size >= MOST_WAITING || this.#waitingRows >= MOST_WAITING) return;
+    if (this.#isRetry) this.#resetFailures();
+    if (this.#skipped.size >= MAX_WAITING || this.#waitingRows >= MAX_WAITING) return;
     const { parts } = this.#options;
     const lease = { owner: parts.owner, nowMs: parts.clock.now(), leaseMs: parts.leaseMs };
-    const request = { ...lease, limit: LIMIT, exceptWorkflows: [...this.#leftOut.values()] };
-    const taken = await parts.store('taking messages to send', (store) => store.takeOutgoing(request));
+    const request = { ...lease, limit: LIMIT, exceptWorkflows: [...this.#skipped.values()] };
+    const taken = await parts.store('claiming outgoing workflow messages', (store) => store.takeOutgoing(request));
     const untilMs = lease.nowMs + lease.leaseMs;
     const sendings = await Promise.all([...byWorkflow(taken)].map(([text, rows]) => this.#send(text, rows, untilMs)));
     const sent = sendings.flatMap((sending) => sending.rows.slice(0, sending.sent)).map(({ messageId }) => messageId);
-    if (sent.length > 0) await parts.store('forgetting sent messages', (store) => store.sent(sent));
+    if (sent.length > 0) await parts.store('deleting published workflow messages', (store) => store.sent(sent));
     for (const id of sent) this.#published.delete(id);
-    this.#learn(sendings);
-    if (this.#leftOut.size > 0) this.#retryLater();
+    this.#trackUnavailableTopics(sendings);
+    if (this.#skipped.size > 0) this.#retryLater();
     const isLate = sendings.some(({ rows, sent: count, stop }) => count < rows.length && stop === undefined);
     if (taken.length === LIMIT || isLate) this.#again = true;
     else this.#forgetFinished();
@@ -120,18 +122,18 @@ export class Relay {
   /** Every row was visited, so a workflow that did not fail is finished or belongs to another worker. */
   #forgetFinished(): void {
     this.#published.clear();
-    this.#stalls.retain((workflow) => this.#leftOut.has(workflow));
+    this.#stalls.retain((workflow) => this.#skipped.has(workflow));
   }
 
-  #beginAnew(): void {
+  #resetFailures(): void {
     this.#isRetry = false;
-    this.#leftOut.clear();
-    this.#away.clear();
+    this.#skipped.clear();
+    this.#unavailableTopics.clear();
     this.#waitingRows = 0;
   }
 
-  /** A topic of which nothing arrived is not tried with one workflow after the other. */
-  #learn(sendings: readonly Sending[]): void {
+  /** Marks topics that accepted nothing as unavailable, so that they are not tried for every workflow. */
+  #trackUnavailableTopics(sendings: readonly Sending[]): void {
     const topics = ({ rows }: Sending, from: number, to: number): string[] =>
       rows.slice(from, to).map(({ message }) => message.topic);
     const taking = new Set(sendings.flatMap((sending) => topics(sending, 0, sending.sent)));
@@ -139,17 +141,17 @@ export class Relay {
       const { rows, sent, stop } = sending;
       if (stop !== 'passing' && stop !== 'destination' && stop !== 'away') continue;
       this.#waitingRows += rows.length - sent;
-      for (const topic of topics(sending, sent, sent + 1)) if (!taking.has(topic)) this.#away.add(topic);
+      for (const topic of topics(sending, sent, sent + 1)) if (!taking.has(topic)) this.#unavailableTopics.add(topic);
     }
   }
 
-  /** Up to the first that fails, or to the end of the lease: then another process may send them. */
+  /** Publishes until a row fails or the lease expires, after which another worker may claim the rows. */
   async #send(workflow: string, rows: readonly TakenOutgoing[], untilMs: number): Promise<Sending> {
     for (const [sent, row] of rows.entries()) {
       if (this.#options.parts.clock.now() >= untilMs) return { rows, sent };
-      const stop = this.#away.has(row.message.topic) ? 'away' : await this.#publish(workflow, row);
+      const stop = this.#unavailableTopics.has(row.message.topic) ? 'away' : await this.#publish(workflow, row);
       if (stop === undefined) continue;
-      this.#leftOut.set(workflow, row.key);
+      this.#skipped.set(workflow, row.key);
       return { rows, sent, stop };
     }
     return { rows, sent: rows.length };
@@ -169,10 +171,10 @@ export class Relay {
     const { error } = failure;
     const about = { workflow: key.name, id: key.id, topic: message.topic, messageId, error };
     const { logger } = this.#options.parts;
-    if (isOutage(failure)) logger.warn('workflow message was not sent; it is tried again', about);
+    if (isOutage(failure)) logger.warn('workflow message could not be published and will be retried', about);
     else
       logger.error(
-        'workflow message was refused; it is kept and tried again, and later ones of the workflow wait',
+        'workflow message was rejected and will be retried; later messages from this workflow wait for it',
         about,
       );
   }

@@ -1,6 +1,5 @@
-// Steps whose work a handler does, in this process or in any other: what is sent for an attempt, and what an answer makes of it. The
-// work is sent with the write that records the attempt, so that there is never one without the other; and whoever waits for the
-// answer costs a row.
+// Requests and replies of remote steps. The request is stored in the same write as its attempt, so neither exists
+// without the other. A workflow that waits for a reply needs only its stored row.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { durationText } from '../core/duration-text.js';
 import type { MessageOptions } from '../core/message.js';
@@ -16,18 +15,18 @@ import { checkedValue } from './planned-workflow.js';
 import type { StepAddress, StepDone } from './step-address.js';
 import { STEP_PROPERTY } from './step-address.js';
 import type { StepFacts } from './step-end.js';
-import { attemptFailed, gaveUp } from './step-end.js';
+import { attemptFailed, permanentFailure } from './step-end.js';
 import { WorkflowError, recordedCause } from './workflow-errors.js';
 
 export interface RemoteWork {
   readonly topic: Topic<never>;
-  /** The payload: code of the user where it undoes something. */
+  /** Builds the payload. For a compensation this calls user code. */
   readonly input: () => unknown;
   readonly message: MessageOptions | undefined;
   readonly result: StandardSchemaV1 | undefined;
 }
 
-/** The next attempt. One whose message can never be sent, or not be made, gives up at once. */
+/** Builds the next attempt. Fails permanently if the message cannot be built or can never be sent. */
 export async function remoteAttempt(
   execution: Execution,
   command: Command,
@@ -47,13 +46,13 @@ export async function remoteAttempt(
     const row = await rows.message({ topic, payload, options }, messageIdOf(execution, `${at}/${attempt}`));
     return { entry: { kind: 'attempt', at, attempt, atMs, sent: true }, outgoing: [row] };
   } catch (error) {
-    return { entry: gaveUp(command, error, atMs), outgoing: [] };
+    return { entry: permanentFailure(command, error, atMs), outgoing: [] };
   }
 }
 
 /**
- * What an answer makes of its step; undefined where it changes nothing. A result counts whichever attempt it is of: what was done
- * is done. A failure counts for the attempt that is under way alone.
+ * Converts a reply to a journal entry, or undefined if it has no effect. A result from any attempt counts, because the
+ * work was done. A failure counts only for the current attempt.
  */
 export async function answeredEntry(
   done: StepDone,
@@ -74,7 +73,7 @@ export async function answeredEntry(
 
 function failure(command: Command, { error, retry = true }: StepDone, facts: StepFacts): JournalEntry {
   const cause = error === undefined ? undefined : recordedCause(error);
-  if (retry === false) return gaveUp(command, cause, facts.nowMs);
+  if (retry === false) return permanentFailure(command, cause, facts.nowMs);
   return attemptFailed(command, cause, facts, typeof retry === 'number' ? retry : undefined);
 }
 
@@ -83,10 +82,10 @@ function mismatch(command: Command, problem: string, facts: StepFacts): JournalE
   return attemptFailed(command, new WorkflowError('WORKFLOW_VALUE_INVALID', rule), facts, undefined);
 }
 
-/** The time limit of an attempt is over. */
+/** Builds the entry for an attempt that timed out. */
 export function unansweredEntry(command: Command, facts: StepFacts): JournalEntry {
   const limit = durationText(command.step?.timeoutMs ?? 0);
-  const message = `${commandText(command)} had no answer within ${limit}`;
+  const message = `${commandText(command)} received no reply within ${limit}`;
   const error = new WorkflowError('WORKFLOW_STEP_TIMED_OUT', message, { step: command.name });
   return attemptFailed(command, error, facts, undefined);
 }

@@ -1,5 +1,5 @@
-// What looks random to a workflow and is the same in every replay. Values depend on how many commands came before, so that code
-// that is changed later on leaves the earlier ones as they were.
+// Pseudo-random values that are stable across replays. They depend on the number of preceding commands, so changing
+// later code does not affect earlier values.
 
 export class SeededValues {
   readonly #seed: string;
@@ -10,7 +10,7 @@ export class SeededValues {
     this.#seed = seed;
   }
 
-  /** @param place how many commands there are. @returns a whole number from 0 to 2^32 - 1 */
+  /** @param place the number of commands so far @returns an integer from 0 to 2^32 - 1 */
   next(place: number): number {
     if (place !== this.#place) {
       this.#place = place;
@@ -20,14 +20,14 @@ export class SeededValues {
   }
 }
 
-/** A version 4 UUID (RFC 9562) of four numbers of 32 bits. */
+/** Builds a version 4 UUID (RFC 9562) from four 32-bit numbers. */
 export function uuidOf(next: () => number): string {
   const hex = Array.from({ length: 4 }, () => next().toString(16).padStart(8, '0')).join('');
   const variant = ((Number.parseInt(hex[16] ?? '0', 16) & 0x3) | 0x8).toString(16);
   return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-4${hex.slice(13, 16)}-${variant}${hex.slice(17, 20)}-${hex.slice(20)}`;
 }
 
-/** FNV-1a over the text, then the finalizer of MurmurHash3: texts that differ little give numbers that differ much. */
+/** FNV-1a followed by the MurmurHash3 finalizer, so that similar strings produce very different numbers. */
 function mixed(text: string): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);

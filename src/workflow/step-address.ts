@@ -1,19 +1,18 @@
-// What a workflow and a handler that does the work of a step write to each other: an address with the work, an answer to it. JSON
-// that any service can read and write.
+// The JSON format of remote step addresses and replies. Any service can read and write it.
 import { PulseworkError, describeValue, toError } from '../core/errors.js';
 import { isDurationMs } from '../core/options.js';
 import { fullTopicName } from '../core/topic-name.js';
 import type { JournalError } from '../core/workflow-journal.js';
 
-/** Of a message that is work of a step: a `StepAddress` as JSON. */
+/** The message property that holds a remote step's `StepAddress` as JSON. */
 export const STEP_PROPERTY = 'pulsework-workflow-step';
 
-/** Where the answer goes, and what the work is a part of. */
+/** Identifies a remote step and its reply topic. */
 export interface StepAddress {
   readonly v: 1;
-  /** Full name of the topic of the workflow's events. */
+  /** Full name of the workflow's event topic. */
   readonly replyTo: string;
-  /** Of the workflow. */
+  /** The workflow name. */
   readonly name: string;
   readonly id: string;
   readonly run: number;
@@ -23,14 +22,14 @@ export interface StepAddress {
   readonly idempotencyKey: string;
 }
 
-/** The payload of an event `step-done`. Without `error` it is a result. */
+/** The payload of a `step-done` event. The step succeeded unless `error` is set. */
 export interface StepDone {
   readonly run: number;
   readonly at: number;
   readonly attempt: number;
   readonly value?: unknown;
   readonly error?: JournalError | undefined;
-  /** False: not again. A number: after so many milliseconds. @default true: by the step's policy */
+  /** `false` disables retries; a number is a delay in milliseconds. @default true, which uses the step's policy */
   readonly retry?: boolean | number | undefined;
 }
 
@@ -46,7 +45,7 @@ export function isJournalError(value: unknown): value is JournalError {
   return typeof name === 'string' && typeof message === 'string';
 }
 
-/** @throws PulseworkError WORKFLOW_VALUE_INVALID for a text that no workflow wrote */
+/** @throws PulseworkError WORKFLOW_VALUE_INVALID if `text` is not a valid step address */
 export function stepAddress(text: string): StepAddress {
   try {
     const address = JSON.parse(text) as Readonly<Partial<Record<keyof StepAddress, unknown>>>;
@@ -57,7 +56,7 @@ export function stepAddress(text: string): StepAddress {
     }
     throw new TypeError(`it has version ${describeValue(v)}, or fields are missing`);
   } catch (error) {
-    const rule = `the property ${STEP_PROPERTY} is none that a workflow wrote: ${toError(error).message}`;
+    const rule = `the property ${STEP_PROPERTY} is not a valid workflow step address: ${toError(error).message}`;
     throw new PulseworkError('WORKFLOW_VALUE_INVALID', rule);
   }
 }

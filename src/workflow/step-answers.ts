@@ -1,5 +1,5 @@
-// What a handler that does the work of a workflow's step says: its answer is a message that goes with its outcome, so that it is
-// sent and confirmed before the work is acknowledged.
+// Helpers for handlers that run remote steps. The reply is an outgoing message of the outcome, so the broker confirms
+// it before the request is acknowledged.
 import type { Delivery } from '../core/delivery.js';
 import { ConfigurationError, describeValue, isError } from '../core/errors.js';
 import type { OutgoingMessage } from '../core/message.js';
@@ -20,26 +20,30 @@ import { messageIdOf } from './workflow-ids.js';
 
 type Asked = Pick<Delivery, 'properties'>;
 
-/** The step that a delivery is work of. */
+/** The workflow step that sent a message. */
 export interface RemoteStepCall {
   readonly workflow: WorkflowKey;
-  /** Its name. */
+  /** The step name. */
   readonly step: string;
-  /** The same in every attempt and every repeat of this step, and of no other step. */
+  /** Unique to this step and stable across attempts and redeliveries. */
   readonly idempotencyKey: string;
-  /** Of the step, counted by the workflow: 1 in the first one. */
+  /** The step's attempt number as counted by the workflow, starting at 1. */
   readonly attempt: number;
 }
 
 export interface StepFailureOptions {
   /**
-   * Whether it is tried again: `true` by the policy of the step, a number after so many milliseconds, both as an attempt that
-   * failed; `false` gives the step up at once. @default true
+   * `true` retries according to the step's policy, and a number retries after that many milliseconds. Both count as a
+   * failed attempt. `false` fails the step permanently.
+   * @default true
    */
   readonly retry?: boolean | number | undefined;
 }
 
-/** Undefined for a delivery that no workflow sent. @throws PulseworkError WORKFLOW_VALUE_INVALID */
+/**
+ * Returns the step that sent this message, or undefined if no workflow sent it.
+ * @throws PulseworkError WORKFLOW_VALUE_INVALID
+ */
 export function remoteStep(delivery: Asked): RemoteStepCall | undefined {
   const address = addressOf(delivery);
   if (address === undefined) return undefined;
@@ -48,10 +52,13 @@ export function remoteStep(delivery: Asked): RemoteStepCall | undefined {
 }
 
 /**
- * The work is done, and `value` is the result of the step; for a delivery that no workflow sent it is `success(...messages)`. The
- * first answer of an attempt counts, whatever a repeat says.
- * @param value plain data that survives JSON. @param messages that follow from it besides
+ * Completes a remote step with `value`. Only the first reply for an attempt counts. If no workflow sent the message,
+ * this is the same as `success(...messages)`.
+ * @param value plain JSON-serializable data
+ * @param messages additional messages to publish
  * @throws WorkflowError WORKFLOW_VALUE_INVALID
+ * @example
+ * return stepResult(delivery, { trackingNumber });
  */
 export function stepResult(delivery: Asked, value?: unknown, ...messages: readonly OutgoingMessage[]): Success {
   const address = addressOf(delivery);
@@ -61,10 +68,14 @@ export function stepResult(delivery: Asked, value?: unknown, ...messages: readon
 }
 
 /**
- * The step's attempt has failed, and the workflow is told so: from there on its policy counts, not that of the handler, whose own
- * work is done. For a delivery that no workflow sent it is `retry(reason)`, `retryAfter(ms, reason)` or `poison(reason)`.
- * A handler that retries by itself (`retry`, or by throwing) says nothing to the workflow, which waits; nor does a dead letter.
+ * Reports a failed attempt to the workflow and acknowledges the message. The step's retry policy then applies instead
+ * of the handler's. If no workflow sent the message, this returns `retry(reason)`, `retryAfter(ms, reason)` or
+ * `poison(reason)`.
+ *
+ * Throwing, returning `retry` or dead-lettering does not notify the workflow, which keeps waiting.
  * @throws ConfigurationError
+ * @example
+ * return stepFailure(delivery, 'unknown address', { retry: false });
  */
 export function stepFailure(
   delivery: Asked,
@@ -82,7 +93,7 @@ export function stepFailure(
 function checkFailure(reason: unknown, options: StepFailureOptions): void {
   const check = new OptionChecker('stepFailure');
   if (typeof reason !== 'string' && !isError(reason))
-    check.problem(`"reason" must be a text or an Error, got ${describeValue(reason)}`);
+    check.problem(`"reason" must be a string or an Error, got ${describeValue(reason)}`);
   check.options(options, ['retry']);
   check.throwIfAny();
   const { retry: again } = options;
@@ -91,7 +102,10 @@ function checkFailure(reason: unknown, options: StepFailureOptions): void {
   check.throwIfAny();
 }
 
-/** The topic of a workflow's events, to which the answers go: for `publishes` of the handlers that answer. @throws ConfigurationError */
+/**
+ * Returns a workflow's event topic. List it in `publishes` of handlers that reply to remote steps.
+ * @throws ConfigurationError
+ */
 export function workflowEvents(workflow: WorkflowReference): Topic<never> {
   const name = referencedName(workflow);
   if (name !== undefined) return eventTopic(name);
@@ -109,7 +123,7 @@ function addressOf({ properties }: Asked): StepAddress | undefined {
   return text === undefined ? undefined : stepAddress(text);
 }
 
-/** Under one id, however often the handler runs: the workflow takes the first. */
+/** The event id is stable across redeliveries, so the workflow uses only the first reply. */
 function answer(
   { replyTo, name, id, run, at, attempt }: StepAddress,
   end: Pick<StepDone, 'value' | 'error' | 'retry'>,

@@ -1,4 +1,4 @@
-// How an attempt of a step ended, and what follows from it: decided by values, done by the activation.
+// Maps the end of a step attempt to a journal entry. The activation applies the entry.
 import { PulseworkError, describeValue, toError } from '../core/errors.js';
 import { minutes, seconds } from '../core/options.js';
 import type { Outcome } from '../core/outcome.js';
@@ -11,25 +11,25 @@ import type { Command } from './command.js';
 import { commandText } from './command.js';
 import { plainValue } from './plain-value.js';
 
-/** `cut`: it was told to end and did so without a result: whether it has done anything is unknown. */
+/** `cut` means that the attempt was aborted and returned no result, so its effects are unknown. */
 export type AttemptEnd =
   | { readonly kind: 'returned'; readonly value: unknown }
   | { readonly kind: 'threw'; readonly error: unknown }
   | { readonly kind: 'timed-out'; readonly error: Error }
   | { readonly kind: 'cut' };
 
-/** The wait for something that is down: doubling, at most this, as for deliveries. */
+/** Cap on the exponential backoff while a dependency is down. The same as for handlers. */
 const MAX_OUTAGE_WAIT_MS = seconds(60);
 
-/** Between attempts that leave nothing behind: doubling, at most this. What ends its processes shall not end them all at once. */
-const MAX_LOST_WAIT_MS = minutes(10);
+/** Cap on the exponential backoff after interrupted attempts, which keeps a step from crashing all workers at once. */
+const MAX_CRASH_BACKOFF_MS = minutes(10);
 
 export interface StepFacts {
   readonly nowMs: number;
   readonly random: () => number;
 }
 
-/** The entry that an attempt leaves; undefined for one that leaves none and stays in doubt. */
+/** Returns the attempt's journal entry, or undefined if the attempt stays in doubt. */
 export function entryOf(command: Command, end: AttemptEnd, facts: StepFacts): JournalEntry | undefined {
   const { nowMs: atMs } = facts;
   switch (end.kind) {
@@ -46,8 +46,8 @@ export function entryOf(command: Command, end: AttemptEnd, facts: StepFacts): Jo
         const value = command.kind === 'compensate' ? undefined : plainValue(end.value, resultText(command));
         return { kind: 'completed', at: command.at, atMs, ...(value !== undefined && { value }) };
       } catch (error) {
-        // It would be the same each time, and what it did is done.
-        return gaveUp(command, error, atMs);
+        // A retry would repeat the side effects and return the same invalid value.
+        return permanentFailure(command, error, atMs);
       }
   }
 }
@@ -58,14 +58,15 @@ function resultText(command: Command): string {
 
 function ofOutcome(command: Command, outcome: Outcome, facts: StepFacts): JournalEntry {
   const problem = outcomeProblem(outcome);
-  if (problem !== undefined) return gaveUp(command, new PulseworkError('WORKFLOW_VALUE_INVALID', problem), facts.nowMs);
+  if (problem !== undefined)
+    return permanentFailure(command, new PulseworkError('WORKFLOW_VALUE_INVALID', problem), facts.nowMs);
   switch (outcome.kind) {
     case 'retry':
       return attemptFailed(command, failureOf(outcome), facts, undefined, outcome.backoff);
     case 'retry-after':
       return attemptFailed(command, failureOf(outcome), facts, outcome.delayMs);
     case 'poison':
-      return gaveUp(command, failureOf(outcome), facts.nowMs);
+      return permanentFailure(command, failureOf(outcome), facts.nowMs);
     case 'defer': {
       const { until } = outcome;
       return again(command, failureOf(outcome), facts, until instanceof Date ? until.getTime() : facts.nowMs + until);
@@ -78,8 +79,8 @@ function ofOutcome(command: Command, outcome: Outcome, facts: StepFacts): Journa
     case 'success':
     case 'skip':
     case 'fatal': {
-      const rule = `${commandText(command)} returned ${outcome.kind}(), which is for handlers; return a value, or retry(), retryAfter(), defer(), poison() or dependencyDown()`;
-      return gaveUp(command, new PulseworkError('WORKFLOW_VALUE_INVALID', rule), facts.nowMs);
+      const rule = `${commandText(command)} returned ${outcome.kind}(), which only message handlers may return; return a value, or retry(), retryAfter(), defer(), poison() or dependencyDown()`;
+      return permanentFailure(command, new PulseworkError('WORKFLOW_VALUE_INVALID', rule), facts.nowMs);
     }
   }
 }
@@ -88,7 +89,7 @@ function failureOf({ failure }: Exclude<Outcome, { kind: 'success' }>): Error {
   return failure.error ?? new Error(failure.reason);
 }
 
-/** One attempt less; the last one gives up. */
+/** Counts a failed attempt, and fails the step permanently if it was the last one. */
 export function attemptFailed(
   command: Command,
   error: unknown,
@@ -99,12 +100,12 @@ export function attemptFailed(
   const failures = command.failures + 1;
   const policy = command.step?.policy;
   if (policy === undefined || backoff === undefined || failures >= policy.maxDeliveries)
-    return gaveUp(command, error, nowMs);
+    return permanentFailure(command, error, nowMs);
   let waitMs = delayMs;
   try {
     waitMs ??= redeliveryDelayMs({ ...policy, backoff }, failures, random);
   } catch (policyError) {
-    return gaveUp(command, policyError, nowMs);
+    return permanentFailure(command, policyError, nowMs);
   }
   const { at, attempts: attempt } = command;
   const next = { nextMs: nowMs + waitMs, error: journalError(toError(error)) };
@@ -112,21 +113,22 @@ export function attemptFailed(
 }
 
 /**
- * From the beginning of an attempt to the next one, should this one leave nothing behind either.
- * @param lost how many before it did not. @param spread from 0 to 1: so that what was lost together is apart from then on
+ * Returns the delay from the start of this attempt to the next one, in case this attempt is also interrupted.
+ * @param lost the number of earlier interrupted attempts
+ * @param spread jitter from 0 to 1, which separates steps that were interrupted together
  */
-export function lostWaitMs(lost: number, spread: number): number {
-  return Math.ceil((Math.min(MAX_LOST_WAIT_MS, seconds(1) * 2 ** lost) * (1 + spread)) / 2);
+export function crashBackoffMs(lost: number, spread: number): number {
+  return Math.ceil((Math.min(MAX_CRASH_BACKOFF_MS, seconds(1) * 2 ** lost) * (1 + spread)) / 2);
 }
 
-/** Nothing was wrong with the step itself: no attempt is spent. */
+/** Schedules a retry that does not count as an attempt, because the step was not at fault. */
 function again(command: Command, error: Error, { nowMs }: StepFacts, nextMs: number): JournalEntry {
   const { at, attempts: attempt } = command;
   return { kind: 'attempt-failed', at, attempt, atMs: nowMs, spent: false, nextMs, error: journalError(error) };
 }
 
-/** A compensation that gives up is for a person: giving it up for good would leave things half done. */
-export function gaveUp({ at, kind }: Command, error: unknown, atMs: number): JournalEntry {
+/** Fails a step permanently. A compensation becomes stuck instead, because skipping it would leave partial work. */
+export function permanentFailure({ at, kind }: Command, error: unknown, atMs: number): JournalEntry {
   const shown = journalError(isErrorLike(error) ? error : new Error(describeValue(error)));
   return { kind: kind === 'compensate' ? 'stuck' : 'failed', at, atMs, error: shown };
 }

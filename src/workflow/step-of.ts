@@ -1,4 +1,4 @@
-// From what `flow.step` was given to a step as it is planned: checked, completed, and done here or by a handler.
+// Validates the arguments of `flow.step` and applies defaults.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { describeValue } from '../core/errors.js';
 import type { MessageOptions } from '../core/message.js';
@@ -23,12 +23,12 @@ interface RemoteUndoing extends StepPolicy {
   readonly message?: MessageOptions | undefined;
 }
 
-/** What the second argument of `flow.step` may be. */
+/** The second argument of `flow.step`. */
 export type GivenWork = ((context: StepContext) => unknown) | RemoteGiven;
 
 type GivenCompensation = NonNullable<StepOptions<never>['compensate']> | RemoteUndoing;
 
-/** @throws ConfigurationError with all that is wrong */
+/** @throws ConfigurationError listing every problem */
 export function stepOf(name: string, work: GivenWork, options: StepOptions<never>): StepWork {
   const check = new OptionChecker(`step ${JSON.stringify(name)}`);
   if (typeof work !== 'function') checkRemote(work, check);
@@ -47,7 +47,9 @@ export function stepOf(name: string, work: GivenWork, options: StepOptions<never
 
 function checkRemote(work: unknown, check: OptionChecker): void {
   if (typeof work !== 'object' || work === null)
-    return check.problem(`its work must be a function, or { topic, input } for a handler, got ${describeValue(work)}`);
+    return check.problem(
+      `the second argument must be a function, or { topic, input } for a remote step, got ${describeValue(work)}`,
+    );
   const given = work as Readonly<Record<string, unknown>>;
   check.unknownOptions(given, ['topic', 'input', 'result', 'message']);
   checkTopic(given['topic'], '', check);
@@ -62,7 +64,7 @@ function checkCompensation(compensate: GivenCompensation, check: OptionChecker):
   if (!check.object('compensate', compensate, 'a function, { run, redelivery, timeoutMs } or { topic, input }')) return;
   if ('topic' in compensate) {
     check.unknownOptions(compensate, ['topic', 'input', 'message', 'redelivery', 'timeoutMs'], place);
-    check.required(compensate, { input: 'a function that makes the payload' }, place);
+    check.required(compensate, { input: 'a function that returns the payload' }, place);
     check.function('compensate.input', compensate.input);
     checkTopic(compensate.topic, place, check);
   } else {

@@ -1,4 +1,4 @@
-// One attempt of a step that runs: its signal, its time limit, and its end, told once.
+// Runs one step attempt with an abort signal and a timeout, and reports its end once.
 import { durationText } from '../core/duration-text.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Command } from './command.js';
@@ -26,7 +26,7 @@ export class StepRun {
     };
   }
 
-  /** @param idempotencyKey of the step, and `run` its work: a test may have put another one in its place */
+  /** @param run the step function or its test stub */
   start(run: (context: StepContext) => unknown, idempotencyKey: string): void {
     const context = { idempotencyKey, attempt: this.command.attempts, signal: this.#controller.signal };
     const timeoutMs = this.command.step?.timeoutMs;
@@ -34,7 +34,6 @@ export class StepRun {
     void this.#await(run, context);
   }
 
-  /** Tells it to end: why, as the reason of its signal. */
   abort(reason: Error): void {
     this.#controller.abort(reason);
   }
@@ -45,20 +44,20 @@ export class StepRun {
       const value = await run(context);
       end = { kind: 'returned', value };
     } catch (error) {
-      // What it throws once it was told to end says only that.
+      // An error after an abort means only that the step was interrupted.
       end = this.#controller.signal.aborted ? { kind: 'cut' } : { kind: 'threw', error };
     }
-    // As with handlers: one that was too late has failed, whatever it says.
+    // As with handlers, an attempt that timed out fails regardless of its result.
     this.#end?.(this.#timedOut === undefined ? end : { kind: 'timed-out', error: this.#timedOut });
   }
 
   #timeOut(timeoutMs: number): void {
     const { name } = this.command;
-    const message = `${commandText(this.command)} did not end within ${durationText(timeoutMs)}`;
+    const message = `${commandText(this.command)} timed out after ${durationText(timeoutMs)}`;
     this.#timedOut = new WorkflowError('WORKFLOW_STEP_TIMED_OUT', message, { step: name });
     this.#controller.abort(this.#timedOut);
     const end: AttemptEnd = { kind: 'timed-out', error: this.#timedOut };
-    // It may go on; should it not end, it is given up.
+    // Abandon the attempt if it is still running after a second timeout.
     this.#timer = this.#clock.setTimer(timeoutMs, () => this.#end?.(end));
   }
 }

@@ -1,14 +1,14 @@
-// The journal as people read it: a line for each thing that happened, with the time since the run began. Pure.
+// Formats a journal as a timeline, with one line per event and times relative to the start of the run.
 import { durationText } from '../core/duration-text.js';
 import type { JournalError, WorkflowWait } from '../core/workflow-journal.js';
 import { hasEnded } from '../core/workflow-journal.js';
 import type { ProgressCommand, WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowRecord } from '../ports/workflow-store.js';
 import { commandText } from './command.js';
-import { JournalTeller } from './progress.js';
+import { JournalProgress } from './progress.js';
 import type { WorkflowHistory } from './workflow-handle.js';
 
-/** Below it a step began at once. */
+/** A step that starts within this delay is shown as starting immediately. */
 const SOON_MS = 100;
 
 interface Line {
@@ -18,12 +18,14 @@ interface Line {
 }
 
 /**
- * Several lines of text that end without a line break: a title, and below it what happened when, by whom it was asked for and how it came out.
- * @param history as `workflows.history` gave it, also through JSON
+ * Formats a workflow's history as a title followed by one line per event, without a trailing newline.
+ * @param history the result of `workflows.history`, optionally after a JSON round trip
+ * @example
+ * console.log(workflowTimeline(await workflows.history('checkout', 'order-1')));
  */
 export function workflowTimeline({ record, journal }: WorkflowHistory): string {
-  const story = new JournalTeller().told(record, journal);
-  const began = { atMs: record.runStartedMs, what: record.run > 1 ? `run ${record.run} begins` : 'started', how: '' };
+  const story = new JournalProgress().told(record, journal);
+  const began = { atMs: record.runStartedMs, what: record.run > 1 ? `run ${record.run} started` : 'started', how: '' };
   const lines = [began, ...linesOf(story), ...standing(record)];
   return [title(record), '', ...columns(lines, record.runStartedMs)].join('\n');
 }
@@ -35,8 +37,8 @@ function title({ name, id, version, status, createdMs, runStartedMs, endedMs }: 
 }
 
 /**
- * What was done at once when it was asked for is told as done; an attempt that ended with nothing in between is one line, and
- * one that another followed without an end says so.
+ * Omits requests that were handled immediately, merges an attempt's adjacent start and end into one line, and marks
+ * interrupted attempts.
  */
 function linesOf(story: readonly WorkflowProgress[]): readonly Line[] {
   const nexts = nextOfEach(story);
@@ -45,7 +47,7 @@ function linesOf(story: readonly WorkflowProgress[]): readonly Line[] {
     if (progress.kind === 'asked' && next !== undefined && isAtOnce(progress, next)) return [];
     if (progress.kind === 'attempt-started' && next?.kind === 'attempt-started') {
       const { atMs, attempt } = progress;
-      return { atMs, what: whatOf(progress), how: `attempt ${attempt} begins and is cut short` };
+      return { atMs, what: whatOf(progress), how: `attempt ${attempt} started and was interrupted` };
     }
     if (progress.kind === 'attempt-started' && isSame(progress, story[i + 1])) return [];
     const before = story[i - 1];
@@ -54,7 +56,7 @@ function linesOf(story: readonly WorkflowProgress[]): readonly Line[] {
   });
 }
 
-/** For each what happens next of the same command. */
+/** For each event, finds the next event of the same command. */
 function nextOfEach(story: readonly WorkflowProgress[]): readonly (WorkflowProgress | undefined)[] {
   const later = new Map<number, WorkflowProgress>();
   return story
@@ -68,12 +70,12 @@ function nextOfEach(story: readonly WorkflowProgress[]): readonly (WorkflowProgr
     .toReversed();
 }
 
-/** A step is written down before it begins: of milliseconds in between nobody needs a line. */
+/** A step is recorded shortly before it starts. That gap does not need its own line. */
 function isAtOnce({ atMs }: WorkflowProgress, next: WorkflowProgress): boolean {
   return next.atMs - atMs <= (next.kind === 'attempt-started' ? SOON_MS : 0);
 }
 
-/** Two things of one command. */
+/** Whether both events belong to the same command. */
 function isSame(progress: WorkflowProgress, other: WorkflowProgress | undefined): boolean {
   return other !== undefined && 'at' in progress && 'at' in other && progress.at === other.at;
 }
@@ -88,9 +90,9 @@ function lineOf(progress: WorkflowProgress, atMs: number): Line | [] {
     case 'blocked':
       return [];
     case 'cancelled':
-      return { atMs, what: 'cancelled', how: 'what it waited for rejects' };
+      return { atMs, what: 'cancelled', how: 'pending operations were rejected' };
     case 'resumed':
-      return { atMs, what: 'resumed', how: 'by a person' };
+      return { atMs, what: 'resumed', how: 'by an operator' };
     case 'ended':
       return { atMs, what: progress.status, how: progress.error === undefined ? '' : errorText(progress.error) };
   }
@@ -105,18 +107,18 @@ function howOf(progress: Extract<WorkflowProgress, ProgressCommand>): string {
     case 'asked':
       return askedText(progress);
     case 'attempt-started':
-      return `attempt ${progress.attempt} ${progress.sent === true ? 'is sent' : 'begins'}`;
+      return `attempt ${progress.attempt} ${progress.sent === true ? 'sent' : 'started'}`;
     case 'attempt-failed': {
       const { attempt, durationMs, error, nextMs, atMs, spent } = progress;
       const free = spent ? '' : ' (not counted)';
-      const again = `again in ${durationText(Math.max(0, nextMs - atMs))}`;
+      const again = `retry in ${durationText(Math.max(0, nextMs - atMs))}`;
       return `attempt ${attempt} failed after ${durationText(durationMs)}${free}, ${again}: ${errorText(error)}`;
     }
     case 'completed':
       return completedText(progress);
     case 'failed':
     case 'stuck': {
-      const given = progress.kind === 'stuck' ? 'gave up and waits for a person' : 'failed for good';
+      const given = progress.kind === 'stuck' ? 'failed and needs manual intervention' : 'failed permanently';
       const by = progress.attempt === undefined ? '' : `attempt ${progress.attempt} `;
       return `${by}${given} after ${durationText(progress.durationMs)}: ${errorText(progress.error)}`;
     }
@@ -129,7 +131,7 @@ function askedText({ command, untilMs, atMs }: Extract<WorkflowProgress, { kind:
     case 'sleep':
       return `sleeps${forMs}`;
     case 'signal':
-      return forMs === '' ? 'is waited for' : `is waited for, at most${forMs}`;
+      return forMs === '' ? 'waiting' : `waiting for up to${forMs}`;
     case 'child':
       return 'starts';
     case 'patched':
@@ -137,7 +139,7 @@ function askedText({ command, untilMs, atMs }: Extract<WorkflowProgress, { kind:
     case 'step':
     case 'compensate':
     case 'publish':
-      return 'asked for';
+      return 'requested';
   }
 }
 
@@ -145,14 +147,14 @@ function completedText(progress: Extract<WorkflowProgress, { kind: 'completed' }
   const { command, attempt, durationMs, lateMs = 0, timedOut } = progress;
   const took = durationText(durationMs);
   const late = lateMs > 0 ? `, ${durationText(lateMs)} late` : '';
-  if (timedOut === true) return `did not come within ${took}${late}`;
+  if (timedOut === true) return `timed out after ${took}${late}`;
   switch (command) {
     case 'sleep':
-      return `is over${late}`;
+      return `finished${late}`;
     case 'signal':
-      return `came after ${took}`;
+      return `received after ${took}`;
     case 'publish':
-      return 'recorded, to be sent';
+      return 'queued for publishing';
     case 'child':
       return `completed after ${took}`;
     case 'step':
@@ -162,7 +164,7 @@ function completedText(progress: Extract<WorkflowProgress, { kind: 'completed' }
   }
 }
 
-/** How one stands that has not ended. */
+/** Describes the current state of an unfinished workflow. */
 function standing({ status, waits, error, runStartedMs }: WorkflowRecord): readonly Line[] {
   if (hasEnded(status)) return [];
   const now = (what: string, how: string): Line => ({ atMs: Number.NaN, what, how });

@@ -1,11 +1,11 @@
-// How many workflows there are, for gauges: asked of the store now and then, so that whoever collects metrics costs it nothing.
+// Polls workflow counts for gauges, so that collecting metrics puts no load on the store.
 import { toError } from '../core/errors.js';
 import { seconds } from '../core/options.js';
 import type { ActivationParts } from './activation-parts.js';
 
 /** Often enough for a gauge: metrics are collected every 15 to 60 seconds. */
 const INTERVAL_MS = seconds(15);
-/** A store in which it takes long is asked less often: at most a hundredth of its time. */
+/** Polls a slow store less often, so that counting uses at most 1% of its time. */
 const INTERVAL_PER_DURATION = 100;
 
 export interface WorkflowCountsParts extends Pick<ActivationParts, 'store' | 'clock' | 'logger' | 'telemetry'> {
@@ -30,7 +30,7 @@ export class WorkflowCounts {
     void this.#count(nowMs);
   }
 
-  /** This process counts no more. */
+  /** Stops reporting counts. */
   close(): void {
     this.#isOpen = false;
     if (this.#parts.telemetry.wantsCounts) this.#parts.telemetry.count([]);
@@ -40,7 +40,7 @@ export class WorkflowCounts {
     const { clock, logger, telemetry, names } = this.#parts;
     try {
       const counts = await this.#parts.store('counting workflows', (store) => store.count(names));
-      // A series that is there from the start on reads 0 until there is one.
+      // Report zero for unused workflow names, so that their series exist from the start.
       const missing = names.filter((name) => !counts.some((count) => count.name === name));
       const none = missing.map((name) => ({ name, status: 'running', count: 0 }) as const);
       if (this.#isOpen) telemetry.count([...counts, ...none]);

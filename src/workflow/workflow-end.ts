@@ -1,4 +1,4 @@
-// From how the method came out to the write that ends the workflow, or begins its next run.
+// Builds the write that ends a workflow or starts its next run.
 import { toError } from '../core/errors.js';
 import type { JournalEntry } from '../core/workflow-journal.js';
 import { journalError } from '../core/workflow-journal.js';
@@ -41,21 +41,23 @@ export async function endOf(execution: Execution, rows: OutgoingRows, parts: Par
   }
 }
 
-/** The newest, unless it does not take what this one goes on with. */
+/** Uses the newest version, unless its schema rejects the input. */
 async function versionOfNextRun({ record }: Execution, input: unknown, parts: Parts): Promise<number> {
   const newest = parts.newest(record.name);
   if (newest === undefined || 'problem' in (await checkedValue(newest.options.input, input))) return record.version;
   return newest.options.version;
 }
 
-/** What the method returned, as it is recorded, or what keeps it from being that. */
+/** Validates the method's return value and converts it to its stored form. */
 export async function resultOf(
   { workflow }: Pick<Execution, 'workflow'>,
   value: unknown,
 ): Promise<{ readonly plain: unknown } | { readonly problem: Error }> {
   const checked = await checkedValue(workflow.options.result, value);
   if ('problem' in checked)
-    return { problem: diverged(`what the method returned does not match the schema of "result": ${checked.problem}`) };
+    return {
+      problem: diverged(`the return value of the workflow does not match the "result" schema: ${checked.problem}`),
+    };
   try {
     return { plain: plainValue(value, 'the result of the workflow') };
   } catch (error) {

@@ -1,15 +1,15 @@
-// Errors of workflows: what the method catches, what `result()` rejects with, and how a journal gives one back.
+// Workflow errors, and their reconstruction from the journal.
 import { PulseworkError } from '../core/errors.js';
 import type { ErrorCode } from '../core/errors.js';
 import type { JournalError } from '../core/workflow-journal.js';
 import type { WorkflowKey } from '../ports/workflow-store.js';
 
-/** An error of a workflow. `code` says of what kind. */
+/** An error from a workflow. Use `code` to distinguish the cases. */
 export class WorkflowError extends PulseworkError {
   override readonly name = 'WorkflowError';
-  /** Of the workflow; undefined for one that is only to be thrown. */
+  /** The affected workflow, if known. */
   readonly workflow: WorkflowKey | undefined;
-  /** Of the step or child that failed. */
+  /** The name of the step or child that failed. */
   readonly step: string | undefined;
 
   constructor(
@@ -32,7 +32,7 @@ export function keyOf({ name, id }: WorkflowKey): string {
   return `${JSON.stringify(name)} ${JSON.stringify(id)}`;
 }
 
-/** An error as it was when it was written down: the same in the first run and in each replay. */
+/** Rebuilds a recorded error, so that the first run and every replay see the same error. */
 export function recordedCause({ name, message, code, stack }: JournalError): Error {
   const error = new Error(message);
   for (const [field, value] of Object.entries({ name, stack: stack ?? `${name}: ${message}`, code }))
@@ -41,7 +41,7 @@ export function recordedCause({ name, message, code, stack }: JournalError): Err
 }
 
 export function stepFailed(step: string, error: JournalError): WorkflowError {
-  const message = `step ${JSON.stringify(step)} failed for good: ${error.message}`;
+  const message = `step ${JSON.stringify(step)} failed permanently: ${error.message}`;
   return new WorkflowError('WORKFLOW_STEP_FAILED', message, { step, cause: recordedCause(error) });
 }
 
@@ -58,13 +58,13 @@ export function isCancellation(error: unknown): boolean {
   return error instanceof WorkflowError && error.code === 'WORKFLOW_CANCELLED';
 }
 
-/** The code does not fit the journal, or cannot be replayed at all: the workflow stands still until it is corrected. */
+/** The code does not match the journal or cannot be replayed. The workflow is blocked until the code is fixed. */
 export function diverged(difference: string): WorkflowError {
   return new WorkflowError('WORKFLOW_DIVERGED', difference);
 }
 
-/** Errors that say that the code is wrong, not that the business failed: nothing is undone for them. */
-export function isBroken(error: unknown): error is Error {
+/** Detects programming errors. They block the workflow instead of triggering compensation. */
+export function isProgrammingError(error: unknown): error is Error {
   return error instanceof TypeError || error instanceof ReferenceError || error instanceof SyntaxError;
 }
 

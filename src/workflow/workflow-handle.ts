@@ -1,4 +1,4 @@
-// One workflow in the hand of who started it or looks after it.
+// The handle used to control and inspect one workflow.
 import type { JournalEntry, WorkflowStatus } from '../core/workflow-journal.js';
 import { hasEnded } from '../core/workflow-journal.js';
 import type { ErrorCode } from '../core/errors.js';
@@ -10,54 +10,61 @@ import { checkedValue } from './planned-workflow.js';
 import type { WorkflowMachine } from './workflow-machine.js';
 import { WorkflowError, keyOf, recordedCause } from './workflow-errors.js';
 
-/** A workflow's whole story, as plain data: for people, and for `replayHistory` of `pulsework/testing`. */
+/** A workflow's history as plain data, for inspection or for `replayHistory` from `pulsework/testing`. */
 export interface WorkflowHistory {
   readonly format: 'pulsework-workflow-history';
   readonly v: 1;
   readonly record: WorkflowRecord;
-  /** Of its current run. */
+  /** The journal of the current run. */
   readonly journal: readonly JournalEntry[];
 }
 
 export interface ResultOptions {
-  /** Milliseconds to wait at most. @default without end */
+  /** Timeout in milliseconds. @default none */
   readonly timeoutMs?: number | undefined;
 }
 
 export interface SignalSendOptions {
-  /** The same on a repeat: the workflow gets it once. @default a new one each time */
+  /** Deduplicates the signal. Reuse the id when you retry a send. @default a new id for each call */
   readonly eventId?: string | undefined;
 }
 
+/** Controls and inspects one workflow. */
 export interface WorkflowHandle<Out = unknown> {
   readonly name: string;
   readonly id: string;
   /**
-   * What the workflow ends with, whenever that is: at once where it ends in this process, else within a scan interval.
-   * @throws WorkflowError WORKFLOW_FAILED, WORKFLOW_CANCELLED, WORKFLOW_TERMINATED, WORKFLOW_NOT_FOUND when it was
-   *   forgotten before this was told of its end; PulseworkError CALL_TIMED_OUT after
-   *   `timeoutMs`, ALREADY_CLOSED when the runtime closes first
+   * Waits for the workflow's result. Resolves immediately when the workflow ends on this worker, otherwise within one
+   * scan interval.
+   * @throws WorkflowError WORKFLOW_FAILED, WORKFLOW_CANCELLED or WORKFLOW_TERMINATED; WORKFLOW_NOT_FOUND if the
+   * workflow was purged before its result was read
+   * @throws PulseworkError CALL_TIMED_OUT after `timeoutMs`; ALREADY_CLOSED if the runtime closes first
    */
   result(options?: ResultOptions): Promise<Out>;
+  /** Sends a signal; see `Workflows.signal`. */
   signal(name: string, payload?: unknown, options?: SignalSendOptions): Promise<void>;
+  /** Runs a query; see `Workflows.query`. */
   query(name: string): Promise<unknown>;
+  /** Requests cancellation and compensation; see `Workflows.cancel`. */
   cancel(): Promise<void>;
+  /** Ends the workflow without compensation; see `Workflows.terminate`. */
   terminate(): Promise<void>;
+  /** Resumes a stuck workflow; see `Workflows.resume`. */
   resume(): Promise<void>;
-  /** Undefined until its start has arrived. */
+  /** Returns the current state, or undefined until a worker has processed the start. */
   describe(): Promise<WorkflowRecord | undefined>;
-  /** @throws WorkflowError WORKFLOW_NOT_FOUND */
+  /** Returns the record and journal. @throws WorkflowError WORKFLOW_NOT_FOUND */
   history(): Promise<WorkflowHistory>;
-  /** Its history as text for people, see `workflowTimeline`. @throws WorkflowError WORKFLOW_NOT_FOUND */
+  /** Returns the history as readable text; see `workflowTimeline`. @throws WorkflowError WORKFLOW_NOT_FOUND */
   timeline(): Promise<string>;
   /**
-   * Its story from its beginning to its end, whichever processes work on it, and on as it goes: each at once where that happens
-   * here, else within a scan interval. Ends with the workflow, with `signal`, and with the runtime.
+   * Streams past and future progress from all workers. Local events arrive immediately, others within one scan
+   * interval. Stops when the workflow ends, `signal` aborts or the runtime closes.
    */
   events(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterableIterator<WorkflowProgress>;
 }
 
-/** Waits for the end. */
+/** Implements `WorkflowHandle.result`. */
 export async function resultOf(
   machine: WorkflowMachine,
   key: WorkflowKey,
@@ -81,7 +88,7 @@ export async function resultOf(
     }
     if (record === undefined && wasThere) {
       pause.cancel();
-      const message = `workflow ${keyOf(key)} was forgotten: it ended more than \`retentionMs\` ago`;
+      const message = `workflow ${keyOf(key)} was purged: it ended more than \`retentionMs\` ago`;
       throw new WorkflowError('WORKFLOW_NOT_FOUND', message, { workflow: key });
     }
     wasThere = record !== undefined;
@@ -90,7 +97,10 @@ export async function resultOf(
       throw new PulseworkError('CALL_TIMED_OUT', `workflow ${keyOf(key)} did not end within ${options.timeoutMs} ms`);
     }
     if ((await pause.over) === 'closed')
-      throw new PulseworkError('ALREADY_CLOSED', `workflow ${keyOf(key)} goes on elsewhere: the runtime is closed`);
+      throw new PulseworkError(
+        'ALREADY_CLOSED',
+        `stopped waiting for workflow ${keyOf(key)}: the runtime is closed; the workflow can continue on another worker`,
+      );
   }
 }
 
@@ -100,7 +110,7 @@ interface Pause {
   failed(error: unknown): never;
 }
 
-/** Set up before the store is asked: an end between the two is not missed. */
+/** Call before reading the store, so that a concurrent completion is not missed. */
 function pauseUntilEnd(machine: WorkflowMachine, { name, id }: WorkflowKey, untilMs: number): Pause {
   let settle: (why: 'look' | 'closed') => void = () => undefined;
   const over = new Promise<'look' | 'closed'>((resolve) => (settle = resolve));
@@ -129,7 +139,7 @@ async function ended(machine: WorkflowMachine, record: WorkflowRecord, status: W
   if (status === 'completed') {
     const checked = await checkedValue(machine.workflowFor(record)?.options.result, result);
     if ('value' in checked) return checked.value;
-    const message = `workflow ${keyOf(record)}: its result does not match the schema now: ${checked.problem}`;
+    const message = `workflow ${keyOf(record)}: its result no longer matches the schema: ${checked.problem}`;
     throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, { workflow: { name, id } });
   }
   const codes: Readonly<Partial<Record<WorkflowStatus, ErrorCode>>> = {

@@ -1,4 +1,4 @@
-// Everything behind `Workflows`, put together over a runtime: the store, the activations, the relay and the event handlers.
+// The runtime extension behind `Workflows`. Connects the store, activations, relay and event handlers.
 import { PulseworkError, toError } from '../core/errors.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../ports/workflow-store.js';
 import type { ExtensionGround, RuntimeExtension } from '../runtime/extension.js';
@@ -21,13 +21,13 @@ import { WorkflowCounts } from './workflow-counts.js';
 import { WorkflowTelemetry } from './workflow-telemetry.js';
 import type { ResolvedWorkflowsOptions } from './workflows-options.js';
 
-/** So that a lease survives two renewals that fail. */
+/** Lets a lease survive two failed renewals. */
 const BEATS_PER_LEASE = 3;
 /** A failed store call is retried by the next scan at the latest. Its stall waits this much longer for that. */
 const RETRY_MARGIN_MS = 10_000;
 const BLOCKED_PAGE = 100;
-/** Names of children that are warned of: there are no more, unless they are computed. */
-const MAX_ELSEWHERE = 100;
+/** Caps warnings about unregistered children, in case their names are generated dynamically. */
+const MAX_CHILD_WARNINGS = 100;
 
 export class WorkflowMachine implements ActivationParts, RuntimeExtension {
   readonly clock: ActivationParts['clock'];
@@ -49,10 +49,10 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
   readonly #activations: Activations;
   readonly #relay: Relay;
   readonly #counts: WorkflowCounts;
-  /** Names of children that were told of. */
-  readonly #elsewhere = new Set<string>();
+  /** Unregistered child workflow names that were already logged. */
+  readonly #unregisteredChildren = new Set<string>();
   #releaseGlobals: (() => void) | undefined;
-  /** Those who wait for the end of a workflow. */
+  /** Callers waiting for a workflow to end. */
   readonly #watchers = new Set<(key: WorkflowKey | undefined) => void>();
 
   constructor(options: ResolvedWorkflowsOptions, bound: BoundWorkflows, ground: ExtensionGround) {
@@ -66,7 +66,7 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
     this.feed = new ProgressFeed(this.telemetry);
     this.outgoing = { clock, fullName: ground.fullName, maxMessageBytes: () => transport.maxMessageBytes };
     this.random = environment.random;
-    // What another process appends to the inbox of a workflow that runs here is seen with the next beat.
+    // The heartbeat also detects events that other workers append to an active workflow's inbox.
     this.heartbeatMs = Math.min(leaseMs / BEATS_PER_LEASE, scanIntervalMs);
     this.owner = `${environment.host}:${environment.processId}-${this.newSeed()}`;
     this.names = [...new Set(bound.workflows.map(({ name }) => name))];
@@ -115,9 +115,9 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
     return this.#options.scanIntervalMs;
   }
 
-  /** The store is open, and so are the subscriptions. */
+  /** Call once the store and the subscriptions are open. */
   start(): void {
-    this.logger.info('workflows started; what another process worked on is taken over once its lease is over', {
+    this.logger.info('workflows started; workflows held by a stopped worker resume when their leases expire', {
       workflows: this.names,
       store: this.#options.store.name,
       leaseMs: this.leaseMs,
@@ -149,7 +149,7 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
     this.#calls.close();
   }
 
-  /** Nothing goes on here any more; the store stays open. */
+  /** Stops all work but leaves the store open. */
   abandon(): void {
     this.#activations.abandon();
     this.#storeStalls.close();
@@ -204,11 +204,16 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
   }
 
   onChild(name: string): void {
-    if (this.names.includes(name) || this.#elsewhere.has(name) || this.#elsewhere.size >= MAX_ELSEWHERE) return;
-    this.#elsewhere.add(name);
+    if (
+      this.names.includes(name) ||
+      this.#unregisteredChildren.has(name) ||
+      this.#unregisteredChildren.size >= MAX_CHILD_WARNINGS
+    )
+      return;
+    this.#unregisteredChildren.add(name);
     const about = { workflow: name, here: this.names };
     this.logger.warn(
-      'a child is waited for whose workflow has no definition here: another process has to have it',
+      'child workflow is not registered on this worker; its parent waits until another worker runs it',
       about,
     );
   }
@@ -221,26 +226,26 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
     for (const watcher of this.#watchers) watcher(key);
   }
 
-  /** @param onEnd called with each workflow that ends in this process, and with undefined when it closes */
+  /** @param onEnd called for each workflow that ends on this worker, and with undefined on close */
   watch(onEnd: (key: WorkflowKey | undefined) => void): () => void {
     this.#watchers.add(onEnd);
     return () => void this.#watchers.delete(onEnd);
   }
 
-  /** A deploy may have corrected them. Those that this does not find are tried again later all the same. */
+  /** Retries blocked workflows, because this deploy may fix them. Any that are missed are retried later. */
   async #retryBlocked(): Promise<void> {
     try {
       for (const name of this.names) {
         let after: WorkflowRecord | undefined;
         do {
           const filter = { name, status: 'blocked', after, limit: BLOCKED_PAGE } as const;
-          const page = await this.storeOnce('looking for blocked workflows', (store) => store.list(filter));
+          const page = await this.storeOnce('listing blocked workflows', (store) => store.list(filter));
           for (const { id } of page) this.#activations.wake({ name, id });
           after = page.length === BLOCKED_PAGE ? page.at(-1) : undefined;
         } while (after !== undefined);
       }
     } catch (error) {
-      this.logger.warn('blocked workflows could not be looked for', { error: toError(error) });
+      this.logger.warn('blocked workflows could not be listed', { error: toError(error) });
     }
   }
 }

@@ -1,4 +1,4 @@
-// From definitions and classes to planned workflows: all that is wrong with all of them is told at once, before anything is made.
+// Validates workflow definitions and instantiates their classes. Reports all problems before creating any instance.
 import type { HandlerClass } from '../core/handler-definition.js';
 import { ConfigurationError, PulseworkError, describeValue } from '../core/errors.js';
 import { OptionChecker } from '../core/options.js';
@@ -8,7 +8,7 @@ import type { WorkflowClass, WorkflowDefinition, WorkflowMethod, WorkflowOptions
 import { WORKFLOW_OPTION_NAMES, isDefinition, isWorkflowName, recordOf } from './definition.js';
 import type { PlannedWorkflow } from './planned-workflow.js';
 
-/** A definition whose instance is not made yet. */
+/** A definition whose class is not instantiated yet. */
 export interface UnboundWorkflow {
   readonly name: string;
   readonly options: WorkflowOptions;
@@ -18,20 +18,20 @@ export interface UnboundWorkflow {
 
 export type GivenDefinition = WorkflowDefinition | WorkflowClass;
 
-/** @throws nothing: what is wrong is put into `check` */
+/** Adds problems to `check` instead of throwing. */
 export function readDefinitions(
   given: unknown,
   hasResolver: boolean,
   check: OptionChecker,
 ): readonly UnboundWorkflow[] {
   if (!Array.isArray(given) || given.length === 0) {
-    check.problem(`"definitions" must be a list of at least one workflow, got ${describeValue(given)}`);
+    check.problem(`"definitions" must be a non-empty array of workflows, got ${describeValue(given)}`);
     return [];
   }
   const read = given.flatMap((each: unknown, at) => readDefinition(each, at, hasResolver, check) ?? []);
   const places = read.map(({ name, options }) => `${JSON.stringify(name)} version ${options.version}`);
   for (const place of new Set(places.filter((each, i) => places.indexOf(each) !== i)))
-    check.problem(`two definitions are of workflow ${place}; give one another version`);
+    check.problem(`duplicate definition of workflow ${place}; remove one or change its version`);
   return read;
 }
 
@@ -50,12 +50,12 @@ function readDefinition(
   }
   const record = recordOf(given);
   if (record === undefined) {
-    check.problem(`class ${given.name}: it has no @Workflow(name, { version, input }) of its own`);
+    check.problem(`class ${given.name}: add @Workflow(name, { version, input }); the decorator is not inherited`);
     return undefined;
   }
   if (given.length > 0 && !hasResolver)
     check.problem(
-      `class ${given.name}: its constructor takes arguments; make it in "resolve", e.g. inversifyResolver(container)`,
+      `class ${given.name}: its constructor takes arguments; create the instance with the "resolve" option, e.g. inversifyResolver(container)`,
     );
   const prototype = given.prototype as { readonly run?: unknown } | undefined;
   if (typeof prototype?.run !== 'function') check.problem(`class ${given.name}: it needs a method run(flow, input)`);
@@ -66,7 +66,7 @@ function checked(workflow: UnboundWorkflow, check: OptionChecker): UnboundWorkfl
   const { name, options, run, workflowClass } = workflow;
   const own = new OptionChecker(`workflow ${JSON.stringify(name)}`);
   if (!isWorkflowName(name))
-    own.problem(`its name must be letters, digits, ".", "_" and "-", got ${describeValue(name)}`);
+    own.problem(`its name may contain only letters, digits, ".", "_" and "-", got ${describeValue(name)}`);
   if (own.object('options', options, '{ version, input }')) {
     own.unknownOptions(options, WORKFLOW_OPTION_NAMES);
     own.required(options, { version: 'a positive integer', input: 'a Standard Schema (zod, valibot, arktype, ...)' });
@@ -95,13 +95,13 @@ export function checkSchema(name: string, schema: unknown, check: OptionChecker)
   );
 }
 
-/** The instances of classes, each made once. */
+/** Workflows bound to their instances. Each class is instantiated once. */
 export interface BoundWorkflows {
   readonly workflows: readonly PlannedWorkflow[];
   close(): Promise<void>;
 }
 
-/** @throws PulseworkError START_FAILED, ConfigurationError: what the resolver throws */
+/** @throws PulseworkError START_FAILED, or the resolver's ConfigurationError */
 export async function bindWorkflows(
   unbound: readonly UnboundWorkflow[],
   resolve: HandlerResolver | undefined,
@@ -128,6 +128,9 @@ async function methodOf(
     throw new PulseworkError('START_FAILED', `workflow class ${name} could not be resolved`, { cause: error });
   }
   if (typeof (instance as unknown) !== 'object' || typeof instance.run !== 'function')
-    throw new PulseworkError('START_FAILED', `workflow class ${name}: "resolve" gave no instance with a method run`);
+    throw new PulseworkError(
+      'START_FAILED',
+      `workflow class ${name}: "resolve" must return an instance with a run() method`,
+    );
   return instance.run.bind(instance) as WorkflowMethod<never, unknown>;
 }

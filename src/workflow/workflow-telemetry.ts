@@ -1,4 +1,4 @@
-// The telemetry of a runtime as the machine calls it: what is absent is not called, and what it throws changes nothing.
+// Calls the runtime's workflow telemetry hooks. Skips missing hooks and isolates their errors.
 import type { MessageProperties } from '../core/properties.js';
 import type { WorkflowCount, WorkflowProgress } from '../ports/workflow-progress.js';
 import type {
@@ -18,17 +18,17 @@ export class WorkflowTelemetry {
     this.#host = host;
   }
 
-  /** Whether anybody is told of progress. */
-  get isHeard(): boolean {
+  /** Whether a progress hook is registered. */
+  get hasListeners(): boolean {
     return this.#host.workflowHooks.onWorkflow !== undefined;
   }
 
-  /** Whether anybody wants to know how many there are. */
+  /** Whether a counts hook is registered. */
   get wantsCounts(): boolean {
     return this.#host.workflowHooks.onWorkflowCounts !== undefined;
   }
 
-  /** Undefined where there is nothing to keep. */
+  /** Extracts the trace context to store, if any. */
   contextOf(properties: MessageProperties): MessageProperties | undefined {
     const hooks = this.#host.workflowHooks;
     if (hooks.contextOf === undefined) return undefined;
@@ -45,7 +45,7 @@ export class WorkflowTelemetry {
 
   tell(progress: WorkflowProgress): void {
     const hooks = this.#host.workflowHooks;
-    if (this.isHeard) this.#host.contain('onWorkflow', () => hooks.onWorkflow?.(progress));
+    if (this.hasListeners) this.#host.contain('onWorkflow', () => hooks.onWorkflow?.(progress));
   }
 
   count(counts: readonly WorkflowCount[]): void {

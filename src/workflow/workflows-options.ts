@@ -1,4 +1,4 @@
-// What `Workflows.start` is given, its defaults, and what is wrong with it.
+// Options, defaults and validation for `Workflows.start`.
 import { OptionChecker, days, seconds } from '../core/options.js';
 import type { GlobalGuard } from '../ports/global-guard.js';
 import type { WorkflowKey, WorkflowStore } from '../ports/workflow-store.js';
@@ -14,26 +14,27 @@ import type { GivenDefinition, UnboundWorkflow } from './workflow-plans.js';
 import { readDefinitions } from './workflow-plans.js';
 
 export interface WorkflowsOptions {
-  /** A running one. Workflows end with it: its drain lets running steps finish. */
+  /** A running runtime. Workflow processing stops with it, and `drain()` lets running steps finish. */
   readonly runtime: Runtime;
-  /** E.g. `memoryWorkflowStore()` in tests. Opened here, and closed with the runtime. */
+  /** The store, for example `memoryWorkflowStore()` in tests. It is opened at startup and closed with the runtime. */
   readonly store: WorkflowStore;
-  /** Classes with `@Workflow` and results of `defineWorkflow`; several versions of one name side by side. */
+  /** `@Workflow` classes and `defineWorkflow` results. May include several versions of a workflow. */
   readonly definitions: readonly GivenDefinition[];
-  /** Makes the instances of classes, e.g. `inversifyResolver(container)`. @default `new WorkflowClass()` */
+  /** Creates class instances, for example `inversifyResolver(container)`. @default `new WorkflowClass()` */
   readonly resolve?: HandlerResolver | undefined;
-  /** Workflows that are worked on at a time; those that only wait are not among them. @default 100 */
+  /** Maximum active workflows on this worker. Waiting workflows do not count. @default 100 */
   readonly concurrency?: number | undefined;
-  /** How long a workflow stays with a process that gives no sign of life. @default 30 s */
+  /** How long an unresponsive worker keeps a workflow before another can take over. @default 30 s */
   readonly leaseMs?: number | undefined;
-  /** How often the store is looked at for what is due: what another process left is found so much later at most. @default 5 s */
+  /** How often to scan the store for due workflows, including those left by other workers. @default 5 s */
   readonly scanIntervalMs?: number | undefined;
-  /** How long ended workflows are kept; then an id may be used again. @default 30 days */
+  /** How long finished workflows are kept. Their ids can be reused afterwards. @default 30 days */
   readonly retentionMs?: number | undefined;
   /**
-   * What is done about a method that uses `Date.now()`, `new Date()`, `Math.random()`, random ids, timers or `fetch` of its own:
-   * `warn` logs each place once, `block` stops the workflow as blocked. Both put watching functions in the place of those
-   * globals and make each promise of the process a little slower. @default 'off'; in tests with `testWorkflow` 'block'
+   * Detects workflow methods that directly use `Date.now()`, `new Date()`, `Math.random()`, random ids, timers or
+   * `fetch`. `warn` logs each call site once, and `block` blocks the workflow. Both wrap these globals and slightly
+   * slow all promises in the process.
+   * @default 'off', or 'block' with `testWorkflow`
    */
   readonly determinismGuard?: DeterminismGuard | undefined;
 }
@@ -46,14 +47,14 @@ export const DEFAULT_WORKFLOWS_OPTIONS = {
   determinismGuard: 'off',
 } as const;
 
-/** Another work for a step: undefined for its own. */
+/** Returns a stub for a step, or undefined to run the real step. */
 export type StepStubs = (workflow: WorkflowKey, step: Command) => ((context: StepContext) => unknown) | undefined;
 
-/** What tests add. Under a symbol, so that it is no option. */
+/** Test hook that replaces the global guard. Symbols keep test hooks out of the public options. */
 export const GLOBAL_GUARD: unique symbol = Symbol('pulsework.global-guard');
-/** The same. */
+/** Test hook that stubs steps. */
 export const STEP_STUBS: unique symbol = Symbol('pulsework.step-stubs');
-/** The same: from how many entries on a workflow that waits is kept in memory. */
+/** Test hook that sets the minimum journal length for caching a waiting workflow. */
 export const KEPT_FROM: unique symbol = Symbol('pulsework.kept-from');
 
 export interface ResolvedWorkflowsOptions {
@@ -64,9 +65,9 @@ export interface ResolvedWorkflowsOptions {
   readonly scanIntervalMs: number;
   readonly retentionMs: number;
   readonly determinismGuard: DeterminismGuard;
-  /** In place of the system's. */
+  /** Overrides the system guard. */
   readonly globalGuard: GlobalGuard | undefined;
-  /** @default that of `KeptExecutions` */
+  /** Overrides the execution cache's minimum journal length. */
   readonly keptFrom: number | undefined;
   readonly unbound: readonly UnboundWorkflow[];
   readonly stubs: StepStubs;
@@ -84,7 +85,7 @@ const NAMES = [
   'determinismGuard',
 ] as const satisfies readonly (keyof WorkflowsOptions)[];
 
-/** @throws ConfigurationError with every problem of the options and of all definitions */
+/** @throws ConfigurationError listing every problem in the options and definitions */
 export function resolveWorkflowsOptions(
   options: WorkflowsOptions & {
     readonly [STEP_STUBS]?: StepStubs | undefined;
@@ -99,7 +100,7 @@ export function resolveWorkflowsOptions(
   check.unknownOptions(options, NAMES);
   check.required(options, { runtime: 'a running Runtime', store: 'a store such as memoryWorkflowStore()' });
   if ((runtime as unknown) !== undefined && extenderOf(runtime) === undefined)
-    check.problem('"runtime" must be what Runtime.start() of this package gave');
+    check.problem('"runtime" must be created by Runtime.start() from the same copy of pulsework');
   check.methods('store', store, ['open', 'close', ...WORKFLOW_STORE_METHODS], 'e.g. memoryWorkflowStore()');
   if (typeof resolve !== 'function') check.methods('resolve', resolve, ['resolve'], 'or a function');
   check.positiveInteger('concurrency', options.concurrency);

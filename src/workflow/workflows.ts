@@ -1,5 +1,4 @@
-// Workflows on a runtime: what services and operators call. What changes a workflow goes as a message to whoever works on it;
-// what only looks is read from the store.
+// The public workflow client. Changes are published as events; reads go directly to the store.
 import { describeValue } from '../core/errors.js';
 import type { PulseworkError } from '../core/errors.js';
 import { WORKFLOW_STATUSES } from '../core/workflow-journal.js';
@@ -9,7 +8,7 @@ import { extenderOf } from '../runtime/extension.js';
 import type { WorkflowInput, WorkflowReference, WorkflowResult } from './definition.js';
 import { referencedName } from './definition.js';
 import type { EventMessage } from './event-message.js';
-import { areTexts, eventTopic } from './event-message.js';
+import { isStringMap, eventTopic } from './event-message.js';
 import { followed } from './follow.js';
 import { answerOf } from './query.js';
 import { plainValue } from './plain-value.js';
@@ -26,22 +25,26 @@ import type { WorkflowsOptions } from './workflows-options.js';
 import { resolveWorkflowsOptions } from './workflows-options.js';
 
 export interface StartOptions<In = unknown> {
-  /** What the workflow is about, such as the id of an order: there is one workflow of each name and id. */
+  /** A business id, such as an order id. Only one workflow can exist for each name and id. */
   readonly id: string;
   readonly input: In;
-  /** To find it by with `list`. @default none */
+  /** Search attributes for `list`. @default none */
   readonly attributes?: Readonly<Record<string, string>> | undefined;
 }
 
 export type ListOptions = Partial<WorkflowFilter>;
 
-/** Of a list without a limit. */
+/** Default page size of `list`. */
 const DEFAULT_LIMIT = 100;
 
+/** Runs, controls and inspects durable workflows. Create an instance with `Workflows.start`. */
 export class Workflows {
   /**
-   * Opens the store and the subscriptions, and goes on with what is there. All or nothing.
-   * @throws ConfigurationError with every problem of options and definitions; PulseworkError START_FAILED, ILLEGAL_STATE
+   * Opens the store and subscriptions, and resumes stored workflows. Leaves nothing open if it fails.
+   * @throws ConfigurationError listing every problem in the options and definitions
+   * @throws PulseworkError START_FAILED, ILLEGAL_STATE
+   * @example
+   * const workflows = await Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: [checkout] });
    */
   static async start(options: WorkflowsOptions): Promise<Workflows> {
     const resolved = resolveWorkflowsOptions(options);
@@ -71,9 +74,13 @@ export class Workflows {
   }
 
   /**
-   * Resolves when the start is with the broker; it is then taken up by whichever process comes first. Where there is a
-   * workflow of this name and id already, ended or not, that one goes on as it is.
-   * @throws WorkflowError WORKFLOW_VALUE_INVALID, WORKFLOW_NOT_FOUND for a name without a definition; as `publish`
+   * Starts a workflow on any available worker. Resolves once the broker confirms the start event. Has no effect if a
+   * workflow with this name and id exists, even a finished one.
+   * @throws WorkflowError WORKFLOW_VALUE_INVALID, or WORKFLOW_NOT_FOUND if the name is not registered
+   * @throws the same errors as `publish`
+   * @example
+   * const handle = await workflows.start(checkout, { id: 'order-1', input: { orderId: 'order-1' } });
+   * const receipt = await handle.result();
    */
   async start<W extends WorkflowReference>(
     workflow: W,
@@ -89,7 +96,7 @@ export class Workflows {
     return this.handle(workflow, key.id);
   }
 
-  /** Of a workflow that was started here or elsewhere, now or long ago. */
+  /** Returns a handle to a workflow, regardless of where or when it was started. */
   handle<W extends WorkflowReference>(workflow: W, id: string): WorkflowHandle<WorkflowResult<W>> {
     const key = this.#keyOf(workflow, id);
     return {
@@ -108,9 +115,11 @@ export class Workflows {
   }
 
   /**
-   * For `flow.signal`. Resolves when it is with the broker. One that comes before the start is kept for 24 hours; one that
-   * comes after the end is not.
-   * @throws WorkflowError WORKFLOW_VALUE_INVALID where the newest definition accepts no such signal or payload
+   * Sends a signal to `flow.signal`. Resolves once the broker confirms it. A signal that arrives before the workflow
+   * starts is kept for 24 hours. A signal that arrives after it ends is dropped.
+   * @throws WorkflowError WORKFLOW_VALUE_INVALID if the newest definition rejects the signal name or payload
+   * @example
+   * await workflows.signal(checkout, 'order-1', 'packed', { by: 'dock-3' });
    */
   async signal(
     workflow: WorkflowReference,
@@ -121,14 +130,17 @@ export class Workflows {
   ): Promise<void> {
     const key = this.#keyOf(workflow, id);
     const check = new OptionChecker('signal');
-    check.required({ name }, { name: 'a text' });
+    check.required({ name }, { name: 'a string' });
     check.nonEmptyString('name', name);
     check.options(options, ['eventId']);
     check.nonEmptyString('eventId', options.eventId);
     check.throwIfAny();
     const signals = this.#machine.newest(key.name)?.options.signals;
     if (signals !== undefined && !Object.hasOwn(signals, name))
-      throw invalid(key, `it accepts no signal ${JSON.stringify(name)}; it has ${Object.keys(signals).join(', ')}`);
+      throw invalid(
+        key,
+        `its definition does not declare the signal ${JSON.stringify(name)}; declared signals: ${Object.keys(signals).join(', ')}`,
+      );
     const checked = await checkedValue(signals?.[name], payload);
     if ('problem' in checked) throw invalid(key, `signal ${JSON.stringify(name)}: ${checked.problem}`);
     const plain = plainValue(payload, `signal ${JSON.stringify(name)}`);
@@ -137,35 +149,38 @@ export class Workflows {
   }
 
   /**
-   * What the method's `flow.query` of that name says, as of what is recorded: the method is replayed here, and nothing is run.
+   * Calls the handler registered with `flow.query`. Replays the recorded history locally and runs no steps.
    * @throws WorkflowError WORKFLOW_NOT_FOUND, WORKFLOW_DIVERGED, WORKFLOW_VALUE_INVALID
    */
   async query(workflow: WorkflowReference, id: string, name: string): Promise<unknown> {
     return answerOf(this.#machine, this.#keyOf(workflow, id), name);
   }
 
-  /** Asks it to end: the method's waits reject, what was done is compensated. An ended one stays as it is. */
+  /**
+   * Requests cancellation: pending waits reject, and completed steps are compensated. Has no effect on a finished
+   * workflow.
+   */
   async cancel(workflow: WorkflowReference, id: string): Promise<void> {
     return this.#tell(workflow, id, 'cancel');
   }
 
-  /** Ends it at once, without compensation. Its children go on. */
+  /** Ends the workflow immediately, without compensation. Its children keep running. */
   async terminate(workflow: WorkflowReference, id: string): Promise<void> {
     return this.#tell(workflow, id, 'terminate');
   }
 
-  /** Goes on with one that is `stuck`, after repair; the compensation that gave up has all its attempts again. */
+  /** Resumes a `stuck` workflow after you fix the cause. Resets the failed compensation's retry limit. */
   async resume(workflow: WorkflowReference, id: string): Promise<void> {
     return this.#tell(workflow, id, 'resume');
   }
 
-  /** Undefined when there is none, or its start has not arrived. */
+  /** Returns the current state, or undefined if the workflow does not exist or its start is not processed yet. */
   async describe(workflow: WorkflowReference, id: string): Promise<WorkflowRecord | undefined> {
     const key = this.#keyOf(workflow, id);
     return this.#machine.storeOnce('reading a workflow', (store) => store.get(key));
   }
 
-  /** All that is recorded of it. @throws WorkflowError WORKFLOW_NOT_FOUND */
+  /** Returns the record and journal. @throws WorkflowError WORKFLOW_NOT_FOUND */
   async history(workflow: WorkflowReference, id: string): Promise<WorkflowHistory> {
     const key = this.#keyOf(workflow, id);
     const snapshot = await this.#machine.storeOnce('reading a workflow', (store) => store.read(key));
@@ -175,15 +190,14 @@ export class Workflows {
   }
 
   /**
-   * What happens to workflows, as this process does it, from now on: each thing once it is recorded. Take it in time: beyond
-   * `buffer` the oldest are dropped, and `{ kind: 'missed', count }` comes in their place. Ends with `signal`, by `break`, and
-   * with the runtime, after what waits was taken.
+   * Streams future progress on this worker as it is recorded. If `buffer` overflows, the oldest events are replaced by
+   * `{ kind: 'missed', count }`. Stops on `signal`, on `break`, or once the runtime has closed and the buffer is empty.
    */
   events(options: ProgressOptions = {}): AsyncIterableIterator<ProgressEvent> {
     return this.#machine.feed.listen(options);
   }
 
-  /** In the order in which they began, 100 unless `limit` says otherwise; `after` goes on behind one of them. */
+  /** Lists workflows in creation order, 100 by default. Pass the last record as `after` to get the next page. */
   async list(filter: ListOptions = {}): Promise<readonly WorkflowRecord[]> {
     const check = new OptionChecker('list');
     const known = ['name', 'status', 'attributes', 'createdFromMs', 'createdBeforeMs', 'after', 'limit'];
@@ -196,9 +210,9 @@ export class Workflows {
       if (filter[name] !== undefined && !Number.isFinite(filter[name]))
         check.problem(`"${name}" must be epoch milliseconds, got ${describeValue(filter[name])}`);
     if (filter.after !== undefined && !isPlace(filter.after))
-      check.problem('"after" must be a record of an earlier list, or its { createdMs, name, id }');
-    if (filter.attributes !== undefined && !areTexts(filter.attributes))
-      check.problem('"attributes" must be an object of texts');
+      check.problem('"after" must be a record returned by list(), or its { createdMs, name, id }');
+    if (filter.attributes !== undefined && !isStringMap(filter.attributes))
+      check.problem('"attributes" must be an object with string values');
     check.throwIfAny();
     const whole = { ...filter, limit: filter.limit ?? DEFAULT_LIMIT };
     return this.#machine.storeOnce('listing workflows', (store) => store.list(whole));
@@ -216,8 +230,8 @@ export class Workflows {
     const check = new OptionChecker('start');
     if (check.object('options', options, '{ id, input }')) check.unknownOptions(options, ['id', 'input', 'attributes']);
     check.throwIfAny();
-    if (options.attributes !== undefined && !areTexts(options.attributes))
-      check.problem('"attributes" must be an object of texts');
+    if (options.attributes !== undefined && !isStringMap(options.attributes))
+      check.problem('"attributes" must be an object with string values');
     check.throwIfAny();
     return this.#keyOf(workflow, options.id);
   }
@@ -225,15 +239,15 @@ export class Workflows {
   #keyOf(workflow: WorkflowReference, id: string): WorkflowKey {
     const name = referencedName(workflow);
     const check = new OptionChecker('workflow');
-    check.required({ id }, { id: 'a text' });
+    check.required({ id }, { id: 'a string' });
     check.nonEmptyString('id', id);
-    if (name === undefined) check.problem('name it by its name, its definition or its class');
+    if (name === undefined) check.problem('expected a workflow name, definition or class');
     check.throwIfAny();
     if (this.#machine.names.includes(name ?? '')) return { name: name ?? '', id };
     const known = this.#machine.names.join(', ');
     throw new WorkflowError(
       'WORKFLOW_NOT_FOUND',
-      `no definition of workflow ${JSON.stringify(name)}; there are ${known}`,
+      `no definition of workflow ${JSON.stringify(name)}; registered workflows: ${known}`,
     );
   }
 
@@ -259,5 +273,5 @@ function isPlace(after: unknown): boolean {
 }
 
 function notFound(workflow: WorkflowKey): WorkflowError {
-  return new WorkflowError('WORKFLOW_NOT_FOUND', `there is no workflow ${keyOf(workflow)}`, { workflow });
+  return new WorkflowError('WORKFLOW_NOT_FOUND', `workflow ${keyOf(workflow)} was not found`, { workflow });
 }

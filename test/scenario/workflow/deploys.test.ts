@@ -68,7 +68,7 @@ it('what the new process starts waits for it where the old one is asked, and so 
 
   expect(await deploy.ends()).toEqual(all(2, 'completed'));
   expect(deploy.warnings).toEqual([
-    'workflow starts wait for a process with the version by which they were checked',
+    'workflow start deferred until a worker with the requested version receives it',
     { workflow: 'job', id: expect.any(String) as string, version: 2 },
   ]);
   await deploy.close();

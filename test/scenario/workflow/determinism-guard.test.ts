@@ -16,7 +16,7 @@ const originalNow = Date.now;
 const USES: readonly [string, (flow: Flow) => unknown, string][] = [
   ['the time', () => Date.now(), 'the method called Date.now() (determinism-guard.test.ts:'],
   ['a new Date', () => new Date().toISOString(), 'use new Date(flow.now())'],
-  ['a random number', () => Math.random(), 'which differs in each replay; use flow.random()'],
+  ['a random number', () => Math.random(), 'which is not deterministic on replay; use flow.random()'],
   ['a random id', () => randomUUID(), 'use flow.random() or flow.uuid()'],
   ['a timer', () => void setTimeout(() => undefined, 1), 'use flow.sleep()'],
 ];

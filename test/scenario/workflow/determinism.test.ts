@@ -25,14 +25,22 @@ const CHANGES: readonly [string, (flow: Flow) => Promise<unknown>, string][] = [
   [
     'another name',
     (flow) => flow.step('authorise', () => 1),
-    'recorded step "charge", now step "authorise" (command 0)',
+    'the history has step "charge", but the code requested step "authorise" (command 0)',
   ],
-  ['another kind', (flow) => flow.sleep('charge', 1), 'recorded step "charge", now sleep "charge" (command 0)'],
-  ['less', async (flow) => flow.step('charge', () => 1), 'recorded sleep "nap", now the method has ended (command 1)'],
+  [
+    'another kind',
+    (flow) => flow.sleep('charge', 1),
+    'the history has step "charge", but the code requested sleep "charge" (command 0)',
+  ],
+  [
+    'less',
+    async (flow) => flow.step('charge', () => 1),
+    'the history has sleep "nap", but the method has ended (command 1)',
+  ],
   [
     'another order',
     async (flow) => (await nap(flow), await flow.step('charge', () => 1)),
-    'recorded step "charge", now sleep "nap" (command 0)',
+    'the history has step "charge", but the code requested sleep "nap" (command 0)',
   ],
   [
     'an await that is not of flow',
@@ -40,7 +48,7 @@ const CHANGES: readonly [string, (flow: Flow) => Promise<unknown>, string][] = [
       await delay(200);
       await flow.step('charge', () => 1);
     },
-    'the method waits for something that is not of flow',
+    'the workflow method is awaiting a non-flow promise',
   ],
   [
     'a wait for what nobody brings',
@@ -48,7 +56,7 @@ const CHANGES: readonly [string, (flow: Flow) => Promise<unknown>, string][] = [
       await flow.step('charge', () => 1);
       await new Promise(() => undefined);
     },
-    'or that nobody will bring after step "charge"',
+    'or one that can never settle after step "charge"',
   ],
   ['a mistake', (flow) => (flow as unknown as { stepp: () => Promise<void> }).stepp(), 'the method threw TypeError'],
   ['a wrong call', (flow) => flow.step('charge', () => 1, { timeout: 5 } as never), 'unknown option "timeout"'],

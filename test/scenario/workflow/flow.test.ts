@@ -136,7 +136,7 @@ it('what lost a race and is raced again blocks the workflow, instead of never co
 
   expect(await test.describe(Job, '1')).toMatchObject({
     status: 'blocked',
-    error: { message: expect.stringContaining('takes signal "a", which lost a race') as string },
+    error: { message: expect.stringContaining('received signal "a", which lost an earlier race') as string },
   });
 });
 
@@ -270,7 +270,7 @@ describe('what is larger than the broker takes is refused where somebody still h
     expect(await test.result(Job, '1')).toEqual([
       'PUBLISH_REFUSED',
       expect.stringMatching(
-        /a message of 629\d{4} bytes, with its envelope, is larger than the 5242880 bytes that the broker takes/,
+        /a message of 629\d{4} bytes, including metadata, is larger than the 5242880 bytes that the broker allows/,
       ),
     ]);
     expect(await test.published('papers')).toEqual(['small']);
@@ -290,7 +290,7 @@ describe('what is larger than the broker takes is refused where somebody still h
     await using test = await testWorkflow([Parent, Child]);
     await test.start(Parent, { id: '1', input: null });
 
-    const tooLarge: unknown = expect.stringContaining('is larger than the 5242880 bytes that the broker takes');
+    const tooLarge: unknown = expect.stringContaining('is larger than the 5242880 bytes that the broker allows');
     expect(await test.result(Parent, '1')).toEqual([tooLarge, tooLarge]);
     expect((await test.describe(Child, 'c-2'))?.status).toBe('completed');
   });

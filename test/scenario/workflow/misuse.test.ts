@@ -17,21 +17,25 @@ const loose = (run: (flow: Loose) => Promise<unknown>) => job((flow) => run(flow
 const strict = defineWorkflow({ name: 'strict', version: 1, input: z.number(), run: async (_flow, n) => n });
 
 const CALLS: readonly [string, (flow: Loose) => Promise<unknown>, string][] = [
-  ['child of a name that none can have', (flow) => flow['child']!('a/b', 1), 'no workflow can have that name'],
-  ['itself as child', (flow) => flow['child']!('job', null, { id: '1' }), 'would wait for itself'],
+  ['child of a name that none can have', (flow) => flow['child']!('a/b', 1), 'a workflow name may contain only'],
+  ['itself as child', (flow) => flow['child']!('job', null, { id: '1' }), 'would otherwise wait for itself'],
   ['attributes', (flow) => flow['child']!('strict', 1, { attributes: { a: 5 } }), '"attributes" must be an object'],
   ['options of a step', (flow) => flow['step']!('s', () => 1, null), '"options" must be an object, got null'],
   ['options of a signal', (flow) => flow['signal']!('s', null), '"options" must be an object, got null'],
   ['schema of a signal', (flow) => flow['signal']!('s', { payload: 5 }), '"payload" must be a Standard Schema'],
-  ['a race of values', (flow) => flow['race']!({ a: 5 }), 'flow.race() takes an object of what `flow` gave'],
-  ['a race of nothing', (flow) => flow['race']!(null), 'flow.race() takes an object of what `flow` gave, got null'],
-  ['all of nothing', (flow) => flow['all']!(5), 'flow.all() takes a list, got 5'],
-  ['a query', async (flow) => flow['query']!('q', 5), 'flow.query() takes a name and a function'],
+  ['a race of values', (flow) => flow['race']!({ a: 5 }), 'flow.race() expects an object of promises returned by flow'],
+  [
+    'a race of nothing',
+    (flow) => flow['race']!(null),
+    'flow.race() expects an object of promises returned by flow, got null',
+  ],
+  ['all of nothing', (flow) => flow['all']!(5), 'flow.all() expects an array, got 5'],
+  ['a query', async (flow) => flow['query']!('q', 5), 'flow.query() expects a name and a function'],
   ['a patch', async (flow) => flow['patched']!(undefined), 'flow.patched() needs the name of the change'],
   [
     'a step in a step',
     (flow) => flow['step']!('a', () => flow['step']!('b', () => 1)),
-    'step "b" was asked for inside',
+    'step "b" was requested inside',
   ],
   [
     'chance in a step',
@@ -106,7 +110,7 @@ describe('a parent hears that its child was not started', () => {
     await test.start(strict, { id: 'taken', input: 5 });
     await test.start(parent, START);
 
-    await expect(test.result(parent, '1')).rejects.toThrow('there is a workflow "strict" "taken" already');
+    await expect(test.result(parent, '1')).rejects.toThrow('workflow "strict" "taken" already exists');
     expect(await test.result(strict, 'taken')).toBe(5);
   });
 
@@ -117,7 +121,7 @@ describe('a parent hears that its child was not started', () => {
     await using test = await testWorkflow([first, second]);
     await test.start(first, START);
 
-    await expect(test.result(first, '1')).rejects.toThrow('there is a workflow "job" "1" already');
+    await expect(test.result(first, '1')).rejects.toThrow('workflow "job" "1" already exists');
   });
 });
 
@@ -135,7 +139,7 @@ describe('queries', () => {
 
     await expect(test.query(asked, '1', 'date')).rejects.toMatchObject({ code: 'WORKFLOW_VALUE_INVALID' });
     expect(await test.query(asked, '1', 'later')).toBe(5);
-    await expect(test.query(asked, '1', 'step')).rejects.toThrow('was asked for inside a step or a query');
+    await expect(test.query(asked, '1', 'step')).rejects.toThrow('was requested inside a step or a query');
   });
 });
 
@@ -202,7 +206,7 @@ it('options that are no object, and filters that are none, are refused by name',
 it('stepFailure says what is wrong with its own call', () => {
   const delivery = { properties: {} };
 
-  expect(() => stepFailure(delivery, null as never)).toThrow('"reason" must be a text or an Error, got null');
+  expect(() => stepFailure(delivery, null as never)).toThrow('"reason" must be a string or an Error, got null');
   expect(() => stepFailure(delivery, 'x', null as never)).toThrow('"options" must be an object, got null');
   for (const retry of [Number.NaN, -1, Number.MAX_VALUE, 'soon'])
     expect(() => stepFailure(delivery, 'x', { retry } as never)).toThrow('"retry" must be true, false or milliseconds');

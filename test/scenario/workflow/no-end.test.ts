@@ -51,7 +51,7 @@ it('it waits for a child of a name that nobody here has defined', async () => {
   const told = await toldOf((flow) => flow.child('jobb', 1, { id: 'c' }));
   expect(told).toBe(
     'the workflow is running and does not end: it waits for child "jobb"; the last warning was: ' +
-      'a child is waited for whose workflow has no definition here: another process has to have it',
+      'child workflow is not registered on this worker; its parent waits until another worker runs it',
   );
 });
 
@@ -98,7 +98,7 @@ it('a handler that gave the work up is named', async () => {
 
 it('of one that is blocked or stuck, why', async () => {
   expect(await toldOf(() => new Promise(() => undefined))).toMatch(
-    /^the workflow is blocked and does not end: the method waits for/,
+    /^the workflow is blocked and does not end: the workflow method is awaiting/,
   );
   const stuck = async (flow: Flow) => {
     await flow.step('charge', () => 1, { compensate: () => poison('the bank is closed') });

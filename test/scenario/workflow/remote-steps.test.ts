@@ -288,7 +288,7 @@ it.each([
   [{ topic: 5, input: 1 }, {}, /"topic" must be a topic\(\) or its name, got 5/],
   [{ topic: 'x', inputs: 1 }, {}, /unknown option "inputs"/],
   [{ topic: 'x', result: 'text' }, {}, /"result" must be a Standard Schema/],
-  ['charges', {}, /its work must be a function, or \{ topic, input \}/],
+  ['charges', {}, /the second argument must be a function, or \{ topic, input \}/],
   [{ topic: 'x' }, { compensate: { topic: '', input: () => 1 } }, /"compensate.topic" must be a topic/],
   [{ topic: 'x' }, { compensate: { topic: 'y' } }, /compensate.input/],
 ] as const)('what is wrong with a step is told: %j', async (work, options, message) => {

@@ -52,21 +52,21 @@ it('all that is wrong with options and definitions is said at once', async () =>
   await expect(Workflows.start(options as never)).rejects.toMatchObject({
     problems: [
       expect.stringContaining('unknown option "retries"'),
-      expect.stringContaining('"runtime" must be what Runtime.start()'),
+      expect.stringContaining('"runtime" must be created by Runtime.start()'),
       expect.stringContaining('"store" must have the methods open, close, start'),
       expect.stringContaining('"concurrency" must be a positive integer'),
       expect.stringContaining('"leaseMs" must be a duration of at least 1000 ms'),
-      expect.stringContaining('workflow "a b": its name must be letters'),
+      expect.stringContaining('workflow "a b": its name may contain only letters'),
       expect.stringContaining('workflow "a b": unknown option "sginals", did you mean "signals"?'),
       expect.stringContaining('workflow "a b": "version" must be a positive integer, got 0'),
       expect.stringContaining('workflow "a b": "input" must be a Standard Schema'),
       expect.stringContaining('workflow "job": "queries.q" must be a Standard Schema'),
       expect.stringContaining('workflow "job": "run" is missing'),
-      expect.stringContaining('class Undecorated: it has no @Workflow'),
+      expect.stringContaining('class Undecorated: add @Workflow'),
       expect.stringContaining('class NoMethod: it needs a method run(flow, input)'),
       expect.stringContaining('class WithArguments: its constructor takes arguments'),
       expect.stringContaining('item 7 is 5'),
-      expect.stringContaining('two definitions are of workflow "twice" version 1'),
+      expect.stringContaining('duplicate definition of workflow "twice" version 1'),
     ],
   });
 });
@@ -88,7 +88,9 @@ describe('values from outside', () => {
 
     await expect(test.start(Job, { id: '1', input: { n: 'x' as never } })).rejects.toMatchObject(invalid);
     await expect(test.signal(Job, '1', 'more', 'text')).rejects.toMatchObject(invalid);
-    await expect(test.signal(Job, '1', 'other', 1)).rejects.toThrow(/accepts no signal "other"; it has more/);
+    await expect(test.signal(Job, '1', 'other', 1)).rejects.toThrow(
+      /does not declare the signal "other"; declared signals: more/,
+    );
     await expect(test.start('unknown', START)).rejects.toMatchObject({ code: 'WORKFLOW_NOT_FOUND' });
     await expect(test.query(Job, '1', 'q')).rejects.toMatchObject({ code: 'WORKFLOW_NOT_FOUND' });
     expect(() => test.workflows.handle(Job, '')).toThrow(/"id" must be a non-empty string/);
@@ -97,7 +99,7 @@ describe('values from outside', () => {
   it.each([
     ['no event at all', 'text', /an event must be an object/],
     ['an event of another version', { v: 2, id: '1', kind: 'start', input: { n: 1 } }, /"v" must be 1/],
-    ['an event without an id', { v: 1, kind: 'cancel', eventId: 'e' }, /"id" must be a text/],
+    ['an event without an id', { v: 1, kind: 'cancel', eventId: 'e' }, /"id" must be a non-empty string/],
     ['an unknown kind', { v: 1, id: '1', kind: 'pause', eventId: 'e' }, /"kind" must be one of start, signal/],
     [
       'a start whose input is wrong',
@@ -107,7 +109,7 @@ describe('values from outside', () => {
     [
       'a signal that is not accepted',
       { v: 1, id: '1', kind: 'signal', eventId: 'e', name: 'other' },
-      /it accepts no signal "other"/,
+      /its definition does not declare the signal "other"/,
     ],
   ])('that come as a message become dead letters: %s', async (_what, event, reason) => {
     await using test = await testWorkflow(Job);

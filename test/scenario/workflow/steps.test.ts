@@ -119,8 +119,8 @@ it('dependencyDown and defer spend no attempt; the waits for what is down double
 });
 
 it.each([
-  ['an outcome for handlers', () => success(), /success\(\), which is for handlers/],
-  ['a Date', () => ({ at: new Date(0) }), /must be plain data.*\.at is an instance of Date/],
+  ['an outcome for handlers', () => success(), /success\(\), which only message handlers may return/],
+  ['a Date', () => ({ at: new Date(0) }), /must be plain JSON-serializable data.*\.at is an instance of Date/],
   ['NaN', () => [Number.NaN], /\[0\] is NaN|\.0 is NaN/],
   ['a Map', () => new Map(), /an instance of Map/],
 ])('a step that returns %s fails for good and says why', async (_what, run, says) => {
@@ -150,7 +150,7 @@ it('past its time limit a step is told, and counts as failed once it has ended',
   await test.advanceBy(1);
 
   expect(await test.result(Job, '1')).toBe('done');
-  expect(ends).toEqual(['step "work" did not end within 5 s']);
+  expect(ends).toEqual(['step "work" timed out after 5 s']);
 });
 
 it('a step that does not end even then is given up after as long again, and runs no second time before', async () => {
@@ -230,7 +230,9 @@ describe('a step that ends its process again and again', () => {
       expect(gapMs).toBeGreaterThanOrEqual(longestMs / 2);
       expect(gapMs).toBeLessThanOrEqual(longestMs + minutes(2));
     }
-    expect(warnings).toContain('workflow waits: attempts of a step left nothing behind, one after the other');
+    expect(warnings).toContain(
+      'workflow is backing off: a step was interrupted repeatedly and may be crashing its workers',
+    );
 
     await test.signal(job, '1', 'more', 7);
     test.kill();
@@ -260,7 +262,9 @@ describe('a step that ends its process again and again', () => {
     await test.restart(parcel('else'));
     expect(await test.describe(job, '1')).toMatchObject({
       status: 'blocked',
-      error: { message: expect.stringContaining('recorded step "then", now step "else"') as unknown },
+      error: {
+        message: expect.stringContaining('the history has step "then", but the code requested step "else"') as unknown,
+      },
     });
   });
 

@@ -72,7 +72,7 @@ describe('a history', () => {
   it('with a result that the definition would no longer take does not pass, as the running worker would be blocked', async () => {
     await expect(replayHistory(booking(z.number()), await historyOf())).rejects.toMatchObject({
       code: 'WORKFLOW_DIVERGED',
-      message: expect.stringMatching(/what the method returned does not match the schema of "result"/) as unknown,
+      message: expect.stringMatching(/the return value of the workflow does not match the "result" schema/) as unknown,
     });
     await replayHistory(booking(z.string()), await historyOf());
   });

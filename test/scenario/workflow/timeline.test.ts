@@ -148,7 +148,7 @@ it('the timeline has no line for the milliseconds between the asking for a step 
   expect(workflowTimeline(history).split('\n').slice(2)).toEqual([
     '  0 ms    started',
     '  3 ms    step "s0"  attempt 1 done after 2 ms',
-    '  5 ms    step "s1"  asked for',
+    '  5 ms    step "s1"  requested',
     '  805 ms  step "s1"  attempt 1 done after 95 ms',
   ]);
 });

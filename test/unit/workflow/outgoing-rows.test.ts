@@ -15,7 +15,7 @@ it('the limit is the one of the broker that the transport is connected with by t
   await expect(rows.message(publish, 'm')).rejects.toMatchObject({
     code: 'PUBLISH_REFUSED',
     message: expect.stringMatching(
-      /a message of 5\d{3} bytes, with its envelope, is larger than the 5000 bytes/,
+      /a message of 5\d{3} bytes, including metadata, is larger than the 5000 bytes/,
     ) as unknown,
   });
   limit = 6_000;
