@@ -53,7 +53,7 @@ test('a handler that rolled back by itself has not succeeded', async ({ postgres
   const place = await placeIn(postgres);
   const transaction = await beginIn(place);
   await (transaction.tx as PostgresQuerier).query('ROLLBACK');
-  await expect(transaction.commit(DONE)).rejects.toThrow(/rolled back the transaction of its effects itself/);
+  await expect(transaction.commit(DONE)).rejects.toThrow(/must not roll back its effects transaction/);
   await transaction.rollback();
 });
 

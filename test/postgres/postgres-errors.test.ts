@@ -79,7 +79,7 @@ test('a pool whose connections are all in use', async ({ postgres }) => {
 
   await expect(store.claim('k', 'one', LEASE)).rejects.toMatchObject({
     code: 'STORE_UNREACHABLE',
-    message: containing('raise "max" of the pool'),
+    message: containing('raise the "max" pool option'),
   });
   holder.release();
   expect(await store.claim('k', 'one', LEASE)).toEqual({ kind: 'claimed' });
@@ -92,7 +92,7 @@ test('a user who may neither make nor change anything', async ({ postgres }) => 
   const store = postgresIdempotencyStore({ pool: limited, schema });
   const refused = {
     code: 'STORE_NOT_WRITABLE',
-    message: containing('permission denied', 'the user of the pool needs'),
+    message: containing('permission denied', 'the database user needs'),
   };
   await expect(store.claim('k', 'one', LEASE)).rejects.toMatchObject(refused);
 
@@ -168,7 +168,7 @@ test('options are checked, all at once', () => {
     expect.objectContaining({
       problems: [
         'postgresIdempotencyStore: unknown option "clocks", did you mean "clock"?',
-        'postgresIdempotencyStore: "pool" must have the methods connect, query (a Pool of pg), got an object',
+        'postgresIdempotencyStore: "pool" must have the methods connect, query (a pg.Pool), got an object',
         'postgresIdempotencyStore: "schema" must be a name of at most 63 bytes without NUL',
       ],
     }) as Error,

@@ -49,7 +49,7 @@ test('a newer one is refused with both versions named, and stays as it is', asyn
   await expect(database(postgres).ready()).rejects.toMatchObject({
     code: 'STORE_FORMAT_UNKNOWN',
     message: expect.stringContaining(
-      `it has version ${LATER.length}, this program reads up to version ${MIGRATIONS.length}`,
+      `it has format version ${LATER.length}, but this Pulsework release supports up to version ${MIGRATIONS.length}`,
     ) as string,
   });
   expect(await tablesIn(postgres)).toEqual(before);
@@ -61,7 +61,7 @@ test('a schema of somebody else is refused, and stays as it is', async ({ postgr
 
   await expect(database(postgres).ready()).rejects.toMatchObject({
     code: 'STORE_FORMAT_UNKNOWN',
-    message: expect.stringContaining('not one of pulsework') as string,
+    message: expect.stringContaining('tables that Pulsework did not create') as string,
   });
   expect(await tablesIn(postgres)).toEqual(['theirs']);
 });

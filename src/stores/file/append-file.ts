@@ -1,5 +1,5 @@
-// A file that only grows, until it is replaced whole. What a write has left half done is cut off before the next one, so
-// that no line ever follows a torn one. Handed to the operating system, not forced to the disk: the process may die.
+// An append-only file that can be replaced atomically. A partial write is truncated before the next append. There is no
+// fsync, so data survives a process crash but not necessarily a power loss.
 import type { FileHandle } from 'node:fs/promises';
 import { open, readFile, rename, rm } from 'node:fs/promises';
 import { errnoOf } from './file-errors.js';
@@ -16,7 +16,7 @@ export class AppendFile {
     this.#path = path;
   }
 
-  /** '' when there is no file yet. */
+  /** Returns '' if the file does not exist. */
   async read(): Promise<string> {
     try {
       return await readFile(this.#path, 'utf8');
@@ -26,7 +26,7 @@ export class AppendFile {
     }
   }
 
-  /** Resolves when the operating system has it. After a rejection the file reads as before. One call at a time. */
+  /** Resolves once the OS has the data. A rejected append is discarded. Calls must not overlap. */
   async append(text: string): Promise<void> {
     const handle = this.#handle;
     if (handle === undefined) throw new Error(`${this.#path} was not opened by replace()`);
@@ -38,12 +38,12 @@ export class AppendFile {
     this.#torn = false;
   }
 
-  /** Puts `text` in the place of all there is: whoever dies on the way leaves the old file or the new one. */
+  /** Replaces the contents atomically. A crash leaves either the old file or the new one. */
   async replace(text: string): Promise<void> {
     // A file that took its place may belong to another process.
     this.#identity?.check();
     const fresh = `${this.#path}.new`;
-    // Not for the world: keys may name customers.
+    // Owner-only permissions, because keys may identify customers.
     const handle = await open(fresh, 'w', 0o600);
     try {
       const length = await writeAt(handle, text, 0);
@@ -70,7 +70,7 @@ export class AppendFile {
   }
 }
 
-/** The number of bytes written. A short write is what a full disk gives before it gives an error. */
+/** Returns the number of bytes written. Loops because a full disk causes a short write before it causes an error. */
 async function writeAt(handle: FileHandle, text: string, position: number): Promise<number> {
   const bytes = Buffer.from(text, 'utf8');
   let written = 0;

@@ -1,5 +1,5 @@
-// The text of an attempt file: a line that names the format, then one line per change. Each line holds a record whole, so the
-// last one of a key is what counts, and a file can be rewritten with one line per record.
+// The attempt file format: a header line, then one line per change. Each line holds a complete record, so the last line
+// for a key wins and the file can be compacted to one line per record.
 import type { AttemptState, StoredAttempt } from '../../core/attempt-records.js';
 import { PulseworkError } from '../../core/errors.js';
 
@@ -19,8 +19,8 @@ export function attemptLine(key: string, stored: StoredAttempt | undefined): str
 }
 
 /**
- * What the lines say together, the longest untouched first. What follows the last newline was torn by the death of its
- * process and is left out: nobody was told that it is written.
+ * Parses the records, least recently updated first. Ignores text after the last newline, which is an unconfirmed write
+ * interrupted by a crash.
  * @throws PulseworkError STORE_FORMAT_UNKNOWN
  */
 export function parseAttempts(text: string, path: string): Map<string, StoredAttempt> {
@@ -31,7 +31,7 @@ export function parseAttempts(text: string, path: string): Map<string, StoredAtt
   for (let at = 1; at < lines.length - 1; at++) {
     const line = lines[at] ?? '';
     const parsed = parseLine(line);
-    if (parsed === undefined) throw unknownFormat(path, `its line ${at + 1} cannot be read`);
+    if (parsed === undefined) throw unknownFormat(path, `line ${at + 1} of the file is corrupt`);
     const [key, stored] = parsed;
     records.delete(key);
     if (stored !== undefined) records.set(key, stored);
@@ -41,9 +41,12 @@ export function parseAttempts(text: string, path: string): Map<string, StoredAtt
 
 function checkHeader(line: string, path: string): void {
   const [format, version] = line.split(' ');
-  if (format !== FORMAT) throw unknownFormat(path, 'it is not an attempt store');
+  if (format !== FORMAT) throw unknownFormat(path, 'the file is not an attempt store');
   if (version !== String(VERSION))
-    throw unknownFormat(path, `it has version ${version ?? 'unknown'}, this program reads version ${VERSION}`);
+    throw unknownFormat(
+      path,
+      `it has format version ${version ?? 'unknown'}, but this Pulsework release supports version ${VERSION}`,
+    );
 }
 
 function parseLine(line: string): [key: string, stored: StoredAttempt | undefined] | undefined {
@@ -66,6 +69,6 @@ function parseKey(json: string): string | undefined {
 }
 
 function unknownFormat(path: string, rule: string): PulseworkError {
-  const remedy = 'use another path, or move the file away to start without what it knows';
+  const remedy = 'use another path, or move the file away to start with an empty store';
   return new PulseworkError('STORE_FORMAT_UNKNOWN', `attempt store ${JSON.stringify(path)}: ${rule}; ${remedy}`);
 }

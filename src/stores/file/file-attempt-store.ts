@@ -1,5 +1,5 @@
-// An AttemptStore in a file: each change is a line at its end. What changes while a write is under way goes into the next one,
-// so the cost of a write is shared by all that run. When most lines say nothing any more the file is written anew.
+// An AttemptStore in an append-only file. Changes made during a write are batched into the next one. The file is
+// compacted when most lines are obsolete.
 import type { AttemptChange, AttemptEnd, AttemptStart } from '../../core/attempt-records.js';
 import { AttemptRecords } from '../../core/attempt-records.js';
 import { SharedOpening } from '../../core/shared-opening.js';
@@ -15,31 +15,33 @@ import { lockFile } from './file-lock.js';
 
 export interface FileAttemptStoreOptions {
   /**
-   * The file. Its folder must exist and outlive the process: a volume that the process which takes over gets too. Each
-   * process and each replica needs a file of its own.
+   * The file path. Its directory must exist on a persistent volume that the restarted process also mounts. Each process
+   * or replica needs its own file.
    */
   readonly path: string;
   /**
-   * Beyond it the longest untouched records are forgotten, and their counts are lower bounds again. One record takes
-   * about 200 bytes of memory and 100 on disk. @default 100,000
+   * Maximum records. The least recently updated are evicted, after which their attempt counts may be too low. A record
+   * uses about 200 bytes of memory and 100 bytes on disk.
+   * @default 100,000
    */
   readonly maxRecords?: number | undefined;
   /**
-   * Open the file although a process of another host had it, which cannot be seen from here. Right where the volume is
-   * in one place at a time, such as a volume of one replica. @default false
+   * Takes over a lock left by another host, whose process cannot be checked from here. Safe only if the volume is
+   * mounted on one host at a time.
+   * @default false
    */
   readonly takeOverFromOtherHosts?: boolean | undefined;
 }
 
 const DEFAULT_MAX_RECORDS = 100_000;
-/** Fewer lines are not worth a new file: about 1 MB. */
+/** Files with fewer lines (about 1 MB) are not worth compacting. */
 const MIN_LINES = 10_000;
-/** Written anew when so many times more lines than records are there, so that each line is written about twice at most. */
+/** Compact at this ratio of lines to records, so that each line is written at most about twice. */
 const LINES_PER_RECORD = 4;
 
 const NOTHING_TO_WRITE = Promise.resolve();
 
-/** What goes to the file in one write. */
+/** Changes batched into one write. */
 interface Group {
   text: string;
   readonly changes: AttemptChange[];
@@ -52,7 +54,7 @@ export class FileAttemptStore implements AttemptStore {
   readonly #options: FileAttemptStoreOptions;
   readonly #processes: ProcessTable;
   readonly #maxRecords: number;
-  /** By each runtime that uses it. */
+  /** Counts the runtimes that have the store open. */
   readonly #opening: SharedOpening;
   #records: AttemptRecords;
   #suspects = 0;
@@ -63,7 +65,7 @@ export class FileAttemptStore implements AttemptStore {
   #queued: Group | undefined;
   #writing: Promise<void> | undefined;
 
-  /** Options that were checked. */
+  /** Expects validated options. */
   constructor(options: FileAttemptStoreOptions, processes: ProcessTable) {
     this.name = `file ${options.path}`;
     this.#opening = new SharedOpening(`attempt store ${JSON.stringify(options.path)}`);
@@ -107,10 +109,10 @@ export class FileAttemptStore implements AttemptStore {
   }
 
   close(): Promise<void> {
-    return this.#opening.close(() => this.#letGo());
+    return this.#opening.close(() => this.#release());
   }
 
-  /** Judges what a dead process left, and writes the verdict down as a new file: it also shows that we may write here. */
+  /** Recovers the records of a crashed process. Rewriting the file also verifies write access. */
   async #takeOver(): Promise<void> {
     try {
       this.#lock = await lockFile(this.#options.path, this.#processes, this.#options.takeOverFromOtherHosts ?? false);
@@ -127,7 +129,7 @@ export class FileAttemptStore implements AttemptStore {
     }
   }
 
-  async #letGo(): Promise<void> {
+  async #release(): Promise<void> {
     const closing = this.#records.closeRunning().map((change) => this.#write(change));
     const [failed] = (await Promise.allSettled(closing)).filter(({ status }) => status === 'rejected');
     await this.#writing;
@@ -137,7 +139,7 @@ export class FileAttemptStore implements AttemptStore {
     if (failed?.status === 'rejected') throw failed.reason;
   }
 
-  /** Into the next write. All that share one share its promise. */
+  /** Queues a change. All changes in one write share a promise. */
   #write(change: AttemptChange | undefined): Promise<void> {
     if (change === undefined) return NOTHING_TO_WRITE;
     const group = (this.#queued ??= newGroup());
@@ -153,7 +155,7 @@ export class FileAttemptStore implements AttemptStore {
   }
 
   async #writeAll(): Promise<void> {
-    // What else is begun in this turn joins the first write.
+    // Let other changes from this tick join the first write.
     await Promise.resolve();
     for (let group = this.#queued; group !== undefined; group = this.#queued) {
       this.#queued = undefined;
@@ -174,7 +176,7 @@ export class FileAttemptStore implements AttemptStore {
         await this.#rewrite();
         return;
       } catch {
-        // There may be room for a line where there is none for a file. Tried again much later, not with each line.
+        // The disk may have room for an append but not for a new file. Postpone compaction.
         this.#rewriteAtLines = this.#lines * 2;
       }
     }
@@ -182,7 +184,7 @@ export class FileAttemptStore implements AttemptStore {
     this.#lines += group.changes.length;
   }
 
-  /** The records as they are now, which includes whatever waits to be written. */
+  /** Writes all current records, including queued changes. */
   async #rewrite(): Promise<void> {
     let text = HEADER;
     for (const [key, stored] of this.#records.entries()) text += attemptLine(key, stored);
@@ -198,7 +200,7 @@ export class FileAttemptStore implements AttemptStore {
   }
 }
 
-/** @throws ConfigurationError naming every problem. */
+/** @throws ConfigurationError listing every problem */
 export function checkFileAttemptStoreOptions(options: FileAttemptStoreOptions): void {
   const check = new OptionChecker('fileAttemptStore');
   if (check.object('options', options, pathHint(options))) {

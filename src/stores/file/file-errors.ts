@@ -1,4 +1,4 @@
-// From what the file system says to the codes of this library: who reads them decides between room, rights and the rest.
+// Maps file system errors to Pulsework codes, distinguishing a full disk from missing permissions.
 import { PulseworkError, toError } from '../../core/errors.js';
 import { FILE_SYSTEM_CODES, FILE_SYSTEM_REMEDIES } from '../../core/file-system-codes.js';
 
@@ -7,7 +7,7 @@ export function errnoOf(error: unknown): string | undefined {
   return typeof code === 'string' ? code : undefined;
 }
 
-/** @param doing what failed, e.g. `writing`. */
+/** @param doing the failed operation, for example `writing` */
 export function storeError(path: string, doing: string, cause: unknown): PulseworkError {
   if (cause instanceof PulseworkError) return cause;
   const errno = errnoOf(cause);

@@ -1,28 +1,28 @@
-// One process at a time on a file. Each contender first leaves a file with its own name beside it and then looks for those
-// of others: of two that come together at least one sees the other, so never do two hold it. That of a dead process
-// is removed. An advisory lock of the system would be simpler; Node has none.
+// An exclusive file lock, since Node has no advisory locks. Each process creates its own lock file and then checks for
+// others. If two race, at least one sees the other, so they never both hold the lock. Locks of dead processes are
+// removed.
 import { readdir, realpath, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { PulseworkError } from '../../core/errors.js';
 import type { ProcessTable } from '../../ports/process-table.js';
 
-/** Paths that this process holds: its own id in a lock file alone may be that of a dead one, as ids come again. */
+/** Paths locked by this process. The PID in a lock file is not enough, because PIDs are reused. */
 const heldHere = new Set<string>();
 
 export interface FileLock {
-  /** The locked file, with links in its folder resolved. */
+  /** The locked file, with symlinks in its directory resolved. */
   readonly path: string;
   release(): Promise<void>;
 }
 
-/** @throws PulseworkError STORE_LOCKED, and what the file system throws. */
+/** @throws PulseworkError STORE_LOCKED, or a file system error */
 export async function lockFile(
   given: string,
   processes: ProcessTable,
   takeOverFromOtherHosts: boolean,
 ): Promise<FileLock> {
   const path = join(await realpath(dirname(resolve(given))), basename(given));
-  if (heldHere.has(path)) throw locked(path, 'this process has it open already; share that store');
+  if (heldHere.has(path)) throw locked(path, 'already open in this process; reuse the existing store instance');
   heldHere.add(path);
   const own = `${path}.lock-${processes.host}-${processes.processId}`;
   const release = async (): Promise<void> => {
@@ -52,7 +52,7 @@ async function otherLocks(path: string, own: string): Promise<string[]> {
     .filter((lock) => lock !== own);
 }
 
-/** Who has it, for people; undefined when nobody does any more. */
+/** Describes the lock holder, or returns undefined if the lock is stale. */
 function holderOf(
   lock: string,
   path: string,

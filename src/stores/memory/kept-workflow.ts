@@ -1,4 +1,4 @@
-// One workflow as the store in memory keeps it, and what a write makes of it.
+// The in-memory store's representation of a workflow.
 import { hasEnded } from '../../core/workflow-journal.js';
 import type { JournalEntry } from '../../core/workflow-journal.js';
 import type { WorkflowState } from '../../ports/workflow-state.js';
@@ -15,13 +15,13 @@ import type {
 
 export interface KeptWorkflow {
   readonly key: WorkflowKey;
-  /** Without its wake time, which is beside it. */
+  /** Excludes the wake time; see `wakeMs`. */
   state: WorkflowState;
   journal: JournalEntry[];
   inbox: InboxEvent[];
-  /** In order of arrival: of all events in the inbox, and of those consumed that are not forgotten. */
+  /** Ids of unconsumed events and retained consumed events, in arrival order. */
   readonly eventIds: Set<string>;
-  /** Infinity: by an event only. */
+  /** Infinity if only an event can wake the workflow. */
   wakeMs: number;
   epoch: number;
   writeVersion: number;
@@ -30,19 +30,19 @@ export interface KeptWorkflow {
   lastWrite: { readonly epoch: number; readonly answer: WriteAnswer } | undefined;
 }
 
-/** Signals of a workflow that has not begun. */
+/** Signals for a workflow that has not started. */
 export interface KeptSignals {
   events: { readonly event: InboxEvent; readonly untilMs: number }[];
 }
 
-/** A place in the order of wake times. */
+/** An entry in the wake time index. */
 export interface Wake {
   readonly wakeMs: number;
   readonly text: string;
   readonly kept: KeptWorkflow;
 }
 
-/** Two keys never have the same text: it holds where the name ends. */
+/** The length prefix prevents collisions between keys. */
 export function keyText({ name, id }: WorkflowKey): string {
   return `${name.length}:${name}${id}`;
 }
@@ -72,7 +72,7 @@ export function newWorkflow(key: WorkflowKey, workflow: NewWorkflow, nowMs: numb
   };
 }
 
-/** Does to `kept` what an accepted write says; the lease and outgoing messages are not its business. */
+/** Applies an accepted write. The caller handles the lease and outgoing messages. */
 export function changeWorkflow(kept: KeptWorkflow, { change, entries, consumed, nowMs }: WorkflowWrite): void {
   kept.state = changedState(kept.state, change, nowMs);
   kept.journal.push(...entries);

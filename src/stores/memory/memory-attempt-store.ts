@@ -1,5 +1,4 @@
-// An AttemptStore in memory, for tests: its records live in an AttemptMemory, which survives the death of a process that
-// a test plays. For a real process it would be worth nothing, because its records die with it.
+// An in-memory AttemptStore for tests. Its AttemptMemory survives a simulated crash, but not a real one.
 import type { AttemptEnd, AttemptStart } from '../../core/attempt-records.js';
 import { AttemptRecords } from '../../core/attempt-records.js';
 import { PulseworkError, describeValue } from '../../core/errors.js';
@@ -7,26 +6,26 @@ import { OptionChecker } from '../../core/options.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../ports/attempt-store.js';
 
 export interface MemoryAttemptStoreOptions {
-  /** What outlives the process. @default one of its own */
+  /** Storage to share across simulated restarts. @default a new AttemptMemory */
   readonly memory?: AttemptMemory | undefined;
-  /** Beyond it the longest untouched records are forgotten. @default 100,000 */
+  /** Maximum records. The least recently updated are evicted. @default 100,000 */
   readonly maxRecords?: number | undefined;
 }
 
-/** What stays when a process dies: the place of a disk in a test. */
+/** Simulates a disk in tests: its records survive a simulated process crash. */
 export class AttemptMemory {
   /** @internal */
   records: AttemptRecords | undefined;
   /** The store that has it open. @internal */
   owner: object | undefined;
 
-  /** The process whose store has this open dies: nothing it still does arrives here, and another may open it. */
+  /** Simulates a crash. The current store can no longer write, and another store may open this memory. */
   processDied(): void {
     this.owner = undefined;
   }
 }
 
-/** @throws ConfigurationError on an unknown or wrong option. */
+/** Creates an in-memory attempt store for tests. @throws ConfigurationError if an option is unknown or invalid */
 export function memoryAttemptStore(options: MemoryAttemptStoreOptions = {}): AttemptStore {
   checkOptions(options);
   return new MemoryAttemptStore(options.memory ?? new AttemptMemory(), options.maxRecords ?? 100_000);
@@ -122,7 +121,7 @@ class MemoryAttemptStore implements AttemptStore {
     const records = this.#memory.owner === this ? this.#records : undefined;
     if (records !== undefined) return records;
     throw this.#wasOpen
-      ? new PulseworkError('ALREADY_CLOSED', 'the attempt store was closed before the call')
-      : new PulseworkError('ILLEGAL_STATE', 'the attempt store is not open yet; open() it first');
+      ? new PulseworkError('ALREADY_CLOSED', 'the attempt store is closed')
+      : new PulseworkError('ILLEGAL_STATE', 'the attempt store is not open yet; call open() first');
   }
 }

@@ -1,4 +1,4 @@
-// An EffectStore in memory: for tests, on transactions that are made elsewhere. Nothing is forgotten.
+// An in-memory EffectStore for tests. The caller supplies transactions. Records never expire.
 import { endsWithin } from '../../core/ends-within.js';
 import type { RecordedOutcome } from '../../core/recorded-outcome.js';
 import type { Clock } from '../../ports/clock.js';
@@ -14,7 +14,7 @@ export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectSt
   readonly #begin: () => Tx;
   readonly #recorded = new Map<string, RecordedOutcome>();
   readonly #clock: Clock;
-  /** The key of each transaction that is open, and when it ends. */
+  /** For each key with an open transaction, a promise that resolves when it ends. */
   readonly #open = new Map<string, Promise<void>>();
 
   constructor(begin: () => Tx, clock: Clock) {
@@ -40,7 +40,7 @@ export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectSt
     const tx = this.#begin();
     let isOpen = true;
     const end = (): void => {
-      // Another one may have the key by now.
+      // Another transaction may hold the key by now.
       if (isOpen) this.#open.delete(key);
       isOpen = false;
       ended();

@@ -1,27 +1,27 @@
-// An IdempotencyStore in memory: for one process, whose keys and outcomes are gone when it ends. Bounded: beyond its limits the
-// outcomes recorded first are forgotten, and their messages would be worked on again.
+// A bounded in-memory IdempotencyStore for one process. At the limit the oldest outcomes are evicted, so duplicates of
+// their messages would be processed again.
 import { PulseworkError } from '../../core/errors.js';
 import { OptionChecker } from '../../core/options.js';
 import type { RecordedOutcome } from '../../core/recorded-outcome.js';
 import type { ClaimAnswer, IdempotencyStore, LeaseTimes, RecordTimes } from '../../ports/idempotency-store.js';
 
 export interface MemoryIdempotencyStoreOptions {
-  /** Keys, claimed and recorded together. @default 100,000 */
+  /** Maximum keys, both claimed and recorded. @default 100,000 */
   readonly maxEntries?: number | undefined;
-  /** Recorded outcomes together, in bytes: about what their messages take. @default 64 MiB */
+  /** Maximum total bytes of recorded outcomes, roughly the size of their messages. @default 64 MiB */
   readonly maxBytes?: number | undefined;
 }
 
 export interface MemoryIdempotencyStore extends IdempotencyStore {
-  /** Keys, claimed and recorded; those whose time is over may be among them. */
+  /** Number of claimed and recorded keys. May include expired keys. */
   readonly size: number;
-  /** Outcomes forgotten before their time because there were too many. */
+  /** Number of outcomes evicted before their TTL because the store was full. */
   readonly forgotten: number;
 }
 
 const DEFAULT_MAX_ENTRIES = 100_000;
 const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
-/** What an entry takes besides its texts. */
+/** Overhead per entry, excluding strings. */
 const ENTRY_BYTES = 256;
 
 interface Claim {
@@ -36,7 +36,13 @@ interface Recorded {
   readonly bytes: number;
 }
 
-/** Keys and outcomes of one process. @throws ConfigurationError on an unknown or wrong option. */
+/**
+ * Creates an idempotency store for one process. Its keys are lost when the process exits.
+ * @throws ConfigurationError if an option is unknown or invalid
+ * @example
+ * const once = idempotent(orders, { key: ({ payload }) => payload.id, store: memoryIdempotencyStore(), ttlMs: days(1)
+ * });
+ */
 export function memoryIdempotencyStore(options: MemoryIdempotencyStoreOptions = {}): MemoryIdempotencyStore {
   const check = new OptionChecker('memoryIdempotencyStore');
   if (check.object('options', options)) {
@@ -54,7 +60,7 @@ class InMemory implements MemoryIdempotencyStore {
   readonly #maxEntries: number;
   readonly #maxBytes: number;
   readonly #claims = new Map<string, Claim>();
-  /** In the order in which they were recorded. */
+  /** Oldest first. */
   readonly #recorded = new Map<string, Recorded>();
   #bytes = 0;
   #forgotten = 0;
@@ -106,7 +112,7 @@ class InMemory implements MemoryIdempotencyStore {
     if (this.#claims.get(key)?.owner === owner) this.#claims.delete(key);
   }
 
-  /** For one key more. Claims that hold are never given up: two would work on one key. */
+  /** Makes room for one key. Never evicts a live claim, which would let two handlers process the same key. */
   #makeRoom(nowMs: number): void {
     if (this.size < this.#maxEntries) return;
     this.#forgetExpired(nowMs);
@@ -116,7 +122,7 @@ class InMemory implements MemoryIdempotencyStore {
     if (this.size >= this.#maxEntries) throw full(`all of its ${this.#maxEntries} keys ("maxEntries") are claimed`);
   }
 
-  /** From the oldest to the first that is not: handlers with a shorter time may leave some behind, which cost only room. */
+  /** Stops at the first unexpired entry. Later entries with shorter TTLs may remain, which only costs memory. */
   #forgetExpired(nowMs: number): void {
     for (const [key, { expiresMs }] of this.#recorded) {
       if (expiresMs > nowMs) return;

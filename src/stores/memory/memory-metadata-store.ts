@@ -1,4 +1,4 @@
-// A MetadataStore in memory: for tests, and for a broker that keeps nothing beyond its process.
+// An in-memory MetadataStore, for tests and non-durable brokers.
 import { PulseworkError } from '../../core/errors.js';
 import {
   checkExpectedVersion,
@@ -33,7 +33,7 @@ interface IndexPlace {
   readonly path: string;
 }
 
-/** Entries of this process; they are gone with the store. */
+/** Creates a metadata store that keeps its entries only in memory. */
 export function memoryMetadataStore(): MetadataStore {
   return new MemoryMetadataStore();
 }
@@ -41,7 +41,7 @@ export function memoryMetadataStore(): MetadataStore {
 class MemoryMetadataStore implements MetadataStore {
   readonly name = 'memory';
   #state: 'new' | 'open' | 'closed' = 'new';
-  /** The last number given, as a version or in a sequence. */
+  /** The last version or sequence number assigned. */
   #lastNumber = 0;
   readonly #entries = new Map<string, StoredEntry>();
   readonly #paths = new SortedList<string>(compareMetadataNames);
@@ -72,7 +72,7 @@ class MemoryMetadataStore implements MetadataStore {
     const stored = this.#entries.get(path);
     checkExpectedVersion(path, options.expectedVersion, stored?.version);
     if (stored === undefined) return false;
-    this.#leaveIndexes(path, stored);
+    this.#removeFromIndexes(path, stored);
     this.#entries.delete(path);
     this.#paths.delete(path);
     return true;
@@ -85,11 +85,11 @@ class MemoryMetadataStore implements MetadataStore {
   ): Promise<{ readonly path: string; readonly version: number }> {
     this.#checkOpen();
     checkMetadataWrite(prefix, value, options.indexes);
-    // Somebody may have put an entry under a number that was not given yet.
+    // Skip sequence numbers whose path was already written with `put`.
     while (this.#entries.has(sequencePath(prefix, this.#lastNumber + 1))) this.#lastNumber += 1;
     const path = sequencePath(prefix, this.#lastNumber + 1);
     const version = this.#store(path, value, options.indexes);
-    for (const watch of this.#watches.get(prefix) ?? []) watch.somethingNewer();
+    for (const watch of this.#watches.get(prefix) ?? []) watch.notify();
     return { path, version };
   }
 
@@ -156,7 +156,7 @@ class MemoryMetadataStore implements MetadataStore {
   #store(path: string, value: Uint8Array, indexes: readonly IndexKey[] | undefined): number {
     const before = this.#entries.get(path);
     if (before === undefined) this.#paths.add(path);
-    else this.#leaveIndexes(path, before);
+    else this.#removeFromIndexes(path, before);
     this.#lastNumber += 1;
     const stored = { value: new Uint8Array(value), version: this.#lastNumber, indexes: distinctIndexKeys(indexes) };
     this.#entries.set(path, stored);
@@ -168,7 +168,7 @@ class MemoryMetadataStore implements MetadataStore {
     return stored.version;
   }
 
-  #leaveIndexes(path: string, { indexes }: StoredEntry): void {
+  #removeFromIndexes(path: string, { indexes }: StoredEntry): void {
     for (const { index, key } of indexes) {
       const places = this.#indexes.get(index);
       places?.delete({ key, path });
@@ -184,12 +184,12 @@ class MemoryMetadataStore implements MetadataStore {
   #checkOpen(): void {
     if (this.#state === 'open') return;
     throw this.#state === 'closed'
-      ? new PulseworkError('ALREADY_CLOSED', 'the metadata store in memory was closed before the call')
-      : new PulseworkError('ILLEGAL_STATE', 'the metadata store in memory is not open yet; open() it first');
+      ? new PulseworkError('ALREADY_CLOSED', 'the metadata store (in memory) is closed')
+      : new PulseworkError('ILLEGAL_STATE', 'the metadata store (in memory) is not open yet; call open() first');
   }
 }
 
-/** Calls its listener behind the append that it tells of, once for all that came meanwhile. */
+/** Notifies its listener asynchronously, coalescing appends into one call. */
 class MemoryWatch implements SequenceWatch {
   readonly #onNewer: () => void;
   readonly #leave: () => void;
@@ -201,7 +201,7 @@ class MemoryWatch implements SequenceWatch {
     this.#leave = leave;
   }
 
-  somethingNewer(): void {
+  notify(): void {
     if (this.#isCalling) return;
     this.#isCalling = true;
     queueMicrotask(() => {

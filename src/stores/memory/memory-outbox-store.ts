@@ -1,11 +1,11 @@
-// An OutboxStore in memory, with transactions of its own: for tests, and the plain model of what the others do in SQL.
+// An in-memory OutboxStore with its own transactions. Used in tests and as the model for the SQL stores.
 import { MAX_WAITING_COUNTED, nextOutboxNumber } from '../../core/outbox-record.js';
 import type { OutboxRecord } from '../../core/outbox-record.js';
 import { PulseworkError } from '../../core/errors.js';
 import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
 import type { Clock } from '../../ports/clock.js';
 
-/** Those of this process, so that no two have the same id. */
+/** Counter for unique store ids. */
 let stores = 0;
 
 interface Row extends OutboxRecord {
@@ -15,7 +15,7 @@ interface Row extends OutboxRecord {
   refusal?: { readonly reason: string; readonly nowMs: number } | undefined;
 }
 
-/** Of `MemoryOutboxStore.begin()`: what is appended in it is there once it is committed. */
+/** Returned by `MemoryOutboxStore.begin()`. Appended messages become visible on commit. */
 export class MemoryOutboxTransaction {
   readonly #rows: Row[] = [];
   readonly #effects: (() => void)[] = [];
@@ -28,11 +28,12 @@ export class MemoryOutboxTransaction {
 
   /** @throws PulseworkError ILLEGAL_STATE once it was committed or rolled back. */
   append(row: Row): void {
-    if (this.#ended) throw new PulseworkError('ILLEGAL_STATE', 'the transaction has ended; begin() another one');
+    if (this.#ended)
+      throw new PulseworkError('ILLEGAL_STATE', 'the transaction has ended; call begin() to start a new one');
     this.#rows.push(row);
   }
 
-  /** Calls `effect` once it is committed: the writes of a test's own database. */
+  /** Calls `effect` on commit. Use it to simulate database writes in a test. */
   onCommit(effect: () => void): void {
     this.#effects.push(effect);
   }
@@ -73,7 +74,7 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
     });
   }
 
-  /** Ids are taken at once, as sequences of databases do: whoever commits later may have the lower ones. */
+  /** Assigns ids immediately, like a database sequence, so a later commit may have lower ids. */
   append(tx: MemoryOutboxTransaction, records: readonly OutboxRecord[]): void {
     for (const record of records) {
       this.#lastId += 1;
@@ -87,7 +88,7 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
     return this.#leader;
   }
 
-  /** For tests: the process that leads has died. */
+  /** Simulates a crash of the relay leader. */
   leaderDies(): void {
     this.#leader?.lose();
     this.#leader = undefined;
@@ -115,12 +116,12 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
     return row !== undefined;
   }
 
-  /** For the leader. */
+  /** Called only by the relay leader. */
   claimed(): readonly ClaimedRow[] {
     return copiesOf(this.#rows.filter(isClaimed).sort((a, b) => a.number - b.number));
   }
 
-  /** For the leader. */
+  /** Called only by the relay leader. */
   claim({ limit, exceptTopics, nowMs }: Parameters<OutboxLead['claim']>[0]): readonly ClaimedRow[] {
     const refused = this.#rows.filter(({ refusal }) => refusal !== undefined);
     const isFree = (row: Row): boolean =>
@@ -132,12 +133,12 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
     return copiesOf(rows.filter(isClaimed));
   }
 
-  /** For the leader. */
+  /** Called only by the relay leader. */
   delete(ids: readonly number[]): void {
     this.#rows = this.#rows.filter(({ id }) => !ids.includes(id));
   }
 
-  /** For the leader. */
+  /** Called only by the relay leader. */
   refuse(id: number, refusal: { readonly reason: string; readonly nowMs: number }): void {
     const row = this.#rows.find((each) => each.id === id);
     if (row === undefined) return;
@@ -148,7 +149,7 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
     row.refusal = refusal;
   }
 
-  /** For the leader. */
+  /** Called only by the relay leader. */
   summary(): OutboxSummary {
     const going = this.#rows.filter(({ refusal }) => refusal === undefined);
     return {
@@ -215,7 +216,7 @@ class MemoryLead implements OutboxLead {
 
   #leading(): MemoryOutboxStore {
     if (this.#state === 'leading') return this.#store;
-    throw new PulseworkError('OUTBOX_LEAD_LOST', 'outbox "memory": another process relays it now');
+    throw new PulseworkError('OUTBOX_LEAD_LOST', 'outbox "memory": another process has taken over as relay leader');
   }
 }
 
@@ -223,7 +224,7 @@ function isClaimed(row: Row): row is Row & ClaimedRow {
   return row.number !== undefined;
 }
 
-/** As they are now: what becomes of a row later is not seen. */
+/** Copies rows so that callers do not see later changes. */
 function copiesOf(rows: readonly (Row & ClaimedRow)[]): readonly ClaimedRow[] {
   return rows.map((row) => ({ ...row }));
 }

@@ -1,5 +1,5 @@
-// A WorkflowStore in memory: workflows of one process, gone when it ends. What is asked often (what is due, what is to be sent)
-// is kept in order, so that many sleeping workflows cost only their room.
+// An in-memory WorkflowStore for one process. Wake times and outgoing messages are kept sorted, so sleeping workflows
+// cost only memory.
 import { PulseworkError } from '../../core/errors.js';
 import { hasEnded } from '../../core/workflow-journal.js';
 import type { JournalEntry } from '../../core/workflow-journal.js';
@@ -29,6 +29,7 @@ import { changeWorkflow, compareWakes, keyText, matches, newWorkflow, recordOf, 
 import { OutgoingQueue } from './outgoing-queue.js';
 import { SortedList } from './sorted-list.js';
 
+/** Creates a workflow store for tests. Its workflows are lost when the process exits. */
 export function memoryWorkflowStore(): WorkflowStore {
   return new InMemory();
 }
@@ -36,7 +37,7 @@ export function memoryWorkflowStore(): WorkflowStore {
 class InMemory implements WorkflowStore {
   readonly name = 'memory';
   readonly #workflows = new Map<string, KeptWorkflow>();
-  /** Of workflows that have not begun. */
+  /** Signals for workflows that have not started. */
   readonly #signals = new Map<string, KeptSignals>();
   readonly #wakes = new SortedList<Wake>(compareWakes);
   readonly #outgoing = new OutgoingQueue();
@@ -61,7 +62,7 @@ class InMemory implements WorkflowStore {
     for (const { event, untilMs } of this.#signals.get(text)?.events ?? []) if (untilMs > nowMs) this.#put(kept, event);
     this.#signals.delete(text);
     this.#workflows.set(text, kept);
-    this.#rewake(kept, nowMs);
+    this.#setWakeTime(kept, nowMs);
     return true;
   }
 
@@ -77,7 +78,7 @@ class InMemory implements WorkflowStore {
     if (hasEnded(kept.state.status)) return 'ended';
     if (kept.eventIds.has(event.eventId)) return 'known';
     this.#put(kept, arrived);
-    this.#rewake(kept, Math.max(nowMs, kept.leaseUntilMs));
+    this.#setWakeTime(kept, Math.max(nowMs, kept.leaseUntilMs));
     return 'added';
   }
 
@@ -88,8 +89,8 @@ class InMemory implements WorkflowStore {
     kept.epoch += 1;
     kept.owner = lease.owner;
     kept.leaseUntilMs = lease.nowMs + lease.leaseMs;
-    // Whoever has it sets the next wake time; should it die, there is something to do at the end of its lease.
-    this.#rewake(kept, kept.leaseUntilMs);
+    // The holder sets the next wake time. If it crashes, the workflow becomes due when the lease expires.
+    this.#setWakeTime(kept, kept.leaseUntilMs);
     const { epoch, writeVersion } = kept;
     const isKnown = isStill(lease.known, { ...kept.state, writeVersion });
     return { ...snapshotOf(kept, isKnown ? [] : kept.journal), epoch, writeVersion };
@@ -104,7 +105,7 @@ class InMemory implements WorkflowStore {
     const kept = this.#workflows.get(keyText(key));
     if (kept === undefined || kept.epoch !== epoch || kept.owner === undefined) return undefined;
     kept.leaseUntilMs = nowMs + leaseMs;
-    this.#rewake(kept, kept.leaseUntilMs);
+    this.#setWakeTime(kept, kept.leaseUntilMs);
     return { inboxSeq: kept.inbox.at(-1)?.seq ?? 0 };
   }
 
@@ -118,7 +119,7 @@ class InMemory implements WorkflowStore {
     this.#requireOpen();
     const kept = this.#workflows.get(keyText(key));
     if (kept === undefined || kept.epoch !== write.epoch) throw leaseLost(key);
-    // Under one epoch one owner writes, one thing after the other: it can only be the same again.
+    // Writes within an epoch are sequential, so a match can only be a retry of the last write.
     if (kept.writeVersion === write.expectedVersion + 1 && kept.lastWrite?.epoch === write.epoch)
       return kept.lastWrite.answer;
     if (kept.writeVersion !== write.expectedVersion || hasEnded(kept.state.status)) throw leaseLost(key);
@@ -164,7 +165,7 @@ class InMemory implements WorkflowStore {
   async list(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
     this.#requireOpen();
     const found = [...this.#workflows.values()].map(recordOf).filter((record) => matches(record, filter));
-    return structuredClone(found.sort(compareBeginnings).slice(0, filter.limit));
+    return structuredClone(found.sort(compareByCreation).slice(0, filter.limit));
   }
 
   async count(names: readonly string[]): Promise<readonly WorkflowCount[]> {
@@ -217,13 +218,13 @@ class InMemory implements WorkflowStore {
   #released(kept: KeptWorkflow, { release }: WorkflowWrite): boolean {
     const hasEventBehind = (seen: number): boolean => kept.inbox.some(({ seq }) => seq > seen);
     if (!endsLease(kept.state, release, hasEventBehind)) return false;
-    this.#rewake(kept, hasEnded(kept.state.status) ? Infinity : (release?.wakeMs ?? Infinity));
+    this.#setWakeTime(kept, hasEnded(kept.state.status) ? Infinity : (release?.wakeMs ?? Infinity));
     kept.owner = undefined;
     kept.leaseUntilMs = -Infinity;
     return true;
   }
 
-  #rewake(kept: KeptWorkflow, wakeMs: number): void {
+  #setWakeTime(kept: KeptWorkflow, wakeMs: number): void {
     this.#wakes.delete(wakeOf(kept));
     kept.wakeMs = wakeMs;
     if (wakeMs !== Infinity) this.#wakes.add(wakeOf(kept));
@@ -232,8 +233,8 @@ class InMemory implements WorkflowStore {
   #requireOpen(): void {
     if (this.#opened > 0) return;
     throw this.#wasOpened
-      ? new PulseworkError('ALREADY_CLOSED', 'the workflow store in memory was closed before the call')
-      : new PulseworkError('ILLEGAL_STATE', 'the workflow store in memory is not open yet; open() it first');
+      ? new PulseworkError('ALREADY_CLOSED', 'the workflow store (in memory) is closed')
+      : new PulseworkError('ILLEGAL_STATE', 'the workflow store (in memory) is not open yet; call open() first');
   }
 }
 
@@ -241,7 +242,7 @@ function snapshotOf(kept: KeptWorkflow, journal: readonly JournalEntry[] = kept.
   return structuredClone({ record: recordOf(kept), journal, inbox: kept.inbox });
 }
 
-function compareBeginnings(a: WorkflowRecord, b: WorkflowRecord): number {
+function compareByCreation(a: WorkflowRecord, b: WorkflowRecord): number {
   return a.createdMs - b.createdMs || compareTexts(a.name, b.name) || compareTexts(a.id, b.id);
 }
 

@@ -1,4 +1,4 @@
-// Messages of workflows on their way to the broker, in the order in which they were written, and who sends them now.
+// Outgoing workflow messages in write order, with their leases.
 import type { OutgoingRequest, OutgoingRow, TakenOutgoing, WorkflowKey } from '../../ports/workflow-store.js';
 import { keyText } from './kept-workflow.js';
 
@@ -16,7 +16,7 @@ export class OutgoingQueue {
   }
 
   take({ owner, nowMs, leaseMs, limit, exceptWorkflows = [] }: OutgoingRequest): readonly TakenOutgoing[] {
-    /** Workflows of which none is taken: left out, or somebody else sends an earlier one. */
+    /** Workflows to skip: excluded by the caller, or another worker holds an earlier message. */
     const busy = new Set(exceptWorkflows.map(keyText));
     const taken: TakenOutgoing[] = [];
     for (const waiting of this.#waiting.values()) {

@@ -1,75 +1,77 @@
-// A list that stays in order while it changes, in pieces: what is put in or taken out moves the rest of one piece only, not
-// of the whole list.
+// A sorted list stored in chunks, so that an insert or delete shifts only one chunk.
 
-/** Of a piece. Half of it is moved on average, which costs less than finding the place. */
-const MAX_PIECE = 512;
+/** Maximum chunk size. Shifting half a chunk costs less than the search. */
+const MAX_CHUNK = 512;
 
 export class SortedList<T> {
   readonly #compare: (a: T, b: T) => number;
-  /** In order, none of them empty. */
-  readonly #pieces: T[][] = [];
+  /** Sorted, non-empty chunks. */
+  readonly #chunks: T[][] = [];
 
-  /** @param compare 0 for what counts as the same item. */
+  /** @param compare returns 0 for equal items */
   constructor(compare: (a: T, b: T) => number) {
     this.#compare = compare;
   }
 
   get isEmpty(): boolean {
-    return this.#pieces.length === 0;
+    return this.#chunks.length === 0;
   }
 
-  /** Nothing happens when it is there. */
+  /** Ignores duplicates. */
   add(item: T): void {
     const [at, within] = this.#find(item);
-    const piece = this.#pieces[at];
-    if (piece !== undefined) this.#insert(at, piece, within, item);
-    // Behind all others: into the last piece.
-    else this.#insert(at - 1, this.#pieces.at(-1) ?? this.#firstPiece(), Infinity, item);
+    const chunk = this.#chunks[at];
+    if (chunk !== undefined) this.#insert(at, chunk, within, item);
+    // The item sorts last, so append it to the last chunk.
+    else this.#insert(at - 1, this.#chunks.at(-1) ?? this.#firstChunk(), Infinity, item);
   }
 
-  /** Nothing happens when it is not there. */
+  /** Ignores missing items. */
   delete(item: T): void {
     const [at, within] = this.#find(item);
-    const piece = this.#pieces[at];
-    if (piece === undefined || this.#compare(piece[within] as T, item) !== 0) return;
-    piece.splice(within, 1);
-    if (piece.length === 0) this.#pieces.splice(at, 1);
+    const chunk = this.#chunks[at];
+    if (chunk === undefined || this.#compare(chunk[within] as T, item) !== 0) return;
+    chunk.splice(within, 1);
+    if (chunk.length === 0) this.#chunks.splice(at, 1);
   }
 
-  /** From the first item for which `isReached` holds; it must hold for all that follow. Nothing may be changed meanwhile. */
+  /**
+   * Iterates from the first item that satisfies `isReached`, which must also hold for all later items. Do not modify
+   * the list while iterating.
+   */
   *from(isReached: (item: T) => boolean): Generator<T, void> {
     let [at, within] = this.#first(isReached);
-    for (; at < this.#pieces.length; at++, within = 0) {
-      const piece = this.#pieces[at] as T[];
-      for (; within < piece.length; within++) yield piece[within] as T;
+    for (; at < this.#chunks.length; at++, within = 0) {
+      const chunk = this.#chunks[at] as T[];
+      for (; within < chunk.length; within++) yield chunk[within] as T;
     }
   }
 
-  #find(item: T): [piece: number, within: number] {
+  #find(item: T): [chunk: number, within: number] {
     return this.#first((other) => this.#compare(other, item) >= 0);
   }
 
-  /** Where the first such item is; the number of pieces where there is none. */
-  #first(isReached: (item: T) => boolean): [piece: number, within: number] {
-    const at = firstWhere(this.#pieces, (piece) => isReached(piece.at(-1) as T));
-    const piece = this.#pieces[at];
-    return [at, piece === undefined ? 0 : firstWhere(piece, isReached)];
+  /** Locates the first match. If there is none, the chunk index equals the number of chunks. */
+  #first(isReached: (item: T) => boolean): [chunk: number, within: number] {
+    const at = firstWhere(this.#chunks, (chunk) => isReached(chunk.at(-1) as T));
+    const chunk = this.#chunks[at];
+    return [at, chunk === undefined ? 0 : firstWhere(chunk, isReached)];
   }
 
-  #insert(at: number, piece: T[], within: number, item: T): void {
-    if (within < piece.length && this.#compare(piece[within] as T, item) === 0) return;
-    piece.splice(within, 0, item);
-    if (piece.length > MAX_PIECE) this.#pieces.splice(at + 1, 0, piece.splice(MAX_PIECE / 2));
+  #insert(at: number, chunk: T[], within: number, item: T): void {
+    if (within < chunk.length && this.#compare(chunk[within] as T, item) === 0) return;
+    chunk.splice(within, 0, item);
+    if (chunk.length > MAX_CHUNK) this.#chunks.splice(at + 1, 0, chunk.splice(MAX_CHUNK / 2));
   }
 
-  #firstPiece(): T[] {
-    const piece: T[] = [];
-    this.#pieces.push(piece);
-    return piece;
+  #firstChunk(): T[] {
+    const chunk: T[] = [];
+    this.#chunks.push(chunk);
+    return chunk;
   }
 }
 
-/** The number of items where there is none. */
+/** Binary search. Returns `items.length` if nothing matches. */
 function firstWhere<T>(items: readonly T[], isReached: (item: T) => boolean): number {
   let [low, high] = [0, items.length];
   while (low < high) {

@@ -1,28 +1,28 @@
-// The SQL of the table of attempts: one place that knows it. What each step makes of a record is said in core/attempt-records.ts;
-// here it is done where several processes share the records.
+// SQL for the attempt table. Implements the transitions in core/attempt-records.ts for records shared by several
+// processes.
 import type { AttemptState } from '../../core/attempt-records.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import { quotedName } from './postgres-format.js';
 
-/** A record as one step leaves it; the rest comes from what is known. */
+/** An update to a record. Other fields are derived from the stored row. */
 export interface AttemptPut {
-  /** As it stands in the column. */
+  /** The encoded column value. */
   readonly key: string;
   readonly state: Exclude<AttemptState, 'suspect'>;
-  /** At least so many are spent. */
+  /** Lower bound on the attempts used. */
   readonly attempts: number;
   readonly notBeforeMs: number | undefined;
 }
 
 const RUNNING = `state IN ('open', 'alone')`;
-/** Who ran alone is convicted. */
-const CONVICTED = `(state = 'alone')::integer`;
+/** A crash counts as an attempt only if the message was running alone. */
+const RAN_ALONE = `(state = 'alone')::integer`;
 
 export class AttemptStatements {
   readonly #table: string;
   readonly #processes: string;
   readonly #touched: string;
-  /** Locks of this schema: each process holds that of its number, and 0 is for judging. */
+  /** The schema's advisory lock namespace. Each process locks its own number; 0 guards crash recovery. */
   readonly #lock: string;
 
   constructor(schema: string) {
@@ -33,14 +33,14 @@ export class AttemptStatements {
     this.#lock = `hashtext('pulsework attempts of ${schema.replaceAll("'", "''")}')`;
   }
 
-  /** The number of a process that lives as long as this connection. */
+  /** Allocates a process number, which stays locked while this connection is open. */
   async newProcess(client: PostgresQuerier): Promise<number> {
     for (;;) {
       const { rows } = await client.query(
         `SELECT number, pg_try_advisory_lock(${this.#lock}, number) AS is_ours
          FROM (SELECT nextval('${this.#processes}')::integer AS number OFFSET 0) AS next`,
       );
-      // Numbers begin again after two billion.
+      // The sequence wraps at about two billion, so the number may be in use.
       if (rows[0]?.['is_ours'] === true) return Number(rows[0]['number']);
     }
   }
@@ -50,7 +50,7 @@ export class AttemptStatements {
     return (await client.query(`SELECT ${columns} FROM ${this.#table} WHERE key = ANY($1::text[])`, [keys])).rows;
   }
 
-  /** Each key once. Sorted: of two processes with the same keys none waits for the other in a circle. */
+  /** Keys must be unique. They are sorted to prevent deadlocks between processes. */
   async put(client: PostgresQuerier, processNumber: number, puts: readonly AttemptPut[]): Promise<void> {
     const sorted = [...puts].sort((one, other) => (one.key < other.key ? -1 : 1));
     await client.query(
@@ -74,8 +74,8 @@ export class AttemptStatements {
     await client.query(`DELETE FROM ${this.#table} WHERE key = ANY($1::text[])`, [[...keys].sort()]);
   }
 
-  /** What ran in processes that are gone is suspect. One process judges at a time, so that who waited sees the verdict. */
-  async judgeTheGone(client: PostgresQuerier, processNumber: number): Promise<void> {
+  /** Marks the running attempts of dead processes as suspect. Serialized, so that a waiting process sees the result. */
+  async markCrashedAttempts(client: PostgresQuerier, processNumber: number): Promise<void> {
     await client.query('BEGIN');
     try {
       await client.query(`SELECT pg_advisory_xact_lock(${this.#lock}, 0)`);
@@ -84,7 +84,7 @@ export class AttemptStatements {
            SELECT process FROM (SELECT DISTINCT process FROM ${this.#table} WHERE ${RUNNING} AND process <> $1) AS others
            WHERE pg_try_advisory_xact_lock(${this.#lock}, process))
          UPDATE ${this.#table} AS known SET judged = state, state = 'suspect', not_before_ms = NULL,
-           attempts = attempts + ${CONVICTED}, deaths = deaths + ${CONVICTED}
+           attempts = attempts + ${RAN_ALONE}, deaths = deaths + ${RAN_ALONE}
          FROM gone WHERE known.process = gone.process AND ${RUNNING}`,
         [processNumber],
       );
@@ -95,7 +95,7 @@ export class AttemptStatements {
     }
   }
 
-  /** A process that was only cut off goes on under another number: what was judged of it meanwhile is taken back. */
+  /** Moves running attempts to a new process number after a reconnect, and reverts any crash marks made meanwhile. */
   async moveRunning(client: PostgresQuerier, from: number, to: number): Promise<void> {
     const convicted = `(judged = 'alone')::integer`;
     await client.query(
@@ -106,7 +106,7 @@ export class AttemptStatements {
     );
   }
 
-  /** The process ends by will: what still runs stands as before its run. */
+  /** Closes running attempts on a clean shutdown, without counting them. */
   async closeRunning(client: PostgresQuerier, processNumber: number): Promise<void> {
     const closed = `state = 'closed', deaths = 0, not_before_ms = NULL`;
     await client.query(`UPDATE ${this.#table} SET ${closed} WHERE process = $1 AND ${RUNNING}`, [processNumber]);
@@ -119,7 +119,7 @@ export class AttemptStatements {
     return { records: Number(rows[0]?.['records']), suspects: Number(rows[0]?.['suspects']) };
   }
 
-  /** The longest untouched beyond the limit, never what runs. @returns how many */
+  /** Evicts the least recently updated records above the limit, except running ones. @returns the number evicted */
   async forgetExcess(client: PostgresQuerier, maxRecords: number): Promise<number> {
     const { rowCount } = await client.query(
       `DELETE FROM ${this.#table} WHERE key IN (SELECT key FROM ${this.#table} WHERE NOT ${RUNNING}

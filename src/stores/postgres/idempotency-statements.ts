@@ -1,4 +1,4 @@
-// The SQL of the table of idempotency keys: one place that knows it. Each statement can be run in a transaction of the caller.
+// SQL for the idempotency table. Each statement can run in the caller's transaction.
 import type { RecordedOutcome } from '../../core/recorded-outcome.js';
 import { storedText } from '../../core/stored-text.js';
 import type { ClaimAnswer } from '../../ports/idempotency-store.js';
@@ -6,18 +6,20 @@ import { keyColumn } from './key-column.js';
 import type { PostgresResult } from './postgres-client.js';
 import { quotedName } from './postgres-format.js';
 
-/** Runs a statement, and says in an error what it was for. */
+/** Runs a statement. `doing` names the operation in errors. */
 export type RunStatement = (doing: string, text: string, values: unknown[]) => Promise<PostgresResult>;
 
-/** Of one statement that removes what is over: enough to keep up, and quick. */
+/** Expired rows deleted per statement: enough to keep up, but still fast. */
 const REMOVED_AT_ONCE = 500;
-/** The owner of a claim whose lease has ended may still come, if nobody else has. */
+/** Keep expired claims this long, because the owner may still finish if nobody else claimed the key. */
 const ABANDONED_AFTER = `interval '1 day'`;
 
 export class IdempotencyStatements {
   readonly #sql: Readonly<Record<'claim' | 'look' | 'renew' | 'record' | 'release' | 'remove', string>>;
 
-  /** @param now the present time in SQL; for tests. By the server's clock, of which there is one. */
+  /**
+   * @param now SQL expression for the current time, for tests. Defaults to the server clock, which all workers share.
+   */
   constructor(schema: string, now = 'clock_timestamp()') {
     const table = `${quotedName(schema)}.idempotency`;
     const later = (parameter: string): string => `${now} + ${parameter}::double precision * interval '1 millisecond'`;
@@ -42,7 +44,7 @@ export class IdempotencyStatements {
       if (taken.rows.length > 0) return { kind: 'claimed' };
       const { rows } = await run('claiming a key', this.#sql.look, [keyColumn(key)]);
       const answer = rows[0] === undefined ? undefined : answerOf(rows[0]);
-      // Given up, or its time was over, between the two: free now.
+      // Retry if the key was released or expired between the two statements.
       if (answer !== undefined) return answer;
     }
   }
@@ -66,9 +68,9 @@ export class IdempotencyStatements {
     await run('releasing a key', this.#sql.release, [keyColumn(key), storedText(owner)]);
   }
 
-  /** Some of what is over. */
+  /** Deletes one batch of expired rows. */
   async remove(run: RunStatement): Promise<void> {
-    await run('removing what is over', this.#sql.remove, [REMOVED_AT_ONCE]);
+    await run('deleting expired keys', this.#sql.remove, [REMOVED_AT_ONCE]);
   }
 }
 

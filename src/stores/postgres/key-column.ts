@@ -1,13 +1,13 @@
-// Keys as they stand in a column with an index: PostgreSQL takes 2,704 bytes there.
+// Encodes keys for indexed columns, which PostgreSQL limits to 2,704 bytes.
 import { createHash } from 'node:crypto';
 import { storedText } from '../../core/stored-text.js';
 
 const MAX_BYTES = 2_000;
 
-/** The key itself where it can be. Two keys never become one. */
+/** Hashes the key if it is too long. Distinct keys stay distinct. */
 export function keyColumn(key: string): string {
   const text = storedText(key);
   if (Buffer.byteLength(text) <= MAX_BYTES) return text;
-  // A text that begins with a quotation mark otherwise ends with one too.
+  // Cannot collide with an unhashed key: one that starts with a quote also ends with a quote.
   return `"sha256 ${createHash('sha256').update(text).digest('hex')}`;
 }

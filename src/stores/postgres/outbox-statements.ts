@@ -1,4 +1,4 @@
-// The SQL of the outbox: one place that knows its tables.
+// SQL for the outbox tables.
 import { createHash } from 'node:crypto';
 import type { OutboxRecord } from '../../core/outbox-record.js';
 import { MAX_WAITING_COUNTED } from '../../core/outbox-record.js';
@@ -9,11 +9,11 @@ import type { RunStatement } from './idempotency-statements.js';
 import { quotedName } from './postgres-format.js';
 
 const COLUMNS = 'o.id, o.topic, o.ordered_by, o.payload, o.headers';
-/** Microseconds, as `nextOutboxNumber` has them. */
+/** In microseconds, like `nextOutboxNumber`. */
 const NOW_MICROS = '(extract(epoch FROM clock_timestamp()) * 1000000)::bigint';
 
 export class OutboxStatements {
-  /** What the leader listens to. A name of PostgreSQL has 63 bytes, as a schema may have by itself. */
+  /** The leader's LISTEN channel. Hashed, because the schema name alone may reach the 63-byte limit. */
   readonly channel: string;
   readonly #notifies: boolean;
   readonly #sql: Readonly<
@@ -30,7 +30,7 @@ export class OutboxStatements {
     this.#notifies = notifies;
     this.#sql = {
       id: `SELECT outbox_id FROM ${relay}`,
-      // The order of the rows is that of the list: ids are taken as rows come out of the sorted query.
+      // ORDER BY assigns ids in input order.
       append: `INSERT INTO ${outbox} (topic, ordered_by, payload, headers)
         SELECT topic, ordered_by, payload, headers
         FROM unnest($1::text[], $2::text[], $3::bytea[], $4::text[])
@@ -70,9 +70,9 @@ export class OutboxStatements {
     return String(rows[0]?.['outbox_id']);
   }
 
-  /** In the transaction of the user, whose errors are his. */
+  /** Runs in the user's transaction and passes driver errors through unchanged. */
   async append(tx: PostgresQuerier, records: readonly OutboxRecord[]): Promise<void> {
-    await tx.query(this.#withNews(this.#sql.append), [
+    await tx.query(this.#withNotify(this.#sql.append), [
       records.map(({ topic }) => topic),
       records.map(({ orderedBy }) => orderedBy ?? null),
       records.map(({ payload }) => (payload === null ? null : asBuffer(payload))),
@@ -98,7 +98,7 @@ export class OutboxStatements {
   }
 
   async refuse(run: RunStatement, id: number, reason: string): Promise<void> {
-    await run('writing down a refused message', this.#sql.refuse, [id, storedText(reason)]);
+    await run('recording a rejected message', this.#sql.refuse, [id, storedText(reason)]);
   }
 
   async summary(run: RunStatement): Promise<OutboxSummary> {
@@ -112,7 +112,7 @@ export class OutboxStatements {
   }
 
   async refused(run: RunStatement, limit: number): Promise<readonly RefusedRow[]> {
-    const { rows } = await run('reading refused messages', this.#sql.refused, [limit]);
+    const { rows } = await run('reading rejected messages', this.#sql.refused, [limit]);
     return rows.map((row) => ({
       ...outboxRow(row),
       reason: String(row['reason']),
@@ -121,20 +121,20 @@ export class OutboxStatements {
   }
 
   async release(run: RunStatement, id: number): Promise<boolean> {
-    return this.#changes(run, 'releasing a refused message', this.#sql.release, id);
+    return this.#changes(run, 'releasing a rejected message', this.#sql.release, id);
   }
 
   async skip(run: RunStatement, id: number): Promise<boolean> {
-    return this.#changes(run, 'skipping a refused message', this.#sql.skip, id);
+    return this.#changes(run, 'skipping a rejected message', this.#sql.skip, id);
   }
 
   async #changes(run: RunStatement, doing: string, statement: string, id: number): Promise<boolean> {
-    const { rows } = await run(doing, this.#withNews(statement), [id]);
+    const { rows } = await run(doing, this.#withNotify(statement), [id]);
     return Number(rows[0]?.['changed']) > 0;
   }
 
-  /** `statement`, and word of it to the leader, which the server sends when the transaction is committed. */
-  #withNews(statement: string): string {
+  /** Adds a NOTIFY to `statement`, which wakes the leader on commit. */
+  #withNotify(statement: string): string {
     const news = this.#notifies ? `, pg_notify('${this.channel}', '')` : '';
     return `WITH changed AS (${statement} RETURNING 1) SELECT count(*) AS changed${news} FROM changed`;
   }
@@ -155,7 +155,7 @@ function outboxRow(row: PostgresRow): OutboxRow {
   };
 }
 
-/** The driver writes other views of bytes as text. */
+/** The driver would encode other byte views as text. */
 function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

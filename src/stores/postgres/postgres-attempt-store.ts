@@ -1,5 +1,5 @@
-// An AttemptStore in PostgreSQL, which several processes share: each tells by its open connection that it lives, and whoever finds
-// what ran in one that is gone judges it. Steps that come while others are under way go together into the next statements.
+// A PostgreSQL AttemptStore shared by several processes. An open connection shows that a process is alive, and any
+// process can recover the attempts of a dead one. Concurrent calls are batched.
 import type { AttemptEnd, AttemptStart } from '../../core/attempt-records.js';
 import { SharedOpening } from '../../core/shared-opening.js';
 import { attemptOfRow } from '../../ports/attempt-row.js';
@@ -12,15 +12,15 @@ import { keyColumn } from './key-column.js';
 import type { PostgresClient, PostgresRow } from './postgres-client.js';
 import type { PostgresDatabase } from './postgres-database.js';
 
-/** Of one statement. */
+/** Maximum keys per statement. */
 const MAX_GROUP = 500;
-/** What is too much is looked for after so many hundredths of the limit were written. */
-const LOOKS_PER_LIMIT = 100;
+/** Check for excess records this many times per `maxRecords` writes. */
+const CHECKS_PER_LIMIT = 100;
 
-/** One call, until it is done. */
+/** A pending call. */
 interface Step {
   readonly key: string;
-  /** undefined: what is known is asked for; null: the record goes. */
+  /** Undefined reads the record; null deletes it. */
   readonly put: AttemptPut | null | undefined;
   readonly resolve: (found: AttemptRecord | undefined) => void;
   readonly reject: (error: unknown) => void;
@@ -39,11 +39,11 @@ export class PostgresAttemptStore implements AttemptStore {
   readonly #statements: AttemptStatements;
   #session: AttemptSession | undefined;
   #summary: AttemptStoreSummary = { records: 0, suspects: 0 };
-  /** By each runtime that uses it. */
+  /** Counts the runtimes that have the store open. */
   readonly #opening: SharedOpening;
   #queued: Step[] = [];
   #working: Promise<void> | undefined;
-  #putSinceLook = 0;
+  #putsSinceCheck = 0;
   #forgotten = 0;
 
   constructor(options: PostgresAttemptStoreOptions) {
@@ -82,7 +82,7 @@ export class PostgresAttemptStore implements AttemptStore {
   }
 
   close(): Promise<void> {
-    return this.#opening.close(() => this.#letGo());
+    return this.#opening.close(() => this.#release());
   }
 
   async #begin(): Promise<void> {
@@ -91,7 +91,7 @@ export class PostgresAttemptStore implements AttemptStore {
     try {
       await session.open();
       this.#summary = await session.run('opening', async (client, processNumber) => {
-        await this.#statements.judgeTheGone(client, processNumber);
+        await this.#statements.markCrashedAttempts(client, processNumber);
         return this.#statements.count(client);
       });
     } catch (error) {
@@ -100,10 +100,10 @@ export class PostgresAttemptStore implements AttemptStore {
     }
     this.#session = session;
     this.#forgotten = 0;
-    this.#putSinceLook = Infinity;
+    this.#putsSinceCheck = Infinity;
   }
 
-  async #letGo(): Promise<void> {
+  async #release(): Promise<void> {
     await this.#working;
     const session = this.#session;
     this.#session = undefined;
@@ -123,7 +123,7 @@ export class PostgresAttemptStore implements AttemptStore {
   }
 
   async #work(): Promise<void> {
-    // What else is asked for in this turn joins the first statements.
+    // Let other calls from this tick join the first batch.
     await Promise.resolve();
     while (this.#queued.length > 0) {
       const group = this.#nextGroup();
@@ -147,7 +147,7 @@ export class PostgresAttemptStore implements AttemptStore {
     this.#working = undefined;
   }
 
-  /** In the order of the calls, up to the second step of one key: within a group nothing waits for anything. */
+  /** Takes calls in order until a key repeats, so that the calls in a group are independent. */
   #nextGroup(): readonly Step[] {
     const keys = new Set<string>();
     for (const { key } of this.#queued) {
@@ -157,7 +157,7 @@ export class PostgresAttemptStore implements AttemptStore {
     return this.#queued.splice(0, keys.size);
   }
 
-  /** All of them or none. */
+  /** The calls succeed or fail together. */
   async #perform(
     steps: readonly Step[],
     doing: string,
@@ -186,7 +186,7 @@ export class PostgresAttemptStore implements AttemptStore {
     const keys = steps.map(({ key }) => key);
     let rows = await this.#statements.find(client, keys);
     if (rows.some((row) => runsElsewhere(row, processNumber))) {
-      await this.#statements.judgeTheGone(client, processNumber);
+      await this.#statements.markCrashedAttempts(client, processNumber);
       rows = await this.#statements.find(client, keys);
     }
     return new Map(rows.map((row) => [String(row['key']), attemptOfRow(row)]));
@@ -199,7 +199,7 @@ export class PostgresAttemptStore implements AttemptStore {
   ): Promise<ReadonlyMap<string, AttemptRecord>> {
     const puts = steps.map(({ put }) => put as AttemptPut);
     await this.#statements.put(client, processNumber, puts);
-    this.#putSinceLook += puts.length;
+    this.#putsSinceCheck += puts.length;
     return NOTHING;
   }
 
@@ -211,15 +211,15 @@ export class PostgresAttemptStore implements AttemptStore {
     return NOTHING;
   }
 
-  /** What fails here is tried again after the next step. */
+  /** A failed eviction is retried after the next call. */
   async #forgetExcess(): Promise<void> {
     const { maxRecords } = this.#options;
-    if (this.#putSinceLook < maxRecords / LOOKS_PER_LIMIT) return;
+    if (this.#putsSinceCheck < maxRecords / CHECKS_PER_LIMIT) return;
     try {
-      this.#forgotten += await (this.#session as AttemptSession).run('forgetting', (client) =>
+      this.#forgotten += await (this.#session as AttemptSession).run('evicting old records', (client) =>
         this.#statements.forgetExcess(client, maxRecords),
       );
-      this.#putSinceLook = 0;
+      this.#putsSinceCheck = 0;
     } catch {
       return;
     }

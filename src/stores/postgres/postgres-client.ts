@@ -1,32 +1,31 @@
-// What is used of a driver for PostgreSQL, and nothing more: the faces of `Pool` and of its clients in `pg`. Everything else
-// that has them does too.
+// The subset of the `pg` pool and client API that Pulsework uses. Any compatible driver works.
 
 export type PostgresRow = Readonly<Record<string, unknown>>;
 
 export interface PostgresResult {
   readonly rows: readonly PostgresRow[];
-  /** Rows that were found or changed. */
+  /** Number of rows returned or changed. */
   readonly rowCount: number | null;
 }
 
-/** Where a statement can be run: a pool, or the client that has a transaction open. */
+/** Runs statements: either a pool or a client with an open transaction. */
 export interface PostgresQuerier {
-  /** One statement with parameters `$1`, `$2`..., or several without. */
+  /** Runs one statement with parameters (`$1`, `$2`, ...), or several statements without parameters. */
   query(text: string, values?: unknown[]): Promise<PostgresResult>;
 }
 
-/** One connection of a pool, until it is given back. */
+/** A connection checked out from a pool. */
 export interface PostgresClient extends PostgresQuerier {
-  /** Gives it back; with `true` it is closed instead. */
+  /** Returns the connection to the pool, or closes it if `destroy` is true. */
   release(destroy?: boolean): void;
-  /** A connection that is lost says so here; without a listener that ends the process. */
+  /** Reports a lost connection. Without a listener, the error crashes the process. */
   on(event: 'error', listener: (error: Error) => void): unknown;
   off(event: 'error', listener: (error: Error) => void): unknown;
-  /** Whatever comes on a channel that it listens to. */
+  /** Reports a notification on a LISTEN channel. */
   on(event: 'notification', listener: () => void): unknown;
 }
 
-/** A `Pool` of `pg`. */
+/** A `Pool` from `pg`. */
 export interface PostgresPool extends PostgresQuerier {
   connect(): Promise<PostgresClient>;
 }

@@ -1,26 +1,26 @@
-// The schema of this library in a database that the user has opened: brought up to date before the first statement, and asked in
-// his pool. Statements that came between others are repeated.
+// Runs statements on the user's pool. Migrates the Pulsework schema before first use, and retries statements that
+// conflict with another transaction.
 import type { PulseworkError } from '../../core/errors.js';
 import type { Clock } from '../../ports/clock.js';
 import type { PostgresClient, PostgresPool, PostgresQuerier, PostgresResult } from './postgres-client.js';
-import { isToBeRepeated, postgresError } from './postgres-errors.js';
+import { isConflict, postgresError } from './postgres-errors.js';
 import { migrate, MIGRATIONS } from './postgres-format.js';
 
-/** More is no bad luck any more. */
+/** Maximum attempts after serialization failures or deadlocks. */
 const MAX_TRIES = 5;
-/** Before the second try, and so much more before each further one. */
-const AGAIN_MS = 10;
+/** Increment of the linear retry backoff. */
+const RETRY_MS = 10;
 
 export interface PostgresDatabaseOptions {
   readonly pool: PostgresPool;
   readonly schema: string;
   readonly clock: Clock;
-  /** @default those of this version; for tests */
+  /** Overrides the migrations in tests. */
   readonly migrations?: readonly string[] | undefined;
 }
 
 export class PostgresDatabase {
-  /** For errors. */
+  /** Names the store in errors. */
   readonly name: string;
   readonly #options: PostgresDatabaseOptions;
   #ready: Promise<void> | undefined;
@@ -30,7 +30,7 @@ export class PostgresDatabase {
     this.#options = options;
   }
 
-  /** Resolves when the schema is up to date; after a failure it tries again. @throws PulseworkError STORE_* */
+  /** Resolves once the schema is migrated. After a failure, the next call retries. @throws PulseworkError STORE_* */
   ready(): Promise<void> {
     this.#ready ??= this.#migrate().catch((error: unknown) => {
       this.#ready = undefined;
@@ -39,20 +39,24 @@ export class PostgresDatabase {
     return this.#ready;
   }
 
-  /** One statement, which is a transaction of its own. @throws PulseworkError STORE_*; it may have happened where the connection was lost */
+  /**
+   * Runs one statement in its own transaction.
+   * @throws PulseworkError STORE_*; if the connection was lost, the statement may have committed
+   */
   query(doing: string, text: string, values?: unknown[]): Promise<PostgresResult> {
-    return this.#repeated(doing, () => this.#options.pool.query(text, values));
+    return this.#withRetries(doing, () => this.#options.pool.query(text, values));
   }
 
   /**
-   * All or nothing. `act` may be called more than once. @param begin what begins it. @default BEGIN
-   * @throws PulseworkError STORE_*, as `query`, and what `act` throws
+   * Runs `act` in a transaction, possibly more than once.
+   * @param begin the SQL that starts the transaction
+   * @throws the same errors as `query`, or errors from `act`
    */
   transaction<T>(doing: string, act: (client: PostgresQuerier) => Promise<T>, begin = 'BEGIN'): Promise<T> {
-    return this.#repeated(doing, () => this.#withClient((client) => inTransaction(client, begin, act)));
+    return this.#withRetries(doing, () => this.#withClient((client) => inTransaction(client, begin, act)));
   }
 
-  /** A connection until it is released. Whoever has it listens to its errors. @throws PulseworkError STORE_* */
+  /** Checks out a connection. The caller must listen for errors and release it. @throws PulseworkError STORE_* */
   async connect(doing: string): Promise<PostgresClient> {
     try {
       await this.ready();
@@ -62,7 +66,7 @@ export class PostgresDatabase {
     }
   }
 
-  /** What is thrown for what PostgreSQL or its driver threw. */
+  /** Converts a server or driver error. */
   failed(doing: string, thrown: unknown): PulseworkError {
     return postgresError(this.name, doing, thrown);
   }
@@ -76,15 +80,15 @@ export class PostgresDatabase {
     }
   }
 
-  async #repeated<T>(doing: string, act: () => Promise<T>): Promise<T> {
+  async #withRetries<T>(doing: string, act: () => Promise<T>): Promise<T> {
     await this.ready();
     for (let tries = 1; ; tries++) {
       try {
         return await act();
       } catch (error) {
-        if (!isToBeRepeated(error) || tries === MAX_TRIES) throw postgresError(this.name, doing, error, tries);
+        if (!isConflict(error) || tries === MAX_TRIES) throw postgresError(this.name, doing, error, tries);
         const { clock } = this.#options;
-        await new Promise<void>((resolve) => void clock.setTimer(tries * AGAIN_MS, resolve));
+        await new Promise<void>((resolve) => void clock.setTimer(tries * RETRY_MS, resolve));
       }
     }
   }
@@ -92,7 +96,7 @@ export class PostgresDatabase {
   async #withClient<T>(act: (client: PostgresClient) => Promise<T>): Promise<T> {
     const client = await this.#options.pool.connect();
     let isLost = false;
-    // What is under way on it rejects too.
+    // Pending queries also reject, so the error is not lost.
     const lost = (): void => void (isLost = true);
     client.on('error', lost);
     try {

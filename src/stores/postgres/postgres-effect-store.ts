@@ -1,5 +1,5 @@
-// An EffectStore in PostgreSQL. The record is the one of the idempotency store, written in the handler's transaction: of two
-// transactions for one key the second waits at the key's row, and finds the record once the first is committed.
+// A PostgreSQL EffectStore. Writes an idempotency record in the handler's transaction. A second transaction for the
+// same key waits on the row lock and sees the record once the first commits.
 import { endsWithin } from '../../core/ends-within.js';
 import { PulseworkError } from '../../core/errors.js';
 import { seconds } from '../../core/options.js';
@@ -12,21 +12,21 @@ import type { RunStatement } from './idempotency-statements.js';
 import type { PostgresClient, PostgresQuerier } from './postgres-client.js';
 import type { PostgresDatabase } from './postgres-database.js';
 import type { PostgresSettings } from './postgres-options.js';
-import { isToBeRepeated, isUndecided, postgresError } from './postgres-errors.js';
+import { isConflict, isCommitUnknown, postgresError } from './postgres-errors.js';
 
-/** Of every transaction: the row is there for others only once it is recorded, so nobody ever asks whose it is. */
+/** A constant owner is enough, because other transactions see the row only after its outcome is recorded. */
 const OWNER = 'effects';
-/** After so many outcomes this store removes what is over: more at once than came since. */
+/** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */
 const REMOVE_AFTER = 100;
-/** A server that is silent for so long has lost the connection, or the network has: it is closed, which rolls back too. */
+/** Close the connection if the server is unresponsive for this long. Closing also rolls back. */
 const SILENCE_MS = seconds(5);
 /**
- * In the transaction alone. What a commit is answered for must be on the disk, since the message is acknowledged then; whoever has set
- * more than that, or another way to it, keeps it.
+ * Transaction-local settings. The commit must be durable, because the message is acknowledged afterwards. Any
+ * `synchronous_commit` value other than `off` is kept.
  */
-const LEND = `SELECT current_setting('lock_timeout') AS lock_timeout, set_config('lock_timeout', $1, true),
+const SET_LOCAL_SETTINGS = `SELECT current_setting('lock_timeout') AS lock_timeout, set_config('lock_timeout', $1, true),
   CASE WHEN current_setting('synchronous_commit') = 'off' THEN set_config('synchronous_commit', 'on', true) END`;
-const GIVE_BACK = `SELECT set_config('lock_timeout', $1, true)`;
+const RESTORE_LOCK_TIMEOUT = `SELECT set_config('lock_timeout', $1, true)`;
 
 export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
   readonly name: string;
@@ -52,7 +52,7 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
       store: this.name,
       clock: this.#clock,
       record: (run, outcome) => this.#statements.record(run, key, OWNER, outcome, ttlMs),
-      committed: () => this.#removeSometimes(),
+      committed: () => this.#purgePeriodically(),
     });
     const silence = this.#clock.setTimer(waitMs + SILENCE_MS, () => transaction.drop());
     try {
@@ -73,15 +73,15 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
   async #claimIn({ run }: PostgresTransaction, key: string, { ttlMs, waitMs }: EffectTimes): Promise<ClaimAnswer> {
     const doing = 'beginning a transaction';
     await run(doing, 'BEGIN', []);
-    // 0 would be no limit at all.
-    const { rows } = await run(doing, LEND, [String(Math.max(1, Math.ceil(waitMs)))]);
+    // A value of 0 would disable the timeout.
+    const { rows } = await run(doing, SET_LOCAL_SETTINGS, [String(Math.max(1, Math.ceil(waitMs)))]);
     const answer = await this.#statements.claim(run, key, OWNER, ttlMs);
-    await run(doing, GIVE_BACK, [rows[0]?.['lock_timeout']]);
+    await run(doing, RESTORE_LOCK_TIMEOUT, [rows[0]?.['lock_timeout']]);
     return answer;
   }
 
-  /** Nobody waits for it, and what it could not do the next one does. */
-  #removeSometimes(): void {
+  /** Runs in the background. The next pass makes up for a failure. */
+  #purgePeriodically(): void {
     this.#committed += 1;
     if (this.#committed % REMOVE_AFTER !== 0) return;
     const run: RunStatement = (doing, text, values) => this.#database.query(doing, text, values);
@@ -89,11 +89,11 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
   }
 }
 
-/** How long the key may still be another's; undefined where something else stopped the claim. */
+/** Returns how long the key may stay locked, or undefined if the claim failed for another reason. */
 function remainingMsOf(error: unknown, waitMs: number): number | undefined {
   if (!(error instanceof PulseworkError)) return undefined;
-  // Under `repeatable read` and `serializable` a transaction cannot see what was committed while it waited: another one can.
-  if (isToBeRepeated(error.cause)) return 0;
+  // Under `repeatable read` or `serializable`, only a new transaction can see what was committed during the wait.
+  if (isConflict(error.cause)) return 0;
   return error.code === 'STORE_LOCKED' ? waitMs : undefined;
 }
 
@@ -131,7 +131,7 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
   };
 
   async commit(outcome: RecordedOutcome): Promise<void> {
-    // Also where the handler has swallowed the error of a statement: PostgreSQL then takes no further one.
+    // This also fails if the handler swallowed a statement error, because PostgreSQL has aborted the transaction.
     if (!(await this.#parts.record(this.run, outcome))) throw this.#endedByHandler();
     this.#committing = true;
     try {
@@ -146,7 +146,7 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
 
   async rollback(): Promise<void> {
     if (this.#ended) return;
-    // Behind a commit that has no answer there is nothing to roll back.
+    // A COMMIT that is in flight cannot be rolled back.
     if (this.#committing) {
       this.drop();
       return;
@@ -158,18 +158,22 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
     if (!(await endsWithin(this.#parts.clock, rolledBack, SILENCE_MS))) this.drop();
   }
 
-  /** Closes the connection; what waits on it for an answer is rejected. */
+  /** Closes the connection, which rejects its pending queries. */
   drop(): void {
     this.#end(true);
   }
 
-  /** @returns what to throw for a COMMIT that was rejected */
+  /** Converts the error from a failed COMMIT. */
   #notCommitted(thrown: unknown): PulseworkError {
     const known = postgresError(this.#parts.store, 'committing', thrown);
-    if (!isUndecided(thrown)) return known;
-    return new PulseworkError('STORE_COMMIT_UNKNOWN', `${known.message}; a repeat finds out on another connection`, {
-      cause: known.cause,
-    });
+    if (!isCommitUnknown(thrown)) return known;
+    return new PulseworkError(
+      'STORE_COMMIT_UNKNOWN',
+      `${known.message}; the next attempt checks whether the commit succeeded`,
+      {
+        cause: known.cause,
+      },
+    );
   }
 
   #end(destroy: boolean): void {
@@ -181,7 +185,7 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
 
   #endedByHandler(): PulseworkError {
     const rule =
-      'the handler has rolled back the transaction of its effects itself; throw, or return another outcome, instead';
+      'the handler must not roll back its effects transaction; throw an error or return a failure outcome instead';
     return new PulseworkError('STORE_FAILED', `store "${this.#parts.store}": ${rule}`);
   }
 }

@@ -1,11 +1,10 @@
-// What the schema of this library looks like inside, from version to version: how it is recognised, made and brought up to date,
-// also by several processes that start at once.
+// Detects, creates and migrates the Pulsework schema. Safe when several processes start at once.
 import { PulseworkError } from '../../core/errors.js';
 import type { PostgresQuerier } from './postgres-client.js';
 
 /**
- * The n-th brings a schema from version n to n + 1; the first finds an empty one. Names without a schema are in it. What was
- * released is never changed: a new version is added at the end.
+ * Migration n upgrades version n to n + 1; version 0 is an empty schema. Unqualified names resolve to that schema.
+ * Never edit a released migration; append a new one.
  */
 export const MIGRATIONS: readonly string[] = [
   `CREATE TABLE idempotency (
@@ -117,15 +116,14 @@ export const MIGRATIONS: readonly string[] = [
    CREATE INDEX workflow_outgoing_workflow ON workflow_outgoing (workflow, seq);`,
 ];
 
-/** Whoever makes it newer lets the others wait for him, not for ever. */
+/** How long to wait for another process's migration. */
 const LOCK_TIMEOUT = '30s';
 
 /**
- * Makes the schema the newest, all or nothing. Of several processes one does it. A schema that is up to date needs no right to
- * change it.
- * @param client in no transaction, and used by nobody else meanwhile.
- * @param name of the store, for errors.
- * @throws PulseworkError STORE_FORMAT_UNKNOWN, and what PostgreSQL throws.
+ * Migrates the schema atomically, one process at a time. A current schema needs no DDL privileges.
+ * @param client an exclusive connection with no open transaction
+ * @param name the store name, for errors
+ * @throws PulseworkError STORE_FORMAT_UNKNOWN, or a PostgreSQL error
  */
 export async function migrate(
   client: PostgresQuerier,
@@ -134,13 +132,13 @@ export async function migrate(
   migrations: readonly string[] = MIGRATIONS,
 ): Promise<void> {
   if ((await checkedVersion(client, schema, name, migrations)) === migrations.length) return;
-  // Each statement is to see what others committed while it waited.
+  // Statements must see what other processes committed while this one waited for the lock.
   await client.query('BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE');
   try {
     await client.query(`SET LOCAL lock_timeout = '${LOCK_TIMEOUT}'`);
     await client.query('SELECT pg_advisory_xact_lock(hashtext($1))', [`pulsework migrations of ${schema}`]);
     const version = await checkedVersion(client, schema, name, migrations);
-    if (version < migrations.length) await bringUpToDate(client, schema, version, migrations);
+    if (version < migrations.length) await applyMigrations(client, schema, version, migrations);
     await client.query('COMMIT');
   } catch (error) {
     await client.query('ROLLBACK').catch(() => undefined);
@@ -148,19 +146,19 @@ export async function migrate(
   }
 }
 
-/** As PostgreSQL writes a name that may hold anything. */
+/** Quotes a PostgreSQL identifier. */
 export function quotedName(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
 }
 
-async function bringUpToDate(
+async function applyMigrations(
   client: PostgresQuerier,
   schema: string,
   version: number,
   migrations: readonly string[],
 ): Promise<void> {
   const quoted = quotedName(schema);
-  // Asked first: `IF NOT EXISTS` wants the right to make one also where there is one.
+  // Check first, because `IF NOT EXISTS` needs the CREATE privilege even if the schema exists.
   const { rows } = await client.query('SELECT 1 FROM pg_catalog.pg_namespace WHERE nspname = $1', [schema]);
   if (rows.length === 0) await client.query(`CREATE SCHEMA ${quoted}`);
   await client.query(`SET LOCAL search_path = ${quoted}`);
@@ -170,7 +168,7 @@ async function bringUpToDate(
   await client.query('UPDATE format SET version = $1', [migrations.length]);
 }
 
-/** Looks before anything is written: a schema of somebody else stays as it is. 0 where there is nothing yet. */
+/** Returns the version, or 0 for an empty schema. Rejects another application's schema before any write. */
 async function checkedVersion(
   client: PostgresQuerier,
   schema: string,
@@ -184,12 +182,15 @@ async function checkedVersion(
   );
   if (rows.length === 0) return 0;
   if (!rows.some((row) => row['name'] === 'format'))
-    throw unknownFormat(name, 'it is a schema with tables, but not one of pulsework');
+    throw unknownFormat(name, 'the schema contains tables that Pulsework did not create');
   const found = await client.query(`SELECT version FROM ${quotedName(schema)}.format`);
   const version = Number(found.rows[0]?.['version']);
-  if (!Number.isInteger(version)) throw unknownFormat(name, 'its table "format" is not one of pulsework');
+  if (!Number.isInteger(version)) throw unknownFormat(name, 'the "format" table was not created by Pulsework');
   if (version > migrations.length)
-    throw unknownFormat(name, `it has version ${version}, this program reads up to version ${migrations.length}`);
+    throw unknownFormat(
+      name,
+      `it has format version ${version}, but this Pulsework release supports up to version ${migrations.length}`,
+    );
   return version;
 }
 

@@ -1,10 +1,10 @@
-// An IdempotencyStore in PostgreSQL: for all processes that share the database, which goes by the clock of its server.
+// A PostgreSQL IdempotencyStore shared by several processes. Uses the database server's clock.
 import type { RecordedOutcome } from '../../core/recorded-outcome.js';
 import type { ClaimAnswer, IdempotencyStore, LeaseTimes, RecordTimes } from '../../ports/idempotency-store.js';
 import { IdempotencyStatements } from './idempotency-statements.js';
 import type { PostgresDatabase } from './postgres-database.js';
 
-/** After so many outcomes this store removes what is over: more at once than came since. */
+/** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */
 const REMOVE_AFTER = 100;
 
 export class PostgresIdempotencyStore implements IdempotencyStore {
@@ -14,7 +14,7 @@ export class PostgresIdempotencyStore implements IdempotencyStore {
   readonly #run: PostgresDatabase['query'];
   #recorded = 0;
 
-  /** @param now the present time in SQL; for tests. */
+  /** @param now SQL expression for the current time, for tests */
   constructor(database: PostgresDatabase, schema: string, now?: string) {
     this.name = database.name;
     this.#database = database;
@@ -33,7 +33,7 @@ export class PostgresIdempotencyStore implements IdempotencyStore {
   async record(key: string, owner: string, outcome: RecordedOutcome, { ttlMs }: RecordTimes): Promise<boolean> {
     const isRecorded = await this.#statements.record(this.#run, key, owner, outcome, ttlMs);
     if (isRecorded) this.#recorded += 1;
-    // Nobody waits for it, and what it could not do the next one does.
+    // Runs in the background. The next pass makes up for a failure.
     if (isRecorded && this.#recorded % REMOVE_AFTER === 0)
       void this.#statements.remove(this.#run).catch(() => undefined);
     return isRecorded;

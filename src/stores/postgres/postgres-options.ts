@@ -1,4 +1,4 @@
-// The options of the stores in PostgreSQL, checked and completed.
+// Options, defaults and validation for the PostgreSQL stores.
 import { OptionChecker } from '../../core/options.js';
 import { CLOCK_METHODS } from '../../ports/clock.js';
 import type { Clock } from '../../ports/clock.js';
@@ -6,36 +6,38 @@ import type { PostgresPool } from './postgres-client.js';
 import { PostgresDatabase } from './postgres-database.js';
 
 export interface PostgresStoreOptions {
-  /** A `Pool` of `pg`: yours, opened and closed by you. */
+  /** A `Pool` from `pg`. You are responsible for closing it. */
   readonly pool: PostgresPool;
   /**
-   * Where the tables of Pulsework are, and nothing else. Made where it is missing. Stores with the same schema share them.
+   * A schema reserved for Pulsework's tables, created if missing. Stores with the same schema share tables.
    * @default pulsework
    */
   readonly schema?: string | undefined;
-  /** @default the clock of the system */
+  /** @default the system clock */
   readonly clock?: Clock | undefined;
 }
 
 export interface PostgresAttemptOptions extends PostgresStoreOptions {
   /**
-   * Beyond it the longest untouched records are forgotten, and their counts are lower bounds again. Of all processes
-   * together. @default 100,000
+   * Maximum records across all processes. The least recently updated are evicted, after which their attempt counts may
+   * be too low.
+   * @default 100,000
    */
   readonly maxRecords?: number | undefined;
 }
 
 export interface PostgresOutboxOptions extends PostgresStoreOptions {
   /**
-   * Whether each transaction that adds messages wakes the relay when it commits (NOTIFY). PostgreSQL lets commits that notify
-   * pass one after the other: at thousands of them a second, set `false`, and messages wait up to a second. @default true
+   * Wakes the relay with NOTIFY when a transaction commits messages. PostgreSQL serializes such commits, so set `false`
+   * at thousands of commits per second. Messages then wait up to one second.
+   * @default true
    */
   readonly notify?: boolean | undefined;
 }
 
 const DEFAULT_SCHEMA = 'pulsework';
 const DEFAULT_MAX_RECORDS = 100_000;
-/** PostgreSQL cuts off what is longer. */
+/** PostgreSQL truncates longer identifiers. */
 const MAX_NAME_BYTES = 63;
 
 export interface PostgresSettings {
@@ -44,7 +46,7 @@ export interface PostgresSettings {
   readonly clock: Clock;
 }
 
-/** @throws ConfigurationError naming every problem. */
+/** @throws ConfigurationError listing every problem */
 export function resolvePostgresOptions(
   subject: string,
   options: PostgresStoreOptions,
@@ -55,7 +57,7 @@ export function resolvePostgresOptions(
   return { database: new PostgresDatabase({ pool, schema, clock }), schema, clock };
 }
 
-/** @throws ConfigurationError naming every problem. */
+/** @throws ConfigurationError listing every problem */
 export function resolvePostgresAttemptOptions(
   options: PostgresAttemptOptions,
   systemClock: Clock,
@@ -66,7 +68,7 @@ export function resolvePostgresAttemptOptions(
   return { database: new PostgresDatabase({ pool, schema, clock }), schema, clock, maxRecords };
 }
 
-/** @throws ConfigurationError naming every problem. */
+/** @throws ConfigurationError listing every problem */
 export function resolvePostgresOutboxOptions(
   options: PostgresOutboxOptions,
   systemClock: Clock,
@@ -80,9 +82,9 @@ export function resolvePostgresOutboxOptions(
 
 function checkOptions(check: OptionChecker, options: PostgresAttemptOptions, more: readonly string[]): void {
   if (check.object('options', options, '{ pool }')) {
-    check.required(options, { pool: 'a Pool of pg' });
+    check.required(options, { pool: 'a pg.Pool' });
     check.unknownOptions(options, ['pool', 'schema', 'clock', ...more]);
-    check.methods('pool', options.pool, ['connect', 'query'], 'a Pool of pg');
+    check.methods('pool', options.pool, ['connect', 'query'], 'a pg.Pool');
     checkSchema(check, options.schema);
     check.positiveInteger('maxRecords', options.maxRecords);
     check.methods('clock', options.clock, CLOCK_METHODS, 'e.g. a FakeClock');

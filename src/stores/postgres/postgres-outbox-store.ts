@@ -1,6 +1,5 @@
-// An OutboxStore in PostgreSQL, for all processes that share the schema. Who leads has an advisory lock, and does everything as
-// leader on the connection that has it: whoever loses the connection loses the lock and can do nothing more, and whose process
-// dies has lost both at once.
+// A PostgreSQL OutboxStore shared by several processes. The relay leader holds an advisory lock and runs all its
+// statements on that connection. A leader that crashes or disconnects loses the lock and can no longer write.
 import { PulseworkError } from '../../core/errors.js';
 import type { OutboxRecord } from '../../core/outbox-record.js';
 import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
@@ -11,13 +10,13 @@ import type { PostgresDatabase } from './postgres-database.js';
 import { postgresError } from './postgres-errors.js';
 
 /**
- * What ends the session of a leader that says nothing any more: a machine that is gone, or a process that stands still. The
- * relay speaks every second. Servers before version 14 do not have it, and go by their TCP keepalive.
+ * Ends the session of a dead or stalled leader. A healthy relay queries every second. PostgreSQL before version 14
+ * lacks this setting and relies on TCP keepalive.
  */
 const IDLE_TIMEOUT = `SELECT set_config(name, '15s', false) FROM pg_catalog.pg_settings WHERE name = 'idle_session_timeout'`;
 /**
- * What is claimed must be on the disk before it is sent, and with it the transaction that added it: else a message could be out whose
- * transaction a crash of the server has undone. Whoever has set more keeps it.
+ * Makes a claim, and with it the transaction that added the message, durable before publishing. Otherwise a server
+ * crash could undo a transaction whose message was already published. Stricter settings are kept.
  */
 const ON_DISK = `SELECT set_config(name, 'on', false) FROM pg_catalog.pg_settings
   WHERE name = 'synchronous_commit' AND setting = 'off'`;
@@ -110,14 +109,14 @@ class PostgresLead implements OutboxLead {
     return this.#outboxId;
   }
 
-  /** It has the lock. */
+  /** Call after acquiring the lock. */
   async listen(): Promise<void> {
     this.#client.on('notification', () => this.#report());
     await this.#client.query(`LISTEN ${this.#statements.channel}`);
     this.#outboxId = await this.#statements.outboxId(this.#run);
   }
 
-  /** It has no lock: the connection is as it was. */
+  /** Returns the unmodified connection to the pool if the lock was not acquired. */
   giveBack(): void {
     this.#client.off('error', this.#lost);
     this.#client.release(this.#state === 'lost');
@@ -154,12 +153,12 @@ class PostgresLead implements OutboxLead {
     this.#state = 'ended';
     this.#report = () => undefined;
     try {
-      // Heard before the connection has closed, so that another process need not wait for that.
+      // Unlock explicitly, so that the next leader need not wait for the connection to close.
       if (state === 'leading') await this.#client.query('SELECT pg_advisory_unlock_all()');
     } catch {
-      // With the connection the lock goes too.
+      // Closing the connection also releases the lock.
     }
-    // Closed, and with it what was set for it.
+    // Destroy the connection to discard its session settings.
     this.#client.release(true);
   }
 
@@ -174,7 +173,7 @@ class PostgresLead implements OutboxLead {
   }
 
   #leadLost(cause?: Error): PulseworkError {
-    const rule = 'the connection that made this process the leader is gone; another one may relay it now';
+    const rule = 'the connection holding the relay leader lock was lost; another process may take over';
     return new PulseworkError('OUTBOX_LEAD_LOST', `outbox "${this.#store}": ${rule}`, { cause });
   }
 }

@@ -1,6 +1,6 @@
-// A WorkflowStore in PostgreSQL, for all processes that share the schema. Calls of one workflow take effect one after the other
-// because they change its row; those that begin it, or keep signals for what has not begun, take a lock of its key instead.
-// Time is the callers': leases go by their clocks, and what is accepted goes by epochs alone.
+// A PostgreSQL WorkflowStore shared by several processes. A workflow's row lock serializes its updates. Starts and
+// early signals have no row yet and use an advisory lock on the key. Leases use the callers' clocks, but writes are
+// fenced by epoch, not by time.
 import { createHash } from 'node:crypto';
 import { PulseworkError, toError } from '../../core/errors.js';
 import { SharedOpening } from '../../core/shared-opening.js';
@@ -33,7 +33,7 @@ import { eventOf, recordOf, snapshotOf, takenOutgoing, workflowKey } from './wor
 import type { Statement } from './workflow-statements.js';
 import { WorkflowStatements } from './workflow-statements.js';
 
-/** A row of such a key is there: of two that came at once the other one was first. */
+/** A concurrent insert of the same key won. */
 const UNIQUE_VIOLATION = '23505';
 
 export class PostgresWorkflowStore implements WorkflowStore {
@@ -41,7 +41,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   readonly #database: PostgresDatabase;
   readonly #schema: string;
   readonly #statements: WorkflowStatements;
-  /** By each runtime that uses it. */
+  /** Counts the runtimes that have the store open. */
   readonly #opening: SharedOpening;
 
   constructor(database: PostgresDatabase, schema: string) {
@@ -59,7 +59,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
     );
   }
 
-  /** The pool stays open: it is the user's. */
+  /** Leaves the user's pool open. */
   close(): Promise<void> {
     return this.#opening.close(async () => undefined);
   }
@@ -79,7 +79,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
     const text = JSON.stringify({ ...event, atMs: nowMs });
     for (;;) {
       if (await this.#isAppended(this.#statements.append(key, event.eventId, text, nowMs))) return 'added';
-      const [found] = await this.#query('putting an event into an inbox', this.#statements.look(key, event.eventId));
+      const [found] = await this.#query('storing a workflow event', this.#statements.look(key, event.eventId));
       if (found?.['ended'] === true) return 'ended';
       if (found?.['known'] === true) return 'known';
       if (found === undefined) {
@@ -87,7 +87,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
         const kept = await this.#keep(key, event.eventId, text, { nowMs, keepMs });
         if (kept !== undefined) return kept;
       }
-      // It has begun between two looks.
+      // The workflow started between the two statements, so retry.
     }
   }
 
@@ -98,7 +98,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
     const [epoch, writeVersion] = [Number(row['epoch']), Number(row['write_version'])];
     const record = recordOf(row);
     if (row['is_current'] === true) return { ...snapshotOf(record, row), epoch, writeVersion };
-    // Whoever has the lease reads what nobody else changes: it may be a statement of its own.
+    // A separate read is safe, because only the lease holder changes the journal.
     const isKnown = isStill(lease.known, { ...record, writeVersion });
     const [found = {}] = await this.#query(doing, this.#statements.contents(row['number'], !isKnown));
     return { ...snapshotOf(record, found), epoch, writeVersion };
@@ -114,7 +114,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 
   async inbox(key: WorkflowKey, afterSeq: number): Promise<readonly InboxEvent[]> {
-    return (await this.#query('reading an inbox', this.#statements.inbox(key, afterSeq))).map(eventOf);
+    return (await this.#query('reading workflow events', this.#statements.inbox(key, afterSeq))).map(eventOf);
   }
 
   async write(key: WorkflowKey, write: WorkflowWrite): Promise<WriteAnswer> {
@@ -122,7 +122,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
     const [written] = await this.#query(doing, this.#statements.write(key, write));
     if (written !== undefined) return answerOf(written);
     const [last] = await this.#query(doing, this.#statements.lastWrite(key));
-    // Under one epoch one owner writes, one thing after the other: it can only be the same again.
+    // Writes within an epoch are sequential, so a match can only be a retry of the last write.
     const isRepeat =
       last !== undefined &&
       Number(last['epoch']) === write.epoch &&
@@ -133,7 +133,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 
   async due({ names, beforeMs, limit }: DueQuestion): Promise<readonly DueWorkflow[]> {
-    const rows = await this.#query('looking for due workflows', this.#statements.due(names, beforeMs, limit));
+    const rows = await this.#query('scanning for due workflows', this.#statements.due(names, beforeMs, limit));
     return rows.map((row) => {
       const { name, id } = JSON.parse(String(row['beginning'])) as WorkflowKey;
       return { name, id, wakeMs: Number(row['wake_ms']) };
@@ -141,8 +141,8 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 
   async takeOutgoing(request: OutgoingRequest): Promise<readonly TakenOutgoing[]> {
-    const doing = 'taking messages to send';
-    // Most often there is nothing: to see that needs no lock.
+    const doing = 'claiming outgoing workflow messages';
+    // The table is usually empty, so check before taking the lock.
     if ((await this.#query(doing, this.#statements.hasOutgoing(request.owner, request.nowMs))).length === 0) return [];
     return this.#underLock(doing, 'messages', async (client) =>
       (await run(client, this.#statements.takeOutgoing(request))).map(takenOutgoing),
@@ -150,7 +150,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 
   async sent(messageIds: readonly string[]): Promise<void> {
-    await this.#query('forgetting sent messages', this.#statements.sent(messageIds));
+    await this.#query('deleting published workflow messages', this.#statements.sent(messageIds));
   }
 
   async get(key: WorkflowKey): Promise<WorkflowRecord | undefined> {
@@ -161,7 +161,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   async read(key: WorkflowKey): Promise<WorkflowSnapshot | undefined> {
     const [row] = await this.#query('reading a workflow', this.#statements.read(key));
     if (row === undefined) return undefined;
-    // What came in while its last write was under way may still stand there.
+    // Hide events that arrived during the workflow's final write.
     return snapshotOf(recordOf(row), row['ended_ms'] === null ? row : { ...row, inbox: null });
   }
 
@@ -183,7 +183,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
     readonly endedBeforeMs: number;
     readonly limit: number;
   }): Promise<number> {
-    const doing = 'forgetting ended workflows';
+    const doing = 'purging finished workflows';
     await this.#query(doing, this.#statements.purgeSignals(times.nowMs));
     const [row] = await this.#query(doing, this.#statements.purge(times.endedBeforeMs, times.limit));
     return Number(row?.['purged']);
@@ -191,7 +191,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
 
   async #isAppended(statement: Statement): Promise<boolean> {
     try {
-      return (await this.#query('putting an event into an inbox', statement)).length > 0;
+      return (await this.#query('storing a workflow event', statement)).length > 0;
     } catch (error) {
       const { code } = toError(toError(error).cause) as Error & { readonly code?: unknown };
       if (code === UNIQUE_VIOLATION) return false;
@@ -199,21 +199,21 @@ export class PostgresWorkflowStore implements WorkflowStore {
     }
   }
 
-  /** Undefined when the workflow has begun meanwhile. */
+  /** Buffers an early signal. Returns undefined if the workflow has started in the meantime. */
   #keep(
     key: WorkflowKey,
     eventId: string,
     event: string,
     { nowMs, keepMs }: { readonly nowMs: number; readonly keepMs: number },
   ): Promise<'added' | 'known' | undefined> {
-    return this.#underLock('keeping a signal', workflowKey(key), async (client) => {
+    return this.#underLock('buffering an early signal', workflowKey(key), async (client) => {
       if ((await run(client, this.#statements.get(key))).length > 0) return undefined;
       const statement = this.#statements.keepSignal(key, eventId, event, nowMs, nowMs + keepMs);
       return (await run(client, statement)).length > 0 ? 'added' : 'known';
     });
   }
 
-  /** What is done under the lock sees all that was done under it before. */
+  /** Runs `act` under an advisory lock. It sees the changes of all earlier lock holders. */
   async #underLock<T>(doing: string, what: string, act: (client: PostgresQuerier) => Promise<T>): Promise<T> {
     this.#requireOpen();
     return this.#database.transaction(doing, act, lockedBegin(`pulsework workflow of ${this.#schema} ${what}`));
@@ -230,7 +230,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 }
 
-/** With a lock until its end. Each statement is to see what others committed while it waited. */
+/** Begins a transaction with an advisory lock. READ COMMITTED lets it see commits made while it waited. */
 function lockedBegin(what: string): string {
   const number = createHash('sha256').update(what).digest().readBigInt64BE();
   return `BEGIN ISOLATION LEVEL READ COMMITTED; SELECT pg_advisory_xact_lock(${number})`;

@@ -1,5 +1,5 @@
-// Rows of the tables of workflows, as values of the port and back. Values are JSON in columns of texts: whatever types of JSON the
-// user's driver is set up to read in its own way stay out of it.
+// Converts between workflow rows and store values. JSON is stored in text columns, so custom JSON type parsers in the
+// user's driver have no effect.
 import { storedText } from '../../core/stored-text.js';
 import type { JournalEntry, JournalError, WorkflowStatus, WorkflowWait } from '../../core/workflow-journal.js';
 import type {
@@ -14,17 +14,16 @@ import type { WorkflowState } from '../../ports/workflow-state.js';
 import { keyColumn } from './key-column.js';
 import type { PostgresRow } from './postgres-client.js';
 
-/** What a record is made of. */
 export const RECORD_COLUMNS =
   'beginning, version, run, run_started_ms, seed, input, status, waits, result, error, ended_ms, wake_ms';
 
-/** What never changes of a workflow, in one column: all but what has its own. */
+/** A workflow's immutable fields, stored together in one column. */
 type Beginning = Omit<
   WorkflowState,
   'version' | 'run' | 'runStartedMs' | 'seed' | 'input' | 'status' | 'waits' | 'result' | 'error' | 'endedMs'
 >;
 
-/** Of the workflow, however long its name and id are. */
+/** Returns an indexable key for a name and id of any length. */
 export function workflowKey({ name, id }: WorkflowKey): string {
   return keyColumn(JSON.stringify([name, id]));
 }
@@ -33,12 +32,12 @@ export function attributeText(key: string, value: string): string {
   return keyColumn(JSON.stringify([key, value]));
 }
 
-/** `undefined` has no JSON: it is NULL. */
+/** Stores `undefined` as NULL. */
 export function json(value: unknown): string | null {
   return value === undefined ? null : JSON.stringify(value);
 }
 
-/** The values of a new workflow, by column; its key is not among them. */
+/** Returns the column values for a new workflow, except its key. */
 export function newRow(
   state: WorkflowState,
   wakeMs: number,
@@ -80,12 +79,12 @@ export function recordOf(row: PostgresRow): WorkflowRecord {
   };
 }
 
-/** @param row with the columns of `journalText` and `inboxText`; without the first the journal is left out */
+/** @param row has the columns from `inboxText` and, optionally, `journalText` */
 export function snapshotOf(record: WorkflowRecord, row: PostgresRow): WorkflowSnapshot {
   return { record, journal: listOf(row['journal']) as JournalEntry[], inbox: eventsOf(row['inbox']) };
 }
 
-/** The journal of the workflow `number` as one text: it may have many rows. */
+/** SQL that aggregates a workflow's journal rows into one string. */
 export function journalText(entries: string, number: string): string {
   return `(SELECT string_agg(j.entry, ',' ORDER BY j.seq) FROM ${entries} j WHERE j.workflow = ${number})`;
 }
@@ -112,7 +111,7 @@ export function takenOutgoing(row: PostgresRow): TakenOutgoing {
   return { key: { name, id }, ...(JSON.parse(String(row['message'])) as OutgoingRow) };
 }
 
-/** Numbers come as such or as texts, as the user's driver is set up. */
+/** Numeric columns arrive as numbers or strings, depending on the driver's configuration. */
 function present<Name extends string, T>(name: Name, value: unknown, read: (text: string) => T): { [N in Name]?: T } {
   if (typeof value !== 'string' && typeof value !== 'number') return {};
   return { [name]: read(String(value)) } as { [N in Name]?: T };

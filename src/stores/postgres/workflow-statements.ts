@@ -1,6 +1,6 @@
-// The SQL of the tables of workflows: one place that knows them. What is done most often is one statement. Such a statement sees what
-// was committed before it began, also when it then waits for the row of a workflow that another one has: of that row alone it sees
-// the newest. So whatever two may race for is in that row: epoch, version, the end of the lease, and the number of the last event.
+// SQL for the workflow tables. Frequent operations are single statements. A statement that waits for a row lock sees
+// the latest version of that row, but its original snapshot of all other rows. All contended state therefore lives in
+// the workflow row: epoch, version, lease expiry and the last event number.
 import type {
   AcquireRequest,
   OutgoingRequest,
@@ -22,7 +22,7 @@ export interface Statement {
   readonly values: unknown[];
 }
 
-/** Collects the values of a statement. @returns the place of each */
+/** Collects statement parameters. `put` returns the placeholder. */
 class Values {
   readonly list: unknown[] = [];
 
@@ -47,7 +47,7 @@ export class WorkflowStatements {
     this.#outgoing = table('workflow_outgoing');
   }
 
-  /** One row where there was none of that key. Signals that were kept for it become its own. Under the lock of the key. */
+  /** Returns a row if the workflow is new, and moves early signals to its inbox. Requires the key's lock. */
   start(state: WorkflowState, nowMs: number): Statement {
     const { list: values, put } = new Values();
     const key = put(workflowKey(state), 'text');
@@ -72,7 +72,7 @@ export class WorkflowStatements {
     return { text, values };
   }
 
-  /** One row where the event is new, and the workflow there and not ended. */
+  /** Returns a row if the event is new and the workflow exists and has not ended. */
   append(key: WorkflowKey, eventId: string, event: string, nowMs: number): Statement {
     const { list: values, put } = new Values();
     const id = put(keyColumn(eventId), 'text');
@@ -87,7 +87,7 @@ export class WorkflowStatements {
     return { text, values };
   }
 
-  /** Why nothing was appended. */
+  /** Finds out why `append` added nothing. */
   look(key: WorkflowKey, eventId: string): Statement {
     const text = `SELECT w.ended_ms IS NOT NULL AS ended, EXISTS (
         SELECT 1 FROM ${this.#events} e WHERE e.workflow = w.number AND e.event_id = $2) AS known
@@ -95,7 +95,7 @@ export class WorkflowStatements {
     return { text, values: [workflowKey(key), keyColumn(eventId)] };
   }
 
-  /** One row where it is new. */
+  /** Returns a row if the signal is new. */
   keepSignal(key: WorkflowKey, eventId: string, event: string, nowMs: number, untilMs: number): Statement {
     const text = `INSERT INTO ${this.#signals} (key, event_id, event, until_ms)
       SELECT $1::text, $2::text, $3::text, $4::double precision WHERE NOT EXISTS (
@@ -104,8 +104,8 @@ export class WorkflowStatements {
   }
 
   /**
-   * One row where it can be taken, with journal and inbox, which are `is_current` unless the statement had to wait for another one that
-   * changed them. The journal is left out where it is known.
+   * Returns a row with the journal and inbox if the lease was acquired. `is_current` is false if a concurrent statement
+   * changed them. Omits the journal if the caller has it cached.
    */
   acquire(key: WorkflowKey, { owner, nowMs, leaseMs, known }: AcquireRequest): Statement {
     const { list: values, put } = new Values();
@@ -126,7 +126,7 @@ export class WorkflowStatements {
     return { text, values };
   }
 
-  /** Inbox and journal of a workflow that is held. */
+  /** Reads the inbox and journal of a leased workflow. */
   contents(number: unknown, withJournal: boolean): Statement {
     const parts = [
       inboxText(this.#events, '$1::bigint'),
@@ -151,7 +151,7 @@ export class WorkflowStatements {
     return { text, values: [workflowKey(key), afterSeq] };
   }
 
-  /** One row where the write is accepted. */
+  /** Returns a row if the write is accepted. */
   write(key: WorkflowKey, write: WorkflowWrite): Statement {
     const { list: values, put } = new Values();
     const { change, consumed, entries, outgoing } = write;
@@ -188,7 +188,7 @@ export class WorkflowStatements {
     return { text: `WITH ${parts.join(', ')} SELECT write_version, was_released FROM written`, values };
   }
 
-  /** Why a write was not accepted: it may have been before. */
+  /** Finds out whether a rejected write is a retry of one that succeeded. */
   lastWrite(key: WorkflowKey): Statement {
     const text = `SELECT epoch, write_version, last_epoch, was_released FROM ${this.workflows} WHERE key = $1`;
     return { text, values: [workflowKey(key)] };
@@ -205,7 +205,7 @@ export class WorkflowStatements {
     return { text, values: [storedText(owner), nowMs] };
   }
 
-  /** By one at a time: what another one takes meanwhile it would not see. */
+  /** Requires a lock, because the statement cannot see concurrent claims. */
   takeOutgoing({ owner, nowMs, leaseMs, limit, exceptWorkflows = [] }: OutgoingRequest): Statement {
     const isOthers = (table: string): string =>
       `(${table}.owner <> $1::text AND ${table}.until_ms > $2::double precision)`;
@@ -230,7 +230,7 @@ export class WorkflowStatements {
     return { text: `SELECT ${RECORD_COLUMNS} FROM ${this.workflows} WHERE key = $1`, values: [workflowKey(key)] };
   }
 
-  /** One statement, so that journal, inbox and record are of one moment. */
+  /** A single statement, so that the journal, inbox and record come from one snapshot. */
   read(key: WorkflowKey): Statement {
     const text = `SELECT ${RECORD_COLUMNS}, ${journalText(this.#entries, 'w.number')} AS journal, ${inboxText(this.#events, 'w.number')}
       FROM ${this.workflows} w WHERE w.key = $1`;
@@ -271,7 +271,7 @@ export class WorkflowStatements {
     return { text: `DELETE FROM ${this.#signals} WHERE until_ms <= $1`, values: [nowMs] };
   }
 
-  /** Those that another process forgets just now are left to it. */
+  /** Skips workflows that another process is purging. */
   purge(endedBeforeMs: number, limit: number): Statement {
     const of = (table: string): string => `DELETE FROM ${table} t USING gone WHERE t.workflow = gone.number`;
     const text = `WITH gone AS (DELETE FROM ${this.workflows} WHERE number IN (
@@ -295,7 +295,7 @@ export class WorkflowStatements {
     if (release === undefined)
       return `written AS (UPDATE ${this.workflows} w SET ${set}, was_released = false
         WHERE w.key = ${named} AND ${isRight} ${returned})`;
-    // An event that came while this waited for the row is not among the events that it sees: the row's own number tells of it.
+    // An event added during the wait for the row lock is not in the snapshot, but `last_event` reveals it.
     const hasNews = '(inbox.has_news OR w.last_event > inbox.newest)';
     const unless = (value: string, kept: string): string => `CASE WHEN ${hasNews} THEN ${kept} ELSE ${value} END`;
     return `inbox AS (SELECT w.number AS workflow, ${this.#newestEvent('w')} AS newest, EXISTS (
@@ -308,7 +308,9 @@ export class WorkflowStatements {
         FROM inbox WHERE w.number = inbox.workflow AND ${isRight} ${returned})`;
   }
 
-  /** No statement may change a row and delete it: what is consumed now and forgotten at once is only deleted. */
+  /**
+   * A statement cannot both update and delete a row, so events that are consumed and pruned together are only deleted.
+   */
   #forgetting(key: WorkflowKey, consumed: readonly number[], put: Values['put']): string {
     const isDone = `(e.event IS NULL OR e.seq = ANY (${put([...consumed], 'bigint[]')}))`;
     const edge = 'coalesce((SELECT seq FROM edge), 0)';
@@ -328,7 +330,7 @@ function outgoingKey({ name, id }: WorkflowKey): string {
   return JSON.stringify([name, id]);
 }
 
-/** What `changedState` makes of a record, as assignments. */
+/** The SQL equivalent of `changedState`. */
 function changed(change: WorkflowChange, nowMs: number, put: Values['put']): string {
   if (change.status === 'continued') {
     const { input, seed, version } = change;

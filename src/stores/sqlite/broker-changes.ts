@@ -1,4 +1,4 @@
-// What changes in a broker besides entries and acknowledgements: in memory at once, in the file with the next commit.
+// Applies broker changes other than entries and acknowledgements: in memory now, on disk with the next commit.
 import type { BrokerChange } from '../../ports/broker-store.js';
 import type { Unwritten } from './commit-group.js';
 import type { KeptBroker } from './kept-broker.js';
@@ -6,7 +6,7 @@ import { KeptTopic } from './kept-broker.js';
 import type { EntryPlace } from './kept-cursor.js';
 import { KeptCursor } from './kept-cursor.js';
 
-/** What is changed of a topic that is not there is void. */
+/** Ignores changes to unknown topics. */
 export function applyChange(change: BrokerChange, kept: KeptBroker, unwritten: Unwritten): void {
   if (change.kind === 'partitions') {
     const { topic: name, partitions } = change;

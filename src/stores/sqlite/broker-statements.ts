@@ -1,20 +1,20 @@
-// The SQL of a durable broker: one place that knows its tables. Every change may be made again and then changes nothing.
+// SQL for the durable broker's tables. Every change is idempotent.
 import { preparedStatements } from './prepared-statements.js';
 import type { AckedBits, KeptCursor } from './kept-cursor.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement, SqliteValue } from './sqlite-driver.js';
 
-/** Entries of a ledger are found by its number and their id in one integer, which has 53 bits in JavaScript. */
+/** The ledger number and entry id are packed into one 53-bit integer. */
 export const MAX_LEDGER_ENTRIES = 2 ** 24;
-/** In one answer while the file is read: so many blocks are in memory twice. */
+/** Page size when loading. This many blocks are in memory twice. */
 const ROWS_AT_ONCE = 256;
-/** Free pages, of 4 KiB, below which a file is not made smaller: it will need them again. */
+/** Do not shrink a file with fewer free 4 KiB pages, because they will be reused. */
 const FREE_PAGES = 1_024;
 
 export interface LedgerRow {
-  /** Of this file, small. */
+  /** A small number local to this file. */
   readonly number: number;
   readonly topic: number;
-  /** The broker's. */
+  /** The broker's ledger id. */
   readonly id: number;
 }
 
@@ -108,7 +108,7 @@ export class BrokerStatements {
     this.#run(`DELETE FROM broker_acked_part WHERE ${row}`, cursor.id, ledgerId, number);
   }
 
-  /** Gives the disk back what most of the file is free of, a part at a time. */
+  /** Reclaims disk space incrementally when at least half of the file is free. */
   shrink(): void {
     const free = Number(this.#connection.pragma('freelist_count'));
     if (free < FREE_PAGES || 2 * free < Number(this.#connection.pragma('page_count'))) return;
@@ -148,7 +148,7 @@ export class BrokerStatements {
     return this.#all('SELECT topic, producer, sequence FROM broker_sequence');
   }
 
-  /** In the order of their entries. */
+  /** Yields a ledger's blocks in entry order. */
   *blocks(ledgerNumber: number): Generator<{ readonly firstEntryId: number; readonly bytes: Uint8Array }> {
     const first = ledgerNumber * MAX_LEDGER_ENTRIES;
     for (let from = first; ;) {
@@ -172,7 +172,7 @@ export class BrokerStatements {
   }
 }
 
-/** Names of subscriptions and producers may be any text, and SQLite's end at a NUL. */
+/** Encodes a subscription or producer name, because SQLite strings end at NUL. */
 function asText(name: string): string {
   return JSON.stringify(name);
 }

@@ -1,14 +1,14 @@
-// What the broker's store writes with one commit, and whose receipts wait for it.
+// Collects the writes for one group commit of the broker store.
 import type { StoredEntry } from '../../ports/broker-store.js';
 import type { BrokerStatements, LedgerRow } from './broker-statements.js';
 import { EntryWriter } from './entry-bytes.js';
 import type { AckedBits, AckedIn, KeptCursor } from './kept-cursor.js';
 import type { KeptTopic } from './kept-broker.js';
 
-/** Of one commit: a burst of publishes does not hold up everything else in this process. */
+/** Limits per commit, so that a burst of publishes does not block the event loop. */
 const MAX_ENTRIES = 1_000;
 const MAX_BYTES = 4 * 1024 * 1024;
-/** Of one row. */
+/** Size at which a new row is started. */
 const MAX_BLOCK_BYTES = 256 * 1024;
 
 interface Block {
@@ -19,13 +19,13 @@ interface Block {
   nextEntryId: number;
 }
 
-/** Entries that came together. Should their commit fail they are gone, and their publishers are told so. */
+/** Entries that share a commit. If it fails, they are discarded and their publishes are rejected. */
 export class CommitGroup {
   readonly receipt: Promise<void>;
   #resolve: () => void = () => undefined;
   #reject: (error: unknown) => void = () => undefined;
   readonly #blocks: Block[] = [];
-  /** The newest of each ledger. */
+  /** The latest block of each ledger. */
   readonly #open = new Map<LedgerRow, Block>();
   readonly #sequences = new Map<KeptTopic, Map<string, number>>();
   #entries = 0;
@@ -36,7 +36,7 @@ export class CommitGroup {
       this.#resolve = resolve;
       this.#reject = reject;
     });
-    // Some of what is waited for here nobody awaits.
+    // Avoid an unhandled rejection: some receipts are never awaited.
     this.receipt.catch(() => undefined);
   }
 
@@ -79,14 +79,14 @@ export class CommitGroup {
   }
 }
 
-/** What is in memory only. Should a commit fail it stays so, and is written with the next one. */
+/** Changes that are not on disk yet. If a commit fails, the next one writes them. */
 export class Unwritten {
-  /** In the order in which they came. Each may be made again. */
+  /** Idempotent changes, in arrival order. */
   readonly changes: ((sql: BrokerStatements) => void)[] = [];
   readonly cursors = new Set<KeptCursor>();
   readonly pages = new Set<AckedBits>();
   readonly parts = new Set<AckedBits>();
-  /** Whether rows go with it: the file may be made smaller. */
+  /** Whether rows are deleted, so that the file may shrink. */
   frees = false;
 
   get isEmpty(): boolean {
@@ -114,7 +114,7 @@ export class Unwritten {
     if (this.frees) sql.shrink();
   }
 
-  /** What came after it is written after it. */
+  /** Appends later changes, preserving their order. */
   addLater(later: Unwritten): void {
     this.changes.push(...later.changes);
     for (const cursor of later.cursors) this.cursors.add(cursor);

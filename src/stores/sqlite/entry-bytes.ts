@@ -1,5 +1,5 @@
-// Entries as bytes, one behind the other in a block, and back. Numbers are little-endian; texts and bytes stand behind their
-// length. What was written once is read by all later versions: a new field needs a new flag.
+// Binary encoding of entries in a block. Numbers are little-endian; strings and bytes are length-prefixed. Later
+// versions must read existing data, so a new field needs a new flag.
 import type { EncodedMessage, MessageKey } from '../../core/message.js';
 import type { MessageProperties } from '../../core/properties.js';
 import { NO_PROPERTIES } from '../../core/properties.js';
@@ -19,7 +19,7 @@ const DELIVER_AT = 64;
 
 const FIRST_BYTES = 1_024;
 
-/** A block in the making. */
+/** Builds one block. */
 export class EntryWriter {
   #bytes = Buffer.allocUnsafe(FIRST_BYTES);
   #length = 0;
@@ -28,7 +28,7 @@ export class EntryWriter {
     return this.#length;
   }
 
-  /** Of all entries so far; to be used before the next one comes. */
+  /** The encoded entries. Valid until the next `add`. */
   get bytes(): Uint8Array {
     return this.#bytes.subarray(0, this.#length);
   }
@@ -83,14 +83,14 @@ export class EntryWriter {
     this.#length = this.#bytes.writeUInt32LE(value, this.#length);
   }
 
-  /** Times may have fractions, and sequence ids are larger than four bytes. */
+  /** Uses a double, because times may be fractional and sequence ids exceed 32 bits. */
   #number(value: number): void {
     this.#reserve(8);
     this.#length = this.#bytes.writeDoubleLE(value, this.#length);
   }
 
   #text(value: string): void {
-    // No unit of a text takes more than three bytes.
+    // A UTF-16 code unit needs at most three UTF-8 bytes.
     this.#reserve(4 + 3 * value.length);
     const written = this.#bytes.write(value, this.#length + 4);
     this.#bytes.writeUInt32LE(written, this.#length);
@@ -113,7 +113,7 @@ export class EntryWriter {
   }
 }
 
-/** A message without properties has `NO_PROPERTIES`, which most have. */
+/** Most messages have no properties and share `NO_PROPERTIES`. */
 function flagsOf({ payload, key, orderingKey, properties, eventTimeMs, deliverAtMs }: EncodedMessage): number {
   const keyFlag = typeof key === 'string' ? TEXT_KEY : BYTES_KEY;
   return (
@@ -127,8 +127,8 @@ function flagsOf({ payload, key, orderingKey, properties, eventTimeMs, deliverAt
 }
 
 /**
- * All entries of a block, as long as which its bytes are kept: payloads are parts of them.
- * @throws RangeError where it is not what `EntryWriter` wrote.
+ * Decodes a block. Payloads are views into it, so it stays in memory while they are in use.
+ * @throws RangeError if the block is corrupt
  */
 export function entriesOf(block: Uint8Array, names: TextPool): readonly StoredEntry[] {
   const reader = new EntryReader(block, names);
@@ -137,7 +137,7 @@ export function entriesOf(block: Uint8Array, names: TextPool): readonly StoredEn
   return entries;
 }
 
-/** One text for all that are equal: thousands of entries are of one producer. */
+/** Interns strings, because thousands of entries share a producer name. */
 export class TextPool {
   readonly #texts = new Map<string, string>();
 
@@ -148,7 +148,7 @@ export class TextPool {
   }
 }
 
-/** The payload is only looked up in the block: an array for each would be a third of what a backlog takes. */
+/** Creates the payload view on demand. A stored view per message would be a third of a backlog's memory. */
 class BlockMessage implements EncodedMessage {
   key: MessageKey | undefined;
   orderingKey: Uint8Array | undefined;
@@ -258,11 +258,11 @@ class EntryReader {
     return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + from, this.#at - from);
   }
 
-  /** @returns where the bytes behind a length begin; they end where reading goes on. */
+  /** Skips a length-prefixed field. @returns the offset of its data */
   #span(): number {
     const length = this.#count();
     const from = this.#at;
-    if (from + length > this.#bytes.length) throw new RangeError(`${length} bytes at ${from} are cut`);
+    if (from + length > this.#bytes.length) throw new RangeError(`${length} bytes at ${from} are truncated`);
     this.#at += length;
     return from;
   }

@@ -1,15 +1,15 @@
-// Finds a SQLite driver where the user names none. All are optional: which one fits depends on the version of Node and on
-// whether install scripts may run.
+// Detects an installed SQLite driver. All are optional: the right one depends on the Node version and on whether
+// install scripts are allowed.
 import { PulseworkError, toError } from '../../core/errors.js';
 import type { SqliteDatabaseClass } from './sqlite-driver.js';
 
 interface Candidate {
   readonly name: string;
-  /** Where the class stands in what the module exports. */
+  /** The export that holds the database class. */
   readonly exported: 'default' | 'DatabaseSync';
 }
 
-/** `node:sqlite` last: it writes a warning where it is still an experiment. */
+/** `node:sqlite` is last, because some Node versions print an experimental warning for it. */
 const CANDIDATES: readonly Candidate[] = [
   { name: 'better-sqlite3', exported: 'default' },
   { name: 'libsql', exported: 'default' },
@@ -20,9 +20,9 @@ const REMEDY =
   'npm install libsql (no install script), or better-sqlite3 (with its install script allowed), or use Node 22.13 or newer, which has node:sqlite';
 
 /**
- * The first that is there and opens a database.
- * @param load for tests: what `import` would do.
- * @throws PulseworkError PEER_NOT_INSTALLED when none is there, PEER_NOT_LOADABLE when one is but does not work.
+ * Returns the first driver that can open a database.
+ * @param load replaces `import` in tests
+ * @throws PulseworkError PEER_NOT_INSTALLED if none is installed, or PEER_NOT_LOADABLE if none works
  */
 export async function findSqliteDriver(
   load: (name: string) => Promise<unknown> = importByName,
@@ -32,7 +32,7 @@ export async function findSqliteDriver(
     try {
       const module = (await load(name)) as Readonly<Record<string, SqliteDatabaseClass>>;
       const found = module[exported] as SqliteDatabaseClass;
-      // Some look for their native part only now.
+      // Some drivers load their native addon only on first use.
       new found(':memory:').close();
       return found;
     } catch (error) {
@@ -45,12 +45,12 @@ export async function findSqliteDriver(
     throw new PulseworkError('PEER_NOT_INSTALLED', `"pulsework/sqlite" needs a SQLite driver: ${REMEDY}`);
   throw new PulseworkError(
     'PEER_NOT_LOADABLE',
-    `${JSON.stringify(first.name)} is installed but could not be loaded; install it again with its install script allowed, or take another: ${REMEDY}`,
+    `${JSON.stringify(first.name)} is installed but could not be loaded; install it again with its install script allowed, or use another driver: ${REMEDY}`,
     { cause: first.cause },
   );
 }
 
-/** By a name that compilers and bundlers do not follow: none of the packages needs to be there. */
+/** A variable specifier keeps compilers and bundlers from resolving these optional packages. */
 function importByName(name: string): Promise<unknown> {
   return import(name);
 }
@@ -58,7 +58,7 @@ function importByName(name: string): Promise<unknown> {
 function isMissing(name: string, cause: Error): boolean {
   const { code } = cause as { readonly code?: unknown };
   if (code === 'ERR_UNKNOWN_BUILTIN_MODULE') return true;
-  // Its own files are found by path: only when the package itself is missing does the message name it alone.
+  // The message has the bare package name only if the package is missing. A missing file has a path.
   const isNotFound = code === 'ERR_MODULE_NOT_FOUND' || code === 'MODULE_NOT_FOUND';
   return isNotFound && new RegExp(`Cannot find (package|module) '${name}'`).test(cause.message);
 }

@@ -1,5 +1,4 @@
-// The topics of a broker as the store of its file has them in memory: numbers of rows, cursors, and nothing of entries. And
-// how all of it is read when the file is opened.
+// The broker store's in-memory index of topics, row ids and cursors, and the code that loads the file on open.
 import type { StoredBroker, StoredEntry, StoredLedger, StoredTopic } from '../../ports/broker-store.js';
 import { PulseworkError } from '../../core/errors.js';
 import type { BrokerStatements, LedgerRow } from './broker-statements.js';
@@ -11,7 +10,7 @@ export class KeptTopic {
   readonly id: number;
   readonly name: string;
   readonly cursors = new Map<string, KeptCursor>();
-  /** By rising ids. */
+  /** Sorted by id. */
   ledgers: LedgerRow[] = [];
   isTerminated = false;
   isDropped = false;
@@ -29,7 +28,7 @@ export interface KeptBroker {
   lastLedgerNumber: number;
 }
 
-/** @throws PulseworkError STORE_FORMAT_UNKNOWN where a row is not what this version, or an earlier one, writes. */
+/** @throws PulseworkError STORE_FORMAT_UNKNOWN if a row cannot be decoded */
 export function readBroker(
   name: string,
   sql: BrokerStatements,
@@ -39,7 +38,7 @@ export function readBroker(
     return { kept, stored: storedBroker(kept, sql) };
   } catch (error) {
     if (!(error instanceof RangeError || error instanceof SyntaxError)) throw error;
-    const text = `store "${name}": what it holds cannot be read (${error.message}); restore the file from a copy, or move it away to start without what it holds`;
+    const text = `store "${name}": its data cannot be read (${error.message}); restore the file from a backup, or move it away to start with an empty store`;
     throw new PulseworkError('STORE_FORMAT_UNKNOWN', text, { cause: error });
   }
 }

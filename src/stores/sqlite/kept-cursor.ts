@@ -1,9 +1,8 @@
-// What one subscription has acknowledged, as the file has it or will have it with the next commit: a place up to which all
-// is, bits for entries beyond it, and bits for single messages of batches. Rows are pages of bits, so that a thousand
-// acknowledgements in any order are a row or two.
+// A subscription's acknowledgement state, including uncommitted changes: a mark-delete position, bitmaps of later
+// entries, and bitmaps of batch indexes. A thousand acknowledgements in any order touch only one or two rows.
 import type { AcknowledgementRecord } from '../../ports/broker-store.js';
 
-/** Of entries in one page: 128 bytes. */
+/** Entries per 128-byte bitmap page. */
 const PAGE_ENTRIES = 1_024;
 
 export interface EntryPlace {
@@ -11,14 +10,14 @@ export interface EntryPlace {
   readonly entryId: number;
 }
 
-/** A row of bits. */
+/** A bitmap stored in one row. */
 export class AckedBits {
   readonly cursor: KeptCursor;
   readonly ledgerId: number;
-  /** The number of the page in its ledger or, of a batch, the entry id. */
+  /** The page number within the ledger, or the entry id of a batch. */
   readonly number: number;
   #bits: Uint8Array;
-  /** It is needed no more: the ledger was trimmed, the cursor set anew, or all of the batch acknowledged. */
+  /** Set when the ledger is trimmed, the cursor is reset, or the whole batch is acknowledged. */
   isDropped = false;
 
   constructor(cursor: KeptCursor, ledgerId: number, number: number, bits: Uint8Array) {
@@ -36,7 +35,7 @@ export class AckedBits {
     return ((this.#bits[index >>> 3] ?? 0) & (1 << (index & 7))) !== 0;
   }
 
-  /** False when it was there before. */
+  /** Returns false if the bit was already set. */
   add(index: number): boolean {
     if (this.has(index)) return false;
     const at = index >>> 3;
@@ -54,10 +53,10 @@ export class AckedBits {
   }
 }
 
-/** The row in which an acknowledgement stands, and whether it stood there before. */
+/** The row that stores an acknowledgement, and whether the acknowledgement is new. */
 export type AckedIn = {
   readonly isNew: boolean;
-  /** Of a batch of which all is acknowledged now: its own row goes. */
+  /** The row to delete because its batch is now fully acknowledged. */
   readonly done?: AckedBits | undefined;
 } & (
   | { readonly kind: 'cursor'; readonly row: KeptCursor }
@@ -104,7 +103,7 @@ export class KeptCursor {
     return { kind: 'part', row, isNew: row.add(batchIndex) };
   }
 
-  /** Starts over: all up to this place is acknowledged, nothing beyond it. */
+  /** Resets the cursor so that exactly the entries up to this position are acknowledged. */
   set({ ledgerId, entryId }: EntryPlace): void {
     this.#ledgerId = ledgerId;
     this.#entryId = entryId;
@@ -120,7 +119,7 @@ export class KeptCursor {
     this.#dropBefore(Infinity);
   }
 
-  /** From the file. */
+  /** Adds a bitmap loaded from the file. */
   keep(kind: 'page' | 'part', ledgerId: number, number: number, bits: Uint8Array): void {
     const rows = kind === 'page' ? this.#pages : this.#parts;
     rows.add(new AckedBits(this, ledgerId, number, bits));
@@ -170,13 +169,12 @@ class RowsOfLedgers {
     return row;
   }
 
-  /** It is needed no more. */
   drop(row: AckedBits): void {
     row.isDropped = true;
     this.#rows.get(row.ledgerId)?.delete(row.number);
   }
 
-  /** All of ledgers before this one. @param ledgerId Infinity: of all */
+  /** Drops the rows of all earlier ledgers. Pass Infinity to drop every row. */
   dropBefore(ledgerId: number): void {
     for (const [id, own] of this.#rows) {
       if (id >= ledgerId) continue;

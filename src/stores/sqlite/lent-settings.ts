@@ -1,24 +1,24 @@
-// Settings of a connection that is the user's: changed for a transaction of this library that needs others, then put back.
+// Temporarily changes settings on the user's connection for a Pulsework transaction.
 import { PulseworkError } from '../../core/errors.js';
 import type { SqliteConnection } from './sqlite-driver.js';
 
 /**
- * More than FULL, which does not force the end of a rollback journal to the disk. With a log (WAL) it is the same. On a Mac it takes
- * a call of its own to get behind the cache of the disk.
+ * EXTRA also syncs the removal of a rollback journal; in WAL mode it equals FULL. macOS needs `fullfsync` to flush the
+ * drive cache.
  */
 const DURABLE = { synchronous: 3, fullfsync: 1 } as const;
 
-/** With them the death of a process in the middle of a transaction damages the file, and `OFF` cannot roll back. */
+/** In these modes a crash during a transaction can corrupt the file. `OFF` also cannot roll back. */
 const UNSAFE_JOURNALS: readonly unknown[] = ['off', 'memory'];
 
 /**
- * From here on a commit is on the disk before it is answered, where the settings of the user say less.
- * @param connection in no transaction: SQLite refuses it inside, as it refuses to begin one
- * @returns puts back what was set; in no transaction either
+ * Makes commits durable if the user's settings are weaker.
+ * @param connection must have no open transaction, or SQLite rejects the change
+ * @returns a function that restores the settings, also to be called outside a transaction
  */
 export function forceToDisk(connection: SqliteConnection): () => void {
   const changed = Object.entries(DURABLE).flatMap(([name, needed]) => {
-    // What a driver does not know it cannot be without.
+    // Skip pragmas that the driver does not support.
     const was = Number(connection.pragma(name) ?? needed);
     return was >= needed ? [] : [{ name, needed, was }];
   });
@@ -28,7 +28,7 @@ export function forceToDisk(connection: SqliteConnection): () => void {
   };
 }
 
-/** `act` while SQLite waits at most `waitMs` for others: the thread stands still meanwhile. */
+/** Runs `act` with a busy timeout of at most `waitMs`, because SQLite blocks the thread while it waits. */
 export function withBusyTimeout<T>(connection: SqliteConnection, waitMs: number, act: () => T): T {
   const was = Number(connection.pragma('busy_timeout'));
   if (was <= waitMs) return act();
@@ -40,12 +40,12 @@ export function withBusyTimeout<T>(connection: SqliteConnection, waitMs: number,
   }
 }
 
-/** @throws PulseworkError STORE_NOT_DURABLE for a file that a crash would damage. A database in memory ends with its process anyway. */
+/** @throws PulseworkError STORE_NOT_DURABLE if a crash could corrupt the file. In-memory databases are exempt. */
 export function checkJournal(connection: SqliteConnection, name: string): void {
   const mode = connection.pragma('journal_mode');
   if (!UNSAFE_JOURNALS.includes(mode)) return;
   const place = connection.prepare(`SELECT file FROM pragma_database_list WHERE name = 'main'`).get();
   if (place === undefined || place['file'] === '' || place['file'] === null) return;
-  const rule = `its journal mode is ${String(mode)}, with which a crash in the middle of a transaction damages the file`;
+  const rule = `its journal mode is ${String(mode)}, so a crash during a transaction could corrupt the file`;
   throw new PulseworkError('STORE_NOT_DURABLE', `store "${name}": ${rule}; set "PRAGMA journal_mode = WAL"`);
 }

@@ -1,8 +1,7 @@
-// The statements of one connection, each prepared with its first use: preparing costs more than most of them take, and a connection
-// of the user's may need only a few.
+// Prepares statements lazily and caches them. Preparing often costs more than running, and a user's connection may need
+// only a few.
 import type { SqliteConnection, SqliteStatement } from './sqlite-driver.js';
 
-/** @returns gives the statement of a text, the same one each time. */
 export function preparedStatements(connection: SqliteConnection): (sql: string) => SqliteStatement {
   const prepared = new Map<string, SqliteStatement>();
   return (sql) => {

@@ -1,5 +1,4 @@
-// Who wants to hear of new entries in sequences. Appends of this store are told at once; those of other processes are found
-// by asking SQLite now and then whether anybody else has changed the file.
+// Watches sequences for new entries. Local appends notify immediately; other processes' appends are found by polling.
 import { sequencePath } from '../../core/metadata-rules.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { SequenceWatch } from '../../ports/metadata-store.js';
@@ -8,13 +7,13 @@ import type { SqliteValue } from './sqlite-driver.js';
 
 export interface SequenceWatchesOptions {
   readonly clock: Clock;
-  /** `Infinity` where nobody else can write. */
+  /** `Infinity` if no other process can write. */
   readonly pollIntervalMs: number;
   statements(): MetadataStatements;
   read<T>(act: () => T): Promise<T>;
 }
 
-/** What the file looked like when it was last asked. */
+/** The file's state at the last poll. */
 interface Seen {
   readonly dataVersion: SqliteValue | undefined;
   readonly lastNumber: number;
@@ -38,7 +37,7 @@ export class SequenceWatches {
 
   async add(prefix: string, onNewer: () => void): Promise<SequenceWatch> {
     const watch = { prefix, onNewer, isCalling: false };
-    // Looked at before it counts as watched: whatever comes after this is newer.
+    // Take a new baseline before the watch is confirmed, so that every later append is detected.
     if (this.#watches.size === 0) this.#seen = undefined;
     this.#watches.add(watch);
     try {
@@ -52,7 +51,7 @@ export class SequenceWatches {
     return { close: () => this.#remove(watch) };
   }
 
-  /** By this store, and it is committed. */
+  /** Called after this store commits an append. */
   appended(prefix: string): void {
     for (const watch of this.#watches) if (watch.prefix === prefix) this.#call(watch);
   }
@@ -80,7 +79,7 @@ export class SequenceWatches {
       const newer = await this.#options.read(() => this.#newer());
       for (const watch of newer) this.#call(watch);
     } catch {
-      // Nothing was seen, so the next time finds it. What is wrong with the file is told to those who use it.
+      // The next poll catches up. Regular store calls report file errors.
     }
     this.#pollLater();
   }
@@ -89,7 +88,7 @@ export class SequenceWatches {
     const before = this.#seen;
     const statements = this.#options.statements();
     if (before === undefined || statements.dataVersion() === before.dataVersion) return [];
-    // Looked at first: what is appended meanwhile is told twice rather than never.
+    // Update the baseline first, so that a concurrent append is reported twice rather than missed.
     this.#seen = this.#look();
     return [...this.#watches].filter(({ prefix }) =>
       statements.hasPathBetween(sequencePath(prefix, before.lastNumber), `${prefix}-:`),
@@ -102,7 +101,7 @@ export class SequenceWatches {
     return { dataVersion, lastNumber: statements.lastNumber() };
   }
 
-  /** Once for all that came meanwhile, and never inside the call that appends. */
+  /** Notifies asynchronously, coalescing appends into one call. */
   #call(watch: Watch): void {
     if (watch.isCalling) return;
     watch.isCalling = true;

@@ -1,24 +1,23 @@
-// The SQL of the table of attempts: one place that knows it. What each step makes of a record is said in core/attempt-records.ts.
-// Each is to be called in a transaction.
+// SQL for the attempt table. Implements the transitions in core/attempt-records.ts. Call each method in a transaction.
 import type { AttemptState } from '../../core/attempt-records.js';
 import { storedText } from '../../core/stored-text.js';
 import { attemptOfRow } from '../../ports/attempt-row.js';
 import type { AttemptRecord } from '../../ports/attempt-store.js';
 import type { SqliteConnection, SqliteStatement } from './sqlite-driver.js';
 
-/** A record as one step leaves it; the rest comes from what is known. */
+/** An update to a record. Other fields are derived from the stored row. */
 export interface AttemptPut {
   readonly state: Exclude<AttemptState, 'suspect'>;
-  /** At least so many are spent. */
+  /** Lower bound on the attempts used. */
   readonly attempts: number;
   readonly notBeforeMs: number | undefined;
 }
 
-/** Which process has the records open. */
+/** The process that has the store open. */
 export interface AttemptHolder {
   readonly host: string;
   readonly processId: number;
-  /** Of this opening and no other. */
+  /** Unique each time the store is opened. */
   readonly token: string;
 }
 
@@ -63,12 +62,12 @@ export class SqliteAttemptStatements {
     this.#delete.run(storedText(key));
   }
 
-  /** The longest untouched beyond the limit, never what runs. @returns how many */
+  /** Evicts the least recently updated records above the limit, except running ones. @returns the number evicted */
   forgetExcess(maxRecords: number): number {
     return this.#forget.run(maxRecords);
   }
 
-  /** The process that had it died: what ran is suspect, and who ran alone is convicted. */
+  /** Marks running attempts as suspect after a crash. Counts the crash against a message that ran alone. */
   processDied(): void {
     this.#connection.exec(
       `UPDATE ${TABLE} SET state = 'suspect', not_before_ms = NULL, attempts = attempts + (state = 'alone'),
@@ -76,7 +75,7 @@ export class SqliteAttemptStatements {
     );
   }
 
-  /** The process ends by will: what still runs stands as before its run. */
+  /** Closes running attempts on a clean shutdown, without counting them. */
   closeRunning(): void {
     this.#connection.exec(`UPDATE ${TABLE} SET state = 'closed', deaths = 0, not_before_ms = NULL WHERE ${RUNNING}`);
   }

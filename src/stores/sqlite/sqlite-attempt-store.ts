@@ -1,4 +1,4 @@
-// An AttemptStore in a SQLite file, for one process at a time. Steps that come in one turn share a transaction.
+// A SQLite AttemptStore for one process at a time. Calls in the same event loop turn share a transaction.
 import { PulseworkError } from '../../core/errors.js';
 import type { AttemptEnd, AttemptStart } from '../../core/attempt-records.js';
 import { SharedOpening } from '../../core/shared-opening.js';
@@ -9,10 +9,10 @@ import { SqliteAttemptStatements } from './sqlite-attempt-statements.js';
 import type { SqliteFileOptions } from './sqlite-file.js';
 import { SqliteFile } from './sqlite-file.js';
 
-/** What is too much is looked for after so many hundredths of the limit were written. */
-const LOOKS_PER_LIMIT = 100;
+/** Check for excess records this many times per `maxRecords` writes. */
+const CHECKS_PER_LIMIT = 100;
 
-/** Openings of this process: its own id in the file alone may be that of a dead one, as ids come again. */
+/** Tokens held by this process. The stored PID is not enough, because PIDs are reused. */
 const heldHere = new Set<string>();
 let openings = 0;
 
@@ -22,7 +22,6 @@ export interface SqliteAttemptSettings extends SqliteFileOptions {
   readonly processes: ProcessTable;
 }
 
-/** While it is open. */
 interface Opened {
   readonly file: SqliteFile;
   readonly statements: SqliteAttemptStatements;
@@ -32,11 +31,11 @@ interface Opened {
 export class SqliteAttemptStore implements AttemptStore {
   readonly name: string;
   readonly #settings: SqliteAttemptSettings;
-  /** By each runtime that uses it. */
+  /** Counts the runtimes that have the store open. */
   readonly #opening: SharedOpening;
   #opened: Opened | undefined;
   #summary: AttemptStoreSummary = { records: 0, suspects: 0 };
-  #putSinceLook = 0;
+  #putsSinceCheck = 0;
   #forgotten = 0;
 
   constructor(settings: SqliteAttemptSettings) {
@@ -56,7 +55,7 @@ export class SqliteAttemptStore implements AttemptStore {
     );
   }
 
-  /** Behind what was asked for before. */
+  /** Uses the write queue, so that it sees all earlier calls. */
   find(key: string): Promise<AttemptRecord | undefined> {
     return this.#step((statements) => statements.find(key));
   }
@@ -74,10 +73,10 @@ export class SqliteAttemptStore implements AttemptStore {
   }
 
   close(): Promise<void> {
-    return this.#opening.close(() => this.#letGo());
+    return this.#opening.close(() => this.#release());
   }
 
-  /** Judges what a dead process left. */
+  /** Locks the store and recovers the records of a crashed process. */
   async #takeOver(): Promise<void> {
     const { processes, maxRecords } = this.#settings;
     const file = new SqliteFile(this.#settings);
@@ -103,7 +102,7 @@ export class SqliteAttemptStore implements AttemptStore {
     }
   }
 
-  async #letGo(): Promise<void> {
+  async #release(): Promise<void> {
     if (this.#opened === undefined) return;
     const { file, statements, holder } = this.#opened;
     this.#opened = undefined;
@@ -120,9 +119,9 @@ export class SqliteAttemptStore implements AttemptStore {
 
   async #put(key: string, put: AttemptPut): Promise<void> {
     const { maxRecords } = this.#settings;
-    this.#putSinceLook += 1;
-    const looks = this.#putSinceLook >= maxRecords / LOOKS_PER_LIMIT;
-    if (looks) this.#putSinceLook = 0;
+    this.#putsSinceCheck += 1;
+    const looks = this.#putsSinceCheck >= maxRecords / CHECKS_PER_LIMIT;
+    if (looks) this.#putsSinceCheck = 0;
     this.#forgotten += await this.#step((statements) => {
       statements.put(key, put);
       return looks ? statements.forgetExcess(maxRecords) : 0;
@@ -137,7 +136,7 @@ export class SqliteAttemptStore implements AttemptStore {
   #checkOpen(): Opened {
     const problem = this.#opening.problem();
     if (problem !== undefined) throw problem;
-    if (this.#opened === undefined) throw new Error('an open store has its file');
+    if (this.#opened === undefined) throw new Error('internal error: the attempt store is open but has no file');
     return this.#opened;
   }
 
@@ -151,7 +150,7 @@ export class SqliteAttemptStore implements AttemptStore {
       throw this.#locked(`process ${processId} on host ${host} had it open; if it is gone, set takeOverFromOtherHosts`);
     }
     if (processId === processes.processId) {
-      if (heldHere.has(token)) throw this.#locked('this process has it open already; share that store');
+      if (heldHere.has(token)) throw this.#locked('already open in this process; reuse the existing store instance');
       return;
     }
     if (processes.isAlive(processId)) throw this.#locked(`process ${processId} has it open; close it there first`);

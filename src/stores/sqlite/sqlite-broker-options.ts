@@ -1,4 +1,4 @@
-// The options of a durable broker's store in SQLite, checked and completed.
+// Options, defaults and validation for the durable broker's SQLite store.
 import { join } from 'node:path';
 import { OptionChecker } from '../../core/options.js';
 import { CLOCK_METHODS } from '../../ports/clock.js';
@@ -9,26 +9,25 @@ import { DEFAULT_BUSY_TIMEOUT_MS } from './sqlite-options.js';
 
 export interface SqliteStoreOptions {
   /**
-   * The folder of the broker, for this process alone, on a disk of this machine: SQLite's locks do not work on network drives. It
-   * is made where it does not exist, but not what is above it.
+   * The broker's data directory, used by one process only. It must be on a local disk, because SQLite locks do not work
+   * on network drives. It is created if missing, but its parent must exist.
    */
   readonly dir: string;
   /**
-   * The class of a driver: `Database` of `better-sqlite3` or `libsql`, `DatabaseSync` of `node:sqlite`.
+   * The driver class: `Database` from `better-sqlite3` or `libsql`, or `DatabaseSync` from `node:sqlite`.
    * @default the first of these that is installed and works
    */
   readonly driver?: SqliteDatabaseClass | undefined;
-  /** How long opening waits for another process that has the folder, before it fails with STORE_LOCKED. @default 5 s */
+  /** How long to wait for another process to release the directory before failing with STORE_LOCKED. @default 5 s */
   readonly busyTimeoutMs?: number | undefined;
-  /** @default the clock of the system */
+  /** @default the system clock */
   readonly clock?: Clock | undefined;
 }
 
-/** In the folder, with SQLite's own files beside it. */
 const FILE_NAME = 'broker.db';
 const KNOWN = ['dir', 'driver', 'busyTimeoutMs', 'clock'];
 
-/** @throws ConfigurationError naming every problem. */
+/** @throws ConfigurationError listing every problem */
 export function resolveSqliteStoreOptions(options: SqliteStoreOptions, systemClock: Clock): SqliteBrokerStoreSettings {
   const check = new OptionChecker('sqliteStore');
   const hint = typeof options === 'string' ? `{ dir: ${JSON.stringify(options)} }` : '{ dir }';
@@ -36,7 +35,7 @@ export function resolveSqliteStoreOptions(options: SqliteStoreOptions, systemClo
     check.unknownOptions(options, KNOWN);
     check.required(options, { dir: 'a folder' });
     check.nonEmptyString('dir', options.dir);
-    check.function('driver', options.driver, 'Database of better-sqlite3');
+    check.function('driver', options.driver, 'Database from better-sqlite3');
     check.durationMs('busyTimeoutMs', options.busyTimeoutMs);
     check.methods('clock', options.clock, CLOCK_METHODS, 'e.g. a FakeClock');
   }

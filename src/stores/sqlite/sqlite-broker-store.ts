@@ -1,5 +1,5 @@
-// The topics of an embedded broker in one SQLite file. What comes while a commit runs, or in one turn, shares the next commit
-// and so one fsync: entries of a ledger are one row then, acknowledgements some bits. Receipts come behind it.
+// Stores an embedded broker's topics in one SQLite file. Writes made in the same turn, or during a commit, share the
+// next commit and its fsync. Entries are stored in blocks and acknowledgements in bitmaps. Receipts follow the commit.
 import { mkdir, open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { PulseworkError, TransportError, isClosed } from '../../core/errors.js';
@@ -25,7 +25,7 @@ import type { SqliteFileOptions } from './sqlite-file.js';
 import { SqliteMetadataStore } from './sqlite-metadata-store.js';
 
 export interface SqliteBrokerStoreSettings extends SqliteFileOptions {
-  /** Made where it does not exist. */
+  /** Created if missing. */
   readonly dir: string;
 }
 
@@ -35,18 +35,18 @@ export class SqliteBrokerStore implements DurableBrokerStore {
   readonly #dir: string;
   readonly #file: SqliteFile;
   #sql: BrokerStatements | undefined;
-  /** A broker has it. */
+  /** Whether a broker has opened this store. */
   #isTaken = false;
   #kept: KeptBroker = { topics: new Map(), lastTopic: 0, lastCursor: 0, lastLedgerNumber: 0 };
   #unwritten = new Unwritten();
-  /** Of the commit that runs. */
+  /** The changes in the current commit. */
   #writing: Unwritten | undefined;
-  /** Those whose commit has not begun. */
+  /** Groups waiting to be committed. */
   readonly #groups: CommitGroup[] = [];
   #committing: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
 
-  /** Settings that were checked. */
+  /** Expects validated settings. */
   constructor(settings: SqliteBrokerStoreSettings) {
     this.name = settings.name;
     this.#dir = settings.dir;
@@ -58,7 +58,7 @@ export class SqliteBrokerStore implements DurableBrokerStore {
   }
 
   async open(): Promise<StoredBroker> {
-    // Two brokers would each believe of the file what only they have written.
+    // Two brokers on one store would not see each other's writes.
     if (this.#isTaken) throw taken(this.name);
     this.#isTaken = true;
     try {
@@ -80,9 +80,9 @@ export class SqliteBrokerStore implements DurableBrokerStore {
   }
 
   append({ topic: name, ledgerId, entryId }: EntryAddress, entry: StoredEntry, highest: number | undefined): Stored {
-    const group = this.#joined();
+    const group = this.#currentGroup();
     const topic = this.#kept.topics.get(name);
-    // Only before `open` and after `close`, and then the commit fails.
+    // Happens only before `open` or after `close`, when the commit fails anyway.
     if (topic === undefined) return group.receipt;
     group.append(topic, this.#ledger(topic, ledgerId), entryId, entry);
     if (highest !== undefined) group.sequence(topic, entry.producerName, highest);
@@ -96,17 +96,17 @@ export class SqliteBrokerStore implements DurableBrokerStore {
     if (acked.done !== undefined) this.#unwritten.parts.add(acked.done);
     if (!acked.isNew && !this.#unwritten.has(acked) && this.#writing?.has(acked) !== true) return undefined;
     this.#unwritten.add(acked);
-    return this.#joined().receipt;
+    return this.#currentGroup().receipt;
   }
 
   changed(change: BrokerChange): void {
     applyChange(change, this.#kept, this.#unwritten);
-    this.#joined();
+    this.#currentGroup();
   }
 
   written(): Stored {
     const isIdle = this.#unwritten.isEmpty && this.#committing === undefined;
-    return isIdle ? undefined : this.#joined().receipt;
+    return isIdle ? undefined : this.#currentGroup().receipt;
   }
 
   close(): Promise<void> {
@@ -114,7 +114,7 @@ export class SqliteBrokerStore implements DurableBrokerStore {
     return this.#closing;
   }
 
-  /** The newest, or one that the broker has just begun. */
+  /** Returns the latest ledger's row, creating it if the broker has started a new ledger. */
   #ledger(topic: KeptTopic, id: number): LedgerRow {
     const newest = topic.ledgers.at(-1);
     if (newest?.id === id) return newest;
@@ -127,8 +127,8 @@ export class SqliteBrokerStore implements DurableBrokerStore {
     return begun;
   }
 
-  /** The group whose commit comes next. */
-  #joined(): CommitGroup {
+  /** Returns the group for new writes and schedules its commit. */
+  #currentGroup(): CommitGroup {
     const last = this.#groups.at(-1);
     if (last?.isFull === false) return last;
     const group = new CommitGroup();
@@ -152,10 +152,10 @@ export class SqliteBrokerStore implements DurableBrokerStore {
       this.#writing = undefined;
       group?.stored();
     } catch (error) {
-      this.#takeBack();
-      // Where the file cannot be used it was not asked for.
+      this.#requeueChanges();
+      // If the file is unusable, the callback never ran and the group is still queued.
       group ??= this.#groups.shift();
-      // What was published after an entry that is not there must not be there either: it would hide that one from deduplication.
+      // Fail later groups too. Their sequence ids would make deduplication drop a retry of the failed entry.
       const later = this.#groups.splice(0);
       for (const failed of [group, ...later]) failed?.failed(failedWrite(error));
     }
@@ -171,8 +171,8 @@ export class SqliteBrokerStore implements DurableBrokerStore {
     group.write(sql);
   }
 
-  /** Nothing of it is in the file, and of entries nothing will be. */
-  #takeBack(): void {
+  /** Requeues the changes of a failed commit. Its entries are discarded. */
+  #requeueChanges(): void {
     if (this.#writing === undefined) return;
     this.#writing.addLater(this.#unwritten);
     this.#unwritten = this.#writing;
@@ -181,41 +181,41 @@ export class SqliteBrokerStore implements DurableBrokerStore {
 
   async #close(): Promise<void> {
     await this.#committing;
-    // What a commit that failed left behind.
+    // Flush changes left by a failed commit.
     await this.written()?.catch(() => undefined);
     await this.metadata.close();
     await this.#file.close();
   }
 }
 
-/** Its parent must be there: one that is not is more often a disk that is missing than a place for a new broker. */
+/** Does not create the parent, because a missing parent usually means an unmounted volume. */
 async function makeFolder(dir: string, name: string): Promise<void> {
   try {
     await mkdir(dir, { mode: 0o700 });
-    await forceFolder(dirname(dir));
+    await syncDirectory(dirname(dir));
   } catch (error) {
     if ((error as { readonly code?: unknown }).code !== 'EEXIST') throw sqliteError(name, 'opening', error);
   }
 }
 
-/** To the disk: that there is something new in it. What SQLite makes it forces itself. */
-async function forceFolder(path: string): Promise<void> {
+/** Syncs a directory so that its new entry is durable. SQLite syncs its own files. */
+async function syncDirectory(path: string): Promise<void> {
   try {
     const folder = await open(path);
     await folder.sync();
     await folder.close();
   } catch {
-    // Where folders cannot be opened, as on Windows, the file system does it by itself.
+    // Some platforms, such as Windows, cannot open directories and sync them automatically.
   }
 }
 
-/** What was to be stored may be tried again, but not once the store is closed. */
+/** A failed write is retriable unless the store is closed. */
 function failedWrite(error: unknown): TransportError {
   const cause = error instanceof PulseworkError ? error : sqliteError('broker', 'writing', error);
   return new TransportError(cause.code, cause.message, { retriable: !isClosed(cause), cause });
 }
 
 function taken(name: string): PulseworkError {
-  const rule = `another broker of this process has it; give both transports one \`new EmbeddedBroker({ clock, store })\``;
+  const rule = `already in use by another embedded broker in this process; have both transports share one \`new EmbeddedBroker({ clock, store })\``;
   return new PulseworkError('STORE_LOCKED', `store "${name}": ${rule}`);
 }

@@ -1,12 +1,11 @@
-// What is used of a SQLite driver, and nothing more, with the adapters to the two faces that drivers have: that of
-// `better-sqlite3`, which `libsql` has too, and that of `node:sqlite`. All calls are synchronous, as SQLite is.
+// The synchronous SQLite API that Pulsework uses, with adapters for `better-sqlite3` (also `libsql`) and `node:sqlite`.
 
 export type SqliteValue = string | number | Uint8Array | null;
 export type SqliteRow = Readonly<Record<string, SqliteValue>>;
 
-/** Parameters are positional. A text holds no NUL: drivers differ about what comes behind one. */
+/** Parameters are positional. Strings must not contain NUL, which drivers handle differently. */
 export interface SqliteStatement {
-  /** Of a statement that gives no rows. @returns how many rows it changed */
+  /** Runs a statement that returns no rows. @returns the number of rows changed */
   run(...parameters: readonly SqliteValue[]): number;
   /** The first row. */
   get(...parameters: readonly SqliteValue[]): SqliteRow | undefined;
@@ -14,23 +13,23 @@ export interface SqliteStatement {
 }
 
 export interface SqliteConnection {
-  /** Statements without parameters and results; transactions are begun and ended by it. */
+  /** Runs statements without parameters or results, including BEGIN and COMMIT. */
   exec(sql: string): void;
   prepare(sql: string): SqliteStatement;
-  /** Asks, or sets. @returns the first column of the answer, undefined where there is none */
+  /** Reads or sets a pragma. @returns the first column of the result, if any */
   pragma(source: string): SqliteValue | undefined;
-  /** What a driver still holds of its statements may keep the file open until it is collected. */
+  /** Some drivers keep the file open until its prepared statements are garbage collected. */
   close(): void;
 }
 
-/** An open database of `better-sqlite3`, `libsql`, `node:sqlite` or of a driver with the face of one of them. */
+/** An open database from `better-sqlite3`, `libsql`, `node:sqlite` or a compatible driver. */
 export interface SqliteDatabase {
   exec(sql: string): unknown;
   prepare(sql: string): unknown;
   close(): unknown;
 }
 
-/** What such a driver exports: `Database` or, of `node:sqlite`, `DatabaseSync`. */
+/** A driver's database class: `Database`, or `DatabaseSync` from `node:sqlite`. */
 export type SqliteDatabaseClass = new (path: string) => SqliteDatabase;
 
 interface BetterSqlite3Statement {
@@ -62,7 +61,7 @@ function betterSqlite3Connection(database: WithPragma): SqliteConnection {
     exec: (sql) => void database.exec(sql),
     prepare: (sql) => {
       const statement = database.prepare(sql) as BetterSqlite3Statement;
-      // As one list: libsql takes a lone value for named parameters.
+      // Pass an array, because libsql treats a single value as named parameters.
       return {
         run: (...parameters) => statement.run(parameters).changes,
         get: (...parameters) => optionalRow(statement.get(parameters)),
@@ -95,7 +94,7 @@ function optionalRow(given: object | undefined): SqliteRow | undefined {
   return given === undefined ? undefined : row(given);
 }
 
-/** libsql gives some bytes as an ArrayBuffer. */
+/** libsql returns some blobs as an ArrayBuffer. */
 function row(given: object): SqliteRow {
   const columns = given as Record<string, SqliteValue | ArrayBuffer>;
   for (const [name, value] of Object.entries(columns))

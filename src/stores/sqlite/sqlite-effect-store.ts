@@ -1,5 +1,5 @@
-// An EffectStore in a SQLite database. A connection has one transaction at a time, and SQLite one writer: runs of handlers take
-// turns. The record is the one of the idempotency store, written in the handler's transaction.
+// A SQLite EffectStore. Writes an idempotency record in the handler's transaction. Handlers run one at a time, because
+// SQLite allows one writer and one transaction per connection.
 import { PulseworkError } from '../../core/errors.js';
 import type { RecordedOutcome } from '../../core/recorded-outcome.js';
 import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../ports/effect-store.js';
@@ -13,13 +13,13 @@ import { SqliteFile } from './sqlite-file.js';
 import { SqliteIdempotencyStatements } from './sqlite-idempotency-statements.js';
 import { Turns } from './turns.js';
 
-/** Of every transaction: the row is there for others only once it is recorded, so nobody ever asks whose it is. */
+/** A constant owner is enough, because other transactions see the row only after its outcome is recorded. */
 const OWNER = 'effects';
-/** What a thread waits inside SQLite for another process: as long as a usual transaction takes. After it others have a turn. */
+/** How long SQLite may block the thread on a lock: about one transaction. Longer waits yield to the event loop. */
 const BLOCKING_WAIT_MS = 20;
-/** Between two tries to write while another process does. */
+/** Retry delay while another process holds the write lock. */
 const RETRY_MS = 10;
-/** After so many outcomes this store removes what is over: more at once than came since. */
+/** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */
 const REMOVE_AFTER = 100;
 
 export interface SqliteEffectSettings extends SqliteFileOptions {
@@ -55,7 +55,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
     if (ended === undefined) return busy;
     let restore: () => void;
     try {
-      restore = await this.#whenFree(untilMs, () => this.#beginNow());
+      restore = await this.#retryWhileBusy(untilMs, () => this.#beginNow());
     } catch (error) {
       ended();
       if (isBusy(error)) return busy;
@@ -88,10 +88,11 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
       commit: async (outcome) => {
         try {
           this.#record(key, outcome, ttlMs);
-          // Whoever reads may be in the way where there is no log; the transaction is open all the same.
-          await this.#whenFree(clock.now() + busyTimeoutMs, () => {
-            // Who asked has given up meanwhile: what is open on the connection now is somebody else's.
-            if (!isOpen) throw this.#rolledBack('it was rolled back while its commit waited for others');
+          // Without WAL, readers can block the commit. The transaction stays open, so retry.
+          await this.#retryWhileBusy(clock.now() + busyTimeoutMs, () => {
+            // If the caller rolled back during the wait, any open transaction belongs to another handler.
+            if (!isOpen)
+              throw this.#rolledBack('the transaction was rolled back while its commit was waiting for a lock');
             this.#file.checkInPlace();
             this.#connection.exec('COMMIT');
           });
@@ -101,14 +102,14 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
         end();
       },
       rollback: async () => {
-        // SQLite may have done it by itself, or the handler.
+        // SQLite or the handler may have rolled back already.
         if (isOpen) quietly(() => this.#connection.exec('ROLLBACK'));
         end();
       },
     };
   }
 
-  /** What the disk has of it when it gave an error shows when it is read again. */
+  /** After a disk error, only a later read can tell whether the commit succeeded. */
   #notCommitted(error: unknown): PulseworkError {
     const known = sqliteError(this.name, 'committing', error);
     return isDiskFault(error) ? new PulseworkError('STORE_COMMIT_UNKNOWN', known.message, { cause: error }) : known;
@@ -117,7 +118,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
   #record(key: string, outcome: RecordedOutcome, ttlMs: number): void {
     if (!this.#statements.record(key, OWNER, outcome, ttlMs))
       throw this.#rolledBack(
-        'the handler has rolled back the transaction of its effects itself; throw, or return another outcome, instead',
+        'the handler must not roll back its effects transaction; throw an error or return a failure outcome instead',
       );
     this.#committed += 1;
     if (this.#committed % REMOVE_AFTER === 0) this.#statements.remove();
@@ -127,7 +128,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
     return new PulseworkError('STORE_FAILED', `store "${this.name}": ${rule}`);
   }
 
-  /** @returns puts the settings back that it needed */
+  /** @returns a function that restores the connection's settings */
   #beginNow(): () => void {
     this.#file.checkInPlace();
     const connection = this.#connection;
@@ -141,7 +142,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
     }
   }
 
-  async #whenFree<T>(untilMs: number, act: () => T): Promise<T> {
+  async #retryWhileBusy<T>(untilMs: number, act: () => T): Promise<T> {
     const { clock } = this.#settings;
     for (;;) {
       try {
@@ -155,6 +156,6 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
 
   get #statements(): SqliteIdempotencyStatements {
     if (this.#opened !== undefined) return this.#opened;
-    throw new PulseworkError('ILLEGAL_STATE', `store "${this.name}" is not open yet; open() it first`);
+    throw new PulseworkError('ILLEGAL_STATE', `store "${this.name}" is not open yet; call open() first`);
   }
 }

@@ -1,10 +1,10 @@
-// From what SQLite and the file system say to the codes of this library. Each driver tells SQLite's result code in its own
-// way: as a name, as a number, or inside the message.
+// Maps SQLite and file system errors to Pulsework codes. Drivers report the result code as a name, as a number, or in
+// the message.
 import type { ErrorCode } from '../../core/errors.js';
 import { PulseworkError, toError } from '../../core/errors.js';
 import { FILE_SYSTEM_CODES, FILE_SYSTEM_REMEDIES } from '../../core/file-system-codes.js';
 
-/** SQLite's primary result codes that mean something here; extended ones have these in their lowest byte. */
+/** The relevant primary result codes. An extended code has its primary code in the low byte. */
 const NAMES: Readonly<Record<number, string>> = {
   3: 'PERM',
   5: 'BUSY',
@@ -33,11 +33,11 @@ const CODES: Readonly<Record<string, ErrorCode>> = {
 const REMEDIES: Readonly<Partial<Record<ErrorCode, string>>> = {
   ...FILE_SYSTEM_REMEDIES,
   STORE_LOCKED:
-    'another process has it for itself, or writes to it without end, or a transaction of yours is open on it; end that first',
-  STORE_FORMAT_UNKNOWN: 'use another path, or move the file away to start without what it holds',
+    'the database is locked by another process or by an open transaction; stop that process or finish the transaction',
+  STORE_FORMAT_UNKNOWN: 'use another path, or move the file away to start with an empty store',
 };
 
-/** The error of the library for what `doing` met. @param name of the store, e.g. `sqlite /var/lib/broker.db` */
+/** Converts an error from the operation `doing`. @param name the store name, for example `sqlite /var/lib/broker.db` */
 export function sqliteError(name: string, doing: string, cause: unknown): PulseworkError {
   if (cause instanceof PulseworkError) return cause;
   const code = CODES[resultName(cause) ?? ''] ?? 'STORE_FAILED';
@@ -46,17 +46,17 @@ export function sqliteError(name: string, doing: string, cause: unknown): Pulsew
   return new PulseworkError(code, remedy === undefined ? message : `${message}; ${remedy}`, { cause });
 }
 
-/** Somebody else writes, has it for himself, or has a transaction open on the same connection, at this moment. */
+/** Whether the database is locked, or the connection already has an open transaction. */
 export function isBusy(error: unknown): boolean {
   return CODES[resultName(error) ?? ''] === 'STORE_LOCKED';
 }
 
-/** The disk gave an error: what was written last may be there or not, and what the page cache says is not to be trusted. */
+/** After an I/O error the last write may be lost, and the page cache cannot be trusted. */
 export function isDiskFault(error: unknown): boolean {
   return resultName(error) === 'IOERR';
 }
 
-/** `BUSY` for SQLITE_BUSY and all that extend it; the error code of the file system where it came from there. */
+/** Returns the primary result name, such as `BUSY`, or the file system's error code. */
 function resultName(error: unknown): string | undefined {
   const { code, rawCode, errcode, message } = toError(error) as Error & Readonly<Record<string, unknown>>;
   if (/(?:within|inside) a transaction/.test(message)) return 'IN_TRANSACTION';
@@ -70,7 +70,7 @@ function isResultCode(value: unknown): value is number {
   return typeof value === 'number' && Number.isInteger(value);
 }
 
-/** What fails here leaves nothing undone: SQLite has rolled back by itself, or the process that ends lets go of the lock. */
+/** Ignores cleanup errors: SQLite has already rolled back, or process exit will release the lock. */
 export function quietly(act: () => void): void {
   try {
     act();

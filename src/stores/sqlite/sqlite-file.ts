@@ -1,5 +1,5 @@
-// One SQLite file: opened so that what is committed is on the disk, locked where asked for, and written in groups. Writes that
-// come in one turn share a transaction and so one fsync; each resolves only behind it.
+// A SQLite file with durable commits and optional exclusive locking. Writes in the same event loop turn share one
+// transaction and fsync, and resolve after it.
 import { access, constants, open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { PulseworkError } from '../../core/errors.js';
@@ -13,39 +13,36 @@ import { isBusy, isDiskFault, quietly, sqliteError } from './sqlite-errors.js';
 import type { SqliteFormat } from './sqlite-format.js';
 import { fileFormat } from './sqlite-format.js';
 
-/** What a thread waits inside SQLite for another process: as long as a usual transaction takes. After it others have a turn. */
+/** How long SQLite may block the thread on a lock: about one transaction. Longer waits yield to the event loop. */
 const BLOCKING_WAIT_MS = 20;
-/** Between two tries to get at a file that is busy. */
+/** Retry delay while the file is locked. */
 const RETRY_MS = 10;
-/** Of one transaction: so that a burst of writes does not hold up everything else in this process. */
+/** Maximum writes per transaction, so that a burst does not block the event loop. */
 const MAX_GROUP = 500;
-/** To which the log is cut back after a large transaction. */
+/** The WAL is truncated to this size after a large transaction. */
 const MAX_LOG_BYTES = 16 * 1024 * 1024;
 
 export interface SqliteFileOptions {
-  /** For errors. */
+  /** Names the store in errors. */
   readonly name: string;
   readonly place: { readonly path: string; readonly driver?: SqliteDatabaseClass | undefined } | SqliteDatabase;
   readonly exclusive: boolean;
-  /** Whether a new file is made so that what it is free of can be given back to the disk. @default false */
+  /** Enables incremental vacuum in a new file. @default false */
   readonly shrinks?: boolean | undefined;
   readonly busyTimeoutMs: number;
   readonly clock: Clock;
-  /** @default a file of this library alone, of this version */
+  /** @default the current format for a dedicated Pulsework file */
   readonly format?: SqliteFormat | undefined;
-  /** The database is also for others, who have set it up: its settings stay as they are. @default false */
+  /** Leaves the settings of a shared database unchanged. @default false */
   readonly keepsSettings?: boolean | undefined;
-  /**
-   * Writes are forced to the disk also where the settings of the user say less, and a file that a crash would damage is refused.
-   * @default false
-   */
+  /** Syncs writes even if the user's settings are weaker, and rejects unsafe journal modes. @default false */
   readonly forcesToDisk?: boolean | undefined;
-  /** What a confirmed write survives: `process` is quicker. @default 'machine' */
+  /** The kind of crash that a confirmed write survives. `process` is faster. @default 'machine' */
   readonly survives?: 'machine' | 'process' | undefined;
 }
 
 interface Write {
-  /** In the transaction of its group. @returns what to call once that is on the disk */
+  /** Runs in the group's transaction. @returns a callback to invoke after the commit */
   run(): () => void;
   readonly reject: (error: unknown) => void;
 }
@@ -56,7 +53,7 @@ export class SqliteFile {
   #connection: SqliteConnection | undefined;
   #opening: Promise<SqliteConnection> | undefined;
   #closing: Promise<void> | undefined;
-  /** Set when the disk failed: what this connection believes of the file may be wrong. */
+  /** Set after a disk error, when the connection's view of the file may be wrong. */
   #fault: PulseworkError | undefined;
   #files: readonly FileIdentity[] = [];
   #queued: Write[] = [];
@@ -67,7 +64,7 @@ export class SqliteFile {
     this.#format = options.format ?? fileFormat();
   }
 
-  /** May be called again after it failed. @throws PulseworkError as `MetadataStore.open` */
+  /** Can be retried after a failure. @throws the same errors as `MetadataStore.open` */
   async open(): Promise<SqliteConnection> {
     if (this.#closing !== undefined) throw this.#notOpen();
     this.#opening ??= this.#open();
@@ -79,7 +76,7 @@ export class SqliteFile {
     }
   }
 
-  /** @throws PulseworkError ILLEGAL_STATE, ALREADY_CLOSED, STORE_FAILED where the file cannot be used now */
+  /** @throws PulseworkError ILLEGAL_STATE, ALREADY_CLOSED or STORE_FAILED if the file is unusable */
   checkOpen(): void {
     if (this.#fault !== undefined && this.#closing === undefined) throw this.#fault;
     if (this.#connection === undefined || this.#closing !== undefined) throw this.#notOpen();
@@ -90,10 +87,10 @@ export class SqliteFile {
     for (const file of this.#files) file.check();
   }
 
-  /** Sees what is committed. `act` is synchronous, changes nothing and may run more than once. */
+  /** Reads committed data. `act` must be synchronous and read-only, and may run more than once. */
   async read<T>(act: () => T): Promise<T> {
     try {
-      return await this.#whenFree(() => {
+      return await this.#retryWhileBusy(() => {
         this.checkOpen();
         return act();
       });
@@ -103,8 +100,8 @@ export class SqliteFile {
   }
 
   /**
-   * Runs `act` in a transaction with others and resolves when that is on the disk. In the order of the calls. `act` is synchronous
-   * and may run more than once; a PulseworkError that it throws rejects its own call alone, so it must have changed nothing by then.
+   * Runs `act` in a shared transaction, in call order, and resolves after the commit. `act` must be synchronous and may
+   * run more than once. A PulseworkError rejects only this call, so `act` must throw it before making changes.
    */
   write<T>(act: () => T): Promise<T> {
     return new Promise((resolve, reject) => {
@@ -118,7 +115,7 @@ export class SqliteFile {
     });
   }
 
-  /** Waits for what was written before it. */
+  /** Waits for pending writes. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -130,7 +127,7 @@ export class SqliteFile {
     if (!isGiven) await makeFile(place.path);
     const connection = sqliteConnection(isGiven ? place : await openDatabase(place.path, place.driver));
     try {
-      await this.#whenFree(() => this.#prepare(connection));
+      await this.#retryWhileBusy(() => this.#prepare(connection));
     } catch (error) {
       if (this.#options.keepsSettings !== true) quietly(() => unlock(connection));
       if (!isGiven) connection.close();
@@ -146,25 +143,25 @@ export class SqliteFile {
     else this.#setUp(connection);
     if (forcesToDisk === true) checkJournal(connection, name);
     inTransaction(connection, () => this.#format.migrate(connection, name));
-    // The owner of a lent database may change its journal mode, which removes the log.
+    // The user may change the journal mode of their own database, which removes the WAL file.
     this.#files = filesOf(connection, !('exec' in this.#options.place));
   }
 
   #setUp(connection: SqliteConnection): void {
     const { name, exclusive, shrinks, survives } = this.#options;
     connection.pragma(`busy_timeout = ${BLOCKING_WAIT_MS}`);
-    // SQLite's own lock on the file: it goes with the process, however that ends.
+    // The OS releases this lock however the process exits.
     if (exclusive) connection.pragma('locking_mode = EXCLUSIVE');
     this.#format.check(connection, name);
-    // Void in a file that has tables already.
+    // Has no effect if the file already has tables.
     if (shrinks === true) connection.pragma('auto_vacuum = INCREMENTAL');
     const mode = connection.pragma('journal_mode = WAL');
     if (mode !== 'wal')
       throw new PulseworkError(
         'STORE_FAILED',
-        `store "${name}": its journal mode is ${String(mode)}, WAL cannot be had here`,
+        `store "${name}": its journal mode is ${String(mode)} and WAL could not be enabled; use a file on a local disk`,
       );
-    // The log is forced to the disk at each commit; on a Mac that takes a call of its own.
+    // FULL syncs the WAL on every commit. macOS also needs `fullfsync`.
     connection.pragma(survives === 'process' ? 'synchronous = NORMAL' : 'synchronous = FULL');
     connection.pragma('fullfsync = ON');
     connection.pragma(`journal_size_limit = ${MAX_LOG_BYTES}`);
@@ -172,11 +169,11 @@ export class SqliteFile {
 
   async #writeAll(): Promise<void> {
     do {
-      // What else is asked for in this turn joins the group, also by those whose writes were in the one before.
+      // Let other writes from this turn join the group, including those triggered by the previous group.
       await this.#nextTurn();
       const group = this.#queued.splice(0, MAX_GROUP);
       try {
-        const settled = await this.#whenFree(() => this.#writeGroup(group));
+        const settled = await this.#retryWhileBusy(() => this.#writeGroup(group));
         for (const settle of settled) settle();
       } catch (error) {
         const failed = this.#failed('writing', error);
@@ -211,8 +208,8 @@ export class SqliteFile {
     }
   }
 
-  /** Tries again while another process has the file, without holding up this one. */
-  async #whenFree<T>(act: () => T): Promise<T> {
+  /** Retries asynchronously while the file is locked. */
+  async #retryWhileBusy<T>(act: () => T): Promise<T> {
     const { clock, busyTimeoutMs } = this.#options;
     const untilMs = clock.now() + busyTimeoutMs;
     for (;;) {
@@ -245,18 +242,18 @@ export class SqliteFile {
   #notOpen(): PulseworkError {
     const { name } = this.#options;
     return this.#closing === undefined
-      ? new PulseworkError('ILLEGAL_STATE', `store "${name}" is not open yet; open() it first`)
-      : new PulseworkError('ALREADY_CLOSED', `store "${name}" was closed before the call`);
+      ? new PulseworkError('ILLEGAL_STATE', `store "${name}" is not open yet; call open() first`)
+      : new PulseworkError('ALREADY_CLOSED', `store "${name}" is closed`);
   }
 }
 
 export type SqliteFileUse = Pick<SqliteFile, 'open' | 'checkOpen' | 'read' | 'write' | 'close'>;
 
-/** A file that somebody else opens and closes: once the use of it is closed, that alone is over. */
+/** Borrows a file from its owner. Closing the returned view leaves the file open. */
 export function sharedFile(file: SqliteFile, name: string): SqliteFileUse {
   let isClosed = false;
   const checkOpen = (): void => {
-    if (isClosed) throw new PulseworkError('ALREADY_CLOSED', `store "${name}" was closed before the call`);
+    if (isClosed) throw new PulseworkError('ALREADY_CLOSED', `store "${name}" is closed`);
     file.checkOpen();
   };
   return {
@@ -278,7 +275,7 @@ function filesOf(connection: SqliteConnection, withLog: boolean): readonly FileI
   return (withLog ? [path, `${path}-wal`] : [path]).map((file) => new FileIdentity(file));
 }
 
-/** All or nothing of it. A commit that fails is taken back. */
+/** Rolls back if `act` or the commit fails. */
 function inTransaction<T>(connection: SqliteConnection, act: () => T): T {
   connection.exec('BEGIN IMMEDIATE');
   try {
@@ -292,8 +289,8 @@ function inTransaction<T>(connection: SqliteConnection, act: () => T): T {
 }
 
 /**
- * Puts what is in the log into the file, unless another process needs it there, and gives the lock up by hand: libsql keeps a
- * closed file open, and locked, until the statements made on it are collected.
+ * Checkpoints the WAL unless another process needs it, then unlocks explicitly. libsql keeps a closed file locked until
+ * its prepared statements are garbage collected.
  */
 function release(connection: SqliteConnection): void {
   quietly(() => {
@@ -308,13 +305,13 @@ function unlock(connection: SqliteConnection): void {
   connection.prepare('SELECT 1 FROM sqlite_schema LIMIT 1').get();
 }
 
-/** Made here for two reasons: errors of the file system have names, and what is in it is not for the world. */
+/** Creates the file before SQLite does, to get specific error codes and owner-only permissions. */
 async function makeFile(path: string): Promise<void> {
   await access(dirname(path), constants.W_OK);
   try {
     await (await open(path, 'wx', 0o600)).close();
   } catch (error) {
-    // It is not opened here when it is there: closing it would give up the locks that this process has on it.
+    // Never open an existing file here: closing it would release this process's POSIX locks on it.
     if ((error as { readonly code?: unknown }).code !== 'EEXIST') throw error;
     await access(path, constants.W_OK);
   }

@@ -1,13 +1,13 @@
-// What a file of this library looks like inside, from version to version: how it is recognised, made and brought up to date.
+// Detects, creates and migrates dedicated Pulsework SQLite files.
 import { PulseworkError } from '../../core/errors.js';
 import type { SqliteConnection } from './sqlite-driver.js';
 
-/** "Puls", in SQLite's field for the kind of a file. */
+/** "Puls" in ASCII. */
 const APPLICATION_ID = 0x50756c73;
 
 /**
- * The n-th brings a file from version n to n + 1; the first makes an empty one. What was released is never changed: a
- * new version is added at the end.
+ * Migration n upgrades version n to n + 1; version 0 is an empty file. Never edit a released migration; append a new
+ * one.
  */
 export const MIGRATIONS: readonly string[] = [
   `CREATE TABLE metadata_entry (
@@ -59,15 +59,18 @@ export const MIGRATIONS: readonly string[] = [
    ) WITHOUT ROWID;`,
 ];
 
-/** How what this library has in a database is recognised, made and brought up to date. */
+/** Detects, creates and migrates Pulsework's tables in a database. */
 export interface SqliteFormat {
-  /** Looks before anything is written. @throws PulseworkError STORE_FORMAT_UNKNOWN */
+  /** Checks the format without writing. @throws PulseworkError STORE_FORMAT_UNKNOWN */
   check(connection: SqliteConnection, name: string): void;
-  /** Makes it the newest, all or nothing. Inside a transaction, so that of several processes one does it. @throws as `check` */
+  /**
+   * Migrates to the latest version. Call it in a transaction, so that it is atomic and only one process migrates.
+   * @throws the same errors as `check`
+   */
   migrate(connection: SqliteConnection, name: string): void;
 }
 
-/** A file of this library alone. */
+/** The format of a dedicated Pulsework file. */
 export function fileFormat(migrations: readonly string[] = MIGRATIONS): SqliteFormat {
   return {
     check: (connection, name) => checkFormat(connection, name, migrations),
@@ -75,22 +78,21 @@ export function fileFormat(migrations: readonly string[] = MIGRATIONS): SqliteFo
   };
 }
 
-/**
- * Looks before anything is written: a file of somebody else stays as it is.
- * @throws PulseworkError STORE_FORMAT_UNKNOWN
- */
+/** Rejects another application's file before any write. @throws PulseworkError STORE_FORMAT_UNKNOWN */
 function checkFormat(connection: SqliteConnection, name: string, migrations: readonly string[]): void {
   const { applicationId, version } = formatOf(connection);
   if (applicationId !== APPLICATION_ID) {
     const isEmpty = connection.prepare('SELECT 1 FROM sqlite_schema LIMIT 1').get() === undefined;
     if (!isEmpty || applicationId !== 0 || version !== 0)
-      throw unknownFormat(name, 'it is a database, but not one of pulsework');
+      throw unknownFormat(name, 'the database was not created by Pulsework');
   }
   if (version > migrations.length)
-    throw unknownFormat(name, `it has version ${version}, this program reads up to version ${migrations.length}`);
+    throw unknownFormat(
+      name,
+      `it has format version ${version}, but this Pulsework release supports up to version ${migrations.length}`,
+    );
 }
 
-/** Makes it the newest, all or nothing. Inside a transaction, so that of several processes one does it. */
 function migrate(connection: SqliteConnection, name: string, migrations: readonly string[]): void {
   checkFormat(connection, name, migrations);
   const { version } = formatOf(connection);
@@ -108,6 +110,6 @@ function formatOf(connection: SqliteConnection): { readonly applicationId: numbe
 }
 
 function unknownFormat(name: string, rule: string): PulseworkError {
-  const remedy = 'use another path, or move the file away to start without what it holds';
+  const remedy = 'use another path, or move the file away to start with an empty store';
   return new PulseworkError('STORE_FORMAT_UNKNOWN', `store "${name}": ${rule}; ${remedy}`);
 }

@@ -1,15 +1,14 @@
-// The SQL of the table of idempotency keys: one place that knows it. Each is to be called in a transaction, which may be the
-// caller's own.
+// SQL for the idempotency table. Call each method in a transaction, which may be the user's.
 import type { RecordedOutcome } from '../../core/recorded-outcome.js';
 import { storedText } from '../../core/stored-text.js';
 import type { ClaimAnswer } from '../../ports/idempotency-store.js';
 import type { SqliteConnection, SqliteStatement } from './sqlite-driver.js';
 
-/** By the clock of the machine, in epoch milliseconds: that of a process may stand still while others go on. */
+/** Epoch milliseconds from the host clock. One process's clock may be paused while others run. */
 const NOW = `CAST(round((julianday('now') - 2440587.5) * 86400000) AS INTEGER)`;
-/** Of one statement that removes what is over: enough to keep up, and quick. */
+/** Expired rows deleted per statement: enough to keep up, but still fast. */
 const REMOVED_AT_ONCE = 500;
-/** The owner of a claim whose lease has ended may still come, if nobody else has. */
+/** Keep expired claims this long, because the owner may still finish if nobody else claimed the key. */
 const ABANDONED_AFTER_MS = 24 * 3_600_000;
 
 export class SqliteIdempotencyStatements {
@@ -20,7 +19,7 @@ export class SqliteIdempotencyStatements {
   readonly #release: SqliteStatement;
   readonly #remove: SqliteStatement;
 
-  /** @param now the present time in SQL; for tests. */
+  /** @param now SQL expression for the current time, for tests */
   constructor(connection: SqliteConnection, now = NOW) {
     const table = 'pulsework_idempotency';
     this.#look = connection.prepare(`SELECT outcome, until_ms - ${now} AS remaining_ms FROM ${table} WHERE key = ?`);
@@ -66,7 +65,7 @@ export class SqliteIdempotencyStatements {
     this.#release.run(storedText(key), storedText(owner));
   }
 
-  /** Some of what is over. */
+  /** Deletes one batch of expired rows. */
   remove(): void {
     this.#remove.run();
   }

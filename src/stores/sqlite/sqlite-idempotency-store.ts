@@ -1,15 +1,15 @@
-// An IdempotencyStore in a SQLite file, for all processes of one machine that open it.
+// A SQLite IdempotencyStore that processes on one host can share.
 import type { RecordedOutcome } from '../../core/recorded-outcome.js';
 import type { ClaimAnswer, IdempotencyStore, LeaseTimes, RecordTimes } from '../../ports/idempotency-store.js';
 import type { SqliteFileOptions } from './sqlite-file.js';
 import { SqliteFile } from './sqlite-file.js';
 import { SqliteIdempotencyStatements } from './sqlite-idempotency-statements.js';
 
-/** After so many outcomes this store removes what is over: more at once than came since. */
+/** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */
 const REMOVE_AFTER = 100;
 
 export interface SqliteIdempotencyStore extends IdempotencyStore {
-  /** Waits for what is under way, and lets go of the file. It is not used any more. */
+  /** Waits for pending calls and releases the file. The store cannot be used afterwards. */
   close(): Promise<void>;
 }
 
@@ -20,7 +20,7 @@ export class SqliteIdempotencyKeys implements SqliteIdempotencyStore {
   #opened: SqliteIdempotencyStatements | undefined;
   #recorded = 0;
 
-  /** @param now the present time in SQL; for tests. */
+  /** @param now SQL expression for the current time, for tests */
   constructor(options: SqliteFileOptions, now?: string) {
     this.name = options.name;
     this.#file = new SqliteFile(options);
@@ -53,7 +53,7 @@ export class SqliteIdempotencyKeys implements SqliteIdempotencyStore {
     return this.#file.close();
   }
 
-  /** Opens the file first where that was not done yet. */
+  /** Opens the file on first use. */
   async #write<T>(act: (statements: SqliteIdempotencyStatements) => T): Promise<T> {
     if (this.#opened === undefined) {
       const connection = await this.#file.open();

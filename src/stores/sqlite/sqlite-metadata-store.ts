@@ -1,4 +1,4 @@
-// A MetadataStore in a SQLite file: what was confirmed is on the disk, for this process and for others that open the file.
+// A SQLite MetadataStore. Confirmed writes are durable and visible to other processes.
 import {
   checkExpectedVersion,
   checkMetadataPath,
@@ -33,13 +33,13 @@ export class SqliteMetadataStore implements MetadataStore {
   readonly #watches: SequenceWatches;
   #opened: MetadataStatements | undefined;
 
-  /** Settings that were checked. @param file shared with others. @default a file of its own */
+  /** Expects validated settings. @param file a shared file; by default the store opens its own */
   constructor(settings: SqliteMetadataStoreSettings, file: SqliteFileUse = new SqliteFile(settings)) {
     this.name = settings.name;
     this.#file = file;
     this.#watches = new SequenceWatches({
       clock: settings.clock,
-      // Whoever has the file for itself hears of every append.
+      // With exclusive access every append is local, so polling is unnecessary.
       pollIntervalMs: settings.exclusive ? Infinity : settings.pollIntervalMs,
       statements: () => this.#statements,
       read: (act) => this.#file.read(act),
@@ -133,7 +133,7 @@ export class SqliteMetadataStore implements MetadataStore {
     this.#opened = undefined;
   }
 
-  /** Somebody may have put an entry under a number that was not given yet. */
+  /** Skips sequence numbers whose path was already written with `put`. */
   #freeNumber(prefix: string): number {
     for (;;) {
       const number = this.#statements.nextNumber();

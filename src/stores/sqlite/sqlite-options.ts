@@ -1,4 +1,4 @@
-// The options of a metadata store in SQLite, checked and completed.
+// Options, defaults and validation for the SQLite metadata store.
 import { describeValue } from '../../core/errors.js';
 import { OptionChecker } from '../../core/options.js';
 import { CLOCK_METHODS } from '../../ports/clock.js';
@@ -6,35 +6,35 @@ import type { Clock } from '../../ports/clock.js';
 import type { SqliteDatabase, SqliteDatabaseClass } from './sqlite-driver.js';
 import type { SqliteMetadataStoreSettings } from './sqlite-metadata-store.js';
 
-/** Give either `path` or `database`. */
+/** Set either `path` or `database`. */
 export interface SqliteMetadataStoreOptions {
-  /** The file. Its folder must exist, on a disk of this machine: SQLite's locks do not work on network drives. */
+  /** The file path. Its directory must exist on a local disk, because SQLite locks do not work on network drives. */
   readonly path?: string | undefined;
   /**
-   * The class of a driver: `Database` of `better-sqlite3` or `libsql`, `DatabaseSync` of `node:sqlite`.
+   * The driver class: `Database` from `better-sqlite3` or `libsql`, or `DatabaseSync` from `node:sqlite`.
    * @default the first of these that is installed and works
    */
   readonly driver?: SqliteDatabaseClass | undefined;
-  /** An open database of such a driver, for this store alone. Its settings are changed, and it is not closed with the store. */
+  /** An open database reserved for this store. The store changes its settings but does not close it. */
   readonly database?: SqliteDatabase | undefined;
-  /** Keep the file from all other processes while it is open here. @default false */
+  /** Locks out other processes while the store is open. @default false */
   readonly exclusive?: boolean | undefined;
-  /** How long a call waits for another process that writes, before it fails with STORE_LOCKED. @default 5 s */
+  /** How long to wait for another writer before failing with STORE_LOCKED. @default 5 s */
   readonly busyTimeoutMs?: number | undefined;
-  /** How often a watched file is looked at for what other processes appended. @default 100 ms */
+  /** How often watches poll for entries appended by other processes. @default 100 ms */
   readonly pollIntervalMs?: number | undefined;
-  /** @default the clock of the system */
+  /** @default the system clock */
   readonly clock?: Clock | undefined;
 }
 
-/** Many times what a transaction takes, and less than a caller waits by default. */
+/** Much longer than a transaction, but shorter than the default call timeout. */
 export const DEFAULT_BUSY_TIMEOUT_MS = 5_000;
-/** A look costs some microseconds. */
+/** A poll takes a few microseconds. */
 const DEFAULT_POLL_INTERVAL_MS = 100;
 
 const KNOWN = ['path', 'driver', 'database', 'exclusive', 'busyTimeoutMs', 'pollIntervalMs', 'clock'];
 
-/** @throws ConfigurationError naming every problem. */
+/** @throws ConfigurationError listing every problem */
 export function resolveSqliteMetadataStoreOptions(
   options: SqliteMetadataStoreOptions,
   systemClock: Clock,
@@ -60,23 +60,23 @@ function checkOptions(check: OptionChecker, options: SqliteMetadataStoreOptions)
   check.durationMs('pollIntervalMs', options.pollIntervalMs, { minMs: 1 });
 }
 
-/** What every store in SQLite has. */
+/** Validates the options common to all SQLite stores. */
 export function checkPlace(
   check: OptionChecker,
   options: Pick<SqliteMetadataStoreOptions, 'path' | 'driver' | 'database' | 'busyTimeoutMs' | 'clock'>,
 ): void {
   const { path, driver, database } = options;
   check.nonEmptyString('path', path);
-  check.function('driver', driver, 'a class such as Database of better-sqlite3');
+  check.function('driver', driver, 'a class such as Database from better-sqlite3');
   check.durationMs('busyTimeoutMs', options.busyTimeoutMs);
   check.methods('clock', options.clock, CLOCK_METHODS, 'e.g. a FakeClock');
   if ((path === undefined) === (database === undefined))
-    check.problem('needs either "path", a file, or "database", an open one');
+    check.problem('set exactly one of "path" (a file) and "database" (an open database)');
   if (database !== undefined && driver !== undefined)
-    check.problem('"driver" is for "path"; "database" is open already');
-  if (path === ':memory:') check.problem('"path" must be a file; in memory it would not survive what it is for');
+    check.problem('"driver" can only be used with "path", not with "database"');
+  if (path === ':memory:') check.problem('"path" must be a file; an in-memory database does not survive a restart');
   if (database !== undefined && !isDatabase(database))
-    check.problem(`"database" must be an open database of a SQLite driver, got ${describeValue(database)}`);
+    check.problem(`"database" must be an open SQLite database, got ${describeValue(database)}`);
 }
 
 function isDatabase(value: unknown): boolean {

@@ -1,15 +1,15 @@
-// The SQL of the outbox: one place that knows its tables. Each is to be called in a transaction.
+// SQL for the outbox tables. Call each method in a transaction.
 import type { OutboxRecord } from '../../core/outbox-record.js';
 import { MAX_WAITING_COUNTED, nextOutboxNumber } from '../../core/outbox-record.js';
 import type { ClaimedRow, OutboxLead, OutboxRow, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
 import { preparedStatements } from './prepared-statements.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement } from './sqlite-driver.js';
 
-/** By the clock of the machine, in epoch milliseconds: that of a process may stand still while others go on. */
+/** Epoch milliseconds from the host clock. One process's clock may be paused while others run. */
 const NOW = `CAST(round((julianday('now') - 2440587.5) * 86400000) AS INTEGER)`;
 const COLUMNS = 'id, topic, ordered_by, payload, headers';
 
-/** Who leads, and until when by the clock of the machine. */
+/** The relay leader and its remaining lease, by the host clock. */
 export interface SqliteLeader {
   readonly outboxId: string;
   readonly token: string | undefined;
@@ -46,7 +46,7 @@ export class SqliteOutboxStatements {
     };
   }
 
-  /** @returns the leader's token: nobody else has it, nor will */
+  /** @returns a unique leader token */
   lead(host: string, processId: number, leaseMs: number): string {
     const token = String(this.#sql('SELECT lower(hex(randomblob(16))) AS token').get()?.['token']);
     this.#sql(`UPDATE pulsework_outbox_relay SET leader = ?, host = ?, process = ?, until_ms = ${NOW} + ?`).run(
@@ -71,7 +71,7 @@ export class SqliteOutboxStatements {
     return this.#sql(sql).all().map(claimedRow);
   }
 
-  /** Whether anything waits, for a look that needs no right to write. */
+  /** Checks for unclaimed messages without taking the write lock. */
   hasWaiting(): boolean {
     const sql = 'SELECT 1 FROM pulsework_outbox WHERE number IS NULL AND refused_ms IS NULL LIMIT 1';
     return this.#sql(sql).get() !== undefined;

@@ -1,5 +1,5 @@
-// An OutboxStore in a SQLite database of the user's, for all processes of one machine that open it. Who leads has a lease in a
-// table, looked at in each transaction that it makes as leader; that of a process that is dead counts no more.
+// An OutboxStore in the user's SQLite database, shared by processes on one host. The relay leader holds a lease and
+// checks it in every transaction. A dead process's lease is ignored.
 import { PulseworkError } from '../../core/errors.js';
 import type { OutboxRecord } from '../../core/outbox-record.js';
 import { storedText } from '../../core/stored-text.js';
@@ -12,12 +12,12 @@ import { SqliteFile } from './sqlite-file.js';
 import type { SqliteLeader } from './sqlite-outbox-statements.js';
 import { SqliteOutboxStatements } from './sqlite-outbox-statements.js';
 
-/** Ten times as long as the relay needs between two calls: a process may stand still for a moment. */
+/** Ten times the relay's polling interval, to tolerate short pauses. */
 const LEASE_MS = 10_000;
-/** So much of it is left when it is renewed: not each call has to write. */
+/** Renew only when less than this remains, so that most calls need no write. */
 const RENEW_BELOW_MS = 7_000;
 
-/** Those of this process: an id of a process alone may be that of a dead one, as ids come again. */
+/** Leader tokens held by this process. The stored PID is not enough, because PIDs are reused. */
 const leadsHere = new Set<string>();
 
 export interface SqliteOutboxSettings extends SqliteFileOptions {
@@ -31,7 +31,7 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
   readonly #appending = new WeakMap<SqliteDatabase, SqliteOutboxStatements>();
   #opened: SqliteOutboxStatements | undefined;
   #lead: SqliteLead | undefined;
-  #tells = false;
+  #notifyScheduled = false;
 
   constructor(settings: SqliteOutboxSettings) {
     this.name = settings.name;
@@ -52,12 +52,12 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
     }
     this.#file.checkInPlace();
     statements.append(records);
-    this.#tellSoon();
+    this.#scheduleNotify();
   }
 
   async lead(): Promise<OutboxLead | undefined> {
     const { host, processId } = this.#settings.processes;
-    // Most often it is somebody else's: to see that needs no right to write.
+    // Another process is usually the leader, so check before taking the write lock.
     if (await this.#read((statements) => this.#leads(statements.leader()))) return undefined;
     const given = await this.#write((statements) => {
       const leader = statements.leader();
@@ -96,12 +96,12 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
     return processId === processes.processId ? leadsHere.has(token) : processes.isAlive(processId);
   }
 
-  /** Most transactions of the user end in the turn in which they began. Those that do not are found by the next look. */
-  #tellSoon(): void {
-    if (this.#tells) return;
-    this.#tells = true;
+  /** Wakes the relay next turn, when most user transactions have ended. Polling finds the rest. */
+  #scheduleNotify(): void {
+    if (this.#notifyScheduled) return;
+    this.#notifyScheduled = true;
     this.#settings.clock.nextTurn(() => {
-      this.#tells = false;
+      this.#notifyScheduled = false;
       this.#lead?.tell();
     });
   }
@@ -173,7 +173,7 @@ class SqliteLead implements OutboxLead {
   async end(): Promise<void> {
     this.#report = () => undefined;
     leadsHere.delete(this.#token);
-    // What cannot be written now ends with the lease.
+    // If this write fails, the lease expires by itself.
     await this.#parts.write((statements) => statements.giveUp(this.#token)).catch(() => undefined);
   }
 
@@ -184,10 +184,13 @@ class SqliteLead implements OutboxLead {
     });
   }
 
-  /** Its lease may be over while nobody else leads. @returns what is left of it, milliseconds */
+  /** Verifies leadership. An expired lease is valid until another process takes it. @returns the milliseconds left */
   #check(statements: SqliteOutboxStatements): number {
     const { token, remainingMs } = statements.leader();
     if (token === this.#token) return remainingMs;
-    throw new PulseworkError('OUTBOX_LEAD_LOST', `outbox "${this.#parts.name}": another process relays it now`);
+    throw new PulseworkError(
+      'OUTBOX_LEAD_LOST',
+      `outbox "${this.#parts.name}": another process has taken over as relay leader`,
+    );
   }
 }

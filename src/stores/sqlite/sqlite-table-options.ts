@@ -1,4 +1,4 @@
-// The options of stores that have tables in a database which may be the user's own, checked and completed.
+// Options, defaults and validation for stores that can share the user's SQLite database.
 import { OptionChecker } from '../../core/options.js';
 import type { Clock } from '../../ports/clock.js';
 import type { ProcessTable } from '../../ports/process-table.js';
@@ -8,58 +8,66 @@ import type { SqliteFileOptions } from './sqlite-file.js';
 import { checkPlace, DEFAULT_BUSY_TIMEOUT_MS, pathHint } from './sqlite-options.js';
 import { tablesFormat } from './sqlite-tables.js';
 
-/** Give either `path` or `database`. Tables whose names begin with `pulsework_` are made there. */
+/** Set either `path` or `database`. The store creates tables with the prefix `pulsework_`. */
 export interface SqliteTableOptions {
-  /** The file. Its folder must exist, on a disk of this machine: SQLite's locks do not work on network drives. */
+  /** The file path. Its directory must exist on a local disk, because SQLite locks do not work on network drives. */
   readonly path?: string | undefined;
   /**
-   * The class of a driver: `Database` of `better-sqlite3` or `libsql`, `DatabaseSync` of `node:sqlite`.
+   * The driver class: `Database` from `better-sqlite3` or `libsql`, or `DatabaseSync` from `node:sqlite`.
    * @default the first of these that is installed and works
    */
   readonly driver?: SqliteDatabaseClass | undefined;
-  /** An open database of such a driver, with whatever else you keep there. It stays as you set it up, and open. */
+  /** An open database, which may also hold your own tables. The store does not reconfigure or close it. */
   readonly database?: SqliteDatabase | undefined;
   /**
-   * How long a call waits for another process that writes, or for a transaction that is open on `database`, before it fails
-   * with STORE_LOCKED. @default 5 s
+   * How long to wait for another writer, or for an open transaction on `database`, before failing with STORE_LOCKED.
+   * @default 5 s
    */
   readonly busyTimeoutMs?: number | undefined;
-  /** @default the clock of the system */
+  /** @default the system clock */
   readonly clock?: Clock | undefined;
 }
 
 export interface SqliteAttemptOptions extends SqliteTableOptions {
-  /** Beyond it the longest untouched records are forgotten, and their counts are lower bounds again. @default 100,000 */
+  /**
+   * Maximum records. The least recently updated are evicted, after which their attempt counts may be too low.
+   * @default 100,000
+   */
   readonly maxRecords?: number | undefined;
   /**
-   * Open it although a process of another host had it, which cannot be seen from here. Right where the volume is in one
-   * place at a time, such as a volume of one replica. @default false
+   * Takes over a lock left by another host, whose process cannot be checked from here. Safe only if the volume is
+   * mounted on one host at a time.
+   * @default false
    */
   readonly takeOverFromOtherHosts?: boolean | undefined;
 }
 
-/** Of what is written in the user's transactions: the database is always the user's. */
+/** Options for stores that share a transaction with your own writes. */
 export interface SqliteUserDatabaseOptions {
   /**
-   * An open database of `better-sqlite3`, `libsql` or `node:sqlite`, with whatever else you keep there. Tables whose names begin
-   * with `pulsework_` are made in it. It stays as you set it up, and open; during transactions of this library `synchronous` is raised to
-   * EXTRA. A file with `journal_mode` OFF or MEMORY is refused with STORE_NOT_DURABLE. Of an outbox: messages are relayed on it while no
-   * transaction of yours is open on it, and may be added on other connections to the same file too.
+   * An open database from `better-sqlite3`, `libsql` or `node:sqlite`, which may also hold your own tables. Pulsework
+   * creates tables with the prefix `pulsework_` and never closes the database. It raises `synchronous` to EXTRA only
+   * during its own transactions. A file with `journal_mode` OFF or MEMORY is rejected with STORE_NOT_DURABLE.
+   *
+   * An outbox relays messages while you have no transaction open on this connection. You can also add messages through
+   * other connections to the same file.
    */
   readonly database: SqliteDatabase;
   /**
-   * How long a call waits for another process that writes, or for a transaction that is open on `database`, before it fails
-   * with STORE_LOCKED. Of effects a commit that waits for others who read; a begin waits 5 s and is deferred. @default 5 s
+   * How long to wait for another writer, or for an open transaction on `database`, before failing with STORE_LOCKED.
+   * For effects, this limits how long a commit waits for readers. Beginning an effects transaction waits 5 s and then
+   * defers the message.
+   * @default 5 s
    */
   readonly busyTimeoutMs?: number | undefined;
-  /** @default the clock of the system */
+  /** @default the system clock */
   readonly clock?: Clock | undefined;
 }
 
 const KNOWN = ['path', 'driver', 'database', 'busyTimeoutMs', 'clock'];
 const DEFAULT_MAX_RECORDS = 100_000;
 
-/** @throws ConfigurationError naming every problem. */
+/** @throws ConfigurationError listing every problem */
 export function resolveSqliteTableOptions(
   subject: string,
   options: SqliteTableOptions,
@@ -74,7 +82,7 @@ export function resolveSqliteTableOptions(
   return fileOptions(options, systemClock);
 }
 
-/** @throws ConfigurationError naming every problem. */
+/** @throws ConfigurationError listing every problem */
 export function resolveSqliteUserDatabaseOptions(
   subject: string,
   options: SqliteUserDatabaseOptions,
@@ -83,15 +91,15 @@ export function resolveSqliteUserDatabaseOptions(
   const check = new OptionChecker(subject);
   if (check.object('options', options, '{ database }')) {
     check.unknownOptions(options, ['database', 'busyTimeoutMs', 'clock']);
-    check.required(options, { database: 'an open database of a SQLite driver' });
+    check.required(options, { database: 'an open SQLite database' });
     if ((options['database'] as unknown) !== undefined) checkPlace(check, options);
   }
   check.throwIfAny();
-  // What follows from a commit is done elsewhere: an acknowledgement, a message that is published.
+  // Commits must be durable, because an acknowledgement or a publish follows them.
   return { ...fileOptions(options, systemClock), forcesToDisk: true };
 }
 
-/** @throws ConfigurationError naming every problem. */
+/** @throws ConfigurationError listing every problem */
 export function resolveSqliteAttemptOptions(
   options: SqliteAttemptOptions,
   processes: ProcessTable,

@@ -1,10 +1,10 @@
-// The tables of this library in a database that may hold others, such as that of a service: how they are recognised, made and
-// brought up to date. Their version stands in a table too, because the database's own fields are its owner's.
+// Creates and migrates Pulsework's tables in a shared database. The version is stored in a table, because
+// `user_version` belongs to the database's owner.
 import { PulseworkError } from '../../core/errors.js';
 import type { SqliteConnection } from './sqlite-driver.js';
 import type { SqliteFormat } from './sqlite-format.js';
 
-/** The n-th brings the tables from version n to n + 1. What was released is never changed: a new version is added at the end. */
+/** Migration n upgrades version n to n + 1. Never edit a released migration; append a new one. */
 export const TABLE_MIGRATIONS: readonly string[] = [
   `CREATE TABLE pulsework_idempotency (
      key TEXT NOT NULL PRIMARY KEY,
@@ -109,7 +109,7 @@ export const TABLE_MIGRATIONS: readonly string[] = [
    CREATE INDEX pulsework_workflow_outgoing_key ON pulsework_workflow_outgoing (key, seq);`,
 ];
 
-/** Whatever else the database holds stays as it is. */
+/** Leaves all other tables untouched. */
 export function tablesFormat(migrations: readonly string[] = TABLE_MIGRATIONS): SqliteFormat {
   return {
     check: (connection, name) => void checkedVersion(connection, name, migrations.length),
@@ -123,12 +123,12 @@ export function tablesFormat(migrations: readonly string[] = TABLE_MIGRATIONS): 
   };
 }
 
-/** 0 where there is nothing yet. @throws PulseworkError STORE_FORMAT_UNKNOWN */
+/** Returns 0 if the tables do not exist. @throws PulseworkError STORE_FORMAT_UNKNOWN */
 function checkedVersion(connection: SqliteConnection, name: string, newest: number): number {
   const version = versionOf(connection);
   if (version <= newest) return version;
-  const rule = `its tables have version ${version}, this program reads up to version ${newest}`;
-  const remedy = 'use the version that wrote them, or another database';
+  const rule = `its tables have format version ${version}, but this Pulsework release supports up to version ${newest}`;
+  const remedy = 'upgrade Pulsework or use another database';
   throw new PulseworkError('STORE_FORMAT_UNKNOWN', `store "${name}": ${rule}; ${remedy}`);
 }
 

@@ -1,5 +1,5 @@
-// A WorkflowStore in a SQLite file or database, for all processes of one machine that open it. A call that resolved is
-// committed; with a file of its own that means forced to the disk.
+// A SQLite WorkflowStore that processes on one host can share. Calls resolve after the commit. If the store opened the
+// file itself, commits are synced to disk.
 import { PulseworkError } from '../../core/errors.js';
 import { hasEnded } from '../../core/workflow-journal.js';
 import { CONSUMED_IDS_KEPT, changedState, endsLease, isStill, newState } from '../../ports/workflow-state.js';
@@ -115,7 +115,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
     return this.#write((statements) => {
       const row = statements.find(key);
       if (row === undefined || row.epoch !== write.epoch) throw leaseLost(key);
-      // Under one epoch one owner writes, one thing after the other: it can only be the same again.
+      // Writes within an epoch are sequential, so a match can only be a retry of the last write.
       if (row.writeVersion === write.expectedVersion + 1 && row.lastEpoch === write.epoch)
         return { writeVersion: row.writeVersion, released: row.wasReleased };
       if (row.writeVersion !== write.expectedVersion || hasEnded(row.state.status)) throw leaseLost(key);
@@ -128,7 +128,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
   }
 
   async takeOutgoing(request: OutgoingRequest): Promise<readonly TakenOutgoing[]> {
-    // Most often there is nothing: to see that needs no right to write.
+    // The table is usually empty, so check before taking the write lock.
     if (!(await this.#read((statements) => statements.hasOutgoing()))) return [];
     return this.#write((statements) => statements.takeOutgoing(request));
   }
@@ -178,7 +178,7 @@ function snapshotOf(statements: WorkflowStatements, row: WorkflowRow, withJourna
   return { record: recordOf(row), journal, inbox: statements.events(number, 0) };
 }
 
-/** An accepted write. */
+/** Applies an accepted write. */
 function written(
   statements: WorkflowStatements,
   row: WorkflowRow,

@@ -1,18 +1,17 @@
-// Turns on a connection that has one transaction at a time: who asked first is first, and who does not want to wait any longer leaves the
-// line.
+// A FIFO mutex with a timeout, for a connection that allows one transaction at a time.
 import { endsWithin } from '../../core/ends-within.js';
 import type { Clock } from '../../ports/clock.js';
 
 export class Turns {
   readonly #clock: Clock;
-  /** Ends with the turns of all that asked. */
+  /** Resolves when all queued callers have finished. */
   #last: Promise<void> = Promise.resolve();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** @returns what ends the turn; undefined when it has not come within `waitMs` */
+  /** @returns a release function, or undefined if the lock was not acquired within `waitMs` */
   async take(waitMs: number): Promise<(() => void) | undefined> {
     const before = this.#last;
     let end!: () => void;

@@ -1,5 +1,5 @@
-// The SQL of the tables of workflows: one place that knows them. Each is to be called in a transaction. Values are JSON; what
-// is searched for stands in columns beside it.
+// SQL for the workflow tables. Call each method in a transaction. Values are stored as JSON, with separate columns for
+// searchable fields.
 import { storedText } from '../../core/stored-text.js';
 import type { JournalEntry, WorkflowStatus } from '../../core/workflow-journal.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
@@ -18,7 +18,6 @@ import type { WorkflowState } from '../../ports/workflow-state.js';
 import { preparedStatements } from './prepared-statements.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement, SqliteValue } from './sqlite-driver.js';
 
-/** One row of the table of workflows. */
 export interface WorkflowRow {
   readonly number: number;
   readonly state: WorkflowState;
@@ -46,7 +45,7 @@ export class WorkflowStatements {
     return row && workflowRow(row);
   }
 
-  /** @returns its number */
+  /** @returns the new row's number */
   insert(state: WorkflowState, wakeMs: number): number {
     const { name, id, status, createdMs, attributes } = state;
     this.#sql(
@@ -63,7 +62,6 @@ export class WorkflowStatements {
     return number;
   }
 
-  /** Everything of a row that a write changes. */
   update(number: number, row: Omit<WorkflowRow, 'number'>): void {
     const { state, wakeMs, epoch, owner, untilMs, writeVersion, lastEpoch, wasReleased } = row;
     this.#sql(
@@ -84,7 +82,7 @@ export class WorkflowStatements {
     );
   }
 
-  /** Of a lease. */
+  /** Acquires or renews the lease. */
   hold(number: number, epoch: number, owner: string | undefined, untilMs: number): void {
     const sql =
       'UPDATE pulsework_workflow SET epoch = ?, owner = coalesce(?, owner), until_ms = ?, wake_ms = ? WHERE number = ?';
@@ -134,13 +132,13 @@ export class WorkflowStatements {
     return Number(this.#sql(sql).get(number)?.['seq'] ?? 0);
   }
 
-  /** Their ids stay, to know them by. */
+  /** Clears the events but keeps their ids for deduplication. */
   consume(number: number, seqs: readonly number[]): void {
     for (const seq of seqs)
       this.#sql('UPDATE pulsework_workflow_event SET event = NULL WHERE workflow = ? AND seq = ?').run(number, seq);
   }
 
-  /** The ids of those consumed before the newest `kept` of them. */
+  /** Deletes the ids of consumed events, except the newest `kept`. */
   forgetConsumed(number: number, kept: number): void {
     const consumed = 'FROM pulsework_workflow_event WHERE workflow = ? AND event IS NULL';
     const sql = `DELETE ${consumed} AND seq <= (SELECT seq ${consumed} ORDER BY seq DESC LIMIT 1 OFFSET ?)`;
@@ -151,7 +149,7 @@ export class WorkflowStatements {
     this.#sql('DELETE FROM pulsework_workflow_event WHERE workflow = ?').run(number);
   }
 
-  /** @returns false when one of that id is kept already */
+  /** @returns false if a signal with this id is already buffered */
   keepSignal({ name, id }: WorkflowKey, event: Omit<InboxEvent, 'seq'>, untilMs: number): boolean {
     const key = [storedText(name), storedText(id)] as const;
     const known = 'SELECT 1 FROM pulsework_workflow_signal WHERE name = ? AND id = ? AND event_id = ? AND until_ms > ?';
@@ -161,7 +159,7 @@ export class WorkflowStatements {
     return true;
   }
 
-  /** Those whose time is not over, taken out. */
+  /** Removes the buffered signals and returns those that have not expired. */
   takeSignals({ name, id }: WorkflowKey, nowMs: number): readonly Omit<InboxEvent, 'seq'>[] {
     const key = [storedText(name), storedText(id)] as const;
     const sql = 'SELECT event FROM pulsework_workflow_signal WHERE name = ? AND id = ? AND until_ms > ? ORDER BY seq';
@@ -243,7 +241,7 @@ export class WorkflowStatements {
       .map((row) => recordOf(workflowRow(row)));
   }
 
-  /** Of the index of statuses alone. */
+  /** Filters by status in SQL, so that the query can use the status index. */
   count(names: readonly string[]): readonly WorkflowCount[] {
     const sql = `SELECT name, status, count(*) AS count FROM pulsework_workflow
       WHERE status IN ('running', 'blocked', 'stuck') GROUP BY status, name`;
@@ -257,7 +255,7 @@ export class WorkflowStatements {
       });
   }
 
-  /** @returns how many it has forgotten */
+  /** @returns the number of workflows deleted */
   purge(nowMs: number, endedBeforeMs: number, limit: number): number {
     this.#sql('DELETE FROM pulsework_workflow_signal WHERE until_ms <= ?').run(nowMs);
     const sql = 'SELECT number FROM pulsework_workflow WHERE ended_ms IS NOT NULL AND ended_ms < ? LIMIT ?';

@@ -92,7 +92,7 @@ describe('the text of the file', () => {
 
       await expect(newStore().open()).rejects.toMatchObject({
         code: 'STORE_FORMAT_UNKNOWN',
-        message: expect.stringContaining('its line 3 cannot be read') as string,
+        message: expect.stringContaining('line 3 of the file is corrupt') as string,
       });
     },
   );
@@ -103,7 +103,9 @@ describe('the text of the file', () => {
 
     await expect(newStore().open()).rejects.toMatchObject({
       code: 'STORE_FORMAT_UNKNOWN',
-      message: expect.stringContaining('it has version 2, this program reads version 1') as string,
+      message: expect.stringContaining(
+        'it has format version 2, but this Pulsework release supports version 1',
+      ) as string,
     });
     expect(await readFile(path, 'utf8')).toBe(text);
   });

@@ -108,7 +108,7 @@ describe('the folder', () => {
     await once(child.stdout!, 'data');
     const refused = {
       code: 'STORE_LOCKED',
-      message: expect.stringMatching(/broker\.db.*another process has it for itself/) as string,
+      message: expect.stringMatching(/broker\.db.*locked by another process/) as string,
     };
     await expect(newStore().open()).rejects.toMatchObject(refused);
     const transport = embedded({ store: newStore() });
@@ -132,7 +132,7 @@ it('one object of it belongs to one broker at a time: another transport that is 
 
   await expect(two.publisher('orders')).rejects.toMatchObject({
     code: 'STORE_LOCKED',
-    message: expect.stringContaining('another broker of this process has it') as string,
+    message: expect.stringContaining('already in use by another embedded broker') as string,
   });
   await one.close();
 });
@@ -162,7 +162,7 @@ describe('the file', () => {
     await expect(newStore().open()).rejects.toMatchObject({
       code: 'STORE_FORMAT_UNKNOWN',
       message: expect.stringContaining(
-        `broker.db": it has version ${MIGRATIONS.length + 1}, this program reads up to version ${MIGRATIONS.length}`,
+        `broker.db": it has format version ${MIGRATIONS.length + 1}, but this Pulsework release supports up to version ${MIGRATIONS.length}`,
       ) as string,
     });
 

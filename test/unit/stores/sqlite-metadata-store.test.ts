@@ -135,7 +135,7 @@ describe.each(Object.entries(sqliteDrivers))('a metadata store in SQLite (%s)', 
     const before = readFileSync(path);
     await expect(newStore({ path, driver }).open()).rejects.toMatchObject({
       code: 'STORE_FORMAT_UNKNOWN',
-      message: expect.stringContaining('not one of pulsework') as string,
+      message: expect.stringContaining('not created by Pulsework') as string,
     });
     expect(readFileSync(path).equals(before)).toBe(true);
   });
@@ -189,7 +189,7 @@ describe('the version of a file', () => {
     await expect(newStore().open()).rejects.toMatchObject({
       code: 'STORE_FORMAT_UNKNOWN',
       message: expect.stringContaining(
-        `it has version ${NEXT.length}, this program reads up to version ${MIGRATIONS.length}`,
+        `it has format version ${NEXT.length}, but this Pulsework release supports up to version ${MIGRATIONS.length}`,
       ) as string,
     });
     const again = file(NEXT);
@@ -316,13 +316,13 @@ it('names every problem of its options at once', () => {
         expect.stringContaining('unknown option "drivr", did you mean "driver"?'),
         expect.stringContaining('"path" must be a non-empty string'),
         expect.stringContaining('"busyTimeoutMs"'),
-        expect.stringContaining('needs either "path", a file, or "database"'),
-        expect.stringContaining('"database" must be an open database'),
+        expect.stringContaining('set exactly one of "path" (a file) and "database"'),
+        expect.stringContaining('"database" must be an open SQLite database'),
         expect.stringContaining('"exclusive" must be true or false'),
         expect.stringContaining('"pollIntervalMs"'),
       ] as string[],
     }) as Error,
   );
   expect(() => sqliteMetadataStore({ path: ':memory:' })).toThrow(/"path" must be a file/);
-  expect(() => sqliteMetadataStore({})).toThrow(/needs either "path"/);
+  expect(() => sqliteMetadataStore({})).toThrow(/set exactly one of "path"/);
 });

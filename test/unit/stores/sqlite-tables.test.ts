@@ -77,7 +77,7 @@ describe.each(Object.entries(sqliteDrivers))('tables in a database of the user (
 
     await expect(keys.claim('k', 'one', LEASE)).rejects.toMatchObject({
       code: 'STORE_LOCKED',
-      message: expect.stringContaining('a transaction of yours is open') as string,
+      message: expect.stringContaining('by an open transaction') as string,
     });
     database.exec('COMMIT');
   });
@@ -117,7 +117,7 @@ describe('the version of the tables', () => {
     const refused = {
       code: 'STORE_FORMAT_UNKNOWN',
       message: expect.stringContaining(
-        `have version ${LATER.length}, this program reads up to version ${TABLE_MIGRATIONS.length}`,
+        `have format version ${LATER.length}, but this Pulsework release supports up to version ${TABLE_MIGRATIONS.length}`,
       ) as string,
     };
     const keys = sqliteIdempotencyStore({ path });
@@ -183,7 +183,7 @@ describe('idempotency keys in SQLite', () => {
       expect.objectContaining({
         problems: [
           'sqliteIdempotencyStore: unknown option "paths", did you mean "path"?',
-          'sqliteIdempotencyStore: needs either "path", a file, or "database", an open one',
+          'sqliteIdempotencyStore: set exactly one of "path" (a file) and "database" (an open database)',
         ],
       }) as Error,
     );
