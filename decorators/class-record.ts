@@ -1,4 +1,4 @@
-// The record that decorators leave on a class. Each class has its own: what a subclass adds never reaches its parent.
+// Decorator metadata, stored per class so that a subclass never changes its parent's metadata.
 import { HANDLER_CLASS } from '../src/index.js';
 import type { HandlerClassDefinition, HandlerMethod } from '../src/index.js';
 
@@ -8,17 +8,17 @@ export function recordDefaults(handlerClass: object, defaults: HandlerClassDefin
   leave(handlerClass, { defaults, methods: recordOf(handlerClass).methods });
 }
 
-/** Replaces what a parent recorded for the method; several decorators on one method add up. */
+/** Replaces inherited metadata for the method. Several decorators on one method accumulate. */
 export function recordMethod(handlerClass: object, added: HandlerMethod): void {
   const inherited = recordOf(Reflect.getPrototypeOf(handlerClass)).methods;
   const kept = recordOf(handlerClass).methods.filter(
     (known) => known.method !== added.method || !inherited.includes(known),
   );
-  // Method decorators run before the class's own, so any defaults found here would be the parent's.
+  // Method decorators run before the class decorator, so any defaults found here belong to the parent.
   leave(handlerClass, { defaults: undefined, methods: [...kept, added] });
 }
 
-/** The class's own record, else the nearest parent's. */
+/** Returns the class's own record, or that of its nearest ancestor. */
 function recordOf(handlerClass: { readonly [HANDLER_CLASS]?: HandlerClassDefinition } | null): HandlerClassDefinition {
   return handlerClass?.[HANDLER_CLASS] ?? EMPTY;
 }

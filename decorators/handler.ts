@@ -1,19 +1,31 @@
-// `@Handler`: marks a class whose methods handle deliveries, and holds their defaults.
+// The `@Handler` class decorator.
 import type { HandlerClass, HandlerOptions } from '../src/index.js';
 import { recordDefaults } from './class-record.js';
 
-/** Defaults of all handler methods of a class; what a method's `@Subscribe` sets wins, option by option. */
+/** Defaults for all handler methods in a class. `@Subscribe` can override each option. */
 export interface HandlerClassDefaults extends HandlerOptions {
-  /** The subscription's name for every method that does not name its own. */
+  /** The subscription name for methods that do not set their own. */
   readonly subscription?: string | undefined;
 }
 
 /**
- * Marks a class for `Runtime.start({ handlers: [...] })`. Nothing is checked here: all problems of all handlers are
- * reported together when the runtime starts. A subclass has its parents' handler methods too, but needs its own
- * `@Handler`: subscriptions and limits are never inherited unseen.
+ * Marks a class for `Runtime.start({ handlers: [...] })`, which validates all handlers and reports their problems
+ * together. A subclass inherits handler methods but needs its own `@Handler`, so that class-level subscriptions and
+ * limits are never inherited by accident.
  *
- * Needs `"experimentalDecorators": true` in tsconfig.json; `emitDecoratorMetadata` is not needed.
+ * Requires `"experimentalDecorators": true` in tsconfig.json. `emitDecoratorMetadata` is not needed.
+ *
+ * @example
+ * ```ts
+ * @Handler({ subscription: 'billing' })
+ * class Billing {
+ *   @Subscribe(orders)
+ *   async charge({ payload }: Delivery<Order>): Promise<Outcome> {
+ *     await payments.charge(payload);
+ *     return success();
+ *   }
+ * }
+ * ```
  */
 export function Handler(defaults: HandlerClassDefaults = {}): (handlerClass: HandlerClass) => void {
   return (handlerClass) => recordDefaults(handlerClass, defaults);

@@ -1,5 +1,5 @@
-// Entry point `pulsework/decorators`: sugar over defineHandler(). A decorator only leaves a record on the class, under a
-// key that core exports; the runtime reads that and nothing else, so all logic and all checks stay in one place.
+// Entry point `pulsework/decorators`, an alternative syntax for defineHandler(). Decorators only store metadata on the
+// class, under a key that core exports. All logic and validation stay in the runtime.
 export { Handler } from './handler.js';
 export type { HandlerClassDefaults } from './handler.js';
 export { Subscribe } from './subscribe.js';

@@ -1,4 +1,4 @@
-// `@Subscribe`: makes a method the handler of a source, and lets the compiler compare the two.
+// The `@Subscribe` method decorator, which type-checks a method against its source.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { ConfigurationError } from '../src/index.js';
 import type {
@@ -13,21 +13,24 @@ import type {
 } from '../src/index.js';
 import { recordMethod } from './class-record.js';
 
-/** The options of one handler method; what is absent comes from the class's `@Handler`. */
+/** Options for one handler method. Omitted options come from the class's `@Handler`. */
 export interface SubscribeOptions extends HandlerOptions {
-  /** The subscription's name. @default that of `@Handler` */
+  /** The subscription name. @default the name set in `@Handler` */
   readonly subscription?: string | undefined;
-  /** Makes the method a batch handler: it gets `readonly Delivery<Payload>[]` and returns one outcome for all or one each. */
+  /**
+   * Makes the method a batch handler. It receives `readonly Delivery<Payload>[]` and returns one outcome for the batch
+   * or one per message.
+   */
   readonly batch?: BatchOptions | undefined;
 }
 
-/** The same where the method takes one delivery. */
+/** Options for a method that handles one message at a time. */
 type SingleOptions = SubscribeOptions & { readonly batch?: undefined };
 type BatchSubscribeOptions = SubscribeOptions & { readonly batch: BatchOptions };
 
 /**
- * Fits methods of an instance that take a `Delivery<Payload>` (or nothing) and always give an Outcome. The descriptor
- * carries the method's type; a static method is kept out by `prototype`, which only classes have.
+ * Decorates instance methods that accept a `Delivery<Payload>` (or nothing) and always return an Outcome. The
+ * descriptor carries the method's type. `prototype?: never` excludes static methods.
  */
 export type HandlerMethodDecorator<Payload> = <Method extends HandlerFunction<Payload>>(
   prototype: object & { readonly prototype?: never },
@@ -35,7 +38,9 @@ export type HandlerMethodDecorator<Payload> = <Method extends HandlerFunction<Pa
   descriptor: TypedPropertyDescriptor<Method>,
 ) => void;
 
-/** The same for methods that take `readonly Delivery<Payload>[]` and give one outcome for all or one each. */
+/**
+ * Decorates methods that accept `readonly Delivery<Payload>[]` and return one outcome for the batch or one per message.
+ */
 export type BatchMethodDecorator<Payload> = <Method extends BatchHandlerFunction<Payload>>(
   prototype: object & { readonly prototype?: never },
   method: string | symbol,
@@ -43,11 +48,11 @@ export type BatchMethodDecorator<Payload> = <Method extends BatchHandlerFunction
 ) => void;
 
 /**
- * Makes a method the handler of `source`: a topic, a list of topics, a topic name or `{ pattern }`. The payload's type
- * follows from the topics, or from the schema in `payload` where the source is a name or a pattern; without one it is
- * `unknown`. With `batch` the method takes a list of deliveries. Several `@Subscribe` on one method are several handlers.
- *
- * @throws ConfigurationError when it is not on a method, or the code was compiled without `experimentalDecorators`.
+ * Subscribes a method to `source`: a topic, an array of topics, a topic name or `{ pattern }`. The payload type comes
+ * from the topics. For a name or pattern it comes from the `payload` schema, or is `unknown` without one. With `batch`,
+ * the method receives an array of deliveries. Each `@Subscribe` on a method creates a separate handler. See `Handler`
+ * for an example.
+ * @throws ConfigurationError if it is not applied to a method, or `experimentalDecorators` is off
  */
 export function Subscribe<Schema extends StandardSchemaV1>(
   source: string | { readonly pattern: RegExp },
@@ -61,7 +66,7 @@ export function Subscribe<Schema extends StandardSchemaV1>(
   source: string | { readonly pattern: RegExp },
   options: SingleOptions & SourcePayload<Schema> & { readonly payload: Schema },
 ): HandlerMethodDecorator<StandardSchemaV1.InferOutput<Schema>>;
-// The most common form is the last: it is the one that the compiler explains when none fits.
+// The most common overload is last, because the compiler reports that one when none matches.
 export function Subscribe<const S extends Source, T = unknown>(
   source: S,
   options?: SingleOptions & SourceCodec<T>,
@@ -71,7 +76,7 @@ export function Subscribe(
   options: SubscribeOptions & SourcePayload = {},
 ): HandlerMethodDecorator<never> & BatchMethodDecorator<never> {
   return (prototype: object, method: string | symbol, descriptor: unknown) => {
-    // A compiler without the flag calls with two arguments: a record made of those would name no class and no method.
+    // Without `experimentalDecorators` the compiler passes two arguments, and neither is the class or method name.
     if (descriptor === undefined) throw notOnMethod(method);
     recordMethod(typeof prototype === 'function' ? prototype : prototype.constructor, { method, source, options });
   };

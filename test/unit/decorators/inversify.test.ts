@@ -189,7 +189,7 @@ it('names the class, the missing binding and the remedy', async () => {
 
   expect(error).toBeInstanceOf(ConfigurationError);
   expect((error as Error).message).toBe(
-    'handler class Billing: inversify cannot make it: No bindings found for service: "Symbol(PaymentGateway)". ' +
+    'handler class Billing: inversify could not create it: No bindings found for service: "Symbol(PaymentGateway)". ' +
       'Remedy: bind every dependency in the container given to inversifyResolver(), ' +
       'and put @injectable() on the class and @inject(token) on each constructor parameter',
   );
@@ -221,7 +221,7 @@ it('tells a constructor that throws from a missing binding, and keeps the cause'
   expect(error).toBeInstanceOf(PulseworkError);
   expect(error).toMatchObject({
     code: 'START_FAILED',
-    message: 'handler class Failing could not be made: no such host',
+    message: 'handler class Failing could not be created: no such host',
     cause,
   });
 });
