@@ -1,8 +1,8 @@
-// What the services write down. It stands for a database; entries have keys, so that writing one twice changes nothing.
+// An in-memory stand-in for a database. Entries are keyed, so writing one twice is harmless.
 import type { Receipt } from './orders.js';
 
 export interface DeadOrder {
-  /** Line of the input. */
+  /** The input line number. */
   readonly line: number;
   readonly cause: string;
   readonly attempt: number;

@@ -1,8 +1,8 @@
-// Where the orders come from: a file or standard input, line by line. What is wrong with it is said in one sentence.
+// Reads orders line by line from a file or standard input.
 import { open } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 
-/** Something the user gave cannot be used; the message is meant for them. */
+/** Invalid input. The message is shown to the user. */
 export class InputError extends Error {
   override readonly name = 'InputError';
 }
@@ -20,7 +20,7 @@ export async function openInput(path: string): Promise<Readable> {
   throw new InputError(`cannot read ${path}: it is not a file`);
 }
 
-/** Lines that are not blank, with their numbers from 1. */
+/** Yields non-blank lines with their 1-based line numbers. */
 export async function* linesOf(input: Readable): AsyncGenerator<{ readonly number: number; readonly text: string }> {
   input.setEncoding('utf8');
   let number = 0;

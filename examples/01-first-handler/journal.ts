@@ -1,9 +1,9 @@
-// A plugin that watches settlements: it counts them, keeps the journey of one retried order and of one that became a
-// dead letter, and knows when all that was sent has come to an end.
+// A plugin that counts settlements, records the attempts of one retried and one dead-lettered order, and detects when
+// all messages are finished.
 import { compareMessageIds, formatMessageId } from 'pulsework';
 import type { Plugin, SettlementReport } from 'pulsework';
 
-/** What happened to one message, in order. */
+/** The settlements of one message, in order. */
 export type Journey = readonly SettlementReport[];
 
 export class Journal implements Plugin {
@@ -30,7 +30,7 @@ export class Journal implements Plugin {
     return this.#counts.get(`${handler} ${settlement}`) ?? 0;
   }
 
-  /** Messages of `handler` that need nothing more. */
+  /** Counts the handler's acknowledged and dead-lettered messages. */
   ended(handler: string): number {
     return this.count(handler, 'acknowledge') + this.count(handler, 'dead-letter');
   }

@@ -1,5 +1,5 @@
-// Orders from a file go through three service classes on the embedded broker. `npm start` takes orders.ndjson beside
-// this file; `npm start -- FILE` another one, `npm start -- -` standard input.
+// Processes orders from a file with three handler classes. `npm start` reads orders.ndjson, `npm start -- FILE` reads
+// another file, and `npm start -- -` reads standard input.
 import { basename } from 'node:path';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
@@ -14,18 +14,18 @@ import { summaryLines } from './summary.js';
 const interrupted = new Promise<NodeJS.Signals>((resolve) => {
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => resolve(signal));
 });
-/** Of a process that a signal ended: 128 and its number. */
+/** By convention, 128 plus the signal number. */
 const EXIT_CODES: Partial<Record<string, number>> = { SIGINT: 130, SIGTERM: 143 };
 
 async function main(path: string): Promise<void> {
   const input = await openInput(path);
   const journal = new Journal();
   const runtime = await Runtime.start({
-    transport, // embedded, or the broker that PULSAR_URL names
+    transport, // the embedded broker, or the one at PULSAR_URL
     topics,
     handlers: [Billing, Bookkeeping, DeadLetterDesk],
     plugins: [journal],
-    // The summary tells the story; a service leaves this out and gets one line of JSON per retry and per dead letter.
+    // This example prints its own summary. Omit `logger` to get a JSON log line for each retry and dead letter.
     logger: consoleLogger({ level: 'silent' }),
   }).catch(startFailed);
   console.log(`orders from ${path === '-' ? 'standard input' : basename(path)}`);
@@ -41,7 +41,7 @@ async function main(path: string): Promise<void> {
   console.log(summaryLines(journal).join('\n'));
 }
 
-/** Publishes every line, then waits until each has ended and what followed from it has too. */
+/** Publishes every line, then waits for all orders, receipts and dead letters to be processed. */
 async function handleAll(input: Readable, runtime: Runtime, journal: Journal): Promise<string> {
   const published = await publishLines(input, runtime);
   await journal.untilEnded('Billing.charge', published);

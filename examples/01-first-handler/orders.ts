@@ -1,4 +1,4 @@
-// The topics of this example and the shapes of their payloads: shared by those who publish and those who handle.
+// Topics and payload schemas, shared by publishers and handlers.
 import { bytesCodec, deadLetterTopicName, textCodec, topic } from 'pulsework';
 import { z } from 'zod';
 
@@ -32,8 +32,8 @@ export type Receipt = z.infer<typeof Receipt>;
 export const orders = topic('orders', { payload: Order });
 export const receipts = topic('receipts', { payload: Receipt });
 
-/** The same topic for the importer: lines go out as they stand, and what is wrong with them is found where they arrive. */
+/** The orders topic as raw text. The importer publishes lines unchanged, and the consumer validates them. */
 export const orderLines = topic(orders.name, { codec: textCodec });
 
-/** Where the subscription `billing` puts orders it cannot handle. Bytes: a dead letter need not be readable. */
+/** The dead letter topic of the `billing` subscription. Uses bytes, because a dead letter may not be decodable. */
 export const deadOrders = topic(deadLetterTopicName(orders.name, 'billing'), { codec: bytesCodec });

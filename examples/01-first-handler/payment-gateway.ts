@@ -1,14 +1,13 @@
-// A stand-in for a payment provider. Like the test mode of a real one, it decides by the card's token, so every run of
-// the example ends the same.
+// A fake payment provider. The card token determines the result, so every run of the example is the same.
 import { setTimeout as wait } from 'node:timers/promises';
 import type { Order } from './orders.js';
 
-/** The bank will never take this card. */
+/** A permanent failure. */
 export class CardDeclined extends Error {
   override readonly name = 'CardDeclined';
 }
 
-/** The bank gave no answer; it may give one later. */
+/** A transient failure. */
 export class BankUnavailable extends Error {
   override readonly name = 'BankUnavailable';
 }
@@ -18,7 +17,7 @@ const ROUND_TRIP_MS = 2;
 export class PaymentGateway {
   readonly #unanswered = new Map<string, number>();
 
-  /** Asking again for an order that was charged gives the same charge: a repeated delivery charges nobody twice. */
+  /** Idempotent: a redelivered order returns the same charge instead of charging twice. */
   async charge(
     order: Order,
     amountCents: number,
@@ -36,7 +35,7 @@ export class PaymentGateway {
   }
 }
 
-/** `tok_bank_busy_2`: no answer twice, then one. `tok_bank_down`: never one. */
+/** `tok_bank_busy_2` fails twice and then succeeds. `tok_bank_down` always fails. */
 function failuresOf(card: string): number {
   if (card === 'tok_bank_down') return Infinity;
   return Number(/^tok_bank_busy_(\d+)$/.exec(card)?.[1] ?? 0);

@@ -1,5 +1,5 @@
-// The service classes. A method gets a delivery and says how it ended; everything that follows from that (the
-// acknowledgement, the next attempt, the dead letter) is the runtime's part.
+// The handler classes. Each method receives a delivery and returns an outcome. The runtime then acknowledges, retries
+// or dead-letters the message.
 import { exponentialBackoff, on, poison, success } from 'pulsework';
 import type { Delivery, Outcome } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
@@ -8,14 +8,14 @@ import { deadOrders, orders, receipts } from './orders.js';
 import type { Order, Receipt } from './orders.js';
 import { CardDeclined, PaymentGateway } from './payment-gateway.js';
 
-// Short waits, so that the example ends soon; in a service the defaults (1 s to 10 min, 10 deliveries) are a better start.
+// Short delays keep the example fast. In production, start with the defaults (1 s to 10 min, 10 deliveries).
 const redelivery = { maxDeliveries: 4, backoff: exponentialBackoff({ minMs: 50, maxMs: 400 }) };
 
 @Handler({ subscription: 'billing', redelivery })
 export class Billing {
   readonly #gateway = new PaymentGateway();
 
-  /** A stolen card stays stolen: dead letter at once. Any other error, such as BankUnavailable, is tried again. */
+  /** A declined card is dead-lettered immediately. Other errors, such as BankUnavailable, are retried. */
   @Subscribe(orders, { publishes: [receipts], onError: [on(CardDeclined, poison)] })
   async charge({ payload: order }: Delivery<Order>): Promise<Outcome> {
     const amountCents = order.items.reduce((sum, { quantity, unitPriceCents }) => sum + quantity * unitPriceCents, 0);
@@ -34,7 +34,7 @@ export class Bookkeeping {
   }
 }
 
-/** A dead letter topic is a topic: whoever looks after failed orders subscribes to it. */
+/** A dead letter topic can be consumed like any other topic. */
 @Handler({ subscription: 'dead-letter-desk' })
 export class DeadLetterDesk {
   @Subscribe(deadOrders)

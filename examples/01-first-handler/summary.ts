@@ -1,4 +1,4 @@
-// The summary on the screen: made from what the services wrote down and what the journal saw.
+// Builds the printed summary from the books and the journal.
 import { books } from './books.js';
 import type { Journal, Journey } from './journal.js';
 
@@ -6,9 +6,9 @@ export function summaryLines(journal: Journal): readonly string[] {
   const handled = journal.count('Billing.charge', 'acknowledge');
   return [
     ...journeyLines('One order that was retried', journal.retried),
-    ...journeyLines('One order that was retried in vain', journal.deadLettered),
+    ...journeyLines('One order that ran out of retries', journal.deadLettered),
     `orders handled   ${handled}`,
-    `orders retried   ${journal.retriedMessages}, by ${journal.count('Billing.charge', 'redeliver')} redeliveries`,
+    `orders retried   ${journal.retriedMessages}, with ${journal.count('Billing.charge', 'redeliver')} redeliveries`,
     `receipts booked  ${books.receipts.size}`,
     ...revenueByCurrency().map(([currency, cents]) => `revenue          ${(cents / 100).toFixed(2)} ${currency}`),
     `dead letters     ${books.deadOrders.size}`,
@@ -29,7 +29,7 @@ function journeyLines(title: string, journey: Journey | undefined): readonly str
 const PAST = {
   acknowledge: 'acknowledged',
   'dead-letter': 'dead letter',
-  skip: 'given up',
+  skip: 'skipped',
   block: 'blocked',
   leave: 'left',
 } as const;
@@ -54,7 +54,7 @@ function deadLetterLines(): readonly string[] {
   });
 }
 
-/** Reasons quote what came in, and a terminal obeys control characters. */
+/** Replaces terminal control characters, because reasons can quote the input. */
 function printable(text: string): string {
   return text.replace(/\p{Cc}/gu, '?');
 }

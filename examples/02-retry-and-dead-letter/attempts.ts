@@ -1,4 +1,4 @@
-// A plugin that keeps the attempts of each message, by the message's key, and checks that none came too early.
+// A plugin that records each message's attempts and checks that no retry starts early.
 import type { Delivery, Outcome, Plugin, SettlementReport } from 'pulsework';
 import { formatMessageId } from 'pulsework';
 
@@ -9,7 +9,7 @@ export class Attempts implements Plugin {
   readonly #notBeforeMs = new Map<string, number>();
   #ended = 0;
   #onEnded: (() => void) | undefined;
-  /** Attempts that started before their time; there must be none. */
+  /** Attempts that started before their delay had passed. Must stay at zero. */
   early = 0;
 
   aroundHandler(delivery: Delivery, next: () => Outcome | Promise<Outcome>): Outcome | Promise<Outcome> {
@@ -23,14 +23,14 @@ export class Attempts implements Plugin {
     const message = nameOf(report);
     this.#reports.set(message, [...(this.#reports.get(message) ?? []), report]);
     if (report.settlement === 'redeliver') {
-      // The wait begins at the end of the run, which is not before its start, and that is known from the duration.
+      // The delay starts when the handler ends, so the handler's start time is a safe lower bound.
       return void this.#notBeforeMs.set(message, Date.now() - report.durationMs + (report.delayMs ?? 0));
     }
     this.#ended += 1;
     this.#onEnded?.();
   }
 
-  /** Resolves once `count` messages need nothing more. */
+  /** Resolves once `count` messages are finished. */
   async untilEnded(count: number): Promise<void> {
     await new Promise<void>((resolve) => {
       this.#onEnded = () => {
@@ -40,7 +40,7 @@ export class Attempts implements Plugin {
     });
   }
 
-  /** Of the handlers named, sorted by key. */
+  /** Returns the attempts of the given handlers, sorted by message key. */
   journeys(...handlers: readonly string[]): readonly (readonly [key: string, reports: readonly SettlementReport[]])[] {
     return [...this.#reports]
       .filter(([, [first]]) => first !== undefined && handlers.includes(first.handler))

@@ -1,5 +1,4 @@
-// What becomes of a message that fails: errors mapped to outcomes, the schedule of attempts, and everything that a dead
-// letter says about why it is one.
+// Shows how errors map to outcomes, how retries are scheduled, and which properties a dead letter carries.
 import {
   bytesCodec,
   Runtime,
@@ -15,15 +14,15 @@ import { startFailed, topics, transport } from '../broker.js';
 import { Attempts } from './attempts.js';
 import { Billing, Mailing, mails, payments } from './services.js';
 
-/** Properties whose values no two runs share, and why. They are there; only their values are not printed. */
+/** Placeholders for property values that differ between runs. */
 const VARYING: Readonly<Record<string, string>> = {
-  ORIGIN_MESSAGE_ID: 'given by the broker',
+  ORIGIN_MESSAGE_ID: 'assigned by the broker',
   REAL_TOPIC: 'the full name of the topic',
   'pulsework-first-failure-time': 'a time',
   'pulsework-last-failure-time': 'a time',
   'pulsework-host': 'the name of this machine',
-  'pulsework-process-id': 'the number of this process',
-  'pulsework-stack': 'has the paths of this machine',
+  'pulsework-process-id': 'the process id',
+  'pulsework-stack': 'contains local paths',
   'pulsework-version': 'changes with each release',
 };
 
@@ -41,12 +40,12 @@ const deadLetterDesk = defineHandler({
   },
 });
 
-// Needs no broker. Without `topics` its names are those of the code, whatever broker this runs on.
+// `explain` needs no broker. Without the `topics` option it prints the topic names used in the code.
 console.log(`${explain([Mailing]).text}\n`);
 
 const attempts = new Attempts();
 const runtime = await Runtime.start({
-  transport, // embedded, or the broker that PULSAR_URL names
+  transport, // the embedded broker, or the one at PULSAR_URL
   topics,
   handlers: [Billing, Mailing, deadLetterDesk],
   plugins: [attempts],
@@ -74,17 +73,17 @@ for (const [key, reports] of attempts.journeys('Billing.charge', 'Mailing.send')
   console.log(`${key}:`);
   for (const report of reports) console.log(`  ${attemptLine(report)}`);
 }
-console.log(`\nattempts that came before their time: ${attempts.early}`);
+console.log(`\nretries that started early: ${attempts.early}`);
 
 const letter = deadLetters.find(({ key }) => key === 'mail 1');
 if (attempts.early > 0 || letter === undefined || deadLetters.length !== DEAD_LETTERS) process.exitCode = 1;
-console.log(`\nproperties of the dead letter of ${letter?.key ?? 'nobody'}:`);
+console.log(`\nproperties of the dead letter of ${letter?.key ?? '(none)'}:`);
 for (const [name, value] of Object.entries(letter?.properties ?? {}).sort(([a], [b]) => a.localeCompare(b, 'en'))) {
   console.log(`  ${name}: ${VARYING[name] === undefined ? value : `(${VARYING[name]})`}`);
 }
 
 const declined = deadLetters.find(({ properties }) => properties['pulsework-cause'] === 'poison');
-console.log(`\nreason of the other one: ${declined?.properties['pulsework-reason'] ?? 'none'}`);
+console.log(`\nreason on the other dead letter: ${declined?.properties['pulsework-reason'] ?? 'none'}`);
 
 function attemptLine({ attempt, outcome, settlement, delayMs, cause }: SettlementReport): string {
   const words = `attempt ${attempt}  ${outcome.padEnd(11)}`;

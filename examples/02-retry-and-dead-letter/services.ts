@@ -1,4 +1,4 @@
-// Two handlers that fail: one whose errors mean different things, and one that never succeeds.
+// Two failing handlers: one maps its errors to different outcomes, and the other never succeeds.
 import { exponentialBackoff, on, poison, retryAfter, success, topic } from 'pulsework';
 import type { Delivery, Outcome } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
@@ -27,10 +27,10 @@ class MailServerDown extends Error {
 
 @Handler({ subscription: 'billing' })
 export class Billing {
-  /** Errors become outcomes by the first rule that matches; without one an error is `retry`. */
+  /** The first matching rule sets the outcome. Unmatched errors are retried. */
   @Subscribe(payments, {
     onError: [on(CardDeclined, poison), on(GatewayBusy, (error) => retryAfter(error.retryAfterMs, error))],
-    // Sixteen digits are a card number: they must not be readable on a dead letter.
+    // Keep card numbers out of the dead letter's error properties.
     redact: [/\b\d{16}\b/],
   })
   charge({ payload, attempt }: Delivery<z.infer<typeof Payment>>): Outcome {
@@ -42,7 +42,7 @@ export class Billing {
 
 @Handler({ subscription: 'mailing' })
 export class Mailing {
-  /** 100 ms, 200 ms, 400 ms and no longer than that; the fifth delivery is the last. */
+  /** Delays are 100, 200, 400 and 400 ms. The fifth delivery is the last. */
   @Subscribe(mails, { redelivery: { maxDeliveries: 5, backoff: exponentialBackoff({ minMs: 100, maxMs: 400 }) } })
   send({ payload }: Delivery<z.infer<typeof Mail>>): Outcome {
     const refused = new Error('connect ECONNREFUSED 127.0.0.1:25');

@@ -1,5 +1,5 @@
-// Plain functions as handlers, and order per key: bookings of one account are applied one after the other, even when one
-// of them has to wait for its next attempt. Other accounts go on meanwhile.
+// A plain function as a handler, with per-key ordering. An account's bookings are applied in order even during retries,
+// while other accounts continue.
 import { Runtime, consoleLogger, defineHandler, fixedBackoff, retry, success, topic } from 'pulsework';
 import type { Delivery, Outcome } from 'pulsework';
 import { z } from 'zod';
@@ -13,13 +13,13 @@ const ACCOUNTS = ['Åsa', 'Bo', '陳', 'Dimitra'];
 const STEPS = [1, 2, 3, 4];
 const total = ACCOUNTS.length * STEPS.length;
 
-/** What was applied, in the order in which it happened. */
+/** Bookings in the order in which they were applied. */
 const applied: Booking[] = [];
 let onApplied: () => void = () => undefined;
 
 const ofOthers = (list: readonly Booking[]): number => list.filter(({ account }) => account !== 'Bo').length;
 
-/** The second booking of Bo finds its row locked: at first, and for as long as other accounts have anything to book. */
+/** Bo's second booking fails at least once, and keeps failing until the other accounts are finished. */
 function apply({ payload: booking, attempt }: Delivery<Booking>): Outcome {
   const isLocked = attempt === 1 || ofOthers(applied) < total - STEPS.length;
   if (booking.account === 'Bo' && booking.step === 2 && isLocked) return retry('the row is locked');
@@ -32,15 +32,15 @@ const ledger = defineHandler({
   name: 'ledger',
   source: bookings,
   subscription: 'ledger',
-  type: 'key-shared', // a key belongs to one process at a time
-  ordering: 'key', // and has one run at a time, in order, retries included
+  type: 'key-shared', // each key goes to one consumer at a time
+  ordering: 'key', // one message per key at a time, in order, including retries
   concurrency: 8,
   redelivery: { maxDeliveries: 100, backoff: fixedBackoff(400) },
   handle: apply,
 });
 
 const runtime = await Runtime.start({
-  transport, // embedded, or the broker that PULSAR_URL names
+  transport, // the embedded broker, or the one at PULSAR_URL
   topics,
   handlers: [ledger],
   logger: consoleLogger({ level: 'warn' }),

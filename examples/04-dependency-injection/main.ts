@@ -1,5 +1,5 @@
-// Handler classes made by an inversify container: an asynchronous dependency is awaited before the first delivery, and
-// what was made is let go in the reverse order.
+// Creates handler classes with inversify. Asynchronous dependencies are ready before the first delivery, and are
+// released in reverse order on shutdown.
 import 'reflect-metadata';
 import { setTimeout as wait } from 'node:timers/promises';
 import { Container } from 'inversify';
@@ -16,7 +16,7 @@ const ORDERS = [
 ];
 const ROUND_TRIP_MS = 5;
 
-/** Stands for a driver whose connection takes a moment to open. `onSaved` tells how many rows there are. */
+/** Simulates a driver that connects asynchronously. `onSaved` receives the row count. */
 async function connect(onSaved: (rows: number) => void): Promise<Database> {
   await wait(ROUND_TRIP_MS);
   console.log('Database: connected');
@@ -46,9 +46,9 @@ container
 container.bind(Invoices).toSelf().inSingletonScope();
 
 const runtime = await Runtime.start({
-  transport, // embedded, or the broker that PULSAR_URL names
+  transport, // the embedded broker, or the one at PULSAR_URL
   topics,
-  // The class is not bound: the resolver binds it for the life of this runtime, in a container of its own.
+  // The class is not bound, so the resolver binds it in a child container for this runtime.
   handlers: [Invoicing],
   resolve: inversifyResolver(container),
   logger: consoleLogger({ level: 'warn' }),
@@ -60,8 +60,8 @@ const publisher = runtime.publisher(orders);
 for (const order of ORDERS) await publisher.publish(order);
 await Promise.race([saved, runtime.closed]);
 
-// Lets the last run finish, closes the subscriptions, then deactivates the handler class. The database is the
-// container's, so it is let go by whoever made the container.
+// Waits for running handlers, closes the subscriptions, then deactivates the handler class. The database belongs to the
+// container and is released separately.
 await runtime.drain();
 console.log('Runtime: closed');
 await container.unbindAllAsync();

@@ -1,4 +1,4 @@
-// A handler class with dependencies, and what it depends on. Nothing here knows the container.
+// A handler class and its dependencies. None of them refer to the container.
 import { inject, injectable, preDestroy } from 'inversify';
 import { success, topic } from 'pulsework';
 import type { Delivery, Outcome } from 'pulsework';
@@ -8,7 +8,7 @@ import { z } from 'zod';
 const Order = z.object({ id: z.string(), customer: z.string() });
 export const orders = topic('orders', { payload: Order });
 
-/** A token stands for the interface, so that tests can bind another implementation. */
+/** An injection token for the interface, so that tests can bind another implementation. */
 export const DATABASE = Symbol('Database');
 
 export interface Database {
@@ -35,7 +35,7 @@ export class Invoicing {
     return success();
   }
 
-  /** When the runtime has closed: no delivery comes any more. */
+  /** Called on shutdown, after the last delivery. */
   @preDestroy()
   close(): void {
     console.log('Invoicing: closed');

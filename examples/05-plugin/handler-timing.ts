@@ -1,4 +1,4 @@
-// A plugin that measures every run of every handler. It uses nothing but the public Plugin type.
+// A plugin that times every handler call, using only the public Plugin type.
 import { performance } from 'node:perf_hooks';
 import type { Delivery, Outcome, Plugin } from 'pulsework';
 
@@ -17,7 +17,7 @@ export class HandlerTiming implements Plugin {
     return this.#times;
   }
 
-  /** A run that throws took time too; the error goes on to the handler's `onError` rules. */
+  /** Also times calls that throw. The error then reaches the handler's `onError` rules. */
   async aroundHandler(delivery: Delivery, next: () => Outcome | Promise<Outcome>): Promise<Outcome> {
     const startedMs = performance.now();
     try {

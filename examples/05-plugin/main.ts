@@ -1,4 +1,4 @@
-// Two plugins on one runtime: one around each run of a handler, one that observes settlements.
+// Two plugins: one wraps each handler call, and the other observes settlements.
 import { setTimeout as wait } from 'node:timers/promises';
 import { Runtime, consoleLogger, defineHandler, fixedBackoff, poison, retry, skip, success, topic } from 'pulsework';
 import { z } from 'zod';
@@ -46,7 +46,7 @@ const counter = new OutcomeCounter(() => {
   if (open === 0) allEnded();
 });
 const runtime = await Runtime.start({
-  transport, // embedded, or the broker that PULSAR_URL names
+  transport, // the embedded broker, or the one at PULSAR_URL
   topics,
   handlers: HANDLERS,
   plugins: [timing, counter],
@@ -59,7 +59,7 @@ for (const upload of UPLOADS) await publisher.publish(upload);
 await Promise.race([ended, runtime.closed]);
 await runtime.drain();
 
-// The times themselves differ from run to run, so only what they were taken of is printed.
+// Durations vary between runs, so print only the counts.
 for (const [handler, { runs, slowestMs }] of [...timing.times].sort(([a], [b]) => a.localeCompare(b))) {
   console.log(`${handler}: ${runs} runs measured${slowestMs > 0 ? '' : ', but no time passed'}`);
 }

@@ -1,5 +1,5 @@
-// A plugin that only observes: it counts how runs ended and keeps why messages became dead letters. What an observer
-// throws is logged and changes nothing for the message.
+// An observer plugin that counts outcomes and records dead letter reasons. Errors thrown by an observer are logged and
+// do not affect the message.
 import type { OutcomeKind, Plugin, SettlementReport } from 'pulsework';
 
 export class OutcomeCounter implements Plugin {
@@ -8,7 +8,7 @@ export class OutcomeCounter implements Plugin {
   readonly deadLetters: string[] = [];
   readonly #onEnded: () => void;
 
-  /** @param onEnded called for each message that needs nothing more. */
+  /** @param onEnded called when a message is acknowledged or dead-lettered */
   constructor(onEnded: () => void) {
     this.#onEnded = onEnded;
   }

@@ -1,4 +1,4 @@
-// The service itself, with a carrier that is busy once and does not know every place. Its tests are in services.test.ts.
+// Runs the service with a carrier that is busy once and rejects one address. The tests are in services.test.ts.
 import { Runtime, consoleLogger } from 'pulsework';
 import { startFailed, topics, transport } from '../broker.js';
 import { AddressUnknown, CarrierBusy, Notices, Shipping, orders } from './services.js';
@@ -15,7 +15,7 @@ const carrier: Carrier = {
   async book({ id, address }) {
     asked += 1;
     if (asked === 1) throw new CarrierBusy(200);
-    if (address === 'Atlantis') throw new AddressUnknown(`nobody knows ${address}`);
+    if (address === 'Atlantis') throw new AddressUnknown(`unknown address ${address}`);
     return `T-${id}`;
   },
 };
@@ -30,7 +30,7 @@ const mailbox: Mailbox = {
 
 let ended = 0;
 const runtime = await Runtime.start({
-  transport, // embedded, or the broker that PULSAR_URL names
+  transport, // the embedded broker, or the one at PULSAR_URL
   topics,
   handlers: [Shipping, Notices],
   resolve: (handlerClass) => ((handlerClass as unknown) === Shipping ? new Shipping(carrier) : new Notices(mailbox)),
@@ -39,8 +39,8 @@ const runtime = await Runtime.start({
     {
       name: 'end',
       onSettled: ({ handler, settlement, failure }) => {
-        if (settlement === 'dead-letter') console.log(`given up: ${failure?.reason ?? ''}`);
-        // Each order ends with its customer told, or as a dead letter.
+        if (settlement === 'dead-letter') console.log(`dead-lettered: ${failure?.reason ?? ''}`);
+        // An order is finished when its customer is notified or it is dead-lettered.
         if (settlement === 'dead-letter' || (handler === 'Notices.tell' && settlement === 'acknowledge')) ended += 1;
         if (ended === ORDERS.length) onEnd();
       },

@@ -1,4 +1,4 @@
-// The tests of the service: no broker, no sleeps, and the carrier is whatever the test says.
+// Tests the service with a fake carrier, virtual time and no external broker.
 import { minutes, seconds } from 'pulsework';
 import { testRuntime } from 'pulsework/testing';
 import type { TestRuntime } from 'pulsework/testing';
@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 import type { Carrier } from './services.js';
 import { AddressUnknown, CarrierBusy, Notices, Shipping, orders, parcels } from './services.js';
 
-/** The service with this carrier, and what its customers were told. */
+/** Starts the service with the given carrier and collects the customer notifications. */
 async function start(book: Carrier['book']): Promise<{ service: TestRuntime; told: readonly string[] }> {
   const told: string[] = [];
   const mailbox = { tell: async (text: string) => void told.push(text) };
@@ -18,7 +18,7 @@ async function start(book: Carrier['book']): Promise<{ service: TestRuntime; tol
   return { service: await testRuntime({ handlers: [Shipping, Notices], resolve }), told };
 }
 
-it('books a parcel and tells the customer', async () => {
+it('books a parcel and notifies the customer', async () => {
   const { service, told } = await start(async ({ id }) => `T-${id}`);
   await service.publish(orders, { id: 'A-1', address: 'Oslo' });
   await service.settled();
@@ -28,7 +28,7 @@ it('books a parcel and tells the customer', async () => {
   await service.close();
 });
 
-it('asks a busy carrier again when it has room, and not before', async () => {
+it('retries a busy carrier only after the requested delay', async () => {
   let asked = 0;
   const { service } = await start(async () => {
     asked += 1;
@@ -49,20 +49,20 @@ it('asks a busy carrier again when it has room, and not before', async () => {
   await service.close();
 });
 
-it('gives up an unknown address at once', async () => {
+it('dead-letters an unknown address immediately', async () => {
   const { service } = await start(async ({ address }) => {
-    throw new AddressUnknown(`nobody knows ${address}`);
+    throw new AddressUnknown(`unknown address ${address}`);
   });
   await service.publish(orders, { id: 'A-3', address: 'Atlantis' });
   await service.settled();
 
   expect(service.deadLetters(orders)).toMatchObject([
-    { payload: { id: 'A-3' }, reason: 'nobody knows Atlantis', cause: 'poison', attempts: 1 },
+    { payload: { id: 'A-3' }, reason: 'unknown address Atlantis', cause: 'poison', attempts: 1 },
   ]);
   await service.close();
 });
 
-it('tells each customer once, on a broker at its worst', async () => {
+it('notifies each customer once despite broker faults', async () => {
   const { service, told } = await start(async ({ id }) => `T-${id}`);
   const faults = service.broker.inject({
     seed: 1,

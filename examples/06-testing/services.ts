@@ -1,4 +1,4 @@
-// A small service: parcels are booked with a carrier, and customers told. Nothing here knows how it is tested.
+// A small service that books parcels with a carrier and notifies customers. It contains no test-specific code.
 import { idempotent, memoryIdempotencyStore, days, on, poison, retryAfter, success, topic } from 'pulsework';
 import type { Delivery, Outcome } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
@@ -16,7 +16,7 @@ export class AddressUnknown extends Error {}
 
 export class CarrierBusy extends Error {
   constructor(readonly freeAfterMs: number) {
-    super('the carrier has no room');
+    super('the carrier is at capacity');
   }
 }
 
@@ -43,7 +43,7 @@ export class Shipping {
   }
 }
 
-/** A customer is told once, however often the message comes. */
+/** Notifies each customer once, even if the message is redelivered. */
 const once = idempotent(parcels, {
   key: ({ payload }) => payload.orderId,
   store: memoryIdempotencyStore(),

@@ -1,5 +1,4 @@
-// Order per key that survives failure: one account whose booking fails for a while, and one whose booking never can be
-// made, among healthy ones.
+// Per-key ordering under failure. One account fails temporarily and one fails permanently, while the others continue.
 import { Runtime, consoleLogger } from 'pulsework';
 import type { SettlementReport } from 'pulsework';
 import { startFailed, topics, transport } from '../broker.js';
@@ -13,7 +12,7 @@ const settled: SettlementReport[] = [];
 let onSettled: () => void = () => undefined;
 
 const runtime = await Runtime.start({
-  transport, // embedded, or the broker that PULSAR_URL names
+  transport, // the embedded broker, or the one at PULSAR_URL
   topics,
   handlers: [Ledger],
   resolve: () => ledger,
@@ -38,9 +37,9 @@ for (let number = 1; number <= EACH; number++) {
   }
 }
 
-/** Resolves once what was settled is so. */
-async function until(isSo: () => boolean): Promise<void> {
-  while (!isSo()) await Promise.race([new Promise<void>((resolve) => (onSettled = resolve)), runtime.closed]);
+/** Rechecks the condition after each settlement until it holds. */
+async function until(condition: () => boolean): Promise<void> {
+  while (!condition()) await Promise.race([new Promise<void>((resolve) => (onSettled = resolve)), runtime.closed]);
 }
 
 const subscription = runtime.subscription('ledger', bookings.name);
@@ -53,9 +52,9 @@ console.log(`booked while bob's account is locked: ${ledger.booked.toSorted().jo
 ledger.locked.delete('bob');
 await until(() => ledger.booked.includes('bob 3'));
 for (const { key, cause, reason } of subscription.blockedKeys())
-  console.log(`${String(key)} waits for a person: ${cause}, ${reason}`);
+  console.log(`${String(key)} is blocked: ${cause}, ${reason}`);
 
-// A person has looked at it: the booking becomes a dead letter, and the account goes on.
+// An operator skips the booking. It is dead-lettered, and the account continues.
 subscription.skip('carol');
 await until(() => ledger.booked.includes('carol 3'));
 await runtime.drain();

@@ -1,4 +1,4 @@
-// The order of an account, and the account that waits for a person, in virtual time.
+// Tests per-key ordering and blocked keys in virtual time.
 import { minutes, seconds } from 'pulsework';
 import { testRuntime } from 'pulsework/testing';
 import { expect, it } from 'vitest';
@@ -12,7 +12,7 @@ async function start() {
   return { ledger, kit, book };
 }
 
-it('keeps the order of an account that fails, while others go on', async () => {
+it('keeps a failing account in order while other accounts continue', async () => {
   const { ledger, kit, book } = await start();
   for (const number of [1, 2]) for (const account of ['alice', 'bob']) await book(account, number);
   await kit.settled();
@@ -23,7 +23,7 @@ it('keeps the order of an account that fails, while others go on', async () => {
   await kit.close();
 });
 
-it('keeps an account waiting until a person skips its booking', async () => {
+it('blocks an account until an operator skips its booking', async () => {
   const { ledger, kit, book } = await start();
   await book('carol', 1, 'nowhere');
   await book('carol', 2);

@@ -1,5 +1,5 @@
-// A transfer makes two bookings, and between the two the network breaks. Without a transaction the first one is there twice in
-// the end; with `transactional` both are there once.
+// A transfer publishes two bookings, and the network fails between them. Without a transaction the first booking is
+// duplicated. With `transactional`, each appears once.
 import { Runtime, consoleLogger, defineHandler, fixedBackoff, success, topic } from 'pulsework';
 import type { HandlerOptions, Plugin } from 'pulsework';
 import { z } from 'zod';
@@ -15,7 +15,7 @@ const TRANSFERS = [
   { id: 'T-3', from: '陳', to: 'Åsa', cents: 2_500 },
 ];
 
-/** A bank takes transfers and makes bookings; its ledger reads these. Two banks differ in `options` only. */
+/** A bank turns transfers into bookings, which its ledger consumes. The two banks differ only in `options`. */
 function bank(name: string, options: HandlerOptions) {
   const transfers = topic(`${name}-transfers`, { payload: Transfer });
   const bookings = topic(`${name}-bookings`, { payload: Booking });
@@ -50,21 +50,21 @@ let onBooked: () => void = () => undefined;
 const plain = bank('plain', {});
 const transactional = bank('transactional', { transactional: true });
 
-/** The second booking of T-2 does not get through the first time, at either bank. */
+/** At each bank, the second booking of T-2 fails on the first attempt. */
 const broken = new Set<string>();
 const brokenNetwork: Plugin = {
   name: 'broken-network',
   async aroundPublish(request, next) {
     const text = Buffer.from(request.message.payload ?? []).toString();
-    const isIt = text.includes('"transfer":"T-2","account":"陳"');
-    if (!isIt || broken.has(request.topic)) return next(request);
+    const shouldFail = text.includes('"transfer":"T-2","account":"陳"');
+    if (!shouldFail || broken.has(request.topic)) return next(request);
     broken.add(request.topic);
     throw new Error('the network is broken');
   },
 };
 
 const runtime = await Runtime.start({
-  transport, // embedded, or the broker that PULSAR_URL names, which must have transactions
+  transport, // the embedded broker, or the one at PULSAR_URL (with transactions enabled)
   topics,
   handlers: [...plain.handlers, ...transactional.handlers],
   plugins: [brokenNetwork],
@@ -78,7 +78,7 @@ const allBooked = new Promise<void>((resolve) => {
   };
 });
 for (const { transfers } of [plain, transactional]) {
-  // All of them or none, also outside handlers.
+  // Transactions also work outside handlers: all transfers are published or none.
   await runtime.transaction(async (transaction) => {
     for (const transfer of TRANSFERS) await transaction.publisher(transfers).publish(transfer);
   });
@@ -88,6 +88,6 @@ await runtime.drain();
 
 for (const { name, booked } of [plain, transactional]) {
   const sum = booked.reduce((total, { cents }) => total + cents, 0);
-  console.log(`${name}: ${TRANSFERS.length} transfers, ${booked.length} bookings, ${(sum / 100).toFixed(2)} in all`);
+  console.log(`${name}: ${TRANSFERS.length} transfers, ${booked.length} bookings, ${(sum / 100).toFixed(2)} in total`);
 }
 if (plain.booked.length !== 7 || transactional.booked.length !== 6) process.exitCode = 1;

@@ -1,4 +1,4 @@
-// A small service whose broker lives in its own process and keeps its messages in one file.
+// A small service with an in-process broker that stores its messages in one file.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Runtime, consoleLogger, success, topic } from 'pulsework';
 import type { Delivery, Outcome } from 'pulsework';
@@ -24,10 +24,10 @@ export class Billing {
   }
 }
 
-/** Until a signal. @param publishes how many orders it publishes itself. */
+/** Runs until SIGTERM. @param publishes the number of orders to publish */
 export async function serve(dir: string, publishes: number): Promise<void> {
   const runtime = await Runtime.start({
-    // The one line to change when the service outgrows its own process: wire({ serviceUrl }).
+    // To move to a Pulsar cluster, change this line to wire({ serviceUrl }).
     transport: transport.name === 'embedded' ? embedded({ store: sqliteStore({ dir }) }) : transport,
     topics,
     handlers: [Billing],
@@ -38,7 +38,7 @@ export async function serve(dir: string, publishes: number): Promise<void> {
   const publisher = runtime.publisher(orders);
   for (let number = 1; number <= publishes; number++) {
     await publisher.publish({ number });
-    // The receipt is here: the order is on the disk.
+    // The publish is confirmed, so the order is on disk.
     console.log(`published ${number}`);
   }
   await runtime.closed;

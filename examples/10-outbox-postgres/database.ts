@@ -1,4 +1,4 @@
-// The database of the example: a schema of its own in the PostgreSQL that POSTGRES_URL names, gone at the end.
+// Creates temporary schemas in the database at POSTGRES_URL and drops them at the end.
 import { randomUUID } from 'node:crypto';
 import pg from 'pg';
 
@@ -11,9 +11,9 @@ if (url === '') {
 }
 
 const run = randomUUID().slice(0, 8);
-/** Of the service. */
+/** The service's schema. */
 export const schema = `example_${run}`;
-/** Of Pulsework: its tables are never among those of others. */
+/** Pulsework needs a schema of its own. */
 export const pulseworkSchema = `example_${run}_pulsework`;
 export const pool = new pg.Pool({ connectionString: url, options: `-c search_path=${schema}` });
 

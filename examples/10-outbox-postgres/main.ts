@@ -1,5 +1,5 @@
-// An outbox and effects in PostgreSQL: an order that was rolled back is never charged, a charge that failed half way is there
-// once, and each charge has its receipt.
+// A transactional outbox and inbox (`effects`) in PostgreSQL. A rolled-back order is never charged, a retried charge is
+// stored once, and every charge has a receipt.
 import { Runtime, consoleLogger, defineHandler, success } from 'pulsework';
 import { startFailed, topics, transport } from '../broker.js';
 import { dropTables, makeTables, pool } from './database.js';
@@ -22,7 +22,7 @@ const mailbox = defineHandler({
 });
 
 const runtime = await Runtime.start({
-  transport, // embedded, or the broker that PULSAR_URL names
+  transport, // the embedded broker, or the one at PULSAR_URL
   topics,
   handlers: [billing, mailbox],
   outbox,

@@ -1,5 +1,4 @@
-// A shop that places orders in its database, and a handler that charges for them. What each writes and what it says to the world
-// are committed together.
+// A shop that stores orders, and a handler that charges them. Each commits its rows and messages together.
 import { days, defineHandler, effects, fixedBackoff, success, topic } from 'pulsework';
 import { postgresEffects, postgresOutbox } from 'pulsework/postgres';
 import { z } from 'zod';
@@ -12,14 +11,14 @@ export const receipts = topic('shop-receipts', { payload: z.object({ order: z.st
 
 export const outbox = postgresOutbox({ pool, schema: pulseworkSchema });
 
-/** As a request of a customer does: one transaction, for the table and for the message. */
+/** Handles a customer request. The row and the message share one transaction. */
 export async function placeOrder(id: string, customer: string, cents: number, inStock: boolean): Promise<void> {
   const client = await pool.connect();
   try {
     await client.query('BEGIN');
     await client.query('INSERT INTO placed VALUES ($1, $2, $3)', [id, customer, cents]);
     await outbox.add(client, orders.message({ id, customer, cents }, { key: customer }));
-    // Found out too late: neither the order nor its message exists.
+    // The rollback discards both the order and its message.
     if (!inStock) throw new Error('out of stock');
     await client.query('COMMIT');
   } catch (error) {
@@ -45,8 +44,8 @@ export const billing = defineHandler({
     const transaction = once.transaction(order);
     await transaction.query('INSERT INTO charge VALUES ($1, $2)', [id, cents]);
     await outbox.add(transaction, receipts.message({ order: id, cents }, { key: customer }));
-    // After the write: without the transaction the customer would be charged twice.
-    if (id === 'O-2' && failures-- > 0) throw new Error('the process had a bad moment');
+    // Fails after the write. Without the transaction, the retry would charge the customer twice.
+    if (id === 'O-2' && failures-- > 0) throw new Error('simulated failure');
     return success();
   },
 });

@@ -1,5 +1,4 @@
-// Stands for an OpenTelemetry collector: takes traces as OTLP over HTTP in JSON, on loopback, and keeps them. What it does
-// not understand it refuses, as a collector does.
+// A minimal OpenTelemetry collector. Accepts OTLP/HTTP JSON traces on loopback and rejects malformed requests.
 import { createServer } from 'node:http';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -8,7 +7,7 @@ import { z } from 'zod';
 
 const Attribute = z.object({
   key: z.string(),
-  // Of the protocol's kinds of values those that can stand here.
+  // Only the OTLP value types that this example uses.
   value: z.union([
     z.object({ stringValue: z.string() }).transform(({ stringValue }) => stringValue),
     z.object({ intValue: z.coerce.number() }).transform(({ intValue }) => intValue),
@@ -81,7 +80,7 @@ export class Collector {
     };
     try {
       if (request.method !== 'POST' || request.url !== '/v1/traces') {
-        answer(404, { message: 'no such place' });
+        answer(404, { message: 'not found' });
         return;
       }
       this.#take(Request.parse(JSON.parse(await text(request))));

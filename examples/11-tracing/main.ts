@@ -1,5 +1,5 @@
-// One order fails three times and becomes a dead letter. Its spans go to a collector through OpenTelemetry's own exporter;
-// what arrived there is printed as a tree, and drawn where a file is named: `main.ts tracing.svg`.
+// One order fails three times and is dead-lettered. Its spans are exported to a collector and printed as a tree. Pass a
+// file name to also draw them: `main.ts tracing.svg`.
 import { writeFileSync } from 'node:fs';
 import { setTimeout as wait } from 'node:timers/promises';
 import { SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
@@ -19,7 +19,7 @@ class BankTimeout extends Error {
   override readonly name = 'BankTimeout';
 }
 
-/** Spans that a handler makes stand below its own. */
+/** Spans created in a handler become children of its `process` span. */
 async function charge(): Promise<never> {
   return tracer.startActiveSpan('charge card', { kind: SpanKind.CLIENT }, async (span) => {
     await wait(30);
@@ -50,9 +50,9 @@ const desk = defineHandler({
 });
 
 const collector = await Collector.start();
-const sdk = registerSdk(collector.url); // before the runtime: it looks once for what records
+const sdk = registerSdk(collector.url); // register first: the runtime looks for a provider only at startup
 const runtime = await Runtime.start({
-  transport, // embedded, or the broker that PULSAR_URL names
+  transport, // the embedded broker, or the one at PULSAR_URL
   topics,
   telemetry: openTelemetry(), // line 2
   handlers: [billing, desk],
@@ -66,7 +66,7 @@ await tracer.startActiveSpan('POST /orders', { kind: SpanKind.SERVER }, async (s
 });
 await Promise.race([deadLetterSeen, runtime.closed]);
 await runtime.drain();
-await sdk.shutdown(); // after the runtime: it sends what is left
+await sdk.shutdown(); // shut down last, to flush the remaining spans
 await collector.close();
 
 const tree = spanTree(collector.spans);

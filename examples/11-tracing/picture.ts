@@ -1,4 +1,4 @@
-// The same tree over time, as a picture (SVG): a bar for each span, red where it failed.
+// Draws the span tree as an SVG timeline. Failed spans are red.
 import { factsOf, isError } from './span-tree.js';
 import type { SpanNode } from './span-tree.js';
 
@@ -7,7 +7,7 @@ const ROW = 26;
 const TOP = 44;
 const BARS = 330;
 const MARGIN = 20;
-/** Steps of the scale in milliseconds; the first that gives at most 8 of them is taken. */
+/** Candidate axis intervals in milliseconds. The first that produces at most 8 intervals is used. */
 const STEPS = [10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000];
 const MIN_BAR = 3;
 const FONT = 'font-family="ui-sans-serif, system-ui, \'DejaVu Sans\', sans-serif"';
@@ -41,7 +41,7 @@ function bar({ span, name, depth }: SpanNode, y: number, x: (ms: number) => numb
   const from = x(milliseconds(span.startTimeUnixNano));
   const width = Math.max(MIN_BAR, x(milliseconds(span.endTimeUnixNano)) - from);
   const facts = factsOf(span).join(', ');
-  // What finds no room on the right of its bar stands on the left.
+  // Put the label on the left if there is no room on the right.
   const right = from + width < BARS + (WIDTH - BARS) / 2;
   const place = right ? `x="${round(from + width + 6)}"` : `x="${round(from - 6)}" text-anchor="end"`;
   return [
@@ -57,7 +57,7 @@ function colorOf(span: SpanNode['span']): string {
 }
 
 function milliseconds(nanoseconds: bigint): number {
-  // First to microseconds: nanoseconds since 1970 are more than a number can count.
+  // Convert to microseconds first, because epoch nanoseconds exceed Number.MAX_SAFE_INTEGER.
   return Number(nanoseconds / 1_000n) / 1_000;
 }
 

@@ -1,4 +1,4 @@
-// OpenTelemetry's SDK with its own exporter, as a service registers it: before the runtime starts. `NodeSDK` of
+// Registers the OpenTelemetry SDK and exporter. Do this before starting the runtime. `NodeSDK` from
 // @opentelemetry/sdk-node does the same in one call.
 import { context, propagation, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
@@ -7,7 +7,7 @@ import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http';
 import { resourceFromAttributes } from '@opentelemetry/resources';
 import { BatchSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 
-/** @param url where a collector takes traces, such as `http://localhost:4318/v1/traces` */
+/** @param url the collector's traces endpoint, such as `http://localhost:4318/v1/traces` */
 export function registerSdk(url: string): TracerProvider {
   const provider = new TracerProvider({
     resource: resourceFromAttributes({ 'service.name': 'shop' }),

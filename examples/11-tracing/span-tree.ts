@@ -1,12 +1,12 @@
-// Spans as a tree, in the order in which they started, each with a number in place of its id, which is another each time.
+// Arranges spans as a tree in start order, and replaces their random ids with stable numbers.
 import type { CollectedSpan } from './collector.js';
 
 export interface SpanNode {
-  /** From 1. */
+  /** Starts at 1. */
   readonly number: number;
   readonly depth: number;
   readonly span: CollectedSpan;
-  /** Without what differs from broker to broker. */
+  /** The span name without broker-specific prefixes. */
   readonly name: string;
   /** Numbers of the spans it links to; 0 for one that did not arrive. */
   readonly links: readonly number[];
@@ -48,7 +48,7 @@ export function isError({ status }: CollectedSpan): boolean {
   return status.code === STATUS_ERROR;
 }
 
-/** What its attributes and status say, as people say it. */
+/** Formats a span's attributes and status as short labels. */
 export function factsOf(span: CollectedSpan): readonly string[] {
   const { attributes, status } = span;
   const attempt = attributes.get('pulsework.attempt');
@@ -60,7 +60,7 @@ export function factsOf(span: CollectedSpan): readonly string[] {
     attempt === undefined ? '' : `attempt ${attempt}`,
     String(attributes.get('pulsework.outcome') ?? ''),
     delay === undefined ? '' : `again after ${delay} ms`,
-    cause === undefined ? '' : `given up: ${cause}`,
+    cause === undefined ? '' : `dead-lettered: ${cause}`,
     isError(span) ? `ERROR ${String(attributes.get('error.type') ?? status.message)}` : '',
   ].filter((fact) => fact !== '');
 }
@@ -69,7 +69,7 @@ function kindOf({ kind }: CollectedSpan): string {
   return KINDS[kind] ?? '';
 }
 
-/** On a real broker each run of an example has topics of its own. */
+/** Removes the namespace and the per-run topic prefix. */
 function shortName(name: string): string {
   return name.replace('persistent://public/default/', '').replace(/example-[0-9a-f-]{36}-/, '');
 }

@@ -1,5 +1,5 @@
-// Orders as workflows, in a shop whose bank is busy once and whose process is replaced in the middle. The waits are those of
-// services.ts: the order that is packed sleeps for two weeks when this program ends, and costs a row.
+// Runs two order workflows against a bank that is busy once. When the program exits, the packed order is still in its
+// two-week sleep, which needs only a stored record.
 import 'reflect-metadata';
 import { Runtime, consoleLogger } from 'pulsework';
 import { inversifyResolver } from 'pulsework/inversify';
@@ -31,10 +31,10 @@ container.bind(Stock).toConstantValue({
   release: async (id) => void log.push(`${id}: released`),
 });
 
-// A store in memory is for tests and for trying out: it is gone with the process.
+// The in-memory store loses its workflows on exit. Use SQLite or PostgreSQL in production.
 const store = memoryWorkflowStore();
 const runtime = await Runtime.start({
-  transport, // embedded, or the broker that PULSAR_URL names
+  transport, // the embedded broker, or the one at PULSAR_URL
   topics,
   handlers: [],
   logger: consoleLogger({ level: 'silent' }),
@@ -45,15 +45,15 @@ const resolve = inversifyResolver(container);
 const workflows = await Workflows.start({ runtime, store, definitions: [FulfilOrder], resolve });
 
 for (const order of ORDERS) await workflows.start(FulfilOrder, { id: order.id, input: order });
-// The same order once more is the same workflow.
+// Starting the same id again has no effect.
 await workflows.start(FulfilOrder, { id: 'A-1', input: ORDERS[0]! });
 
 async function stageOf(id: string): Promise<string> {
   const record = await workflows.describe(FulfilOrder, id);
-  return record === undefined ? 'not begun' : String(await workflows.query(FulfilOrder, id, 'stage'));
+  return record === undefined ? 'not started' : String(await workflows.query(FulfilOrder, id, 'stage'));
 }
 
-/** Resolves once the workflow says that it has come there. */
+/** Polls until the workflow reports the given stage. */
 async function until(id: string, stage: string): Promise<void> {
   while ((await stageOf(id)) !== stage) await new Promise((again) => setTimeout(again, 20));
 }

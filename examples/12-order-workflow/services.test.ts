@@ -1,4 +1,4 @@
-// The tests of the workflow: no broker, no waiting, two weeks in a moment.
+// Tests the two-week workflow in virtual time, without an external broker.
 import 'reflect-metadata';
 import { days, hours } from 'pulsework';
 import type { CrashScenario } from 'pulsework/testing';
@@ -10,7 +10,7 @@ import { FulfilOrder } from './services.js';
 const ORDER: Order = { id: 'A-1', item: 'lamp', amount: 40 };
 const START = { id: ORDER.id, input: ORDER };
 
-/** A shop that writes down what happens, and the instance of the workflow in it. */
+/** Creates the workflow with fake services that log their calls. */
 function shop() {
   const log: string[] = [];
   const payments: Payments = {
@@ -38,7 +38,7 @@ it('sends the receipt two weeks after the order was packed', async () => {
   expect(log).toEqual(['charged A-1', 'reserved lamp']);
 });
 
-it('gives everything back when nobody packs it within two days', async () => {
+it('compensates an order that is not packed within two days', async () => {
   const { log, resolve } = shop();
   await using test = await testWorkflow(FulfilOrder, { resolve });
   await test.start(FulfilOrder, START);
@@ -48,7 +48,7 @@ it('gives everything back when nobody packs it within two days', async () => {
   expect(log).toEqual(['charged A-1', 'reserved lamp', 'released A-1', 'refunded ch-A-1']);
 });
 
-it('goes on in another process', async () => {
+it('resumes after a restart', async () => {
   const { log, resolve } = shop();
   await using test = await testWorkflow(FulfilOrder, { resolve });
   await test.start(FulfilOrder, START);
@@ -60,13 +60,13 @@ it('goes on in another process', async () => {
   expect(log).toEqual(['charged A-1', 'reserved lamp']);
 });
 
-it('gives everything back wherever the process dies', async () => {
+it('compensates all steps after a crash', async () => {
   const events = [{ afterMs: 1_000, workflow: FulfilOrder, id: 'A-1', start: ORDER }];
   const scenario = (): CrashScenario & { readonly log: string[] } => {
     const { log, resolve } = shop();
     return { definitions: [FulfilOrder], resolve: () => resolve, events, lastsMs: hours(50), log };
   };
-  // Calls of two days of waiting are left out: nothing happens in them.
+  // Crash only in the first 20 calls. The later ones are mostly idle polling during the two-day wait.
   const calls = (count: number) => Array.from({ length: Math.min(count, 20) }, (_, i) => i + 1);
   for await (const { scenario: world, run } of workflowCrashes(scenario, { faults: ['process-gone'], calls })) {
     expect(run.violations).toEqual([]);
@@ -75,7 +75,7 @@ it('gives everything back wherever the process dies', async () => {
   }
 });
 
-it('still fits workflows that have begun: keep such a history in your repository', async () => {
+it('replays a recorded history against the current code', async () => {
   const { resolve } = shop();
   await using test = await testWorkflow(FulfilOrder, { resolve });
   await test.start(FulfilOrder, START);

@@ -1,4 +1,4 @@
-// An order, from the charge to the receipt, as one method. It may take two weeks and many deploys; what it did is undone when it fails.
+// Order fulfilment as one method. It can run for two weeks across deploys, and compensates its steps on failure.
 import { days, hours, topic } from 'pulsework';
 import type { Flow } from 'pulsework/workflow';
 import { Workflow } from 'pulsework/workflow';
@@ -46,7 +46,7 @@ export class FulfilOrder {
 
     stage = 'waiting for the warehouse';
     const packed = await flow.signal('packed', { payload: Packed, timeoutMs: hours(48) });
-    if (packed === undefined) throw flow.failure('never packed'); // what was done is undone, in reverse order
+    if (packed === undefined) throw flow.failure('never packed'); // compensates completed steps in reverse order
 
     stage = `packed by ${packed.by}`;
     await flow.sleep('cool-off', days(14));

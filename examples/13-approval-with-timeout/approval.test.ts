@@ -1,4 +1,4 @@
-// The tests of the approval: days in a moment, and the check of changed code against a history that is kept beside it.
+// Tests the approval workflow in virtual time, and checks code changes against a saved history.
 import { readFileSync } from 'node:fs';
 import { days, hours } from 'pulsework';
 import type { CrashScenario } from 'pulsework/testing';
@@ -12,12 +12,12 @@ import { expenseApproval } from './approval.js';
 const EXPENSE: Expense = { id: 'E-1', amount: 40 };
 const START = { id: EXPENSE.id, input: EXPENSE };
 
-/** An office that writes down what happens, and its workflow, which waits a day each time. */
+/** Creates the workflow with one-day timeouts and a fake office that logs its calls. */
 function office() {
   const log: string[] = [];
   const own: Office = {
     hold: async () => void log.push('held'),
-    giveBack: async () => void log.push('given back'),
+    release: async () => void log.push('released'),
     ask: async (who) => void log.push(`asked ${who}`),
     remind: async (who) => void log.push(`reminded ${who}`),
     payOut: async () => void log.push('paid'),
@@ -36,7 +36,7 @@ it('is paid out when the manager approves', async () => {
   expect(log).toEqual(['held', 'asked manager', 'paid']);
 });
 
-it('goes to the director after a reminder, and whoever answers then counts', async () => {
+it('escalates after a reminder and still accepts a late answer', async () => {
   const { log, approval } = office();
   await using test = await testWorkflow(approval);
   await test.start(approval, START);
@@ -52,22 +52,22 @@ it('goes to the director after a reminder, and whoever answers then counts', asy
   expect(log).toEqual(['held', 'asked manager', 'reminded manager', 'asked director', 'paid']);
 });
 
-it('gives the money back when somebody refuses, and when nobody answers', async () => {
+it('releases the money on rejection or timeout', async () => {
   const { log, approval } = office();
   await using test = await testWorkflow(approval);
   await test.start(approval, START);
   await test.start(approval, { id: 'E-2', input: EXPENSE });
   await test.signal(approval, 'E-1', 'decision', { by: 'manager', approved: false });
-  await expect(test.result(approval, 'E-1')).rejects.toThrow(/refused by manager/);
+  await expect(test.result(approval, 'E-1')).rejects.toThrow(/rejected by manager/);
   const began = test.clock.now();
 
   await expect(test.result(approval, 'E-2')).rejects.toThrow(/nobody decided/);
   expect(test.clock.now() - began).toBeGreaterThan(days(4) - hours(1));
-  expect(log.filter((line) => line === 'given back')).toHaveLength(2);
+  expect(log.filter((line) => line === 'released')).toHaveLength(2);
   expect(log).not.toContain('paid');
 });
 
-it('holds and pays once wherever the process dies', async () => {
+it('holds and pays once despite a crash at any call', async () => {
   const scenario = (): CrashScenario & { readonly log: readonly string[] } => {
     const { log, approval } = office();
     const decision = { signal: 'decision', payload: { by: 'manager', approved: true } };
@@ -84,10 +84,10 @@ it('holds and pays once wherever the process dies', async () => {
   }
 });
 
-/** Of an expense that has begun with the code of today. Made by `JSON.stringify(await workflows.history(approval, 'E-1'))`. */
+/** A history recorded with the current code, using `JSON.stringify(await workflows.history(approval, 'E-1'))`. */
 const history: unknown = JSON.parse(readFileSync(new URL('history.json', import.meta.url), 'utf8'));
 
-/** The approval of tomorrow: the budget is looked at before anybody is asked. */
+/** A changed workflow that checks the budget first. */
 function changed(approval: WorkflowDefinition, isPatched: boolean): WorkflowDefinition {
   const { name, options, run } = approval;
   return defineWorkflow({
@@ -100,17 +100,17 @@ function changed(approval: WorkflowDefinition, isPatched: boolean): WorkflowDefi
   });
 }
 
-it('an incompatible change of the code is caught by the kept history and by the running process; a patched one passes both', async () => {
+it('detects an incompatible change in replay and at runtime, and accepts a patched change', async () => {
   const { log, approval } = office();
   const [incompatible, patched] = [changed(approval, false), changed(approval, true)];
-  const differs = /recorded step "hold", now step "check budget" \(command 0\)/;
+  const differs = /the history has step "hold", but the code requested step "check budget" \(command 0\)/;
   await using test = await testWorkflow(approval);
   await test.start(approval, START);
 
   await expect(replayHistory(approval, history)).resolves.toBeUndefined();
   await expect(replayHistory(incompatible, history)).rejects.toThrow(differs);
   await test.restart(incompatible);
-  // It sleeps until something happens; what happens to it while it is blocked is not lost.
+  // The signal wakes the workflow, which then blocks. The signal is not lost.
   await test.signal(incompatible, 'E-1', 'decision', { by: 'manager', approved: true });
   expect(await test.describe(approval, 'E-1')).toMatchObject({
     status: 'blocked',

@@ -1,5 +1,5 @@
-// An expense that people decide about, as one method: a manager is asked, reminded, and when nothing comes the director is
-// asked. The money is held meanwhile, and given back unless somebody approves.
+// An expense approval that asks a manager, sends a reminder, then escalates to the director. The money is held in the
+// meantime and released unless the expense is approved.
 import type { Flow } from 'pulsework/workflow';
 import { defineWorkflow } from 'pulsework/workflow';
 import { z } from 'zod';
@@ -9,19 +9,19 @@ export type Expense = z.infer<typeof Expense>;
 export const Decision = z.object({ by: z.string(), approved: z.boolean() });
 export type Decision = z.infer<typeof Decision>;
 
-/** What the workflow does outside. */
+/** The workflow's side effects. */
 export interface Office {
   hold(expense: Expense, idempotencyKey: string): Promise<void>;
-  giveBack(expense: Expense): Promise<void>;
+  release(expense: Expense): Promise<void>;
   ask(who: string, expense: Expense): Promise<void>;
   remind(who: string, expense: Expense): Promise<void>;
   payOut(expense: Expense, idempotencyKey: string): Promise<void>;
 }
 
-/** In the order in which they are asked. */
+/** Approvers in escalation order. */
 const PEOPLE = ['manager', 'director'];
 
-/** @param remindAfterMs how long each waits before the reminder, and again after it */
+/** @param remindAfterMs how long to wait for each approver, both before and after the reminder */
 export function expenseApproval(office: Office, remindAfterMs: number) {
   return defineWorkflow({
     name: 'expense-approval',
@@ -31,18 +31,18 @@ export function expenseApproval(office: Office, remindAfterMs: number) {
     signals: { decision: Decision },
     async run(flow, expense) {
       await flow.step('hold', ({ idempotencyKey }) => office.hold(expense, idempotencyKey), {
-        compensate: () => office.giveBack(expense),
+        compensate: () => office.release(expense),
       });
       const decision = await decisionOf(flow, expense, office, remindAfterMs);
       if (decision === undefined) throw flow.failure('nobody decided');
-      if (!decision.approved) throw flow.failure(`refused by ${decision.by}`); // the money is given back
+      if (!decision.approved) throw flow.failure(`rejected by ${decision.by}`); // releases the money
       await flow.step('pay out', ({ idempotencyKey }) => office.payOut(expense, idempotencyKey));
       return decision;
     },
   });
 }
 
-/** Whoever decides first: a manager who answers late still counts. */
+/** Returns the first decision. A manager's late answer still counts. */
 async function decisionOf(flow: Flow, expense: Expense, office: Office, remindAfterMs: number) {
   let asked = 'nobody';
   flow.query('asked', () => asked);

@@ -1,5 +1,5 @@
-// Expenses that wait for people: one is approved at once, one is refused, for one the manager is on holiday, and one is
-// forgotten by everybody. What would be days in an office are parts of a second here.
+// Four expenses: one is approved, one is rejected, one is escalated and one times out. The timeouts are shortened from
+// days to under a second.
 import { Runtime, consoleLogger } from 'pulsework';
 import { Workflows, memoryWorkflowStore } from 'pulsework/workflow';
 import { startFailed, topics, transport } from '../broker.js';
@@ -15,7 +15,7 @@ const EXPENSES: readonly Expense[] = [
   { id: 'E-4', amount: 12 },
 ];
 
-/** Who answers what; whoever is not listed says nothing. */
+/** Scripted decisions. Other approvers never answer. */
 const ANSWERS: Readonly<Record<string, { readonly who: string; readonly approved: boolean }>> = {
   'E-1': { who: 'manager', approved: true },
   'E-2': { who: 'manager', approved: false },
@@ -27,12 +27,12 @@ let reminders = 0;
 const approval = expenseApproval(
   {
     hold: async ({ id, amount }) => void log.push(`${id}: ${amount} held`),
-    giveBack: async ({ id, amount }) => void log.push(`${id}: ${amount} given back`),
+    release: async ({ id, amount }) => void log.push(`${id}: ${amount} released`),
     payOut: async ({ id, amount }) => void log.push(`${id}: ${amount} paid out`),
     async ask(who, { id }) {
       log.push(`${id}: ${who} asked`);
       const answer = ANSWERS[id];
-      // The signal of a real office comes from its web page.
+      // In a real application, a web request would send this signal.
       if (answer?.who === who)
         await workflows.signal(approval, id, 'decision', { by: who, approved: answer.approved }, { eventId: who });
     },
@@ -43,10 +43,10 @@ const approval = expenseApproval(
   REMIND_AFTER_MS,
 );
 
-// A store in memory is for tests and for trying out: it is gone with the process.
+// The in-memory store loses its workflows on exit. Use SQLite or PostgreSQL in production.
 const store = memoryWorkflowStore();
 const runtime = await Runtime.start({
-  transport, // embedded, or the broker that PULSAR_URL names
+  transport, // the embedded broker, or the one at PULSAR_URL
   topics,
   handlers: [],
   logger: consoleLogger({ level: 'silent' }),

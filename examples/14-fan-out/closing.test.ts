@@ -1,4 +1,4 @@
-// The tests of the closing: no broker, no waiting.
+// Tests the month-end closing in virtual time, without an external broker.
 import { minutes, poison } from 'pulsework';
 import type { CrashScenario } from 'pulsework/testing';
 import { testWorkflow, workflowCrashes } from 'pulsework/testing';
@@ -8,7 +8,7 @@ import { monthClosing } from './closing.js';
 
 const accountsOf = (count: number): readonly string[] => Array.from({ length: count }, (_, n) => `acc-${n}`);
 
-/** Books in which these accounts do not add up. */
+/** Fake books in which the given accounts fail. */
 function books(broken: readonly string[] = []) {
   const log: string[] = [];
   const own: Books = {
@@ -52,7 +52,7 @@ it('leaves the month open when most of them cannot be closed', async () => {
   expect(log).toEqual(['lock m', 'write acc-2', 'unlock m']);
 });
 
-it('cancelled in the middle, it cancels what it waits for and unlocks the month', async () => {
+it('cancels its children and unlocks the month when cancelled', async () => {
   const { log, statement, closing } = books();
   await using test = await testWorkflow([closing, statement], { steps: { add: () => new Promise(() => undefined) } });
   await test.start(closing, started(accountsOf(3)));
@@ -62,7 +62,7 @@ it('cancelled in the middle, it cancels what it waits for and unlocks the month'
   expect(log).toEqual(['lock m', 'unlock m']);
 });
 
-it('closes the month once wherever the process dies', { timeout: 60_000 }, async () => {
+it('closes the month once despite a crash at any call', { timeout: 60_000 }, async () => {
   const scenario = (): CrashScenario & { readonly log: readonly string[] } => {
     const { log, statement, closing } = books();
     const { id, input: start } = started(accountsOf(2));

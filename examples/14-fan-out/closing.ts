@@ -1,5 +1,5 @@
-// The closing of a month: a statement for each account, each a workflow of its own in whichever process has room, and one that
-// waits for all of them. An account that cannot be closed is named; when most cannot, the month stays open.
+// A month-end closing. The parent starts a child workflow for each account and waits for all of them. It reports failed
+// accounts, and leaves the month open if most of them fail.
 import { topic } from 'pulsework';
 import type { StepOutcome } from 'pulsework/workflow';
 import { defineWorkflow } from 'pulsework/workflow';
@@ -12,11 +12,11 @@ export type Closed = z.infer<typeof Closed>;
 
 export const closings = topic('closings', { payload: Closed });
 
-/** What the workflows do outside. */
+/** The workflows' side effects. */
 export interface Books {
   lock(month: string): Promise<void>;
   unlock(month: string): Promise<void>;
-  /** @returns the balance, or why there is none */
+  /** @returns the balance, or a failure outcome */
   add(month: string, account: string): Promise<number | StepOutcome>;
   write(month: string, account: string, balance: number): Promise<void>;
   discard(month: string, account: string): Promise<void>;
@@ -48,7 +48,7 @@ export function monthClosing(books: Books) {
       const balances = await flow.all(
         accounts.map((account) =>
           flow.child(statement, { month, account }, { id: `${month}/${account}` }).catch((error: unknown) => {
-            if (flow.cancelled.aborted) throw error; // not the account's failure
+            if (flow.cancelled.aborted) throw error; // the parent was cancelled; the account did not fail
             failed.push(account);
             return 0;
           }),

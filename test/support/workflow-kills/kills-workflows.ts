@@ -73,7 +73,7 @@ function faster(flow: Flow): Flow {
 function officeOn(ledger: Ledger): Parameters<typeof expenseApproval>[0] {
   return {
     hold: ({ id }) => ledger.did(`hold ${id}`),
-    giveBack: ({ id }) => ledger.did(`give-back ${id}`),
+    release: ({ id }) => ledger.did(`give-back ${id}`),
     ask: (who, { id }) => ledger.did(`ask-${who} ${id}`),
     remind: (who, { id }) => ledger.did(`remind-${who} ${id}`),
     payOut: ({ id }) => ledger.did(`pay-out ${id}`),
