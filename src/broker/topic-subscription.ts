@@ -172,11 +172,7 @@ export class TopicSubscription {
     const { position } = place;
     const batchSize = this.#topic.log.entryAt(position)?.batchSize ?? 0;
     const single = place.batchIndex >= 0 && place.batchIndex < batchSize;
-    // Without batch index acknowledgement, only a commit or a seek makes the broker track the messages of a batch.
-    if (single && !this.batchIndexAck && consumer !== undefined && this.cursor.unackedOf(position) === undefined) {
-      this.#dispatcher?.acknowledgedOne(undefined, position);
-      return this.cursor.isAcked(position) ? this.#record(position, -1, false) : undefined;
-    }
+    if (single && this.#ignoresIndex(consumer, position)) return this.#acknowledgeIgnoredIndex(position);
     const effect = single
       ? this.cursor.acknowledgeIndex(position, place.batchIndex, batchSize)
       : this.cursor.acknowledge(position);
@@ -234,7 +230,7 @@ export class TopicSubscription {
     this.#topic.store.changed?.({ kind: 'cursor', subscription: this.name, ...place });
     const batchSize = log.entryAt(position)?.batchSize ?? 0;
     // The messages of the batch before it count as acknowledged.
-    if (batchIndex < batchSize) {
+    if (this.batchIndexAck && batchIndex < batchSize) {
       for (let index = 0; index < batchIndex; index++) {
         this.cursor.acknowledgeIndex(position, index, batchSize);
         void this.#record(position, index, false);
@@ -243,6 +239,17 @@ export class TopicSubscription {
     this.#dispatcher?.reset();
     this.#tellDisconnected(disconnected);
     this.#trim();
+  }
+
+  /** Without batch index acknowledgement, only a commit makes the broker track the messages of a batch. */
+  #ignoresIndex(consumer: BrokerConsumer | undefined, position: number): boolean {
+    return !this.batchIndexAck && consumer !== undefined && this.cursor.unackedOf(position) === undefined;
+  }
+
+  /** The redelivery count is still reset, and a finished entry is recorded again. */
+  #acknowledgeIgnoredIndex(position: number): Stored {
+    this.#dispatcher?.acknowledgedOne(undefined, position);
+    return this.cursor.isAcked(position) ? this.#record(position, -1, false) : undefined;
   }
 
   #tellDisconnected(consumers: readonly BrokerConsumer[]): void {

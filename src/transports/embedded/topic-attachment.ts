@@ -3,6 +3,7 @@
 import { TransportError } from '../../core/errors.js';
 import type { ReceivedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';
+import type { SeekTarget } from '../../core/topic-parts.js';
 import type { Timer } from '../../ports/clock.js';
 import { StallSlot } from '../../ports/stall-slot.js';
 import type { SubscriptionState, TransportObserver } from '../../ports/transport.js';
@@ -49,6 +50,7 @@ export class TopicAttachment implements LinkOwner {
   #connection = 0;
   #state: SubscriptionState['state'] = 'lost';
   #reconnect: Timer | undefined;
+  #seekTarget: MessageId | undefined;
   #closed = false;
 
   constructor(
@@ -101,7 +103,8 @@ export class TopicAttachment implements LinkOwner {
   /** @throws TransportError CONSUMER_BUSY, TOPIC_NOT_FOUND. */
   connect(): void {
     const link = new TopicLink(this.topic, this.#connection + 1, this);
-    link.connected(this.#broker.subscribe(this.#request, link));
+    link.connected(this.#broker.subscribe(this.#request, link), this.#seekTarget);
+    this.#seekTarget = undefined;
     this.#link = link;
     this.chunks.connected();
     this.#connection += 1;
@@ -139,6 +142,10 @@ export class TopicAttachment implements LinkOwner {
     if (link !== this.#link) return;
     if (messages[0] !== undefined) this.chunks.passed(messages[0].id);
     this.#owner.arrived(this, messages);
+  }
+
+  sought(to: SeekTarget): void {
+    this.#seekTarget = typeof to === 'object' && !(to instanceof Date) ? to : undefined;
   }
 
   activeChanged(link: TopicLink): void {

@@ -26,6 +26,7 @@ export interface LinkOwner {
   /** None where a chunk came that is not the last one of its message: permits are to be granted anew all the same. */
   arrived(link: TopicLink, messages: readonly ReceivedMessage[]): void;
   activeChanged(link: TopicLink): void;
+  sought(to: SeekTarget): void;
   disconnected(link: TopicLink): void;
 }
 
@@ -61,9 +62,12 @@ export class TopicLink implements ConsumerSink {
     return this.#handle;
   }
 
-  connected(handle: ConsumerHandle): void {
+  /** @param seekTarget of the seek that ended the previous connection. Earlier messages of its batch are skipped. */
+  connected(handle: ConsumerHandle, seekTarget?: MessageId): void {
     this.#handle = handle;
     if (!handle.batchIndexAck) this.#batches = new BatchProgress();
+    if (seekTarget !== undefined)
+      this.#batches?.acknowledgeThrough({ ...seekTarget, batchIndex: seekTarget.batchIndex - 1 });
   }
 
   /** Whether the broker may send more now. */
@@ -129,6 +133,7 @@ export class TopicLink implements ConsumerSink {
 
   seek(to: SeekTarget): void {
     this.handle.seek(this.#owner.chunks.seekTarget(to));
+    this.#owner.sought(to);
   }
 
   /** `messages` of this link left the queue. */

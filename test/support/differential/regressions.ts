@@ -12,6 +12,20 @@ export interface Regression {
 
 export const REGRESSIONS: readonly Regression[] = [
   {
+    title: 'after a seek into a batch, the next consumer receives as much of the batch as the broker remembers',
+    seed: 20,
+    program: {
+      subscriptions: [{ type: 'exclusive', initialPosition: 'earliest', flow: 'wide' }],
+      steps: [
+        { do: 'open', sub: 0, slot: 0 },
+        { do: 'batch', messages: [{}, {}, {}] },
+        { do: 'seek', sub: 0, slot: 0, pick: 1, to: 'message' },
+        { do: 'close', sub: 0, slot: 0 },
+        { do: 'open', sub: 0, slot: 0 },
+      ],
+    },
+  },
+  {
     // The wire asked again for what a `receive` had asked for that was given up before the connection was lost.
     title: 'with a prefetch of 0, a consumer that connects again asks for nothing while nobody waits',
     seed: 76,
