@@ -10,7 +10,7 @@ import type { PulsarVersion } from '../../support/real-pulsar/cluster/versions.j
 import type { Campaign, Choices } from '../campaign.js';
 import type { Evidence } from './evidence.js';
 import { FAULT_KINDS, planFaults } from './faults.js';
-import { reportDelays } from './judge-health.js';
+import { judgeHealth, reportDelays } from './judge-health.js';
 import { runFaults } from './run.js';
 import { buildWorker } from './workers.js';
 import { NAMESPACES } from './workload.js';
@@ -44,7 +44,7 @@ class ClusterCampaign implements Campaign {
     try {
       const { evidence, violations } = await runFaults({ cluster, worker: this.#worker, faults, folder });
       this.#runs.push(evidence);
-      return violations;
+      return [...violations, ...judgeHealth(evidence)];
     } finally {
       await cluster.stop();
     }

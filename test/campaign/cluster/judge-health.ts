@@ -1,6 +1,6 @@
 // Checks that the workers reported every stall, stayed live and recovered.
 import type { Evidence, FaultKind, FaultRecord, HealthSample } from './evidence.js';
-import { INPUT, NAMESPACES, OUTPUTS, fullName } from './workload.js';
+import { INPUT, NAMESPACES, OUTPUTS, fullName, inputKey } from './workload.js';
 import type { Namespace, Output } from './workload.js';
 
 /** The promised 10 s, plus 5 s for the sampling interval and for scheduling on a busy machine. */
@@ -45,7 +45,10 @@ function judgeFault(fault: FaultRecord, samples: readonly HealthSample[]): reado
   ];
 }
 
-/** Finds the longest time in which a stored input waited for its result while no worker reported a stall. */
+/**
+ * Finds the longest time in which a stored input waited for its result while no worker reported a stall. Waiting in a backlog
+ * is not a stall as long as earlier inputs with the same key keep getting their results.
+ */
 function judgeSilence(
   { faults, samples, sightings }: HealthEvidence,
   namespace: Namespace,
@@ -56,14 +59,18 @@ function judgeSilence(
     faults.findLast(({ startedAtMs }) => startedAtMs <= atMs)?.startedAtMs ?? 0;
   const reports = samples
     .filter((sample) => sample.namespace === namespace && reportsStall(sample, lastFaultMs(sample.atMs)))
-    .map(({ atMs }) => atMs)
-    .sort((a, b) => a - b);
+    .map(({ atMs }) => atMs);
   const topic = fullName(namespace, output);
-  let longest = { n: '', fromMs: 0, silentMs: 0 };
-  for (const [n, resultMs] of Object.entries(sightings[topic] ?? {})) {
-    const inputMs = sightings[fullName(namespace, INPUT)]?.[Number(n)] ?? resultMs;
+  let longest = { n: 0, fromMs: 0, silentMs: 0 };
+  const results = Object.entries(sightings[topic] ?? {}).map(([n, atMs]) => ({ n: Number(n), atMs }));
+  for (const { n, atMs: resultMs } of results) {
+    const inputMs = sightings[fullName(namespace, INPUT)]?.[n] ?? resultMs;
+    const progress = results
+      .filter((other) => other.n < n && inputKey(other.n) === inputKey(n))
+      .map(({ atMs }) => atMs);
+    const events = [...reports, ...progress].filter((atMs) => atMs > inputMs && atMs < resultMs).sort((a, b) => a - b);
     let fromMs = inputMs;
-    for (const toMs of [...reports.filter((atMs) => atMs > inputMs && atMs < resultMs), resultMs]) {
+    for (const toMs of [...events, resultMs]) {
       if (toMs - fromMs > longest.silentMs) longest = { n, fromMs, silentMs: toMs - fromMs };
       fromMs = toMs;
     }

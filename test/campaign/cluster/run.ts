@@ -8,7 +8,6 @@ import { Auditor, numberOf } from './auditor.js';
 import type { Evidence, FaultRecord } from './evidence.js';
 import { inject } from './faults.js';
 import type { Fault } from './faults.js';
-import { judgeHealth } from './judge-health.js';
 import { judgeMessages } from './judge-messages.js';
 import { createTopics, partitionsToRead, spreadTopics, unfinishedSubscriptions } from './topics.js';
 import { Workers } from './workers.js';
@@ -31,6 +30,7 @@ export interface RunOptions {
 
 export interface RunResult {
   readonly evidence: Evidence;
+  /** Violations that do not depend on the machine's speed. `judgeHealth` finds the others in the evidence. */
   readonly violations: readonly string[];
 }
 
@@ -42,6 +42,7 @@ export async function runFaults(options: RunOptions): Promise<RunResult> {
   try {
     auditor = await Auditor.start(cluster.serviceUrl, join(folder, 'auditor.log'));
     await createTopics(cluster.admin);
+    await retry(folder, () => spreadTopics(cluster));
     await auditor.watchOutputs();
     workers = new Workers(worker, cluster.serviceUrl, postgres.url, folder);
     return await new Run(options, auditor, workers).execute();
@@ -70,7 +71,7 @@ class Run {
     if (!(await eventually(() => this.#workers.healthySince(0)))) throw new Error('the workers did not become ready');
     const faults = await this.#auditor.sendDuring(this.#injectAll());
 
-    this.#log('waiting for the remaining results');
+    log(folder, 'waiting for the remaining results');
     const { sent, sightings } = this.#auditor;
     await eventually(
       async () =>
@@ -88,15 +89,15 @@ class Run {
       stored: await this.#readAll(),
     };
     writeFileSync(join(folder, 'evidence.json'), JSON.stringify(evidence));
-    return { evidence, violations: [...judgeMessages(evidence), ...judgeHealth(evidence), ...unfinished, ...exits] };
+    return { evidence, violations: [...judgeMessages(evidence), ...unfinished, ...exits] };
   }
 
   async #injectAll(): Promise<readonly FaultRecord[]> {
-    const { cluster, faults } = this.#options;
+    const { cluster, faults, folder } = this.#options;
     const records: FaultRecord[] = [];
     for (const fault of faults) {
-      this.#log('spreading the topics over both brokers');
-      await this.#retry(async () => {
+      log(folder, 'spreading the topics over both brokers');
+      await retry(folder, async () => {
         // A broker may shut itself down after a freeze, when it finds that its ZooKeeper session has expired.
         await cluster.startBrokers();
         await spreadTopics(cluster);
@@ -105,12 +106,12 @@ class Run {
 
       await this.#auditor.send(BURST);
       await sleep(fault.delayMs);
-      this.#log(`${fault.kind}, broker ${fault.broker}, after input ${this.#auditor.sent - 1}`);
+      log(folder, `${fault.kind}, broker ${fault.broker}, after input ${this.#auditor.sent - 1}`);
       const startedAtMs = Date.now();
       await inject(cluster, fault);
-      await this.#retry(() => cluster.startBrokers());
+      await retry(folder, () => cluster.startBrokers());
       const endedAtMs = Date.now();
-      this.#log('both brokers are running');
+      log(folder, 'both brokers are running');
 
       const recovered = await this.#recovers();
       records.push({ ...fault, startedAtMs, endedAtMs, recoveredAtMs: recovered ? Date.now() : undefined });
@@ -137,13 +138,13 @@ class Run {
    * log advises that and the Java client fails on the partition too.
    */
   async #repairTransactionBuffers(): Promise<void> {
-    const { cluster } = this.#options;
+    const { cluster, folder } = this.#options;
     if (cluster.version !== '4.0.7') return;
     for (const partition of Array.from(this.#workers.unloadAdvised)) {
       const error = await this.#auditor.tryTransaction(partition);
       if (error !== undefined) {
-        this.#log(`unloading ${partition}, where the Java client also fails: ${error}`);
-        await this.#retry(() => cluster.admin.unload(partition));
+        log(folder, `unloading ${partition}, where the Java client also fails: ${error}`);
+        await retry(folder, () => cluster.admin.unload(partition));
         this.#repairs.push(partition);
       }
       this.#workers.unloadAdvised.delete(partition);
@@ -160,24 +161,24 @@ class Run {
     }
     return stored;
   }
+}
 
-  /** Broker starts and admin calls can fail while the cluster elects a leader or waits for a session to expire. */
-  async #retry(operation: () => Promise<unknown>): Promise<void> {
-    const succeeded = await eventually(() =>
-      operation().then(
-        () => true,
-        (error: unknown) => {
-          this.#log(`retrying after ${String(error)}`);
-          return false;
-        },
-      ),
-    );
-    if (!succeeded) throw new Error('the cluster did not recover; see run.log');
-  }
+/** Broker starts and admin calls can fail while the cluster elects a leader or waits for a session to expire. */
+async function retry(folder: string, operation: () => Promise<unknown>): Promise<void> {
+  const succeeded = await eventually(() =>
+    operation().then(
+      () => true,
+      (error: unknown) => {
+        log(folder, `retrying after ${String(error)}`);
+        return false;
+      },
+    ),
+  );
+  if (!succeeded) throw new Error('the cluster did not recover; see run.log');
+}
 
-  #log(line: string): void {
-    appendFileSync(join(this.#options.folder, 'run.log'), `${new Date().toISOString()} ${line}\n`);
-  }
+function log(folder: string, line: string): void {
+  appendFileSync(join(folder, 'run.log'), `${new Date().toISOString()} ${line}\n`);
 }
 
 /** Returns false if the condition does not hold within the recovery timeout. */

@@ -115,6 +115,20 @@ describe('health', () => {
     ]);
   });
 
+  it('accepts a backlog only while earlier inputs of the same key make progress', () => {
+    const afterResultOf = (n: number) =>
+      judgeHealth({
+        faults: [],
+        samples: [],
+        sightings: { [`${ON}/inputs`]: { 8: 0 }, [`${ON}/ordered`]: { [n]: 10_000, 8: 20_000 } },
+      });
+    const stalled = [`${ON}/ordered: input 8 waited 20 s from 00:00:00 with no stall reported`];
+
+    expect(afterResultOf(0)).toEqual([]);
+    expect(afterResultOf(1)).toEqual(stalled);
+    expect(afterResultOf(16)).toEqual(stalled);
+  });
+
   it('does not count a report from the other namespace', () => {
     const samples = reporting(0, 16_000, 59_000, { namespace: 'public/dedup-off' });
     expect(judge(samples, { ...kill, kind: 'unload' })).toEqual([

@@ -9,6 +9,8 @@ import type { Installation } from './versions.js';
 
 export const CLUSTER_NAME = 'local';
 const MEMORY_MB = 512;
+/** Skipping bytecode verification shortens the many restarts. */
+const JVM_FLAGS = ['-Djava.net.preferIPv4Stack=true', '-Xverify:none'];
 const BROKER_CONF = 'broker.conf';
 
 /** Everything that is not listed here has Pulsar's default value. */
@@ -49,7 +51,7 @@ export class ClusterNode {
     this.#process = await startGuarded({
       ...this.#installation,
       folder: this.folder,
-      main: ['-Djava.net.preferIPv4Stack=true', 'ClusterNode', ...this.#args],
+      main: [...JVM_FLAGS, 'ClusterNode', ...this.#args],
       memoryMb: MEMORY_MB,
       outlives: false,
     });
