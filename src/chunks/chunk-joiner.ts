@@ -1,5 +1,5 @@
-// Joins chunks to messages, within limits: what is incomplete costs memory, and may stay incomplete for ever when its
-// producer died. An abandoned message is either delivered as unreadable, or logged and left at the broker.
+// Reassembles chunked messages within memory and time limits, because a crashed producer can leave one incomplete
+// forever. An abandoned message is either delivered as unreadable, or logged and left at the broker.
 import type { ReceivedMessage } from '../core/message.js';
 import type { EntryPosition } from '../core/message-id.js';
 import type { Clock, Timer } from '../ports/clock.js';
@@ -15,16 +15,16 @@ import type { UnreadableEntries } from './unreadable-entries.js';
 const MAX_EXPIRIES = 5;
 /** For the same reason, up to this many incomplete messages are kept while they fit the memory limit. */
 const MAX_AWAITED = 1_000;
-/** How often a message that was given up is asked for again once its last chunk came after all. */
+/** How many times an abandoned message is requested again after its last chunk arrives. */
 const MAX_ASKED = 3;
-/** Messages given up, the newest so many; of the entries of each only ids are kept. */
+/** How many abandoned messages to remember. Only their entry ids are kept. */
 const MAX_GIVEN_UP = 1_000;
 
 export type ChunkVerdict =
   | { readonly kind: 'kept' }
-  /** @param askedBack how many of its redeliveries were asked for here: they were no failures. */
+  /** `askedBack` counts redeliveries that the joiner requested, which are not handler failures. */
   | { readonly kind: 'joined'; readonly message: JoinedChunks; readonly askedBack: number }
-  /** Of a message that is acknowledged. */
+  /** A duplicate chunk of an acknowledged message. */
   | { readonly kind: 'needless' }
   | { readonly kind: 'ask-back'; readonly entries: readonly EntryPosition[] };
 
@@ -32,17 +32,17 @@ export interface ChunkJoinerParts {
   readonly limits: ChunkLimits;
   readonly acks: ChunkedAcks;
   readonly clock: Clock;
-  /** Whether the broker may send more now; while it may not, nobody is to blame that no chunk comes. */
+  /** Whether the broker is allowed to deliver. Messages do not expire while it is not. */
   readonly mayArrive: () => boolean;
   readonly unreadable: UnreadableEntries;
   /** Delivers the chunks of an abandoned message as one unreadable message. Without it they stay at the broker. */
   readonly deliver: ((message: ReceivedMessage) => void) | undefined;
   /**
-   * Where keys move between consumers: gives entries back to the broker, uncounted. A key that moves goes to its new consumer
-   * once nothing of it is here, so the other chunks may be waiting for just these. They come again, here or there.
+   * Returns entries to the broker on Key_Shared, without counting a failure. A key moves to a new consumer only after
+   * the old one releases its entries, so holding these chunks may block the missing ones.
    */
   readonly giveBack?: ((entries: readonly EntryPosition[]) => void) | undefined;
-  /** Entries that nobody needs: they can be acknowledged. */
+  /** Called with redundant entries that can be acknowledged. */
   readonly needless: (entries: readonly EntryPosition[]) => void;
 }
 
@@ -53,7 +53,7 @@ interface GivenUp {
 
 export class ChunkJoiner {
   readonly #parts: ChunkJoinerParts;
-  /** By key of the message; the one that waits longest for a chunk first. */
+  /** Keyed by `Chunk.key`, least recently updated first. */
   readonly #incomplete = new Map<string, IncompleteMessage>();
   readonly #givenUp = new Map<string, GivenUp>();
   /** How often each incomplete message has expired, oldest first. Only with `deliver`. */
@@ -64,7 +64,10 @@ export class ChunkJoiner {
     this.#parts = parts;
   }
 
-  /** @param payload a view: what is kept of it is copied. @param fields the entry's id, key and properties. */
+  /**
+   * @param payload a view, copied if it is kept.
+   * @param fields the entry's id, key and properties.
+   */
   add(entry: EntryPosition, chunk: Chunk, payload: Uint8Array, fields: ReceivedMessage): ChunkVerdict {
     const known = this.#incomplete.get(chunk.key);
     const elsewhere = known === undefined && chunk.index > 0 ? this.#lateChunk(entry, chunk) : undefined;
@@ -75,7 +78,7 @@ export class ChunkJoiner {
     message.touchedMs = nowMs;
     this.#incomplete.delete(chunk.key);
     if (!fits || message.isShort) {
-      const reason = `its chunks are ${fits ? 'less' : 'more'} than the ${chunk.totalBytes} bytes that they say to be`;
+      const reason = `its chunks add up to ${fits ? 'less' : 'more'} than the ${chunk.totalBytes} bytes that the producer declared`;
       this.#abandon(chunk.key, message, reason);
       return { kind: 'kept' };
     }
@@ -87,7 +90,7 @@ export class ChunkJoiner {
     return { kind: 'kept' };
   }
 
-  /** Everything comes again, or goes to another consumer. */
+  /** Call when the broker will redeliver everything, to this or another consumer. */
   reset(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -99,16 +102,16 @@ export class ChunkJoiner {
     }
   }
 
-  /** Not the first one, and nothing of its message is here. */
+  /** Handles a chunk other than the first when its message is not buffered. */
   #lateChunk(entry: EntryPosition, chunk: Chunk): ChunkVerdict | undefined {
     const givenUp = this.#givenUp.get(chunk.key);
-    if (givenUp !== undefined && givenUp.entries.length > 0) return this.#comesTooLate(givenUp, entry, chunk);
+    if (givenUp !== undefined && givenUp.entries.length > 0) return this.#addToAbandoned(givenUp, entry, chunk);
     const place = this.#parts.acks.takesMore(chunk.key, chunk.publishTimeMs, [entry]);
     return place === undefined ? undefined : { kind: place === 'now' ? 'needless' : 'kept' };
   }
 
-  /** With the last chunk the broker has all of them: together they may be joined after all. */
-  #comesTooLate(givenUp: GivenUp, entry: EntryPosition, chunk: Chunk): ChunkVerdict {
+  /** Once the last chunk arrives, the broker has them all, so a redelivery can complete the message. */
+  #addToAbandoned(givenUp: GivenUp, entry: EntryPosition, chunk: Chunk): ChunkVerdict {
     givenUp.entries = union(givenUp.entries, [entry]);
     if (chunk.index < chunk.count - 1 || givenUp.asked >= MAX_ASKED) return { kind: 'kept' };
     givenUp.asked += 1;
@@ -159,7 +162,7 @@ export class ChunkJoiner {
       if (!counts) message.touchedMs = nowMs;
       if (message.touchedMs + limits.expireMs > nowMs) continue;
       if (this.#parts.deliver === undefined) {
-        this.#giveUp(key, message, `and no further one within ${limits.expireMs} ms`);
+        this.#giveUp(key, message, `and no more followed within ${limits.expireMs} ms`);
         this.#sendBack(key);
       } else {
         this.#waitLonger(key, message);
@@ -171,7 +174,7 @@ export class ChunkJoiner {
   #waitLonger(key: string, message: IncompleteMessage): void {
     const { limits, clock, unreadable, giveBack } = this.#parts;
     const expiries = (this.#expiries.get(key) ?? 0) + 1;
-    const reason = `and no further one within ${expiries * limits.expireMs} ms`;
+    const reason = `and no more followed within ${expiries * limits.expireMs} ms`;
     if (expiries >= MAX_EXPIRIES) return this.#giveUp(key, message, reason);
     this.#incomplete.delete(key);
     if (this.#settleRepeat(key, message)) return;

@@ -1,4 +1,4 @@
-// How a publisher is asked to cut what is larger than an entry may be: the same words on every transport that can.
+// Publisher chunking options, shared by all transports that support chunking.
 import type { OptionChecker } from '../core/options.js';
 
 export interface ChunkingOptions {
@@ -6,7 +6,7 @@ export interface ChunkingOptions {
   readonly maxChunkBytes?: number | undefined;
 }
 
-/** Smaller ones would be more metadata than payload. */
+/** Smaller chunks would be mostly metadata. */
 const MIN_CHUNK_BYTES = 1_024;
 
 /** @param topic short or full name. */
@@ -19,7 +19,7 @@ export function checkChunking(topic: string, options: ChunkingOptions, check: Op
   }
   if (maxChunkBytes !== undefined && chunking !== true) check.problem('"maxChunkBytes" needs "chunking: true"');
   if (chunking === true && topic.startsWith('non-persistent:')) {
-    check.problem('"chunking" needs a persistent topic: elsewhere chunks get lost one by one');
+    check.problem('"chunking" needs a persistent topic, because a non-persistent topic can drop chunks');
   }
 }
 

@@ -1,82 +1,84 @@
-// One chunk of a message that was larger than an entry may be: what its producer says of it, checked before anything of it
-// is kept. Its numbers come from whoever may publish to the topic. Nothing in this folder knows how chunks travel.
+// Transport-independent chunk types and validation. Chunk metadata is untrusted producer input, so it is checked before
+// anything is buffered.
 import type { EntryPosition } from '../core/message-id.js';
 import { seconds } from '../core/options.js';
 
-/** What a consumer keeps of messages whose chunks have not all come, per topic or partition. */
+/** Limits on incomplete chunked messages, per topic or partition. */
 export interface ChunkLimits {
-  /** Incomplete messages. */
+  /** The maximum number of incomplete messages. */
   readonly maxIncomplete: number;
-  /** How long one of them waits for its next chunk; `Infinity` for ever. */
+  /** How long a message waits for its next chunk. `Infinity` disables expiry. */
   readonly expireMs: number;
-  /** Of one message: its chunks together, and what they are after decompression. */
+  /** The maximum size of one message, both before and after decompression. */
   readonly maxMessageBytes: number;
 }
 
-/** The first two as Java's client: maxPendingChunkedMessage, expireTimeOfIncompleteChunkedMessage. It has no third. */
+/** The first two match Java's maxPendingChunkedMessage and expireTimeOfIncompleteChunkedMessage. */
 export const DEFAULT_CHUNK_LIMITS: ChunkLimits = {
   maxIncomplete: 10,
   expireMs: seconds(60),
   maxMessageBytes: 64 * 1024 * 1024,
 };
 
-/** A list of entries is kept for each message, so tiny chunks are refused as well as huge sums. */
+/** Bounds the per-message entry list, which tiny chunks could otherwise inflate. */
 export const MAX_CHUNKS = 10_000;
 /** Numbers of chunks and bytes are signed 32 bits in the protocol. */
 export const MAX_CHUNKED_BYTES = 2 ** 31 - 1;
 
-/** Which part of which message an entry is, as its producer says. */
+/** The chunk metadata that the producer declared. */
 export interface ChunkOfMessage {
-  /** The same for all chunks of a message, another one for each message of a producer. */
+  /** Identifies the message among those of its producer. */
   readonly uuid: string;
-  /** From 0. */
+  /** Zero-based. */
   readonly index: number;
-  /** Of the message: how many chunks, and bytes in all. */
+  /** The number of chunks in the message. */
   readonly count: number;
   readonly totalBytes: number;
 }
 
-/** What is known of the entry beside it. */
+/** Other fields of the chunk's entry. */
 export interface ChunkEntry {
   readonly producerName: string;
   readonly publishTimeMs: number;
-  /** Of this chunk. */
+  /** The payload size of this chunk. */
   readonly bytes: number;
-  /** Of the message after decompression; 0 when it is not compressed. */
+  /** The whole message's size after decompression, or 0 if it is not compressed. */
   readonly uncompressedBytes: number;
 }
 
-/** A chunk that can be joined. */
+/** A validated chunk. */
 export interface Chunk extends Omit<ChunkOfMessage, 'uuid'> {
-  /** The same for all chunks of a message: its producer and the id that the producer gave it. */
+  /** Identifies the message by producer name and uuid. */
   readonly key: string;
   /** When its producer began the message. */
   readonly publishTimeMs: number;
 }
 
-/** @returns a text that says why it cannot be joined. */
+/** @returns the validated chunk, or the reason why it is invalid. */
 export function joinableChunk(of: ChunkOfMessage, entry: ChunkEntry, maxMessageBytes: number): Chunk | string {
   const { uuid, index, count, totalBytes } = of;
   const { producerName, publishTimeMs, bytes, uncompressedBytes } = entry;
   const what = `it is chunk ${index} of a message in ${count} chunks`;
   if (uuid === '') return `${what} that has no uuid`;
-  if (index < 0 || index >= count || count > MAX_CHUNKS) return `${what}, at most ${MAX_CHUNKS}, the first is 0`;
-  if (totalBytes < bytes) return `${what} of ${totalBytes} bytes in all, and has ${bytes} itself`;
+  if (index < 0 || index >= count || count > MAX_CHUNKS)
+    return `${what}; the zero-based index must be below the count, and the count at most ${MAX_CHUNKS}`;
+  if (totalBytes < bytes) return `${what} and has ${bytes} bytes, more than the declared total of ${totalBytes}`;
   const largest = Math.max(totalBytes, uncompressedBytes);
-  if (largest > maxMessageBytes) return `${what} of ${largest} bytes, "maxChunkedMessageBytes" is ${maxMessageBytes}`;
+  if (largest > maxMessageBytes)
+    return `${what} totalling ${largest} bytes, but "maxChunkedMessageBytes" is ${maxMessageBytes}`;
   return { key: JSON.stringify([producerName, uuid]), index, count, totalBytes, publishTimeMs };
 }
 
-/** Unique for the producer; the same when the message is published again, so that pieces of the first attempt are known. */
+/** Stays the same when a message is republished, so that consumers recognize chunks of the earlier attempt. */
 export function chunkUuid(producerName: string, sequenceId: number): string {
   return `${producerName}-${sequenceId}`;
 }
 
-/** Where a message in chunks is: where its last one is, and where it begins. */
+/** The position of a chunked message: its last chunk, plus a reference to the first. */
 export function chunkedPlace<Place extends EntryPosition>(
   last: Place,
   { ledgerId, entryId, partition }: EntryPosition,
 ): Place & { readonly firstChunk?: EntryPosition } {
-  // The broker had the last one before: it does not say where.
+  // The last chunk was a duplicate, so the broker reported no position.
   return last.ledgerId < 0 ? last : { ...last, firstChunk: { ledgerId, entryId, partition } };
 }

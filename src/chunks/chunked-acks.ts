@@ -1,21 +1,21 @@
-// Which entries each message has that was joined from chunks: to acknowledge it, or to ask for it again, is to name all of
-// them. Kept until the broker has answered the acknowledgement: repeating a lost one must say the same again.
+// Tracks the entries of reassembled messages, because acknowledgement and redelivery must list every chunk. They are
+// kept until the broker confirms, so that a lost acknowledgement can be repeated unchanged.
 import { EntryMap } from '../core/entry-map.js';
 import { comparePositions, samePosition } from '../core/entry-order.js';
 import type { EntryPosition, MessageId } from '../core/message-id.js';
 
-/** Of earlier registrations, and of messages that are acknowledged: the newest so many. */
+/** Limits the remembered messages that are acknowledged or belong to earlier registrations. */
 const MAX_REMEMBERED = 1_000;
 
-/** A message that came in several entries. */
+/** A message reassembled from several entries. */
 export class ChunkedMessage {
   readonly key: string;
   readonly publishTimeMs: number;
-  /** All that carried it: a producer that was cut off sends some of them twice. The last chunk is where it is. */
+  /** All its entries, including duplicates that the producer resent after a disconnect. */
   readonly entries: EntryPosition[];
   readonly first: EntryPosition;
   readonly last: EntryPosition;
-  /** Its acknowledgement is on its way: what comes now is not in it. */
+  /** Whether the acknowledgement has been sent. It does not cover entries that arrive later. */
   isSent = false;
 
   constructor(
@@ -29,7 +29,6 @@ export class ChunkedMessage {
     this.entries = [...entries];
   }
 
-  /** What acknowledges it. */
   entriesToAcknowledge(): readonly EntryPosition[] {
     this.isSent = true;
     return this.entries;
@@ -37,7 +36,7 @@ export class ChunkedMessage {
 }
 
 export class ChunkedAcks {
-  /** By the entry of the last chunk, which is what a message id names. */
+  /** Keyed by the last chunk's position, which is the message id. */
   readonly #here = new EntryMap<ChunkedMessage>();
   /** By key, the oldest first. */
   readonly #byKey = new Map<string, ChunkedMessage>();
@@ -50,7 +49,7 @@ export class ChunkedAcks {
     this.#byKey.set(message.key, message);
   }
 
-  /** Undefined for a message that came in one entry. What came elsewhere is known by its first and last entry only. */
+  /** Undefined for an unchunked message. For one received elsewhere, only the first and last entries are known. */
   get(id: MessageId): ChunkedMessage | undefined {
     const known = this.#here.size === 0 ? undefined : this.#here.get(id);
     if (known !== undefined || id.firstChunk === undefined) return known;
@@ -58,8 +57,9 @@ export class ChunkedAcks {
   }
 
   /**
-   * Further entries of a message that came as a whole before: its producer did not know that the broker had them.
-   * @returns whether the message is acknowledged, and so the entries can go; undefined when it is not known.
+   * Handles chunks that a producer resent for an already complete message.
+   * @returns 'now' if they can be acknowledged immediately, 'with-it' if they will be acknowledged with the message, or
+   * undefined if the message is unknown.
    */
   takesMore(key: string, publishTimeMs: number, entries: readonly EntryPosition[]): 'with-it' | 'now' | undefined {
     if (this.#acknowledged.get(key) === publishTimeMs) return 'now';
@@ -72,7 +72,7 @@ export class ChunkedAcks {
     return 'with-it';
   }
 
-  /** The broker has answered: these are acknowledged. */
+  /** Call when the broker has confirmed the acknowledgement. */
   confirmed(message: ChunkedMessage): void {
     this.#forget(message);
     keepNewest(this.#acknowledged, message.key, message.publishTimeMs);
@@ -83,7 +83,7 @@ export class ChunkedAcks {
     for (const message of this.#here.values()) if (comparePositions(message.last, id) <= 0) this.confirmed(message);
   }
 
-  /** These messages go back to the broker, and come again as a whole. @returns their entries, each once. */
+  /** Call when messages are returned to the broker. @returns their distinct entries. */
   gaveBack(ids: readonly MessageId[]): readonly EntryPosition[] {
     const entries = new Map<string, EntryPosition>();
     for (const id of ids) {
@@ -94,7 +94,7 @@ export class ChunkedAcks {
     return [...entries.values()];
   }
 
-  /** Everything comes again; what is handled still may be acknowledged all the same. */
+  /** Call on each new registration. Keeps recent messages, because running handlers may still acknowledge them. */
   registered(): void {
     for (const message of this.#here.values()) {
       if (this.#byKey.get(message.key) !== message) this.#here.delete(message.last);

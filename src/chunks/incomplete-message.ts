@@ -1,5 +1,4 @@
-// A message of which some chunks have come. They are kept by their number: what is missing may come later, and what came
-// twice is kept once.
+// Buffers the chunks of one message by index, tolerating gaps and duplicates.
 import type { ReceivedMessage } from '../core/message.js';
 import type { EntryPosition } from '../core/message-id.js';
 import type { Chunk } from './chunk.js';
@@ -11,23 +10,23 @@ interface Part {
   readonly payload: Buffer;
 }
 
-/** A message of which all chunks have come. */
+/** A fully reassembled message. */
 export interface JoinedChunks {
   readonly payload: Buffer;
   readonly first: EntryPosition;
   readonly last: EntryPosition;
-  /** All that carried it, and what is left of earlier attempts to send it. */
+  /** All its entries, including leftovers from earlier publish attempts. */
   readonly entries: readonly EntryPosition[];
 }
 
 export class IncompleteMessage {
-  /** What its newest chunk says. */
+  /** The metadata of the latest chunk. */
   #chunk: Chunk;
   readonly #parts = new Map<number, Part>();
   readonly #entries: EntryPosition[] = [];
   readonly #fields: ReceivedMessage;
   #bytes = 0;
-  /** When its newest chunk came. */
+  /** When the latest chunk arrived. */
   touchedMs: number;
 
   /** @param fields the id, key and properties of the chunk that arrived first. */
@@ -63,19 +62,21 @@ export class IncompleteMessage {
     return markUnreadable({ ...this.#fields, payload }, reason, { [CHUNKS_PROPERTY]: layout });
   }
 
-  /** For people. */
   get progress(): string {
-    return `${this.#parts.size} of ${this.#chunk.count} chunks of its message came`;
+    return `${this.#parts.size} of ${this.#chunk.count} chunks arrived`;
   }
 
-  /** @param payload a view: what is kept of it is copied. @returns false when it is more than its message says to be. */
+  /**
+   * @param payload a view, copied if it is kept.
+   * @returns false if the chunks exceed the declared size.
+   */
   add(entry: EntryPosition, chunk: Chunk, payload: Uint8Array): boolean {
     if (this.#entries.some((known) => samePosition(known, entry))) return true;
     this.#entries.push(entry);
     const first = this.#parts.get(0)?.entry;
-    // From before the first chunk: an earlier attempt, which its producer never ended. It goes with the message.
+    // An entry before the first chunk belongs to an unfinished earlier attempt. It is settled with the message.
     if (first !== undefined && comparePositions(entry, first) < 0) return true;
-    if (chunk.index === 0 || !this.#isOfSame(chunk)) this.#beginAt(entry);
+    if (chunk.index === 0 || !this.#matches(chunk)) this.#beginAt(entry);
     this.#chunk = chunk;
     if (this.#parts.has(chunk.index)) return true;
     this.#parts.set(chunk.index, { entry, payload: Buffer.from(payload) });
@@ -83,7 +84,7 @@ export class IncompleteMessage {
     return this.#bytes <= chunk.totalBytes;
   }
 
-  /** Undefined while chunks are missing, or when they are less than the message says to be: see `isShort`. */
+  /** Returns undefined if chunks are missing or `isShort` is true. */
   joined(): JoinedChunks | undefined {
     const { count, totalBytes } = this.#chunk;
     const [first, last] = [this.#parts.get(0), this.#parts.get(count - 1)];
@@ -98,16 +99,16 @@ export class IncompleteMessage {
     };
   }
 
-  /** All chunks came and are less than their message says to be. */
+  /** Whether all chunks arrived but add up to less than the declared size. */
   get isShort(): boolean {
     return this.#parts.size === this.#chunk.count && this.#bytes < this.#chunk.totalBytes;
   }
 
-  #isOfSame({ count, totalBytes }: Chunk): boolean {
+  #matches({ count, totalBytes }: Chunk): boolean {
     return count === this.#chunk.count && totalBytes === this.#chunk.totalBytes;
   }
 
-  /** A message begins at its first chunk, or where it turns out to be another one: what came before is not of it. */
+  /** Discards chunks up to `entry`. A first chunk or changed metadata marks the start of a new attempt. */
   #beginAt(entry: EntryPosition): void {
     for (const [index, part] of this.#parts) {
       if (comparePositions(part.entry, entry) > 0) continue;

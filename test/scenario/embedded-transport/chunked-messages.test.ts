@@ -244,9 +244,7 @@ describe('a subscription that joins', () => {
     expect(world.lines).toEqual([]);
     await world.clock.advanceBy(1);
 
-    expect(world.lines).toEqual([
-      expect.stringMatching(/2 of 3 chunks of its message came, and no further one within/),
-    ]);
+    expect(world.lines).toEqual([expect.stringMatching(/2 of 3 chunks arrived, and no more followed within/)]);
     expect(world.stats()?.backlog).toBe(2);
   });
 
@@ -272,7 +270,7 @@ describe('a subscription that joins', () => {
     await world.clock.advanceBy(0);
 
     expect([await take(), world.stats()?.backlog]).toEqual([undefined, 1]);
-    expect(world.lines).toEqual([expect.stringMatching(/67108865 bytes, "maxChunkedMessageBytes" is 67108864/)]);
+    expect(world.lines).toEqual([expect.stringMatching(/67108865 bytes, but "maxChunkedMessageBytes" is 67108864/)]);
   });
 
   it('waits for nothing any more after close', async () => {
