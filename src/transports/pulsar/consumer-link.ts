@@ -1,5 +1,4 @@
-// One consumer of the official client, on one topic or partition, and what must be known about it: whether it is connected,
-// over which connection, and which of its messages are unsettled.
+// Wraps an official client consumer for one topic or partition, and tracks its connection and unsettled messages.
 import { TransportError, toError } from '../../core/errors.js';
 import type { ReceivedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';
@@ -29,13 +28,13 @@ const POSITIONS = { earliest: 'Earliest', latest: 'Latest' } as const;
 /** Pulsar's default `maxUnackedMessagesPerConsumer`. The addon cannot ask the broker whether it has stopped delivering. */
 const DEFAULT_UNACKED_LIMIT = 50_000;
 
-/** What a link tells the subscription it belongs to. */
+/** Callbacks from a link to its subscription. */
 export interface LinkOwner {
   arrived(message: ReceivedMessage): void;
-  /** What of this link's topic was not handed on yet will come again, or is not wanted any more. */
+  /** Drops the topic's queued messages, which will be redelivered or are no longer wanted. */
   dropQueued(topic: string): void;
   stateChanged(state: SubscriptionState): void;
-  /** A `receive()` ended with an error: there may be no more. */
+  /** A `receive()` failed. No further messages may arrive. */
   failed(error: Error): void;
 }
 
@@ -59,7 +58,7 @@ export class ConsumerLink {
   /** The target of the last seek, if it is inside a batch. The broker sends the whole batch. */
   #seekStart: MessageId | undefined;
   #seeking: Promise<unknown> = Promise.resolve();
-  /** What came while a seek was under way. */
+  /** Messages that arrived during a seek. */
   #heldBySeek: OfficialMessage[] | undefined;
   #closing: Promise<void> | undefined;
 
@@ -91,7 +90,10 @@ export class ConsumerLink {
     this.#nacks = new NegativeAckQueue(parts.official.options.clock, (entry, id) => this.#handBack(entry, id));
   }
 
-  /** @param queueSize messages that may lie in the client, at least 1. @throws TransportError */
+  /**
+   * @param queueSize the client's receiver queue size, at least 1.
+   * @throws TransportError
+   */
   static async open(
     topic: string,
     spec: SubscriptionSpec,
@@ -106,9 +108,9 @@ export class ConsumerLink {
       receiverQueueSize: queueSize,
       consumerName: spec.consumerName,
       nAckRedeliverTimeoutMs: NEGATIVE_ACK_DELAY_MS,
-      // Its own would run a message twice at the same time.
+      // The client's ack timeout would redeliver a message that is still being handled.
       ackTimeoutMs: 0,
-      // Without it nothing is acknowledged of a batch before all of it is, and one failure repeats all.
+      // Otherwise a batch can only be acknowledged as a whole, and one failure redelivers all of it.
       batchIndexAckEnabled: true,
       // By default the client skips an encrypted entry without telling the application.
       cryptoFailureAction: 'CONSUME',
@@ -122,12 +124,12 @@ export class ConsumerLink {
     return { topic: this.topic, connection: this.#connection, state: this.#connected ? 'connected' : 'lost' };
   }
 
-  /** Asks for one message, unless one is being asked for. It cannot be taken back: what comes late waits in the queue. */
+  /** Requests one message, unless a request is pending. It cannot be cancelled, so a late message is queued. */
   ask(): void {
     if (!this.#halted) this.#keeper.ask();
   }
 
-  /** Looks whether the connection is what it was. The client does not tell when it changes, so it is asked often. */
+  /** Polls the connection state, because the client has no event for it. */
   look(): void {
     if (this.#closed) return;
     const connected = this.#keeper.isConnected;
@@ -148,7 +150,10 @@ export class ConsumerLink {
     this.#unackedLimit.set(new TransportError('BROKER_ERROR', text, { retriable: true }));
   }
 
-  /** What an acknowledgement given now would be: lost without a word. @throws TransportError CONNECTION_LOST (retriable). */
+  /**
+   * The client silently drops acknowledgements while disconnected.
+   * @throws TransportError CONNECTION_LOST (retriable).
+   */
   checkConnected(): void {
     this.look();
     if (!this.#connected) throw connectionLost(`the consumer of "${this.topic}"`);
@@ -158,16 +163,19 @@ export class ConsumerLink {
   checkId(id: MessageId): void {
     if (id.batchIndex < 0 || this.#ids.find(id) !== undefined) return;
     throw notSupported(
-      `message ${id.batchIndex} of the batch ${id.ledgerId}:${id.entryId} was not received here: "pulsar-client" could acknowledge the whole batch only`,
+      `message ${id.batchIndex} of the batch ${id.ledgerId}:${id.entryId} was not received by this consumer, so "pulsar-client" cannot acknowledge it individually`,
     );
   }
 
-  /** Resolves when the client has it; it sends it within 100 ms, or at close. @throws TransportError */
+  /**
+   * Resolves once the client has queued the acknowledgement. It is sent within 100 ms or on close.
+   * @throws TransportError
+   */
   async acknowledge(id: MessageId): Promise<void> {
     const known = this.#ids.find(id);
     const official = known ?? officialIdOf(this.#official.module, id);
     await this.#settle('acknowledging', this.#keeper.consumer.acknowledgeId(official));
-    // One that fails leaves it unsettled: it can be acknowledged again, or asked back. So does a copy that came meanwhile.
+    // The message stays unsettled if the call failed, or if a new copy arrived meanwhile.
     if (this.#ids.find(id) !== known) return;
     if (this.#ids.acknowledged(id)) this.#nacks.forget(UnsettledIds.keyOf(id));
   }
@@ -178,7 +186,7 @@ export class ConsumerLink {
     this.#ids.acknowledgedUpTo(id);
   }
 
-  /** Resolves when the client has the request. What is not unsettled here is ignored. */
+  /** Resolves once the client has the request. Ignores settled and unknown messages. */
   async redeliver(ids: readonly MessageId[]): Promise<void> {
     const requests = new Set<Promise<void>>();
     for (const id of ids) {
@@ -194,14 +202,14 @@ export class ConsumerLink {
     if (any !== undefined) await this.#nacks.add(...any);
   }
 
-  /** Where it fails everything is as it was. The client refuses a second one beside the first, so it waits. */
+  /** Serializes seeks, because the client rejects concurrent ones. A failed seek changes nothing. */
   seek(to: SeekTarget): Promise<void> {
     const seeking = this.#seeking.then(() => this.#seek(to));
     this.#seeking = seeking.catch(() => undefined);
     return seeking;
   }
 
-  /** Sends what is acknowledged, gives back the rest. */
+  /** Flushes acknowledgements and returns unsettled messages to the broker. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -234,7 +242,7 @@ export class ConsumerLink {
       this.#ids.clear();
       this.#restart();
       this.#seekStart = seeksMessage(to) && to.batchIndex > 0 ? to : undefined;
-      // It has connected again, whether that was seen or not.
+      // A seek always reconnects, even if polling missed it.
       this.#owner.stateChanged({ ...this.state, state: 'lost' });
       this.#connected = true;
       this.#connection += 1;
@@ -242,7 +250,7 @@ export class ConsumerLink {
     } catch (error) {
       throw transportError(`seeking on "${this.topic}"`, error);
     } finally {
-      // They may have come over the new connection, and the broker sends them once: they go on as part of it.
+      // Deliver the held messages. They may be from the new connection, and would not be sent again.
       const held = this.#heldBySeek;
       this.#heldBySeek = undefined;
       if (!this.#closed) for (const message of held) this.#arrived(message);
@@ -252,7 +260,7 @@ export class ConsumerLink {
   #arrived(message: OfficialMessage): void {
     if (this.#heldBySeek !== undefined) return void this.#heldBySeek.push(message);
     this.look();
-    // What was sent over a connection that is gone comes again over the next one.
+    // A message from a lost connection is redelivered on the next one.
     if (!this.#connected) return this.ask();
     let received: ReceivedMessage;
     try {
@@ -269,7 +277,7 @@ export class ConsumerLink {
       if (id.batchIndex < 0) this.#nacks.forget(UnsettledIds.keyOf(id));
       received = receivedMessageOf(message, id, this.#connection);
     } catch (error) {
-      // Without an id it can be neither handed on nor settled.
+      // A message without an id cannot be delivered or settled.
       this.#owner.failed(toError(error));
       return;
     }

@@ -29,7 +29,9 @@ export function createClient(
   }
 }
 
-/** A new object for each client: the client writes into it. Absent options are left out: `undefined` is a value to it. */
+/**
+ * Returns a fresh object, because the client mutates it. Omits unset options: the client treats `undefined` as a value.
+ */
 function configOf(
   module: OfficialModule,
   { authentication, tls, ...options }: ResolvedPulsarOptions,

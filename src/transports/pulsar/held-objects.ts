@@ -1,8 +1,7 @@
-// Strong references to everything of the addon that is open. Once its JavaScript object is collected, a client closes all
-// that was made from it, and a consumer with a `receive()` under way ends the process. What a program drops without
-// closing must therefore stay (it leaks until it is closed, which is what an open connection is).
+// Keeps open addon objects from being garbage collected. Collecting a client closes its consumers and producers, and
+// collecting a consumer during `receive()` crashes the process. Objects are therefore retained until they are closed.
 
-/** How often each is held: two transports may use one client. */
+/** Reference counts, because two transports may share a client. */
 const held = new Map<object, number>();
 
 export function hold(object: object): void {
@@ -15,10 +14,10 @@ export function release(object: object): void {
   else held.delete(object);
 }
 
-/** By module: there is one in a process, unless a test brings its own. */
+/** Keyed by module. Only tests use more than one. */
 const firstClients = new Map<object, object>();
 
-/** The addon reads its log level from the first client of the process, also when that one was closed long ago. */
+/** The addon reads its log level from the process's first client, even after that client is closed. */
 export function holdFirst(module: object, client: () => object): void {
   if (!firstClients.has(module)) firstClients.set(module, client());
 }

@@ -1,18 +1,18 @@
-// Requests for redelivery, handed to the official client in spaced bursts. It has one timer for all of them, and each new
-// request sets it back: requests that come closer together than a third of its delay starve all that wait.
+// Passes negative acknowledgements to the official client in spaced bursts. Each one resets the client's single timer,
+// so calls less than a third of its delay apart would postpone all redeliveries indefinitely.
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { OfficialMessageId } from './official-client.js';
 
-/** The client's delay, fixed at subscribe; its floor is 100. A third of it is its tick, and it is exact when divisible by 3. */
+/** The client's nack delay, set at subscribe. The minimum is 100, and a multiple of 3 gives an exact timer tick. */
 export const NEGATIVE_ACK_DELAY_MS = 102;
 
-/** Between two bursts. Above the tick of 34 ms, with room for timers that are late. */
+/** Longer than the client's 34 ms tick, with a margin for late timers. */
 export const BURST_INTERVAL_MS = 50;
 
 export class NegativeAckQueue {
   readonly #clock: Clock;
   readonly #handOver: (entry: string, id: OfficialMessageId) => void;
-  /** By entry: the client asks for whole entries. */
+  /** Keyed by entry, because the client redelivers whole entries. */
   #waiting = new Map<string, OfficialMessageId>();
   #burst: PromiseWithResolvers<void> | undefined;
   #timer: Timer | undefined;
@@ -30,17 +30,17 @@ export class NegativeAckQueue {
     this.#waiting.set(entry, id);
     this.#burst ??= withResolvers();
     const waitMs = this.#lastBurstMs + BURST_INTERVAL_MS - this.#clock.now();
-    // At least one turn: what is asked for in one turn is one burst.
+    // Always defer, so that requests from one event loop turn form one burst.
     this.#timer ??= this.#clock.setTimer(Math.max(0, waitMs), () => this.#flush());
     return this.#burst.promise;
   }
 
-  /** It was acknowledged, or a new copy has come: a request now would bounce the copy that is being handled. */
+  /** Cancels a request after an acknowledgement or a redelivery. It would otherwise nack the copy being handled. */
   forget(entry: string): void {
     this.#waiting.delete(entry);
   }
 
-  /** The broker sends everything unacknowledged again: there is nothing to ask for. */
+  /** Call when the broker will redeliver all unacknowledged messages anyway. */
   clear(): void {
     this.#waiting.clear();
   }

@@ -1,5 +1,5 @@
-// The part of the official `pulsar-client` that is used here, as types of our own: the package is an optional peer, and a
-// declaration that imported it would not compile without it. Also how it is loaded, and what is said when it is not there.
+// Loads `pulsar-client` and declares the parts that the adapter uses. The types are local because the package is an
+// optional peer dependency, and importing its types would break compilation without it.
 import { PulseworkError, toError } from '../../core/errors.js';
 
 export interface OfficialMessageId {
@@ -9,7 +9,7 @@ export interface OfficialMessageId {
 
 export interface OfficialMessage {
   getTopicName(): string;
-  /** An array with named fields; it throws where a property is called `length` and its value is no length. */
+  /** Returns an array with named fields. Throws if a property named `length` is not a valid array length. */
   getProperties(): unknown;
   getData(): Uint8Array;
   getMessageId(): OfficialMessageId;
@@ -23,7 +23,7 @@ export interface OfficialMessage {
 }
 
 export interface OfficialConsumer {
-  /** Only without an argument: with one it blocks a thread of the pool that file access needs, or for ever. */
+  /** Never pass a timeout: that form blocks a libuv pool thread, possibly forever. */
   receive(): Promise<OfficialMessage>;
   acknowledgeId(id: OfficialMessageId): Promise<unknown>;
   acknowledgeCumulativeId(id: OfficialMessageId): Promise<unknown>;
@@ -51,7 +51,7 @@ export interface OfficialOutgoingMessage {
   deliverAt?: number;
 }
 
-/** What `subscribe` is given here: no listener, no dead letter policy, no pattern. */
+/** The consumer settings that the adapter uses. It sets no listener, dead letter policy or pattern. */
 export interface OfficialConsumerConfig {
   topic: string;
   subscription: string;
@@ -85,7 +85,7 @@ export interface OfficialClient {
   close(): Promise<unknown>;
 }
 
-/** What `import('pulsar-client')` gives. */
+/** The result of `import('pulsar-client')`. */
 export interface OfficialModule {
   // oxlint-disable-next-line typescript/no-explicit-any -- the package's own type is a union that nobody here builds by hand
   readonly Client: (new (config: any) => OfficialClient) & {
@@ -110,7 +110,7 @@ export interface OfficialModule {
   }) => object;
 }
 
-/** By class: the static functions that are called here, and the methods. */
+/** The required static and instance methods, by class. */
 const NEEDED: Readonly<Record<string, { readonly own: readonly string[]; readonly methods: readonly string[] }>> = {
   Client: { own: ['setLogHandler'], methods: ['subscribe', 'createProducer', 'getPartitionsForTopic', 'close'] },
   MessageId: { own: ['earliest', 'latest', 'deserialize'], methods: [] },
@@ -120,7 +120,7 @@ const NEEDED: Readonly<Record<string, { readonly own: readonly string[]; readonl
   AuthenticationOauth2: { own: [], methods: [] },
 };
 
-/** What is not there of all that is used here, e.g. `MessageId.earliest`: a function that is missing fails in the middle. */
+/** Lists missing members, such as `MessageId.earliest`, so that an unsuitable module fails at startup. */
 export function missingInModule(value: unknown): readonly string[] {
   const module = (typeof value === 'object' && value !== null ? value : {}) as Record<string, unknown>;
   return Object.entries(NEEDED).flatMap(([name, { own, methods }]) => {
@@ -138,8 +138,9 @@ export function missingInModule(value: unknown): readonly string[] {
 const PACKAGE = 'pulsar-client';
 
 /**
- * Loads the package. @param load for tests: what `import` would do.
- * @throws PulseworkError PEER_NOT_INSTALLED when it is not there, PEER_NOT_LOADABLE when it is but its addon is not.
+ * Loads `pulsar-client`.
+ * @param load replaces `import` in tests.
+ * @throws PulseworkError PEER_NOT_INSTALLED if the package is missing, PEER_NOT_LOADABLE if its addon is unusable.
  */
 export async function loadOfficialModule(load: () => Promise<unknown> = importPackage): Promise<OfficialModule> {
   let loaded: unknown;
@@ -148,7 +149,7 @@ export async function loadOfficialModule(load: () => Promise<unknown> = importPa
   } catch (error) {
     throw notLoaded(toError(error));
   }
-  // CommonJS: the exports may stand under `default` only.
+  // A CommonJS module's exports may be available only under `default`.
   const found = [loaded, (loaded as { readonly default?: unknown } | undefined)?.default];
   const module = found.find((candidate) => missingInModule(candidate).length === 0);
   if (module !== undefined) return module as OfficialModule;
@@ -164,13 +165,13 @@ function importPackage(): Promise<unknown> {
 function notLoaded(cause: Error): PulseworkError {
   const { code } = cause as { readonly code?: unknown };
   const isMissing = code === 'ERR_MODULE_NOT_FOUND' || code === 'MODULE_NOT_FOUND';
-  // Its own files are found by path: only then does the message name the package alone.
+  // A missing file inside the package is reported by path, so the bare name means the package is missing.
   if (isMissing && /Cannot find (package|module) 'pulsar-client'/.test(cause.message)) {
     const text = `"pulsework/pulsar" needs the package "${PACKAGE}": npm install ${PACKAGE}`;
     return new PulseworkError('PEER_NOT_INSTALLED', text, { cause });
   }
   const remedy =
-    'its native part is missing or was made for another system: install it again with its install script allowed (npm rebuild pulsar-client), or use "pulsework/wire", which has none';
+    'its native addon is missing or was built for another platform; reinstall it with its install script allowed (npm rebuild pulsar-client), or use "pulsework/wire", which needs no addon';
   return new PulseworkError('PEER_NOT_LOADABLE', `"${PACKAGE}" is installed but could not be loaded: ${remedy}`, {
     cause,
   });

@@ -1,4 +1,4 @@
-// What the official client's errors mean. They are plain Errors whose only fact is the text `<prefix>: <Result>`.
+// Translates the official client's errors, which carry only a message of the form `<prefix>: <Result>`.
 import { TransportError, toError } from '../../core/errors.js';
 import type { ErrorCode } from '../../core/errors.js';
 
@@ -10,7 +10,7 @@ interface Meaning {
 const again = (code: ErrorCode): Meaning => ({ code, retriable: true });
 const final = (code: ErrorCode): Meaning => ({ code, retriable: false });
 
-/** By Result, without the word `Result` that some of them begin with. What is not listed may work later. */
+/** Keyed by result name, without any `Result` prefix. Unlisted results are retriable. */
 const MEANINGS: Readonly<Record<string, Meaning>> = {
   TimeOut: again('CONNECTION_LOST'),
   ConnectError: again('CONNECTION_LOST'),
@@ -47,13 +47,13 @@ const MEANINGS: Readonly<Record<string, Meaning>> = {
   TransactionNotFound: final('NOT_SUPPORTED'),
 };
 
-/** The Result that an error of the client names; undefined where its text has another form. */
+/** Extracts the result name from a client error, or returns undefined if it has none. */
 export function resultOf(error: unknown): string | undefined {
   const match = /: (?:Result)?([A-Z]\w*)$/.exec(toError(error).message);
   return match?.[1];
 }
 
-/** @param subject what was asked, e.g. `subscribing to "persistent://…"`. */
+/** @param subject the operation, e.g. `subscribing to "persistent://…"`. */
 export function transportError(subject: string, error: unknown): TransportError {
   const cause = toError(error);
   if (cause instanceof TransportError) return cause;
@@ -61,12 +61,12 @@ export function transportError(subject: string, error: unknown): TransportError 
   return new TransportError(code, `${subject}: ${cause.message}`, { retriable, cause });
 }
 
-/** Of a send: when no receipt came in time, whether the message is stored is unknown. */
+/** Translates a send error. After a timeout the message may or may not be stored. */
 export function publishError(topic: string, error: unknown, rejection?: Error): TransportError {
   const subject = `publishing to "${topic}"`;
   if (resultOf(error) !== 'TimeOut') return transportError(subject, error);
   const why = rejection === undefined ? '' : ` (${toError(rejection.cause).message})`;
-  const text = `${subject} gave no receipt in time${why}; whether the message is stored is unknown`;
+  const text = `${subject} timed out${why}; the message may or may not be stored`;
   return new TransportError('CALL_TIMED_OUT', text, { retriable: true, cause: toError(error) });
 }
 
@@ -82,7 +82,7 @@ export function notSupported(text: string): TransportError {
   return new TransportError('NOT_SUPPORTED', text, { retriable: false });
 }
 
-/** Closing what is closed already is no failure. */
+/** Awaits a close, ignoring ALREADY_CLOSED. */
 export async function closeQuietly(closing: Promise<unknown>, subject: string): Promise<void> {
   try {
     await closing;

@@ -1,13 +1,13 @@
-// Message ids of the official client and of the port. The client's id has no fields; the only safe way to them is its
-// serialized form, four numbers in protobuf. The way back is for ids that were checked: what cannot be parsed ends the process.
+// Converts message ids between the official client and the port. The client's id is opaque, so conversion uses its
+// protobuf form. Ids are validated before deserializing, because a parse failure crashes the process.
 import { PulseworkError } from '../../core/errors.js';
 import type { MessageId } from '../../core/message-id.js';
 import { checkMessageId } from '../../core/message-id.js';
 import type { OfficialMessageId, OfficialModule } from './official-client.js';
 
 /**
- * The client does not tell how many messages an entry holds. This says that it is a batch, and more than any has: what is
- * counted down to is never reached, so nothing is taken for done too early.
+ * The client does not expose batch sizes. This placeholder exceeds any real size, so a batch is never considered
+ * complete too early.
  */
 export const UNKNOWN_BATCH_SIZE = 2 ** 31 - 1;
 
@@ -23,7 +23,7 @@ const FIRST_CHUNK = 7;
 
 const VARINT = 0;
 const LENGTH_DELIMITED = 2;
-/** -1 in 64 bits, as a number: what a broker that drops a repetition answers with. What lies between is above 2^53-1. */
+/** Unsigned 64-bit -1, rounded to a double. Brokers return it for a duplicate. Nearby values are invalid anyway. */
 const MINUS_ONE = 2 ** 64;
 
 /** @param topicOf the full topic name for a partition, -1 for none. @throws PulseworkError MESSAGE_ID_INVALID. */
@@ -75,7 +75,7 @@ function readPosition(bytes: Uint8Array): Position {
   return { ledgerId: required(fields[LEDGER]), entryId: required(fields[ENTRY]) };
 }
 
-/** Numbers by field; other fields are passed over. This is done for each message: no BigInt, no Map. */
+/** Reads numeric fields by number and skips unknown ones. Avoids BigInt and Map, because it runs per message. */
 function readFields(bytes: Uint8Array): {
   fields: readonly (number | undefined)[];
   firstChunk: Position | undefined;
@@ -108,7 +108,7 @@ function readFields(bytes: Uint8Array): {
 }
 
 function unreadable(): PulseworkError {
-  return new PulseworkError('MESSAGE_ID_INVALID', 'a message id of "pulsar-client" has a form that is not known');
+  return new PulseworkError('MESSAGE_ID_INVALID', '"pulsar-client" returned a message id in an unknown format');
 }
 
 function required(value: number | undefined): number {

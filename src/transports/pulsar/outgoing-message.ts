@@ -1,5 +1,5 @@
-// A message on its way into the addon. What the addon would change without a word (other bytes than text in keys, a null
-// value, a NUL), drop, or end the process over is refused here.
+// Converts an outgoing message for the addon. Rejects input that the addon would drop, crash on or silently change,
+// such as binary keys, null payloads and NUL characters.
 import { TransportError, describeValue } from '../../core/errors.js';
 import type { EncodedMessage, MessageKey } from '../../core/message.js';
 import { publishProblem } from '../../core/message-checks.js';
@@ -9,11 +9,11 @@ import { notSupported } from './official-errors.js';
 import { DELIVER_AT_PROPERTY } from './received-message.js';
 
 /**
- * Keys and properties: the client writes them into a buffer of 64 KiB without looking whether they fit, and about 100 kB
- * have ended a process (apache/pulsar-client-python#223). Half of it leaves room for what it adds itself.
+ * The client writes keys and properties into a 64 KiB buffer without a bounds check, and about 100 kB has crashed a
+ * process (apache/pulsar-client-python#223). Half the buffer leaves room for the client's own fields.
  */
 const MAX_METADATA_BYTES = 32 * 1024;
-/** What the protocol puts around each property. */
+/** Protobuf overhead per property. */
 const PROPERTY_OVERHEAD_BYTES = 8;
 
 const NUL = '\0';
@@ -22,8 +22,9 @@ const FAILURE_TEXT = /^pulsework-(reason|fingerprint|error-name|error-message|st
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
- * @param topic for errors. @param limit bytes that the broker takes.
- * @throws ConfigurationError for what is no message; TransportError MESSAGE_TOO_LARGE, NOT_SUPPORTED.
+ * @param topic used in error messages.
+ * @param limit the message size limit in bytes.
+ * @throws ConfigurationError for an invalid message; TransportError MESSAGE_TOO_LARGE, NOT_SUPPORTED.
  */
 export function officialMessageOf(
   topic: string,
@@ -31,7 +32,7 @@ export function officialMessageOf(
   sequenceId: number,
   limit: number,
 ): OfficialOutgoingMessage {
-  // A negative sequence id ends the process.
+  // A negative sequence id would crash the process.
   const wrong = publishProblem(message, sequenceId);
   if (wrong !== undefined) throw wrong;
   const official: OfficialOutgoingMessage = {
@@ -51,11 +52,11 @@ export function officialMessageOf(
 function dataOf(topic: string, payload: Uint8Array | null): Buffer {
   if (payload !== null) return Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
   throw notSupported(
-    `message for "${topic}" has a null value as its payload: "pulsar-client" would publish no bytes at all`,
+    `message for "${topic}" has a null payload, which "pulsar-client" would publish as an empty one; use pulsework/wire`,
   );
 }
 
-/** A copy without a prototype: the addon also takes what is inherited. */
+/** The copy has no prototype, because the addon also reads inherited properties. */
 function propertiesOf(topic: string, { properties, deliverAtMs }: EncodedMessage): Record<string, string> {
   const copy = Object.create(null) as Record<string, string>;
   for (const [name, value] of Object.entries(properties)) {
@@ -71,7 +72,7 @@ function propertiesOf(topic: string, { properties, deliverAtMs }: EncodedMessage
 function keyOf(topic: string, key: MessageKey): string {
   if (typeof key !== 'string')
     throw notSupported(
-      `message for "${topic}" has a key of bytes: "pulsar-client" takes text only; pulsework/wire takes both`,
+      `message for "${topic}" has a binary key, which "pulsar-client" does not support; use a string key or pulsework/wire`,
     );
   if (key.includes(NUL)) throw hasNul(topic, 'its key');
   return key;
@@ -83,7 +84,7 @@ function orderingKeyOf(topic: string, bytes: Uint8Array): string {
     text = strictUtf8.decode(bytes);
   } catch {
     throw notSupported(
-      `message for "${topic}" has an ordering key that is no text in UTF-8: "pulsar-client" takes text only`,
+      `message for "${topic}" has an ordering key that is not valid UTF-8, which "pulsar-client" does not support; use pulsework/wire`,
     );
   }
   if (text.includes(NUL)) throw hasNul(topic, 'its ordering key');
@@ -91,26 +92,30 @@ function orderingKeyOf(topic: string, bytes: Uint8Array): string {
 }
 
 function hasNul(topic: string, what: string): TransportError {
-  return notSupported(`message for "${topic}": ${what} has a NUL, where "pulsar-client" would cut it off`);
+  return notSupported(
+    `message for "${topic}": ${what} contains a NUL character, at which "pulsar-client" would truncate it`,
+  );
 }
 
-/** Others are ignored, or mean at once. */
+/** The addon would ignore an invalid time or treat it as now. */
 function timeOf(topic: string, what: string, epochMs: number): number {
   if (Number.isSafeInteger(epochMs) && epochMs >= 0) return epochMs;
-  throw notSupported(`message for "${topic}" has ${describeValue(epochMs)} as its ${what}`);
+  throw notSupported(
+    `message for "${topic}" has ${describeValue(epochMs)} as its ${what}, which must be a non-negative integer`,
+  );
 }
 
-/** Also for the neighbours: a message that a broker refuses costs everyone on the connection that connection. */
+/** An oversized message would make the broker close the connection, which other producers and consumers share. */
 function checkSize(topic: string, message: OfficialOutgoingMessage, limit: number): void {
   let metadata = utf8Length(message.partitionKey ?? '') + utf8Length(message.orderingKey ?? '');
   const properties = Object.entries(message.properties);
   for (const [name, value] of properties) metadata += utf8Length(name) + utf8Length(value);
   const bytes = message.data.length + metadata;
-  if (bytes > limit) throw tooLarge(`message for "${topic}" has ${bytes} bytes, "maxMessageBytes" is ${limit}`);
+  if (bytes > limit) throw tooLarge(`message for "${topic}" has ${bytes} bytes, but "maxMessageBytes" is ${limit}`);
   metadata += properties.length * PROPERTY_OVERHEAD_BYTES;
   if (metadata <= MAX_METADATA_BYTES) return;
-  const text = `message for "${topic}" has ${metadata} bytes of keys and properties: "pulsar-client" takes ${MAX_METADATA_BYTES} safely`;
-  throw tooLarge(`${text}; pulsework/wire takes more`);
+  const text = `message for "${topic}" has ${metadata} bytes of keys and properties, but "pulsar-client" supports at most ${MAX_METADATA_BYTES}`;
+  throw tooLarge(`${text}; reduce them or use pulsework/wire`);
 }
 
 function tooLarge(text: string): TransportError {

@@ -1,5 +1,5 @@
-// The options of the adapter for the official client: what they mean, their defaults, their checks. The addon ignores what
-// it does not know and takes a wrong type for nothing, so everything is checked before it gets there.
+// Options, defaults and validation for the official client adapter. The addon silently ignores unknown or mistyped
+// options, so all of them are checked here.
 import { ConfigurationError, describeValue } from '../../core/errors.js';
 import { OptionChecker, seconds } from '../../core/options.js';
 import { CLOCK_METHODS } from '../../ports/clock.js';
@@ -25,56 +25,65 @@ export type PulsarAuthentication =
       readonly scope?: string | undefined;
     };
 
-/** Files, since the client reads them itself. */
+/** TLS settings. Certificates and keys are file paths, because the client reads them itself. */
 export interface PulsarTlsOptions {
-  /** PEM. @default what the client was installed with */
+  /** A PEM file of trusted certificate authorities. @default the bundle installed with the client */
   readonly trustCertsFilePath?: string | undefined;
   readonly certificateFilePath?: string | undefined;
   readonly privateKeyFilePath?: string | undefined;
-  /** Whether the certificate must name the host. @default true; the client's own default is false */
+  /** Whether the certificate must match the host name. @default true, unlike in `pulsar-client` */
   readonly validateHostname?: boolean | undefined;
-  /** Takes any certificate. @default false */
+  /** Accepts any server certificate. @default false */
   readonly allowInsecureConnection?: boolean | undefined;
 }
 
 export interface PulsarOptions {
-  /** `pulsar://host:6650[,host:port…]` or `pulsar+ssl://host:6651`. Not with `client`. */
+  /** `pulsar://host:6650[,host:port…]` or `pulsar+ssl://host:6651`. Cannot be combined with `client`. */
   readonly serviceUrl?: string | undefined;
   /**
    * Your own `Client` from `pulsar-client`. It stays open when the transport closes. It does not enable end-to-end
    * encryption, which is a producer setting. @default the transport creates one
    */
   readonly client?: OfficialClient | undefined;
-  /** What `import('pulsar-client')` gives, for programs where this package cannot find it (bundlers). @default it is imported */
+  /**
+   * The result of `import('pulsar-client')`. Set it if Pulsework cannot resolve the package, as in a bundle.
+   * @default imported on first use
+   */
   readonly module?: OfficialModule | undefined;
-  /** Not with `client`. @default none */
+  /** Credentials. Cannot be combined with `client`. @default none */
   readonly authentication?: PulsarAuthentication | undefined;
-  /** Only with `pulsar+ssl://`; not with `client`. */
+  /** Requires a `pulsar+ssl://` URL. Cannot be combined with `client`. */
   readonly tls?: PulsarTlsOptions | undefined;
-  /** How long opening a consumer or a producer is tried; whole seconds, rounded up. Not with `client`. @default 30 seconds */
+  /**
+   * The timeout for opening a consumer or producer, rounded up to whole seconds. Cannot be combined with `client`.
+   * @default 30 seconds
+   */
   readonly operationTimeoutMs?: number | undefined;
-  /** Not with `client`. @default 10 seconds */
+  /** The timeout for connecting to a broker. Cannot be combined with `client`. @default 10 seconds */
   readonly connectTimeoutMs?: number | undefined;
-  /** Threads of the addon for the network. Not with `client`. @default 1 */
+  /** The number of network threads in the addon. Cannot be combined with `client`. @default 1 */
   readonly ioThreads?: number | undefined;
-  /** Which of its advertised addresses a broker should name. Not with `client`. @default the broker's own choice */
+  /** The advertised listener to request in lookups. Cannot be combined with `client`. @default chosen by the broker */
   readonly listenerName?: string | undefined;
-  /** From `publish` to the receipt; the client has no way to wait for ever. @default 30 seconds */
+  /** The timeout from `publish` to the receipt. It cannot be disabled. @default 30 seconds */
   readonly sendTimeoutMs?: number | undefined;
-  /** Messages of one publisher without a receipt; further ones wait here, in order. @default 1,000, the client's queue */
+  /** How many messages per publisher may await a receipt. Later ones wait in order. @default 1,000 */
   readonly maxPendingMessages?: number | undefined;
-  /** Of payloads. @default 'None' */
+  /** The codec for payloads. @default 'None' */
   readonly compression?: PulsarCompression | undefined;
-  /** What sends a key to its partition. The client's own default fits no other client. @default 'java', as in Java */
+  /**
+   * The hash that routes keys to partitions. The default of `pulsar-client` itself matches no other client.
+   * @default 'java', as in the Java client
+   */
   readonly keyHash?: 'java' | 'murmur3' | undefined;
   /**
-   * Payload, keys and properties of one message together. The client does not tell what its broker takes.
-   * @default 5 MiB less 64 KiB: Pulsar's limit, with room for what is stored beside it
+   * The size limit for a message's payload, keys and properties. The client does not expose the broker's limit.
+   * @default 5 MiB minus 64 KiB: Pulsar's default limit, with room for metadata
    */
   readonly maxMessageBytes?: number | undefined;
-  /** Gets the client's lines too; it has one log handler and one level for the whole process. @default the runtime's */
+  /** Also receives the client's logs, whose handler and level are process-wide. @default the runtime's logger */
   readonly logger?: Logger | undefined;
-  /** Of the first client in the process. @default 'warn' */
+  /** The client's log level. The first client in the process sets it for all. @default 'warn' */
   readonly logLevel?: 'debug' | 'info' | 'warn' | 'error' | undefined;
   /** @default systemClock */
   readonly clock?: Clock | undefined;
@@ -114,10 +123,10 @@ export interface ResolvedPulsarOptions {
   readonly clock: Clock;
 }
 
-/** What the addon cuts numbers to: 2^32 would be 0 to it, and 2^32 + 1 a timeout of 1 ms. */
+/** The addon truncates numbers to 32 bits, so 2^32 + 1 would become a timeout of 1 ms. */
 export const MAX_INT32 = 2 ** 31 - 1;
 
-/** The client sets up a place for each thread at once: a number without end ends the process. */
+/** The client allocates a slot per thread up front, so a huge value would crash the process. */
 const MAX_IO_THREADS = 1_000;
 
 const MOST = {
@@ -128,8 +137,8 @@ const MOST = {
   ioThreads: MAX_IO_THREADS,
 } as const;
 
-/** Of a client that is made here; who brings one has set them. */
-const OF_OWN_CLIENT = [
+/** Options that apply only when the transport creates the client. */
+const CLIENT_CREATION_OPTIONS = [
   'serviceUrl',
   'authentication',
   'tls',
@@ -141,7 +150,7 @@ const OF_OWN_CLIENT = [
 ] as const;
 
 const KNOWN: readonly (keyof PulsarOptions)[] = [
-  ...OF_OWN_CLIENT,
+  ...CLIENT_CREATION_OPTIONS,
   'client',
   'module',
   'sendTimeoutMs',
@@ -209,17 +218,18 @@ function resolved(options: PulsarOptions): ResolvedPulsarOptions {
 
 function checkSource(options: PulsarOptions, check: OptionChecker): void {
   const { serviceUrl, client, module } = options as Readonly<Record<keyof PulsarOptions, unknown>>;
-  check.methods('client', client, CLIENT_METHODS, 'new Client(...) of pulsar-client');
+  check.methods('client', client, CLIENT_METHODS, 'new Client(...) from pulsar-client');
   const missing = module === undefined ? [] : missingInModule(module);
   if (missing.length > 0) {
     const lacks = `it has no ${missing.join(', ')}`;
-    check.problem(`"module" must be what import('pulsar-client') gives, got ${describeValue(module)}: ${lacks}`);
+    check.problem(`"module" must be the result of import('pulsar-client'), got ${describeValue(module)}: ${lacks}`);
   }
   if (client !== undefined) {
-    const wrong = OF_OWN_CLIENT.filter((name) => options[name] !== undefined);
-    for (const name of wrong) check.problem(`"${name}" is for a client that is made here; "client" was made already`);
+    const wrong = CLIENT_CREATION_OPTIONS.filter((name) => options[name] !== undefined);
+    for (const name of wrong)
+      check.problem(`"${name}" cannot be combined with "client"; configure it on your own client`);
   } else if (typeof serviceUrl !== 'string' || !/^pulsar(\+ssl)?:\/\/[^/?#@\s\0]+\/?$/.test(serviceUrl)) {
-    const rule = 'must be like "pulsar://host:6650" or "pulsar+ssl://host:6651"';
+    const rule = 'must look like "pulsar://host:6650" or "pulsar+ssl://host:6651"';
     check.problem(`"serviceUrl" ${rule}, got ${describeValue(serviceUrl)}`);
   }
 }
@@ -235,11 +245,11 @@ function checkTls({ serviceUrl, tls }: PulsarOptions, check: OptionChecker): voi
     check.problem('"tls" needs a serviceUrl that starts with pulsar+ssl://');
   }
   if ((tls['certificateFilePath'] === undefined) !== (tls['privateKeyFilePath'] === undefined)) {
-    check.problem('"tls.certificateFilePath" and "tls.privateKeyFilePath" belong together: give both or none');
+    check.problem('"tls.certificateFilePath" and "tls.privateKeyFilePath" must be set together');
   }
 }
 
-/** What each method needs, and what it takes beside that. */
+/** The required and optional fields of each method. */
 const AUTHENTICATION_FIELDS: Readonly<Record<string, { needs: readonly string[]; takes: readonly string[] }>> = {
   token: { needs: ['token'], takes: [] },
   basic: { needs: ['username', 'password'], takes: [] },
@@ -247,7 +257,7 @@ const AUTHENTICATION_FIELDS: Readonly<Record<string, { needs: readonly string[];
   oauth2: { needs: ['issuerUrl'], takes: ['clientId', 'clientSecret', 'privateKey', 'audience', 'scope'] },
 };
 
-/** Names what is wrong and never what was given: these are secrets. */
+/** Problems never include the values, which are secrets. */
 function checkAuthentication(authentication: unknown, check: OptionChecker): void {
   if (authentication === undefined || !check.object('authentication', authentication)) return;
   const methods = Object.keys(AUTHENTICATION_FIELDS);
@@ -263,8 +273,7 @@ function checkAuthentication(authentication: unknown, check: OptionChecker): voi
     const isOptional = !fields.needs.includes(name);
     const isSupplier = name === 'token' && typeof value === 'function';
     if ((isOptional && value === undefined) || isSupplier || (typeof value === 'string' && value !== '')) continue;
-    const rule =
-      name === 'token' ? 'a text that is not empty, or a function that gives one' : 'a text that is not empty';
+    const rule = name === 'token' ? 'a non-empty string or a function that returns one' : 'a non-empty string';
     check.problem(`"authentication.${name}" must be ${rule}`);
   }
 }

@@ -1,5 +1,5 @@
-// The Subscription port over the official client: one consumer per topic or partition, so that each can be asked whether it
-// is connected, and messages are asked for only while somebody waits for one.
+// Implements the Subscription port on the official client. Each topic or partition has its own consumer, so that its
+// connection can be checked. Messages are requested only while a `receive` is waiting.
 import { toError } from '../../core/errors.js';
 import type { ReceivedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';
@@ -21,7 +21,7 @@ import { alreadyClosed, notSupported } from './official-errors.js';
 import { STALL_CHECK_INTERVAL_MS, SilenceWatch } from './silence-watch.js';
 import { MAX_INT32 } from './pulsar-options.js';
 
-/** How often connections are looked at. The client waits about 100 ms before it connects again, so no loss is missed. */
+/** The connection polling interval. The client waits about 100 ms to reconnect, so no disconnect is missed. */
 export const LOOK_INTERVAL_MS = 25;
 
 export class PulsarSubscription implements Subscription, LinkOwner {
@@ -30,10 +30,10 @@ export class PulsarSubscription implements Subscription, LinkOwner {
   readonly #silence: SilenceWatch;
   readonly #forget: (closed: PulsarSubscription) => void;
   readonly #queue = new ReceiveQueue();
-  /** By full topic name, partitions one by one. */
+  /** Keyed by the full name of the topic or partition. */
   readonly #links = new Map<string, ConsumerLink>();
   readonly #listener = new StateListener<SubscriptionState>();
-  /** Fails the `receive` that waits. */
+  /** Rejects the pending `receive`. */
   #reject: (error: Error) => void = () => undefined;
   readonly #timers = new Set<Timer>();
   #warnedAboutKeys = false;
@@ -51,7 +51,11 @@ export class PulsarSubscription implements Subscription, LinkOwner {
     this.#forget = forget;
   }
 
-  /** All topics or none. @param forget is called once at close. @throws TransportError */
+  /**
+   * Subscribes to all topics or to none.
+   * @param forget called once on close.
+   * @throws TransportError
+   */
   static async open(
     official: OfficialConnection,
     spec: SubscriptionSpec,
@@ -84,7 +88,7 @@ export class PulsarSubscription implements Subscription, LinkOwner {
   async acknowledge(ids: readonly MessageId[]): Promise<void> {
     checkMessageIdList(ids);
     const taken = ids.map((id) => ({ id, link: this.#linkOf(id) }));
-    // All are checked first: one that fails must leave the others as they are.
+    // Validate all ids before acknowledging any.
     for (const { id, link } of taken) link.checkId(id);
     for (const { link } of taken) link.checkConnected();
     await Promise.all(taken.map(({ id, link }) => link.acknowledge(id)));
@@ -107,13 +111,13 @@ export class PulsarSubscription implements Subscription, LinkOwner {
     if (ids.length === 0) return;
     const singly = redeliversSingly(this.#spec.type);
     const links = singly ? [...byLink.keys()] : [...this.#links.values()];
-    // All or none: what was asked for before the topic that fails would be asked for, and counted, twice.
+    // Check every topic first. Retrying after a partial failure would count some redeliveries twice.
     for (const link of links) link.checkConnected();
     const requests = links.map((link) => (singly ? link.redeliver(byLink.get(link) ?? []) : link.redeliverAll()));
     await Promise.all(requests);
   }
 
-  /** Messages are asked for one by one, so nothing more is: what lies in the client stays there. */
+  /** Stops requesting messages. Prefetched messages stay in the client's queue. */
   pause(): void {
     this.#paused = true;
   }
@@ -134,7 +138,7 @@ export class PulsarSubscription implements Subscription, LinkOwner {
     this.#listener.listen(report, states);
   }
 
-  /** Again: waits for the same end. The client must not be closed while a consumer closes. */
+  /** Repeated calls share one promise, because the client must not close while a consumer is closing. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -161,7 +165,7 @@ export class PulsarSubscription implements Subscription, LinkOwner {
 
   dropQueued(topic: string): void {
     this.#queue.remove((message) => message.id.topic === topic);
-    // There may be no `receive()` under way any more: the message that ended it was dropped.
+    // The dropped message may have completed the only pending `receive()`.
     if (this.#queue.hasWaiter) this.#ask();
   }
 

@@ -1,5 +1,5 @@
-// The Transport port over the official client, `pulsar-client`: what the runtime relies on, on top of an addon that ends
-// the process over a wrong argument, loses acknowledgements and forgets what is not held.
+// Implements the Transport port on `pulsar-client`. It guards against an addon that crashes on invalid arguments, can
+// lose acknowledgements, and closes objects that are garbage collected.
 import { TransportError } from '../../core/errors.js';
 import { OptionChecker } from '../../core/options.js';
 import type { SubscriptionSpec } from '../../core/subscription-spec.js';
@@ -24,7 +24,7 @@ import type { PulsarOptions, ResolvedPulsarOptions } from './pulsar-options.js';
 import { resolvePulsarOptions } from './pulsar-options.js';
 import { PulsarSubscription } from './pulsar-subscription.js';
 
-/** No receipts of acknowledgements, no flow that can be paused; order is kept by running again in place only. */
+/** The addon has no ack receipts or flow pausing. Only in-memory retries preserve order. */
 const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
   'cumulative-ack',
   'redelivery-count',
@@ -37,8 +37,10 @@ const SUPPLIED_CLIENT_WARNING =
   'Connection errors and discarded corrupt entries appear only in the log of that client; use "serviceUrl" to see them here';
 
 /**
- * A transport on real Pulsar through the official client, an optional peer. Nothing is loaded or connected before it is
- * needed. @throws ConfigurationError.
+ * Creates a transport on `pulsar-client`, an optional peer dependency. It loads and connects on first use.
+ * @throws ConfigurationError if an option is invalid.
+ * @example
+ * const transport = pulsar({ serviceUrl: 'pulsar://localhost:6650' });
  */
 export function pulsar(options: PulsarOptions): PulsarTransport {
   return new PulsarTransport(resolvePulsarOptions(options));
@@ -125,7 +127,7 @@ export class PulsarTransport implements Transport {
     return this.#connection;
   }
 
-  /** What was opened while the transport closed must not stay. */
+  /** Tracks a new resource, or closes it if `close()` was called while it was opening. */
   async #keep<T extends Closable>(opened: T): Promise<T> {
     this.#open.add(opened);
     if (this.#closing === undefined) return opened;
@@ -138,7 +140,8 @@ function checkSpec(spec: { readonly [K in keyof SubscriptionSpec]: unknown }): v
   const check = new OptionChecker('subscribe');
   if (check.object('spec', spec)) {
     check.unknownOptions(spec, SUBSCRIPTION_FIELDS);
-    if (spec.pattern !== undefined) check.problem('"pattern" is not for the official client: name the topics');
+    if (spec.pattern !== undefined)
+      check.problem('"pattern" is not supported by pulsework/pulsar; list the topics or use pulsework/wire');
     checkSubscriptionFields(spec, check);
     checkName('subscription', spec.subscription, check);
     checkName('consumerName', spec.consumerName, check);
@@ -146,19 +149,20 @@ function checkSpec(spec: { readonly [K in keyof SubscriptionSpec]: unknown }): v
   check.throwIfAny();
 }
 
-/** The addon reads texts up to the first NUL. */
+/** The addon truncates strings at the first NUL. */
 function checkName(name: string, value: unknown, check: OptionChecker): void {
   check.nonEmptyString(name, value);
-  if (typeof value === 'string' && value.includes('\0')) check.problem(`${JSON.stringify(name)} must not have a NUL`);
+  if (typeof value === 'string' && value.includes('\0'))
+    check.problem(`${JSON.stringify(name)} must not contain a NUL character`);
 }
 
 function checkedTopic(topic: string): string {
   const full = fullTopicName(topic);
-  if (full.includes('\0')) throw notSupported(`topic name ${JSON.stringify(full)} must not have a NUL`);
+  if (full.includes('\0')) throw notSupported(`topic name ${JSON.stringify(full)} must not contain a NUL character`);
   return full;
 }
 
-/** The client's producers cannot name one, so a consumer opens and closes. One that is busy is there already. */
+/** The client has no initial subscription option, so open and close a consumer. A busy subscription already exists. */
 async function createSubscription(official: OfficialConnection, topic: string, subscription: string): Promise<void> {
   const subject = `creating subscription "${subscription}" on "${topic}"`;
   try {

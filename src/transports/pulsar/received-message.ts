@@ -1,15 +1,15 @@
-// One arrival, from the official client's message to the port's. Properties come in an array, which loses or refuses some
-// names; what cannot be read is said, so that the message becomes a dead letter and not a delivery with something missing.
+// Converts an official client message to the port's format. The client stores properties in an array, which loses or
+// rejects some names. If reading them fails, the message is marked unreadable and dead-lettered.
 import { describeValue, toError } from '../../core/errors.js';
 import type { ReceivedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';
 import { NO_PROPERTIES } from '../../core/properties.js';
 import type { OfficialMessage } from './official-client.js';
 
-/** The client does not tell a delivery time, so it travels beside itself. The runtime knows it by the same name. */
+/** Carries the delivery time, which the client does not expose. The runtime uses the same name. */
 export const DELIVER_AT_PROPERTY = 'pulsework-deliver-at';
 
-/** Indexes of an array end here; greater numbers are names like any other. */
+/** The largest array index. Larger numbers are ordinary property names. */
 const MAX_INDEX = 2 ** 32 - 2;
 
 export function receivedMessageOf(message: OfficialMessage, id: MessageId, connection: number): ReceivedMessage {
@@ -40,15 +40,16 @@ function readProperties(message: OfficialMessage): ReadProperties {
 }
 
 function copyOf(given: unknown): Record<string, string> {
-  if (typeof given !== 'object' || given === null) throw new TypeError(`it gave ${describeValue(given)}`);
+  if (typeof given !== 'object' || given === null)
+    throw new TypeError(`getProperties() returned ${describeValue(given)}`);
   const copy = Object.create(null) as Record<string, string>;
   let end = 0;
-  // By name, never by index: a property called 4294967294 makes the array that long.
+  // Iterate by key, because a property named 4294967294 makes the array that long.
   for (const name of Object.keys(given)) {
     copy[name] = String((given as Record<string, unknown>)[name]);
     if (/^(0|[1-9]\d{0,9})$/.test(name) && Number(name) <= MAX_INDEX) end = Math.max(end, Number(name) + 1);
   }
-  // A property called `length` with a fitting value became the length of the array.
+  // A numeric property named `length` ends up as the array's length.
   if (Array.isArray(given) && given.length !== end) copy['length'] = String(given.length);
   return copy;
 }
@@ -60,7 +61,7 @@ function withDeliveryTime(properties: Record<string, string>): ReadProperties {
   return { properties, deliverAtMs: Number(written) };
 }
 
-/** The client does not tell an empty text from none. */
+/** The client cannot distinguish an empty string from a missing one. */
 function textOf(text: string): string | undefined {
   return text === '' ? undefined : text;
 }

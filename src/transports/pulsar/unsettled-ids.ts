@@ -1,29 +1,29 @@
-// The client's own ids of messages that were received by one consumer and are not settled. They are small and keep what a
-// serialized id loses: the state of the batch, without which acknowledging one message would acknowledge them all.
+// Keeps the client's id objects for a consumer's unsettled messages. They hold batch state that serialization loses.
+// Without it, acknowledging one message would acknowledge its whole batch.
 import type { EntryPosition, MessageId } from '../../core/message-id.js';
 import type { OfficialMessageId } from './official-client.js';
 
-/** Batch entries of which nothing is unsettled are kept, so that acknowledging again is no error; the newest. */
-const MAX_QUIET_BATCHES = 1_000;
+/** How many fully settled batches to remember, so that a repeated acknowledgement succeeds. */
+const MAX_SETTLED_BATCHES = 1_000;
 
 interface Entry {
-  /** Whether anything of it came over the connection that there is now. */
+  /** Whether any of its messages arrived on the current connection. */
   isFresh: boolean;
-  /** By batch index, -1 for a message that is alone. */
+  /** Keyed by batch index, or -1 for an unbatched message. */
   readonly ids: Map<number, OfficialMessageId>;
-  /** Received, neither acknowledged nor handed back. */
+  /** Indexes that were received but not yet acknowledged or nacked. */
   readonly unsettled: Set<number>;
 }
 
 export class UnsettledIds {
   readonly #entries = new Map<string, Entry>();
-  readonly #quietBatches = new Set<string>();
+  readonly #settledBatches = new Set<string>();
 
   static keyOf({ ledgerId, entryId }: EntryPosition): string {
     return `${ledgerId}:${entryId}`;
   }
 
-  /** Entries with something unsettled, and quiet batches. */
+  /** The number of unsettled entries plus remembered settled batches. */
   get size(): number {
     return this.#entries.size;
   }
@@ -43,22 +43,22 @@ export class UnsettledIds {
     entry.isFresh = true;
     entry.ids.set(id.batchIndex, official);
     entry.unsettled.add(id.batchIndex);
-    this.#quietBatches.delete(key);
+    this.#settledBatches.delete(key);
   }
 
-  /** Of exactly this message. */
+  /** Returns the client's id for exactly this message. */
   find(id: MessageId): OfficialMessageId | undefined {
     return this.#entries.get(UnsettledIds.keyOf(id))?.ids.get(id.batchIndex);
   }
 
-  /** Of any message of its entry that is unsettled here: what to ask the entry back with. */
+  /** Returns the id of any unsettled message in the entry, for requesting its redelivery. */
   unsettledOf(position: EntryPosition): OfficialMessageId | undefined {
     const entry = this.#entries.get(UnsettledIds.keyOf(position));
     const [index] = entry?.unsettled ?? [];
     return index === undefined ? undefined : entry?.ids.get(index);
   }
 
-  /** One that is unsettled, with the key of its entry; undefined when nothing is. */
+  /** Returns any unsettled id with its entry's key, or undefined if there is none. */
   any(): readonly [key: string, id: OfficialMessageId] | undefined {
     for (const [key, { ids, unsettled }] of this.#entries) {
       const [index] = unsettled;
@@ -68,15 +68,15 @@ export class UnsettledIds {
     return undefined;
   }
 
-  /** @returns whether nothing of its entry is unsettled any more. */
+  /** @returns whether the entry is now fully settled. */
   acknowledged(id: MessageId): boolean {
     const key = UnsettledIds.keyOf(id);
     const entry = this.#entries.get(key);
     if (entry === undefined) return true;
-    // Without an index the whole entry is meant.
+    // An id without a batch index covers the whole entry.
     if (id.batchIndex < 0) entry.unsettled.clear();
     else entry.unsettled.delete(id.batchIndex);
-    this.#rest(key, entry);
+    this.#retireIfSettled(key, entry);
     return entry.unsettled.size === 0;
   }
 
@@ -87,21 +87,21 @@ export class UnsettledIds {
       if (distance > 0) continue;
       for (const index of [...entry.unsettled])
         if (distance < 0 || id.batchIndex < 0 || index <= id.batchIndex) entry.unsettled.delete(index);
-      this.#rest(key, entry);
+      this.#retireIfSettled(key, entry);
     }
   }
 
-  /** The entry was handed back: its messages come again, here or elsewhere. */
+  /** Call after the entry was nacked. */
   handedBack(key: string): void {
     const entry = this.#entries.get(key);
     if (entry === undefined) return;
     entry.unsettled.clear();
-    this.#rest(key, entry);
+    this.#retireIfSettled(key, entry);
   }
 
   /**
-   * Everything unsettled comes again, here or at another consumer. What runs now may still be acknowledged over the next
-   * connection; what has not come again when that one is lost too is somebody else's, and would stay here for good.
+   * Keeps ids for one more connection, because running handlers may still acknowledge them. Entries not redelivered by
+   * the next disconnect belong to another consumer, and are dropped to avoid a leak.
    */
   connectionLost(): void {
     for (const [key, entry] of this.#entries) {
@@ -110,23 +110,23 @@ export class UnsettledIds {
     }
   }
 
-  /** Everything was handed back. */
+  /** Call after all messages were returned to the broker. */
   clear(): void {
     this.#entries.clear();
-    this.#quietBatches.clear();
+    this.#settledBatches.clear();
   }
 
-  #rest(key: string, entry: Entry): void {
+  #retireIfSettled(key: string, entry: Entry): void {
     if (entry.unsettled.size > 0) return;
     if (entry.ids.has(-1)) return this.#forget(key);
-    this.#quietBatches.add(key);
-    if (this.#quietBatches.size <= MAX_QUIET_BATCHES) return;
-    const [oldest = ''] = this.#quietBatches;
+    this.#settledBatches.add(key);
+    if (this.#settledBatches.size <= MAX_SETTLED_BATCHES) return;
+    const [oldest = ''] = this.#settledBatches;
     this.#forget(oldest);
   }
 
   #forget(key: string): void {
-    this.#quietBatches.delete(key);
+    this.#settledBatches.delete(key);
     this.#entries.delete(key);
   }
 }
