@@ -50,7 +50,7 @@ test.for(['frozen', 'down'] as const)(
     await expect.poll(() => runtime.health()[0]?.state, POLL).toBe('running');
 
     expect(log.join()).toMatch(/progress stalled.*stall ended/);
-    expect(log.join().includes('a connection failed or was lost')).toBe(fault === 'down');
+    expect(log.join().includes('broker connection failed or was lost')).toBe(fault === 'down');
     await expectDelivery();
   },
 );

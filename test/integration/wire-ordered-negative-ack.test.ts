@@ -47,7 +47,7 @@ describe('a broker without the feature', () => {
     await expect(subscribe(open(pulsar.serviceUrl), topic, 'required')).rejects.toMatchObject({
       ...{ code: 'NOT_SUPPORTED', retriable: false },
       message: expect.stringMatching(
-        /-partition-[01]: "orderedNegativeAck" is "required", and its broker does not have it/,
+        /-partition-[01]: "orderedNegativeAck" is "required", but the broker does not support it/,
       ),
     });
   });

@@ -1,15 +1,15 @@
-// The messages of a producer batch that are still to be acknowledged: a set bit is one of them, as brokers write it.
+// A bit set over a producer batch. As in the protocol, a set bit marks an unacknowledged message.
 
 const ONES = 0xffffffff;
 
-/** Far above what fits into an entry: each message takes five bytes or more of 5 MiB. */
+/** More than an entry can hold: it has 5 MiB, and each message needs at least five bytes. */
 export const MAX_BATCH_SIZE = 2 ** 21;
 
 export class AckSet {
   readonly size: number;
   readonly #words: Uint32Array;
 
-  /** All `size` messages, or those that the broker says are left. Words missing at the end of its list mean none. */
+  /** Starts with all `size` messages, or with the broker's ack set `left`. Missing trailing words count as zero. */
   constructor(size: number, left?: readonly bigint[]) {
     this.size = size;
     this.#words = new Uint32Array(Math.ceil(size / 32)).fill(ONES);
@@ -21,7 +21,6 @@ export class AckSet {
     return this.#words.every((word) => word === 0);
   }
 
-  /** How many are left. */
   get count(): number {
     let count = 0;
     for (const word of this.#words) count += bitsOf(word);
@@ -37,17 +36,17 @@ export class AckSet {
     if (at < this.#words.length) this.#words[at] = (this.#words[at] ?? 0) & ~(1 << (index & 31));
   }
 
-  /** What is in `others` is no longer in here; both have the same size. */
+  /** Removes the members of `others`, which must have the same size. */
   subtract(others: AckSet): void {
     others.#words.forEach((word, at) => (this.#words[at] = (this.#words[at] ?? 0) & ~word));
   }
 
-  /** Everything up to and including `index`. */
+  /** Clears all indexes up to and including `index`. */
   clearThrough(index: number): void {
     for (let i = 0; i <= Math.min(index, this.size - 1); i++) this.clear(i);
   }
 
-  /** Keeps only what is also in `left`. */
+  /** Keeps only the indexes that are also in `left`. */
   intersect(left: readonly bigint[]): void {
     for (let at = 0; at < this.#words.length; at++) {
       const word = left[at >>> 1] ?? 0n;
@@ -55,7 +54,7 @@ export class AckSet {
     }
   }
 
-  /** As brokers want it: 64 bits each, the lowest indexes first, signed. */
+  /** The wire format: signed 64-bit words, lowest indexes first. */
   words(): bigint[] {
     const words: bigint[] = [];
     for (let at = 0; at < this.#words.length; at += 2) {
@@ -65,7 +64,7 @@ export class AckSet {
   }
 }
 
-/** The set bits of 32, summed up in pairs, then fours, then bytes. */
+/** Counts the set bits of a 32-bit word. */
 function bitsOf(word: number): number {
   const pairs = word - ((word >>> 1) & 0x55555555);
   const fours = (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333);

@@ -1,13 +1,12 @@
-// Options that producers and consumers have in common: what the broker shows of them, and how often the client looks for
-// partitions and topics that are new.
+// Options shared by producers and consumers: metadata properties and discovery intervals.
 import { describeValue } from '../../core/errors.js';
 import { minutes } from '../../core/options.js';
 import type { OptionChecker } from '../../core/options.js';
 import type { KeyValue } from './protocol/message-metadata.js';
 
-/** As Java's client: autoUpdatePartitionsInterval and patternAutoDiscoveryPeriod. */
+/** Matches the Java client's autoUpdatePartitionsInterval and patternAutoDiscoveryPeriod. */
 export const DEFAULT_UPDATE_MS = minutes(1);
-/** Brokers answer from their metadata store: asking more often than this would be a load without a use. */
+/** Polling faster would put needless load on the broker's metadata store. */
 const MIN_UPDATE_MS = 100;
 
 /** An interval of at least 100 ms; 0 or false for never. */
@@ -15,22 +14,22 @@ export function checkUpdateMs(name: string, value: unknown, check: OptionChecker
   if (value !== false && value !== 0) check.durationMs(name, value, { minMs: MIN_UPDATE_MS });
 }
 
-/** What the broker shows beside a producer or consumer: texts by name. */
+/** Validates producer or consumer metadata, which must be a string map. */
 export function checkShownProperties(value: unknown, check: OptionChecker): void {
   if (value === undefined || !check.object('properties', value)) return;
   for (const [name, text] of Object.entries(value)) {
     if (typeof text === 'string') continue;
-    check.problem(`"properties" must be texts, got ${describeValue(text)} for ${JSON.stringify(name)}`);
+    check.problem(`"properties" values must be strings, got ${describeValue(text)} for ${JSON.stringify(name)}`);
   }
 }
 
-/** The same as a command has it; absent when there are none. */
+/** Converts metadata to the protocol's format. Returns undefined if it is empty. */
 export function shownProperties(properties: Readonly<Record<string, string>> | undefined): KeyValue[] | undefined {
   const list = Object.entries(properties ?? {}).map(([key, value]) => ({ key, value }));
   return list.length === 0 ? undefined : list;
 }
 
-/** 0 for never. */
+/** Returns 0 if polling is disabled. */
 export function updateMs(value: number | false | undefined): number {
   return value === false ? 0 : (value ?? DEFAULT_UPDATE_MS);
 }

@@ -1,5 +1,5 @@
-// Keeps something attached to brokers: attaches, and attaches again with backoff whenever it was lost. One attempt at a
-// time, whatever comes meanwhile, so that quick repeated losses neither leak nor double anything.
+// Keeps a producer, consumer or watcher registered, reconnecting with backoff. Only one attempt runs at a time, so
+// rapid disconnects cannot leak or duplicate a registration.
 import { TransportError, toError } from '../../core/errors.js';
 import type { Timer } from '../../ports/clock.js';
 import type { StallSlot } from '../../ports/stall-slot.js';
@@ -11,9 +11,9 @@ import { alreadyClosed, connectionLost } from './server-errors.js';
 export interface AttachmentParts {
   /** For logs, e.g. `producer of persistent://…`. */
   readonly subject: string;
-  /** One attempt. What it began must be undone when it throws. */
+  /** Runs one attempt. Must undo partial work before it throws. */
   attach(): Promise<void>;
-  /** Whether trying again is pointless once it had been attached before. `failed` is called then. */
+  /** Whether a reconnect error is permanent. If so, `failed` is called. */
   givesUp(error: unknown): boolean;
   failed(error: unknown): void;
   /** Set while the broker is silent, and from a loss until the next successful attempt. */
@@ -27,10 +27,10 @@ export class Attachment {
   readonly #options: RetryOptions;
   readonly #waits: (failures: number) => number;
   #attempting = false;
-  /** It was lost while an attempt was under way: that attempt may or may not have noticed. */
+  /** A disconnect happened during the current attempt, which may not have noticed it. */
   #lostMeanwhile = false;
   #failures = 0;
-  /** The wait before the attempt that succeeded last, and when it succeeded. */
+  /** The backoff delay before the last successful attempt. */
   #waitedMs = 0;
   #attachedAtMs = 0;
   #timer: Timer | undefined;
@@ -48,15 +48,16 @@ export class Attachment {
   }
 
   /**
-   * The first time. What fails for a passing reason is repeated until `operationTimeoutMs` is over; that the place is
-   * taken (CONSUMER_BUSY, PRODUCER_BUSY) is told at once. @throws TransportError of the last attempt.
+   * Attaches for the first time. Retries transient errors for up to `operationTimeoutMs`, except CONSUMER_BUSY and
+   * PRODUCER_BUSY.
+   * @throws TransportError from the last attempt.
    */
   open(): Promise<void> {
     const givesUp = (error: unknown): boolean => this.#closed || isFinal(error) || isTaken(error);
     return repeatPassing(() => this.#attempt(), this.#options, givesUp);
   }
 
-  /** Says that what was attached is attached no more; it is attached again, after a wait. */
+  /** Reports a disconnect and schedules a reconnect. */
   lost(reason: Error = connectionLost(`${this.#parts.subject} is disconnected`)): void {
     if (this.#watched !== undefined) this.#parts.stall?.set(reason);
     this.#watch(undefined);
@@ -64,7 +65,7 @@ export class Attachment {
     else this.#reschedule();
   }
 
-  /** Something came of it (a receipt, a message): when it is lost now, that is a first failure. */
+  /** Resets the backoff after a receipt or a message. */
   worked(): void {
     this.#failures = 0;
     this.#waitedMs = 0;
@@ -110,8 +111,8 @@ export class Attachment {
   }
 
   /**
-   * What was lost again sooner than it had been waited for, and of no use, counts as a failed attempt: a broker that takes whoever comes
-   * and sends them away, say because it cannot write, must not be asked without end.
+   * A registration that made no progress and lasted less than its backoff delay counts as a failure. This avoids a
+   * tight loop against a broker that accepts clients and then drops them, for example because it cannot write.
    */
   #reschedule(): void {
     const lastedMs = this.#options.clock.now() - this.#attachedAtMs;
@@ -132,7 +133,7 @@ export class Attachment {
     } catch (error) {
       if (this.#closed) return;
       const givesUp = this.#parts.givesUp(error);
-      this.#options.logger?.warn(`${this.#parts.subject}: could not be attached again`, { error, givesUp });
+      this.#options.logger?.warn(`${this.#parts.subject}: reconnect failed`, { error, givesUp });
       if (givesUp) {
         this.#parts.stall?.clear();
         this.#parts.failed(error);

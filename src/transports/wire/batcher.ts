@@ -1,4 +1,4 @@
-// Gathers messages of one producer into entries: which of them may travel together, and when they leave.
+// Groups one producer's messages into batches and decides when to send them.
 import type { EncodedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';
 import type { Clock, Timer } from '../../ports/clock.js';
@@ -8,30 +8,30 @@ import type { BatchWriter } from './protocol/batch.js';
 import type { ResolvedBatching } from './publisher-options.js';
 import type { OpenTransaction } from '../../transactions/open-transaction.js';
 
-/** Writers kept for the batches to come: batches by key may be as many as there are keys. */
+/** Caps the writer pool, because key-based batching can open one batch per key. */
 const MAX_SPARE_WRITERS = 16;
 
 export class Batcher {
   readonly #options: ResolvedBatching | undefined;
   readonly #clock: Clock;
-  /** Takes the batch within the call. */
+  /** Must consume the batch synchronously. */
   readonly #send: (batch: OutgoingBatch) => void;
-  /** Open batches by key, in the order in which they were begun; one, under '', unless they are made by key. */
+  /** Open batches by key, in creation order. Without key-based batching the only key is ''. */
   #batches = new Map<string, OutgoingBatch>();
   readonly #spareWriters: BatchWriter[] = [];
   #messages = 0;
   #bytes = 0;
-  /** What all that is gathered is a part of: a whole entry is, or none of it. */
+  /** The transaction of all buffered messages. An entry cannot mix transactions. */
   #transaction: OpenTransaction | undefined;
-  /** When the first of them was gathered. */
+  /** When the oldest buffered message was added. */
   #sinceMs = 0;
   #scheduled = false;
   #timer: Timer | undefined;
-  /** One for all times: a function made for each message would be made before it is known whether it is needed. */
-  readonly #due = (): void => this.#timeIsUp();
-  /** The highest sequence id that was ever gathered. */
+  /** Created once, to avoid allocating a closure per message. */
+  readonly #due = (): void => this.#flushIfDue();
+  /** The highest sequence id added so far. */
   #highest = -1;
-  /** Counts what was sent: messages without a key change the partition with it. */
+  /** Counts flushes. Round-robin routing moves to the next partition when it changes. */
   sent = 0;
 
   constructor(options: ResolvedBatching | undefined, clock: Clock, send: (batch: OutgoingBatch) => void) {
@@ -40,15 +40,18 @@ export class Batcher {
     this.#send = send;
   }
 
-  /** @param sequenceId the highest that the broker already has of this producer. */
+  /** @param sequenceId the highest id that the broker has stored for this producer. */
   startAfter(sequenceId: number): void {
     this.#highest = Math.max(this.#highest, sequenceId);
   }
 
-  /** @returns the receipt. @throws what a message that cannot be written makes the writer throw; it is not gathered then. */
+  /**
+   * @returns the receipt.
+   * @throws if the message cannot be encoded. It is then not added.
+   */
   add(message: PendingMessage): Promise<MessageId> {
     const options = this.#options;
-    if (options === undefined || !this.#mayJoin(message, options)) return this.#sendAlone(message);
+    if (options === undefined || !this.#canBatch(message, options)) return this.#sendAlone(message);
     if (this.#bytes + message.bytes > options.maxBytes || message.transaction !== this.#transaction) this.flush();
     this.#transaction = message.transaction;
     const key = options.byKey ? batchKeyOf(message.message) : '';
@@ -69,7 +72,7 @@ export class Batcher {
     return new OutgoingBatch(nowMs, this.#spareWriters.pop());
   }
 
-  /** Sends what is gathered. */
+  /** Sends the open batches. */
   flush(): void {
     if (this.#messages === 0) return;
     const batches = this.takeAll();
@@ -80,14 +83,14 @@ export class Batcher {
     }
   }
 
-  /** What is gathered, as the batches that would be sent, in their order. */
+  /** Removes the open batches and returns them in send order. */
   takeAll(): OutgoingBatch[] {
     const batches = [...this.#batches.values()];
     this.#batches.clear();
     this.#messages = 0;
     this.#bytes = 0;
-    // A broker that deduplicates drops what is not above the highest id it has: batches whose ids lie between each
-    // other's must go by their highest, which is their last (G-02).
+    // A deduplicating broker drops ids at or below the highest it has seen, so batches with interleaved ids must be
+    // sent in order of their highest id (G-02).
     return batches.length < 2 ? batches : batches.sort((a, b) => a.highestId - b.highestId);
   }
 
@@ -96,10 +99,10 @@ export class Batcher {
   }
 
   /**
-   * A delay counts for a whole entry. An id at or below one that was sent may be a repetition; in a batch with fresh ids
-   * a broker that deduplicates would drop those with it (G-01).
+   * Delayed messages are sent alone, because a delay applies to the whole entry. So are possible duplicates, because a
+   * deduplicating broker would drop new messages in the same batch (G-01).
    */
-  #mayJoin({ message, sequenceId, bytes }: PendingMessage, { maxBytes }: ResolvedBatching): boolean {
+  #canBatch({ message, sequenceId, bytes }: PendingMessage, { maxBytes }: ResolvedBatching): boolean {
     return message.deliverAtMs === undefined && sequenceId > this.#highest && bytes <= maxBytes;
   }
 
@@ -119,8 +122,8 @@ export class Batcher {
     else this.#timer = this.#clock.setTimer(delayMs, this.#due);
   }
 
-  /** What it was set for may have left when there was enough of it: what came afterwards has its own delay. */
-  #timeIsUp(): void {
+  /** The batch that started the timer may have filled up and been sent. A later batch gets its full delay. */
+  #flushIfDue(): void {
     this.#scheduled = false;
     if (this.#messages === 0) return;
     const leftMs = this.#sinceMs + (this.#options?.maxDelayMs ?? 0) - this.#clock.elapsedMs();
@@ -129,7 +132,7 @@ export class Batcher {
   }
 }
 
-/** Text and bytes never meet, nor do keys and ordering keys: the first letter tells them apart. */
+/** The prefix keeps string keys, binary keys and ordering keys apart. */
 function batchKeyOf({ key, orderingKey }: EncodedMessage): string {
   if (orderingKey !== undefined) return `o${textOf(orderingKey)}`;
   if (key === undefined) return '';

@@ -1,5 +1,4 @@
-// Cuts a message that is larger than an entry may be: the same metadata on each piece, and room below what the broker
-// takes.
+// Splits a large message into chunks that fit the broker's limit. Every chunk carries the full metadata.
 import { MAX_CHUNKED_BYTES, MAX_CHUNKS, chunkUuid } from '../../chunks/chunk.js';
 import type { EncodedMessage } from '../../core/message.js';
 import { compressed, singleMetadata, transactionFields } from './entry-encoder.js';
@@ -7,23 +6,23 @@ import type { EntryOrigin } from './entry-encoder.js';
 import { encodeSend, sectionBytesOf } from './protocol/frames.js';
 
 /**
- * Kept free below the broker's limit: its storage adds a header to each entry, and where the storage has the same limit an
- * entry between the two gets no receipt and no error, and disturbs every topic of that broker.
+ * Headroom for the header that BookKeeper adds. If BookKeeper has the same size limit as the broker, an entry just
+ * below it gets neither a receipt nor an error, and disrupts every topic on that broker.
  */
 const RESERVED_BYTES = 10 * 1024;
 
 const NO_BYTES = Buffer.alloc(0);
 
 export interface ChunkSizes {
-  /** What the broker takes for one entry, metadata included. */
+  /** The broker's size limit for one entry, including metadata. */
   readonly maxEntryBytes: number;
-  /** Of payload in one chunk; `Infinity` for as much as fits. */
+  /** Payload bytes per chunk. `Infinity` uses all available space. */
   readonly maxChunkBytes: number;
 }
 
 /**
- * The SEND frames of a message: one when it fits. Compressed first, then cut. @returns undefined when it cannot be cut:
- * each chunk has all properties, so these must leave room.
+ * Compresses a message and splits it into SEND frames. A message that fits produces one frame.
+ * @returns undefined if it cannot be split, for example because its properties leave no room for a payload.
  */
 export function chunkFramesOf(
   message: EncodedMessage,
@@ -41,7 +40,7 @@ export function chunkFramesOf(
   const largest = { ...chunk, numChunksFromMsg: MAX_CHUNKED_BYTES, chunkId: MAX_CHUNKED_BYTES };
   const headBytes = sectionBytesOf(encodeSend(send, { ...largest, totalChunkMsgSize: MAX_CHUNKED_BYTES }, NO_BYTES));
   const room = Math.min(maxChunkBytes, maxEntryBytes - headBytes - RESERVED_BYTES);
-  // Readers refuse an entry that is larger than one may be once it is decompressed.
+  // Consumers may reject an unchunked entry that exceeds the limit after decompression.
   const isSmall = payload.length <= room && (body.uncompressedSize ?? 0) <= maxEntryBytes;
   if (isSmall) return [encodeSend({ producerId, sequenceId, ...inTransaction }, whole, payload)];
   if (room < Math.min(headBytes, maxChunkBytes) || payload.length > MAX_CHUNKED_BYTES) return undefined;

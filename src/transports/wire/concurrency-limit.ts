@@ -1,4 +1,4 @@
-// Lets only so many pieces of work run at once; the others wait in line.
+// Limits how many tasks run at once. The rest wait in order.
 
 export class ConcurrencyLimit {
   #free: number;

@@ -1,10 +1,9 @@
-// What a socket's error means: which of them come from certificates, where trying again cannot help before somebody
-// replaces one. Told by the codes of Node and of its TLS, never by the text.
+// Classifies socket errors by their Node or OpenSSL code, never by their text. Certificate errors are permanent.
 import { TransportError, isError } from '../../core/errors.js';
 import type { ErrorCode } from '../../core/errors.js';
 import { connectionLost } from './server-errors.js';
 
-/** Node's codes for what is wrong with the certificate of the other side (its documentation, "X509 certificate error codes"). */
+/** Node's "X509 certificate error codes" for an invalid server certificate. */
 const CERTIFICATE_CODES: Readonly<Record<string, ErrorCode>> = {
   CERT_HAS_EXPIRED: 'CERTIFICATE_EXPIRED',
   CERT_NOT_YET_VALID: 'CERTIFICATE_EXPIRED',
@@ -27,11 +26,8 @@ const CERTIFICATE_CODES: Readonly<Record<string, ErrorCode>> = {
   PATH_LENGTH_EXCEEDED: 'CERTIFICATE_UNTRUSTED',
 };
 
-/**
- * Alerts with which the other side refuses the certificate of this one (RFC 8446, 6.2); versions of OpenSSL differ in what
- * stands before ALERT.
- */
-const REFUSES_OURS =
+/** TLS alerts that reject the client certificate (RFC 8446, 6.2). The prefix varies by OpenSSL version. */
+const CLIENT_CERTIFICATE_REJECTED =
   /^ERR_SSL_.*ALERT_(BAD_CERTIFICATE|UNSUPPORTED_CERTIFICATE|CERTIFICATE_(REVOKED|EXPIRED|UNKNOWN|REQUIRED)|UNKNOWN_CA|ACCESS_DENIED)$/;
 
 /** OpenSSL's codes for a first answer that is not a TLS record. */
@@ -50,7 +46,7 @@ export function wrongProtocol(first: Buffer): string | undefined {
 
 /** A TLS port may close a plain connection without an alert, which looks like a broker that is shutting down. */
 export function closedBeforeAnswer(usesTls: boolean): string {
-  return `the other side closed it without answering${usesTls ? '' : '; if this port expects TLS, use pulsar+ssl://'}`;
+  return `closed by the server without answering${usesTls ? '' : '; if this port expects TLS, use pulsar+ssl://'}`;
 }
 
 /** Like `socketError`, for an error during the TLS handshake. A plain broker port just closes the connection. */
@@ -72,8 +68,8 @@ export function socketError(what: string, error: Error): TransportError {
   if (ofCertificate !== undefined) {
     return new TransportError(ofCertificate, `${text} (${code})`, { retriable: false, cause: error });
   }
-  if (!REFUSES_OURS.test(code)) return connectionLost(text, error);
-  const refused = `${what}: the broker does not take the client's certificate (${code})`;
+  if (!CLIENT_CERTIFICATE_REJECTED.test(code)) return connectionLost(text, error);
+  const refused = `${what}: the broker rejected the client certificate (${code})`;
   return new TransportError('AUTHENTICATION_FAILED', refused, { retriable: false, cause: error });
 }
 
@@ -82,7 +78,7 @@ function codeOf(error: Error): string {
   return typeof code === 'string' ? code : '';
 }
 
-/** Of a host with several addresses Node gives one error for all, without a text of its own. */
+/** For a host with several addresses, Node reports an AggregateError with an empty message. */
 function textOf(error: Error): string {
   if (error.message !== '') return error.message;
   const inner: unknown = (error as { readonly errors?: unknown }).errors;

@@ -1,5 +1,4 @@
-// The connections of one client, by broker: each is opened once and shared by all producers and consumers, and
-// forgotten when it closes.
+// One connection per broker, shared by all producers and consumers of a client and removed when it closes.
 import { setMaxListeners } from 'node:events';
 import { connect as connectPlain } from 'node:net';
 import type { Socket } from 'node:net';
@@ -25,7 +24,7 @@ export class ConnectionPool {
   readonly #options: ResolvedWireOptions;
   readonly #connections = new Map<string, Promise<Connection>>();
   readonly #service: HostRotation;
-  /** Gives up a connection that is being opened. */
+  /** Callbacks that abort connection attempts in progress. */
   readonly #opening = new Set<(reason: Error) => void>();
   readonly #sockets = new Set<Socket>();
   readonly #closing = new AbortController();
@@ -59,9 +58,10 @@ export class ConnectionPool {
   }
 
   /**
-   * A connection to a broker. @param physical where to connect. @param proxyToBroker `host:port` of the broker that the
-   * proxy at `physical` is to connect with. @throws TransportError CONNECTION_LOST, CERTIFICATE_..., ALREADY_CLOSED, the
-   * broker's refusal.
+   * Returns a connection to a broker.
+   * @param physical the address to connect to.
+   * @param proxyToBroker the broker's `host:port`, if `physical` is a proxy.
+   * @throws TransportError CONNECTION_LOST, CERTIFICATE_..., ALREADY_CLOSED, or the broker's rejection.
    */
   to(physical: HostPort, proxyToBroker?: string): Promise<Connection> {
     if (this.closed.aborted) return Promise.reject(alreadyClosed('the wire client'));
@@ -74,14 +74,14 @@ export class ConnectionPool {
       if (this.#connections.get(key) === opening) this.#connections.delete(key);
       if (isClosed(reason)) return;
       const broker = proxyToBroker ?? hostPortText(physical);
-      this.#options.logger?.warn('a connection failed or was lost', { broker, error: reason });
+      this.#options.logger?.warn('broker connection failed or was lost', { broker, error: reason });
     };
     const failed = (error: unknown): void => forget(toError(error));
     opening.then((connection) => connection.closed.then(forget), failed);
     return opening;
   }
 
-  /** Also gives up what is being opened: a host that does not answer must not keep the client open. */
+  /** Also aborts connection attempts, so that an unresponsive host cannot keep the client open. */
   async close(): Promise<void> {
     this.#closing.abort();
     const reason = alreadyClosed('the wire client');
@@ -96,7 +96,7 @@ export class ConnectionPool {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  /** Credentials that are kept may have become stale without anybody's knowing: then once more with fresh ones. */
+  /** Retries once with fresh credentials if the broker rejects cached ones. */
   async #open(physical: HostPort, proxyToBroker: string | undefined): Promise<Connection> {
     try {
       return await this.#openOnce(physical, proxyToBroker);
@@ -132,14 +132,14 @@ export class ConnectionPool {
       const giveUp = (reason: Error): void => {
         timer.cancel();
         this.#opening.delete(giveUp);
-        // What it still says is of no use to anybody, and must not end the process.
+        // A late socket error must not crash the process.
         socket.on('error', () => undefined);
         socket.destroy();
         reject(reason);
       };
       const failed = (error: Error): void =>
         giveUp(tls === undefined ? socketError(what, error) : tlsHandshakeError(what, error));
-      const late = (): void => giveUp(connectionLost(`${what}: not within ${connectTimeoutMs} ms`));
+      const late = (): void => giveUp(connectionLost(`${what}: timed out after ${connectTimeoutMs} ms`));
       const timer = clock.setTimer(connectTimeoutMs, late);
       this.#opening.add(giveUp);
       socket.once('error', failed);

@@ -1,5 +1,5 @@
-// One TCP or TLS connection to a broker or proxy: handshake, keep-alive, requests and their answers, and the way of
-// what comes in to the producers and consumers that live on it. Once closed it stays closed; the pool makes a new one.
+// One TCP or TLS connection to a broker or proxy. Handles the handshake, keep-alive and requests, and routes incoming
+// commands to producers and consumers. It never reopens; the pool creates a replacement.
 import type { Socket } from 'node:net';
 import { PulseworkError, isClosed, isRefusedForGood, toError } from '../../core/errors.js';
 import { VERSION } from '../../core/version.js';
@@ -19,43 +19,43 @@ import { SilenceWatch } from './silence-watch.js';
 import { SocketWriter } from './socket-writer.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 
-/** What of the protocol is spoken here: everything up to "topic migrated" (20). What 21 adds is for schemas of others. */
+/** Version 20 adds topic migration. Version 21 adds only schema features that this client does not use. */
 const PROTOCOL_VERSION = 20;
 const CLIENT_VERSION = `pulsework-${VERSION}`;
-/** Where the broker does not tell its limit: its own default. */
+/** Pulsar's default, used until a broker reports its limit. */
 const DEFAULT_MAX_MESSAGE_BYTES = 5 * 1024 * 1024;
-/** Brokers take frames that much larger than a message, for the commands around it. */
+/** Brokers allow a frame to exceed the message limit by this much, to fit the command. */
 const FRAME_MARGIN_BYTES = 10 * 1024;
 
-/** A producer of this connection: what the broker says to it. */
+/** Broker events for a producer on this connection. */
 export interface ProducerSide {
   receipt(receipt: CommandBody<'SEND_RECEIPT'>): void;
   sendFailed(error: CommandBody<'SEND_ERROR'>): void;
   /**
-   * The broker closed it, or the connection is gone. Called once at most; nothing comes afterwards.
-   * @param assigned the broker that has the topic now, where the old one says so: no lookup is needed.
+   * The broker closed the producer, or the connection was lost. Called at most once, as the last event.
+   * @param assigned the topic's new broker, if the old one named it. This saves a lookup.
    */
   detached(reason: Error, assigned?: BrokerAddress): void;
   /** The topic moved to another cluster: it is looked up there from now on. `detached` follows. */
   migrated(cluster: readonly HostPort[]): void;
 }
 
-/** A consumer of this connection: what the broker says to it. */
+/** Broker events for a consumer on this connection. */
 export interface ConsumerSide {
-  /** @param section what stands behind the command: see `decodeEntry`. A view: copy what is kept. */
+  /** @param section a view of the bytes after the command (see `decodeEntry`). Copy any data that you keep. */
   message(message: CommandBody<'MESSAGE'>, section: Buffer): void;
   activeChanged(active: boolean): void;
   /** The topic was terminated, and the subscription has acknowledged all of it. */
   endReached(): void;
-  /** As of a producer. */
+  /** See `ProducerSide.detached`. */
   detached(reason: Error, assigned?: BrokerAddress): void;
   migrated(cluster: readonly HostPort[]): void;
 }
 
-/** Who is told by this connection which topics of a namespace come and go. */
+/** Broker events for a watcher of a namespace's topic list. */
 export interface WatcherSide {
   topicsChanged(update: CommandBody<'WATCH_TOPIC_UPDATE'>): void;
-  /** The connection is gone, and the watching with it. */
+  /** The connection was lost, which ends the watch. */
   detached(reason: Error): void;
 }
 
@@ -70,7 +70,7 @@ export interface BrokerAddress {
 }
 
 export interface ConnectionTarget extends BrokerAddress {
-  /** `physical` as text. */
+  /** `physical` as `host:port`. */
   readonly address: string;
 }
 
@@ -101,7 +101,7 @@ export class Connection {
   #reason: Error | undefined;
   /** Aborts when the connection closes. */
   readonly #closing = new AbortController();
-  /** What the broker was told last, which its words may repeat. */
+  /** The last credentials sent, kept to redact them from broker errors. */
   #secret = '';
   #resolveClosed: (reason: Error) => void = () => undefined;
   #connected: ((answer: CommandBody<'CONNECTED'>) => void) | undefined;
@@ -123,7 +123,7 @@ export class Connection {
     ERROR: (error) => this.#errorAnswer(error),
   };
 
-  /** @param socket connected already. Call `handshake` before anything else. */
+  /** @param socket must be connected. Call `handshake` before any other method. */
   constructor(socket: Socket, target: ConnectionTarget, options: ResolvedWireOptions) {
     this.target = target;
     this.#options = options;
@@ -136,7 +136,7 @@ export class Connection {
     socket.on('data', (chunk: Buffer) => this.#received(chunk));
     socket.on('error', (error) => this.#failed(socketError(`connection to ${target.address}`, error)));
     socket.on('close', () =>
-      this.#lost(this.#hasAnswered ? 'the other side closed it' : closedBeforeAnswer(options.serviceUrl.tls)),
+      this.#lost(this.#hasAnswered ? 'closed by the server' : closedBeforeAnswer(options.serviceUrl.tls)),
     );
   }
 
@@ -144,25 +144,27 @@ export class Connection {
     return this.#reason === undefined;
   }
 
-  /** The largest message, metadata included, that the broker takes. */
+  /** The broker's message size limit, including metadata. */
   get maxMessageBytes(): number {
     return this.#maxMessageBytes;
   }
 
-  /** What the broker can do beyond the minimum. */
+  /** The optional features that the broker advertises. */
   get features(): BrokerFeatures {
     return this.#features;
   }
 
-  /** Whether the broker takes NEGATIVE_ACK, and this client may send it. */
+  /** Whether both the broker and the client options allow NEGATIVE_ACK. */
   get takesOrderedNegativeAck(): boolean {
     return this.#options.experimentalOrderedNegativeAck && this.#features.supportsKeyOrderedNegativeAck === true;
   }
 
-  /** @throws TransportError when the broker refuses or the time is up; the connection is closed then. */
+  /** @throws TransportError if the handshake is rejected or times out. The connection is then closed. */
   async handshake(): Promise<void> {
     const { authentication, connectTimeoutMs, clock } = this.#options;
-    const timer = clock.setTimer(connectTimeoutMs, () => this.#lost(`no CONNECTED within ${connectTimeoutMs} ms`));
+    const timer = clock.setTimer(connectTimeoutMs, () =>
+      this.#lost(`handshake timed out after ${connectTimeoutMs} ms`),
+    );
     try {
       const connected = new Promise<CommandBody<'CONNECTED'>>((resolve) => (this.#connected = resolve));
       const credentials = authentication === undefined ? {} : await this.#credentials();
@@ -188,7 +190,7 @@ export class Connection {
     }
   }
 
-  /** Nothing is sent on a closed connection: who waits for an answer is told by `detached` and `request`. */
+  /** Does nothing on a closed connection. Callers learn of the close through `detached` or `request`. */
   send<N extends CommandName>(name: N, body: CommandBody<N>): void {
     this.sendFrame(encodeCommand(name, body));
   }
@@ -197,16 +199,16 @@ export class Connection {
     if (this.#reason === undefined) this.#writer.write(frame);
   }
 
-  /** Sends now what waits for the end of the turn. */
+  /** Writes buffered frames without waiting for the end of the event loop turn. */
   flush(): void {
     if (this.#reason === undefined) this.#writer.flush();
   }
 
   /**
-   * Sends a command that the broker answers and resolves with the answer.
-   * @param about what it is about, for errors, e.g. the topic. @throws TransportError from the broker's error,
-   *   CALL_TIMED_OUT, CONNECTION_LOST. @param queued called when the broker puts the request in line: it has no time
-   *   limit any more.
+   * Sends a request and resolves with the broker's response.
+   * @param about the subject for error messages, such as the topic.
+   * @param queued called if the broker queues the request, which cancels its timeout.
+   * @throws TransportError CALL_TIMED_OUT, CONNECTION_LOST, or the broker's error.
    */
   request<N extends RequestName>(
     name: N,
@@ -217,12 +219,12 @@ export class Connection {
     if (this.#reason !== undefined) return Promise.reject(passing(this.#reason));
     const requestId = this.#requests.nextId();
     const answer = this.#requests.wait(requestId, `${name} of ${about}`, this.#options.requestTimeoutMs, queued);
-    // The compiler does not see that a body without its request id, and one, are the body.
+    // TypeScript cannot infer that adding `requestId` restores the full body type.
     this.send(name, { ...body, requestId } as unknown as CommandBody<N>);
     return answer;
   }
 
-  /** Acknowledges and resolves with the broker's answer; `request` for a command whose request id is optional. */
+  /** Like `request`, for ACK, whose request id is optional. */
   requestAck(body: Omit<CommandBody<'ACK'>, 'requestId'>, about: string): Promise<Command> {
     if (this.#reason !== undefined) return Promise.reject(passing(this.#reason));
     const requestId = this.#requests.nextId();
@@ -231,7 +233,7 @@ export class Connection {
     return answer;
   }
 
-  /** Sends what is written, then closes. Everything that waits fails with `reason`. */
+  /** Flushes and closes. Pending requests fail with `reason`. */
   close(reason: Error): void {
     if (this.#reason !== undefined) return;
     this.#writer.flush();
@@ -261,13 +263,13 @@ export class Connection {
     this.#maxMessageBytes = answer.maxMessageSize ?? DEFAULT_MAX_MESSAGE_BYTES;
     this.#features = answer.featureFlags ?? {};
     this.#reader.maxFrameBytes = this.#maxMessageBytes + FRAME_MARGIN_BYTES;
-    if ((answer.protocolVersion ?? 0) < 1) return; // Such brokers know no ping.
+    if ((answer.protocolVersion ?? 0) < 1) return; // Version 0 has no PING.
     const { clock, keepAliveMs } = this.#options;
-    const dead = (): void => this.#lost(`nothing came for ${keepAliveMs} ms after a ping`);
+    const dead = (): void => this.#lost(`no response to a ping within ${keepAliveMs} ms`);
     this.#keepAlive = new KeepAlive(clock, keepAliveMs, () => this.send('PING', {}), dead);
   }
 
-  /** Not waited for once the connection is closed: who supplies them may never answer. */
+  /** Stops waiting when the connection closes, because the supplier may never return. */
   async #credentials(): Promise<Credentials> {
     const credentials = credentialsOf(this.#options.authentication, this.#closing.signal);
     const first = await Promise.race([credentials, this.closed]);
@@ -286,19 +288,19 @@ export class Connection {
       this.#reader.push(chunk);
     } catch (error) {
       if (!(error instanceof WireFormatError)) throw error;
-      this.#lost(`it sent what is not Pulsar's protocol: ${error.message}`, error);
+      this.#lost(`received invalid Pulsar protocol data: ${error.message}`, error);
     }
   }
 
   #frame(bytes: Buffer): void {
     if (this.#reason !== undefined) return;
     const { command, payload } = decodeFrame(bytes);
-    if (command === undefined) return; // A newer broker's.
+    if (command === undefined) return; // Unknown command from a newer broker.
     if (command.name === 'MESSAGE') this.consumers.get(command.body.consumerId)?.message(command.body, payload);
     else this.#command(command);
   }
 
-  /** What is no answer to a request. */
+  /** Dispatches a command to its handler, or else to the pending request. */
   #command(command: Command): void {
     const handle = this.#handlers[command.name] as ((body: unknown) => void) | undefined;
     if (handle === undefined) this.#answer(command);
@@ -308,7 +310,7 @@ export class Connection {
   #closedByBroker(sides: Map<number, ProducerSide | ConsumerSide>, id: number, urls: AssignedUrls): void {
     const side = sides.get(id);
     sides.delete(id);
-    const reason = `the broker at ${this.target.address} closed it, e.g. because its topic moves`;
+    const reason = `the broker at ${this.target.address} closed the producer or consumer, e.g. to unload the topic`;
     side?.detached(connectionLost(reason), this.#assigned(urls));
   }
 
@@ -317,10 +319,12 @@ export class Connection {
     const { tls } = this.#options.serviceUrl;
     const cluster = parseServiceUrl(tls ? urls.brokerServiceUrlTls : urls.brokerServiceUrl);
     if (typeof cluster !== 'string' && cluster.tls === tls) return side?.migrated(cluster.hosts);
-    this.#options.logger?.error(`the broker at ${this.target.address} names no usable address of the other cluster`);
+    this.#options.logger?.error(
+      `the broker at ${this.target.address} migrated a topic but sent no usable address for the new cluster`,
+    );
   }
 
-  /** Not ready yet: it is in line behind the producer that has the topic for itself, and a second answer will come. */
+  /** A producer that waits for exclusive access gets a second response when it is ready. */
   #producerAnswer(answer: CommandBody<'PRODUCER_SUCCESS'>): void {
     if (answer.producerReady === false) this.#requests.queued(answer.requestId);
     else this.#answer({ name: 'PRODUCER_SUCCESS', body: answer });
@@ -338,25 +342,25 @@ export class Connection {
     const subject = this.#requests.subjectOf(requestId);
     if (subject !== undefined) return this.#requests.fail(requestId, serverError(subject, error, message));
     if (requestId !== -1) return;
-    // Of a name and a password the latter alone, too.
+    // For basic authentication, also redact the password on its own.
     const words = withoutSecrets(message, [this.#secret, this.#secret.slice(this.#secret.indexOf(':') + 1)]);
     this.close(serverError(`connection to ${this.target.address}`, error, words));
   }
 
-  /** Answers with an `error` field of their own fail their request; lookups are read by who asked. */
+  /** Settles a pending request. An `error` field rejects it; lookup results are checked by the caller. */
   #answer(command: Command): void {
     const { requestId, error, message } = command.body as { requestId?: number; error?: number; message?: string };
     if (requestId === undefined) return;
     const subject = this.#requests.subjectOf(requestId);
-    if (subject === undefined) return; // Too late, or never asked.
-    // Absent is no error; 0 is one, UnknownError.
+    if (subject === undefined) return; // A late or unsolicited response.
+    // Compare with undefined, because 0 means UnknownError.
     if (error !== undefined) this.#requests.fail(requestId, serverError(subject, error, message));
     else this.#requests.answer(requestId, command);
   }
 
   async #answerChallenge(): Promise<void> {
     const { authentication, connectTimeoutMs, clock } = this.#options;
-    const late = (): void => this.#lost(`no fresh credentials within ${connectTimeoutMs} ms`);
+    const late = (): void => this.#lost(`refreshing credentials timed out after ${connectTimeoutMs} ms`);
     const timer = clock.setTimer(connectTimeoutMs, late);
     try {
       authentication?.refused?.();
@@ -367,7 +371,7 @@ export class Connection {
         protocolVersion: PROTOCOL_VERSION,
       });
     } catch (error) {
-      this.#lost(`no fresh credentials: ${toError(error).message}`, error);
+      this.#lost(`refreshing credentials failed: ${toError(error).message}`, error);
     } finally {
       timer.cancel();
     }
@@ -375,8 +379,8 @@ export class Connection {
 }
 
 /**
- * The same for a request: that the broker wants no more of this connection, say because a token has expired, does not
- * mean that it would refuse the request on another one.
+ * Makes a connection-level rejection, such as an expired token, retriable for pending requests. They may succeed on a
+ * new connection.
  */
 function passing(reason: Error): Error {
   if (!(reason instanceof PulseworkError) || isClosed(reason)) return reason;

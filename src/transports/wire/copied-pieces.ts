@@ -1,20 +1,20 @@
-// Copies of parts of one buffer, several in one piece of memory. A view of the buffer would keep all of it, megabytes for
-// one message that is held; a buffer for each part costs more than reading the message.
+// Copies ranges of a buffer into small shared blocks. A view would let one message retain megabytes, and a separate
+// allocation per message would cost more than decoding it.
 
-/** What one message can keep beyond itself at the most: as much as Node's own pool for small buffers. */
+/** The most extra memory that one message can retain. Matches Node's buffer pool size. */
 const PIECE_BYTES = 8 * 1024;
 
 export class CopiedPieces {
   readonly #source: Buffer;
   #piece = Buffer.alloc(0);
-  /** The place of the piece in the source. */
+  /** The offset of the current block in the source. */
   #start = 0;
 
   constructor(source: Buffer) {
     this.#source = source;
   }
 
-  /** A copy of `source[start, end)`. Parts are asked for in order. */
+  /** Copies `source[start, end)`. Ranges must be requested in ascending order. */
   copy(start: number, end: number): Buffer {
     if (end > this.#start + this.#piece.length) {
       const pieceEnd = Math.max(end, start + PIECE_BYTES);

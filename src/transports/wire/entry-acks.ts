@@ -1,4 +1,4 @@
-// What stands behind message ids when they are settled: an entry, a part of a batch, or several entries of one message.
+// Maps message ids to the units that the broker settles: an entry, part of a batch, or the chunks of a message.
 import type { EntryPosition, MessageId } from '../../core/message-id.js';
 import { BatchAcks, idDataOf } from './batch-acks.js';
 import type { AckItem as BatchAckItem } from './batch-acks.js';
@@ -6,10 +6,10 @@ import { ChunkedAcks, ChunkedMessage } from '../../chunks/chunked-acks.js';
 import type { MessageIdData } from './protocol/message-metadata.js';
 import type { SeekTarget } from '../../core/topic-parts.js';
 
-/** What an acknowledgement names; what is not known of it before the time of sending is asked for then. */
+/** The target of an acknowledgement. Batch and chunk state is read at send time. */
 export type AckItem = BatchAckItem | ChunkedMessage;
 
-/** How many ids an item takes in a command, about. */
+/** Estimates how many ids an item adds to a command. */
 export function idsIn(item: AckItem): number {
   return item instanceof ChunkedMessage ? item.entries.length : 1;
 }
@@ -32,18 +32,18 @@ export class EntryAcks {
     this.batches.check(id);
   }
 
-  /** What to send so that `id` is acknowledged; it has passed `check`. */
+  /** Returns the item to send to acknowledge `id`, which must have passed `check`. */
   acknowledge(id: MessageId): AckItem {
     return this.chunked.get(id) ?? this.batches.acknowledge(id);
   }
 
-  /** The same for everything up to and including `id`, each item a command of its own. */
+  /** Returns the items for a cumulative acknowledgement, one per command. */
   acknowledgeThrough(id: MessageId): readonly AckItem[] {
     this.chunked.acknowledgedThrough(id);
     return this.batches.acknowledgeThrough(id);
   }
 
-  /** The broker has answered `items`. */
+  /** Call when the broker has confirmed `items`. */
   confirmed(items: Iterable<AckItem>): void {
     for (const item of items) {
       if (item instanceof ChunkedMessage) this.chunked.confirmed(item);
@@ -51,14 +51,14 @@ export class EntryAcks {
     }
   }
 
-  /** These messages go back to the broker. @returns their entries, each once. */
+  /** Call when messages are returned to the broker. @returns their distinct entries. */
   gaveBack(ids: readonly MessageId[]): readonly EntryPosition[] {
     const entries = this.chunked.gaveBack(ids);
     for (const entry of entries) this.batches.gaveBack(entry);
     return entries;
   }
 
-  /** What names messages that failed: those of a batch with their place and what of it is not acknowledged (K-21). */
+  /** Builds the ids of failed messages. A batched message includes its index and the batch's ack set (K-21). */
   failed(ids: readonly MessageId[]): readonly MessageIdData[] {
     return ids.map((id) => {
       if (id.batchIndex < 0) return placeOf(id);
@@ -66,25 +66,25 @@ export class EntryAcks {
     });
   }
 
-  /** With the first chunk of a message that came in chunks, where its id does not tell it. */
+  /** Adds the first chunk's position if the id of a chunked message lacks it. */
   seekTarget(to: SeekTarget): SeekTarget {
     if (typeof to !== 'object' || to instanceof Date) return to;
     return { ...to, firstChunk: to.firstChunk ?? this.chunked.get(to)?.first };
   }
 
-  /** Everything goes to another consumer. */
+  /** Call when another consumer takes over all messages. */
   gaveBackAll(): void {
     this.batches.gaveBackAll();
   }
 
-  /** A new registration: everything comes again. */
+  /** Call on each new registration, after which the broker redelivers everything. */
   registered(): void {
     this.batches.clear();
     this.chunked.registered();
   }
 }
 
-/** As commands name it: without what brokers know by the topic. */
+/** Omits the partition, which the broker knows from the topic. */
 export function placeOf({ ledgerId, entryId }: EntryPosition): MessageIdData {
   return { ledgerId, entryId };
 }

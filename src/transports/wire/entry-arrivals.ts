@@ -14,9 +14,9 @@ const MAX_QUEUED_EXPANSION_BYTES = 64 * 1024 * 1024;
 export interface EntryArrivalsParts extends Omit<EntryIntakeParts, 'judged'> {
   readonly partition: number;
   readonly maxDecompressedBytes: number;
-  /** Whether it was sent before everything was asked for again, or is meant for another consumer by now. */
+  /** Whether the entry predates a full redelivery request, or now belongs to another consumer. */
   readonly isStale: (message: CommandBody<'MESSAGE'>) => boolean;
-  /** @param charged permits that the broker took for the entry; 0 for what turned out later. */
+  /** @param charged the permits that the entry used, or 0 for a verdict reached after its arrival. */
   readonly judged: (verdict: Verdict, charged: number) => void;
 }
 
@@ -65,7 +65,7 @@ export class EntryArrivals {
     this.forgetIncomplete();
   }
 
-  /** The same for messages that came in part. */
+  /** Discards incomplete chunked messages. The broker redelivers their chunks to this or another consumer. */
   forgetIncomplete(): void {
     this.#intake.forgetIncomplete();
   }

@@ -1,5 +1,4 @@
-// From an entry as the broker sends it to the messages in it: checksum, codec, batch, keys and properties. Codecs may
-// have to be loaded first; entries then wait in line, so that their order stays.
+// Decodes an entry into messages: checksum, decompression, batch, keys and properties.
 import { toError } from '../../core/errors.js';
 import type { ReceivedMessage } from '../../core/message.js';
 import type { EntryPosition } from '../../core/message-id.js';
@@ -21,32 +20,32 @@ import { WireFormatError } from './protocol/wire-format-error.js';
 export type DecodedEntry =
   | {
       readonly kind: 'messages';
-      /** Those that are still to be acknowledged, in order. */
+      /** The unacknowledged messages, in order. */
       readonly messages: readonly ReceivedMessage[];
-      /** Permits that the broker took for the entry. */
+      /** The permits that the entry used. */
       readonly charged: number;
-      /** Of a batch: which are left. */
+      /** The unacknowledged indexes, if the entry is a batch. */
       readonly left: AckSet | undefined;
-      /** What was compacted away of it: nobody will ever acknowledge it, so it must not keep the entry. */
+      /** Indexes removed by compaction. They are never acknowledged, so they must not hold back the entry. */
       readonly gone: AckSet | undefined;
     }
   /** A part of a message: see `decodeJoined`. */
   | { readonly kind: 'chunk'; readonly charged: number; readonly chunk: Chunk; readonly whole: WholeEntry }
-  /** Not for applications: acknowledge it, give its permits back. */
+  /** An internal broker marker. Acknowledge it and return its permits. */
   | { readonly kind: 'marker'; readonly charged: number }
-  /** What its producer wrote, but not for this client: ciphertext, a codec or a form that it does not know. */
+  /** Intact but unsupported: encrypted, or in an unknown codec or format. */
   | { readonly kind: 'unreadable'; readonly charged: number; readonly reason: string }
-  /** Not what its producer wrote. Without metadata, `charged` is a guess. */
+  /** Damaged after it was published. Without metadata, `charged` is an estimate. */
   | { readonly kind: 'corrupt'; readonly charged: number; readonly hasMetadata: boolean; readonly reason: string };
 
 export interface EntryPlace {
   readonly topic: string;
   readonly partition: number;
-  /** Of the entry: what the broker counts, corrected by who asked for redeliveries. */
+  /** The broker's count, minus redeliveries that the client requested for its own reasons. */
   readonly redeliveryCount: number;
   readonly connection: number;
   readonly maxDecompressedBytes: number;
-  /** The same for one that came in chunks. */
+  /** The size limit for a chunked message. */
   readonly maxChunkedMessageBytes: number;
 }
 
@@ -73,7 +72,7 @@ export function decodeArrival(
   const { metadata } = entry;
   const size = metadata.numMessagesInBatch;
   if (size !== undefined && (size < 1 || size > MAX_BATCH_SIZE)) {
-    return { kind: 'unreadable', charged: Math.max(size, 0), reason: `a batch of ${size} messages` };
+    return { kind: 'unreadable', charged: Math.max(size, 0), reason: `invalid batch size ${size}` };
   }
   const left = size === undefined ? undefined : new AckSet(size, message.ackSet);
   const charged = left === undefined ? 1 : left.count;
@@ -125,20 +124,21 @@ function decodeWithCodec(whole: WholeEntry): DecodedEntry | Promise<DecodedEntry
   );
 }
 
-/** Where to acknowledge it, or ask for it again, is not known exactly: the rounded number is the place of another entry. */
+/** Detects an id that was rounded. Settling it would affect a different entry. */
 export function inexactReason({ messageId: { ledgerId, entryId } }: CommandBody<'MESSAGE'>): string | undefined {
   if (Number.isSafeInteger(ledgerId) && Number.isSafeInteger(entryId)) return undefined;
-  return 'its message id has a number above 2^53-1';
+  return 'its ledger id or entry id exceeds 2^53-1';
 }
 
-/** What only another client can read. Handing it on as it is would pass off something else as the message. */
+/** Detects encryption, so that ciphertext is not mistaken for the payload. */
 function unreadableReason(metadata: MessageMetadata): string | undefined {
   const [key] = metadata.encryptionKeys ?? [];
-  if (key !== undefined) return `it is encrypted with the key "${key.key}", and this client has no keys`;
+  if (key !== undefined)
+    return `it is encrypted with the key "${key.key}", and this client does not support decryption`;
   return undefined;
 }
 
-/** An entry that can be read, and what arrived with it. */
+/** A readable entry and its delivery details. */
 export interface WholeEntry {
   readonly entry: Entry;
   readonly message: CommandBody<'MESSAGE'>;
@@ -172,8 +172,9 @@ function decodeWhole(whole: WholeEntry): DecodedEntry {
 }
 
 /**
- * The message of which `whole` is a chunk: fields as that chunk has them. @param payload of all chunks, its own memory.
- * @param askedBack redeliveries that were no failures. The result is marked unreadable if it cannot be decompressed.
+ * Builds a reassembled message, using the metadata of the given chunk. It is marked unreadable if decompression fails.
+ * @param payload the concatenated chunks, in a buffer that the message may keep.
+ * @param joined its `askedBack` counts redeliveries that were not caused by failures.
  */
 export function decodeJoined(
   { entry, message, place }: WholeEntry,
@@ -246,7 +247,7 @@ function batched(
   return { messages, gone: gone.isEmpty ? undefined : gone };
 }
 
-/** One literal without spreading: this runs for each message of each batch. */
+/** Hot path: uses one object literal and no spread. */
 function batchedMessage(
   { message, place, entry }: WholeEntry,
   { index: batchIndex, metadata, start, end }: BatchedMessage,

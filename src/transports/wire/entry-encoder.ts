@@ -1,4 +1,4 @@
-// From messages to the SEND frame that carries them: a single message, or a batch with the metadata of each.
+// Encodes a single message or a batch as a SEND frame.
 import { keyText } from '../../core/key-hash.js';
 import type { EncodedMessage } from '../../core/message.js';
 import type { PendingEntry } from './pending-entries.js';
@@ -14,14 +14,13 @@ export interface EntryOrigin {
   readonly producerId: number;
   readonly producerName: string;
   readonly publishTimeMs: number;
-  /** The broker's number of the schema that the payloads are by. */
+  /** The schema version that the broker assigned. */
   readonly schemaVersion?: Uint8Array | undefined;
   readonly compression?: { readonly number: number; readonly codec: CompressionCodec } | undefined;
-  /** What the entry is a part of. */
   readonly transaction?: OpenTransaction | undefined;
 }
 
-/** One entry for all of `batch`. @param byKey its messages share their key, see `encodeBatch`. */
+/** Encodes `batch` as one entry. @param byKey see `encodeBatch`. */
 export function entryOf(batch: OutgoingBatch, byKey: boolean, origin: EntryOrigin): PendingEntry {
   const { size, receipts } = batch;
   const sequenceId = batchSequenceId(batch, byKey);
@@ -30,7 +29,6 @@ export function entryOf(batch: OutgoingBatch, byKey: boolean, origin: EntryOrigi
   return { sequenceId, frame, receipts, sentBefore: false, transaction: origin.transaction };
 }
 
-/** One message as one entry. */
 export function encodeSingle(message: EncodedMessage, sequenceId: number, origin: EntryOrigin): Buffer {
   const body = compressed(message.payload ?? NO_BYTES, origin);
   const metadata = singleMetadata(message, sequenceId, origin, body);
@@ -41,7 +39,7 @@ export function encodeSingle(message: EncodedMessage, sequenceId: number, origin
   );
 }
 
-/** What stands beside the payload of a message that is not in a batch. */
+/** The metadata of an unbatched message. */
 export function singleMetadata(
   message: EncodedMessage,
   sequenceId: number,
@@ -65,8 +63,9 @@ export function singleMetadata(
 }
 
 /**
- * Several messages as one entry. @param byKey all have one key: the entry then goes by its highest sequence id and does
- * not tell another (G-02), since the batches of other keys hold ids in between. Otherwise by its lowest, and tells both.
+ * Encodes several messages as one entry.
+ * @param byKey whether this is a key-based batch. It then carries only its highest sequence id, because other batches
+ * hold the ids in between (G-02). A regular batch carries its lowest and highest ids.
  */
 export function encodeBatch(batch: OutgoingBatch, byKey: boolean, origin: EntryOrigin): Buffer {
   const { payload, compression, uncompressedSize } = compressed(batch.payload(), origin);
@@ -90,7 +89,7 @@ export function encodeBatch(batch: OutgoingBatch, byKey: boolean, origin: EntryO
   return encodeSend(send, metadata, payload);
 }
 
-/** The same in the command and in the metadata; none for an entry that is no part of a transaction. */
+/** The transaction id for both the command and the metadata, or undefined outside a transaction. */
 export function transactionFields({
   transaction,
 }: EntryOrigin): { readonly txnidMostBits: bigint; readonly txnidLeastBits: bigint } | undefined {
@@ -98,19 +97,19 @@ export function transactionFields({
   return { txnidMostBits: transaction.id.mostBits, txnidLeastBits: transaction.id.leastBits };
 }
 
-/** The id that stands for a batch, in its frame and in its receipt. */
+/** The sequence id that identifies a batch in its frame and receipt. */
 export function batchSequenceId({ lowestId, highestId }: OutgoingBatch, byKey: boolean): number {
   return byKey ? highestId : lowestId;
 }
 
-/** A payload as it is sent, and what says how to read it. */
+/** A payload and the fields needed to decompress it. */
 export interface CompressedPayload {
   readonly payload: Uint8Array;
   readonly compression?: number;
   readonly uncompressedSize?: number;
 }
 
-/** The payload of an entry; compression that does not make it smaller would only cost those who read it. */
+/** Compresses a payload, unless that would not make it smaller. */
 export function compressed(payload: Uint8Array, { compression }: EntryOrigin): CompressedPayload {
   if (compression === undefined || payload.length === 0) return { payload };
   const smaller = compression.codec.compress(payload);

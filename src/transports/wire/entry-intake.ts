@@ -40,7 +40,7 @@ export interface EntryIntakeParts {
   readonly logger: Logger | undefined;
   /** Whether the broker may send more now. */
   readonly mayArrive: () => boolean;
-  /** Carries out what turned out later than with an arrival. */
+  /** Applies a verdict that was not triggered by an arrival. */
   readonly judged: (verdict: Verdict) => void;
 }
 
@@ -69,7 +69,7 @@ export class EntryIntake {
     });
   }
 
-  /** Messages of which a part is here: all of it comes again, or goes to another consumer. */
+  /** Discards incomplete chunked messages. The broker redelivers their chunks to this or another consumer. */
   forgetIncomplete(): void {
     this.#chunks.reset();
     this.#unreadable.rewound();
@@ -105,7 +105,7 @@ export class EntryIntake {
   #handOn(position: EntryPosition, entry: Extract<DecodedEntry, { kind: 'messages' }>): Verdict {
     if (entry.left === undefined) return { kind: 'hand-on', messages: entry.messages };
     const { left, own } = this.#parts.acks.batches.arrived(position, entry.left, entry.gone);
-    // All of it was acknowledged here, or compacted away: the broker has to hear of it (again), or it stays for ever.
+    // Every message is already acknowledged or compacted. Acknowledge the entry, or it stays in the backlog.
     if (own.isEmpty || (left.isEmpty && entry.gone !== undefined)) return { kind: 'get-rid', entries: [position] };
     if (left.count === entry.messages.length) return { kind: 'hand-on', messages: entry.messages };
     return { kind: 'hand-on', messages: entry.messages.filter(({ id }) => left.has(id.batchIndex)) };

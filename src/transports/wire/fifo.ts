@@ -1,4 +1,4 @@
-// A queue whose head is removed in constant time: what is gone is cut off in one go, now and then.
+// A queue with amortized constant-time `shift`. Consumed slots are trimmed in bulk.
 
 const MIN_GONE = 1_024;
 
@@ -27,7 +27,7 @@ export class Fifo<T> {
     return item;
   }
 
-  /** Removes the first that matches, wherever it is; most likely the head. */
+  /** Removes the first match. Fastest when that is the head. */
   remove(matches: (item: T) => boolean): T | undefined {
     const head = this.#items[this.#head];
     if (head !== undefined && matches(head)) return this.shift();
@@ -36,7 +36,7 @@ export class Fifo<T> {
     return at < 0 ? undefined : this.#items.splice(at, 1)[0];
   }
 
-  /** Removes all that match. */
+  /** Removes every match. */
   removeAll(matches: (item: T) => boolean): void {
     this.#cut();
     this.#items = this.#items.filter((item) => !matches(item));
@@ -46,12 +46,11 @@ export class Fifo<T> {
     return this.#items.findIndex((item, at) => at >= this.#head && matches(item)) >= 0;
   }
 
-  /** All in order, as a copy. */
+  /** Returns a copy, in order. */
   toArray(): T[] {
     return this.#items.slice(this.#head);
   }
 
-  /** Empties it. */
   takeAll(): T[] {
     const all = this.toArray();
     this.#items = [];

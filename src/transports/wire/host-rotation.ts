@@ -6,8 +6,8 @@ import type { Clock, Timer } from '../../ports/clock.js';
 import { hostPortText } from './service-url.js';
 import type { HostPort } from './service-url.js';
 
-/** What no other host can help with. */
-const OF_THIS_SIDE: readonly ErrorCode[] = ['ALREADY_CLOSED', 'CREDENTIALS_UNAVAILABLE'];
+/** Client-side errors, which another host cannot fix. */
+const CLIENT_SIDE_CODES: readonly ErrorCode[] = ['ALREADY_CLOSED', 'CREDENTIALS_UNAVAILABLE'];
 
 /** How long a host may take before the next one is asked as well. */
 const HEDGE_AFTER_MS = 2_000;
@@ -53,7 +53,7 @@ export class HostRotation {
         return ended.value;
       }
       const { host, error } = ended;
-      if (!(error instanceof TransportError) || OF_THIS_SIDE.includes(error.code)) throw error;
+      if (!(error instanceof TransportError) || CLIENT_SIDE_CODES.includes(error.code)) throw error;
       pending.delete(host);
       failures.set(host, error);
       if (error.retriable) queue.push(host);
@@ -86,6 +86,6 @@ function noneOf(failures: readonly { readonly host: string; readonly error: Tran
   const telling = errors.find(({ retriable }) => retriable) ?? errors[0];
   if (telling === undefined || errors.length === 1) return toError(telling);
   const said = failures.map(({ host, error }) => `${host}: ${error.message}`).join('; ');
-  const text = `none of the ${errors.length} hosts of the service can be used: ${said}`;
+  const text = `none of the ${errors.length} hosts in the service URL can be used: ${said}`;
   return new TransportError(telling.code, text, { retriable: telling.retriable, cause: telling });
 }

@@ -1,8 +1,8 @@
-// Finds dead connections: a ping each interval; when a whole interval brought no command at all, a short grace (bytes
-// may lie unread after a long computation), then the connection counts as dead.
+// Detects dead connections by pinging at an interval. After a silent interval there is a short grace period, because a
+// blocked event loop may have left data unread.
 import type { Clock, Timer } from '../../ports/clock.js';
 
-/** One turn of the event loop is enough to read what lies there; a loaded machine gets more. */
+/** One event loop turn would be enough to read buffered data. The rest allows for a loaded machine. */
 const GRACE_MS = 1_000;
 
 export class KeepAlive {

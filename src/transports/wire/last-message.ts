@@ -1,13 +1,13 @@
-// How far a topic goes and how far its subscription has come, as the broker says when it is asked.
+// Requests a topic's last message id and the subscription's mark-delete position.
 import { checkMessageId } from '../../core/message-id.js';
 import type { EntryPosition, MessageId } from '../../core/message-id.js';
 import type { Connection } from './connection.js';
 import { connectionLost } from './server-errors.js';
 
 export interface LastMessage {
-  /** Undefined while the topic has none. */
+  /** Undefined if the topic is empty. */
   readonly last: MessageId | undefined;
-  /** The broker sends what lies behind it, at first; undefined where the broker does not tell. */
+  /** The mark-delete position, after which delivery starts. Undefined if the broker omits it. */
   readonly behind: Pick<EntryPosition, 'ledgerId' | 'entryId'> | undefined;
 }
 
@@ -23,7 +23,7 @@ export async function askLastMessage(connection: Connection, asking: AskingConsu
   const { topic, partition, consumerId } = asking;
   const answer = await connection.request('GET_LAST_MESSAGE_ID', { consumerId }, topic);
   if (answer.name !== 'GET_LAST_MESSAGE_ID_RESPONSE') {
-    throw connectionLost(`last message id of ${topic}: the broker answered ${answer.name}`);
+    throw connectionLost(`cannot get the last message id of ${topic}: unexpected response ${answer.name}`);
   }
   const { lastMessageId, consumerMarkDeletePosition: behind } = answer.body;
   const { ledgerId, entryId, batchIndex = -1 } = lastMessageId;

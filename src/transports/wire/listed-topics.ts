@@ -1,9 +1,10 @@
-// What a namespace lists, where the partitions of a topic stand one by one, and the topics that this means.
+// Converts a namespace listing, which names individual partitions, into the topics to subscribe to.
 import { partitionName, partitionOf, withoutPartition } from '../../core/topic-name.js';
 
 /**
- * The topics to attach to: those of a partitioned topic are all of its partitions, and neither twice nor together with a
- * plain topic of the same name, which is an accident of a client that did not ask for partitions. @param partitions their number by topic; 0 or absent where it has none.
+ * Expands each partitioned topic to all its partitions, without duplicates. Skips a non-partitioned topic of the same
+ * name, which a client that omits the partition lookup can create by accident.
+ * @param partitions the partition count by topic; 0 or absent for a non-partitioned topic.
  */
 export function attachable(listed: Iterable<string>, partitions: ReadonlyMap<string, number>): readonly string[] {
   const topics = new Set<string>();
@@ -16,7 +17,7 @@ export function attachable(listed: Iterable<string>, partitions: ReadonlyMap<str
   return [...topics];
 }
 
-/** Topics of which single partitions are listed: how many of each. */
+/** Counts the listed partitions of each topic. */
 export function listedPartitions(listed: Iterable<string>): ReadonlyMap<string, number> {
   const counts = new Map<string, number>();
   for (const name of listed) {

@@ -1,5 +1,5 @@
-// Finds the broker that serves a topic, and how many partitions a topic has. A lookup is also what makes a broker load
-// a topic, so it comes before each attempt to attach to one.
+// Looks up a topic's broker and partition count. A lookup also makes the broker load the topic, so it precedes each
+// registration attempt.
 import { TransportError } from '../../core/errors.js';
 import { ConcurrencyLimit } from './concurrency-limit.js';
 import type { BrokerAddress, Connection } from './connection.js';
@@ -13,16 +13,16 @@ import type { HostPort } from './service-url.js';
 
 type LookupBody = Omit<CommandBody<'LOOKUP'>, 'requestId'>;
 
-/** Brokers that send a client in a circle are a fault of the cluster, and must not become one of the client. */
+/** Stops redirect loops in a faulty cluster. */
 const MAX_REDIRECTS = 20;
-/** Brokers refuse lookups when they have too many: a client with thousands of topics must not ask for all at once. */
+/** Brokers reject excess lookups, so a client with thousands of topics must pace them. */
 const MAX_CONCURRENT_LOOKUPS = 50;
 
 export class Lookup {
   readonly #pool: ConnectionPool;
   readonly #options: RetryOptions;
-  /** Lookups under way by topic: equal ones share the answer. */
-  readonly #underWay = new Map<string, Promise<Connection>>();
+  /** In-flight lookups by topic. Identical lookups share one request. */
+  readonly #inFlight = new Map<string, Promise<Connection>>();
   /** Per connection, so that requests to a silent broker do not delay those to other brokers. */
   readonly #limits = new WeakMap<Connection, ConcurrencyLimit>();
 
@@ -32,14 +32,15 @@ export class Lookup {
   }
 
   /**
-   * 0 for a topic without partitions. What fails for a passing reason is repeated until `operationTimeoutMs` is over.
-   * The broker may make a topic that does not exist. @throws TransportError TOPIC_NOT_FOUND, CONNECTION_LOST, ...
+   * Returns the partition count, or 0 for a non-partitioned topic. The broker may auto-create the topic. Retries
+   * transient errors for up to `operationTimeoutMs`.
+   * @throws TransportError TOPIC_NOT_FOUND, CONNECTION_LOST, ...
    */
   partitions(topic: string): Promise<number> {
     return repeatPassing(() => this.#pool.askService((host) => this.#askPartitions(host, topic, true)), this.#options);
   }
 
-  /** The same, asked once, of a topic that is not to be made again where it was deleted. @throws TransportError */
+  /** Like `partitions`, without retries or auto-creation. @throws TransportError */
   partitionsNow(topic: string): Promise<number> {
     return this.#pool.askService((host) => this.#askPartitions(host, topic, false));
   }
@@ -50,13 +51,13 @@ export class Lookup {
    */
   connectionFor(topic: string, cluster?: readonly HostPort[]): Promise<Connection> {
     const key = [topic, ...(cluster ?? []).map(hostPortText)].join(' ');
-    const known = this.#underWay.get(key);
+    const known = this.#inFlight.get(key);
     if (known !== undefined) return known;
     const lookup = this.#pool
       .askService((host) => this.#find(host, topic), { cluster })
       .then(({ physical, proxyToBroker }) => this.#pool.to(physical, proxyToBroker))
-      .finally(() => this.#underWay.delete(key));
-    this.#underWay.set(key, lookup);
+      .finally(() => this.#inFlight.delete(key));
+    this.#inFlight.set(key, lookup);
     return lookup;
   }
 
@@ -71,12 +72,12 @@ export class Lookup {
   }
 
   async #askPartitions(connection: Connection, topic: string, create: boolean): Promise<number> {
-    // Brokers that do not know the field would take it for a wish to create.
+    // Older brokers ignore this field and may create the topic anyway.
     const only = !create && connection.features.supportsGetPartitionedMetadataWithoutAutoCreation === true;
     const body = only ? { topic, metadataAutoCreationEnabled: false } : { topic };
     const answer = await this.#limited(connection, () => connection.request('PARTITIONED_METADATA', body, topic));
     if (answer.name !== 'PARTITIONED_METADATA_RESPONSE') throw unexpected(topic, answer.name);
-    if (answer.body.response === 1) throw serverError(`partitions of ${topic}`, 0, answer.body.message);
+    if (answer.body.response === 1) throw serverError(`partition lookup of ${topic}`, 0, answer.body.message);
     return answer.body.partitions ?? 0;
   }
 
@@ -104,10 +105,12 @@ export class Lookup {
     const host = advertisedHost({ plain: brokerServiceUrl, tls: brokerServiceUrlTls }, tls);
     if (host !== undefined) return host;
     const url = tls ? brokerServiceUrlTls : brokerServiceUrl;
-    throw connectionLost(`LOOKUP of ${topic}: the broker gave no usable ${tls ? 'TLS ' : ''}address, "${url ?? ''}"`);
+    throw connectionLost(
+      `LOOKUP of ${topic}: the broker advertised no usable ${tls ? 'TLS ' : ''}address, "${url ?? ''}"`,
+    );
   }
 
-  /** Through the proxy that was asked where the broker says so, unless that "proxy" is the broker itself. */
+  /** Routes through the proxy if the response requires it, unless that address is the broker itself. */
   async #route(asked: Connection, broker: HostPort, throughProxy: boolean): Promise<BrokerAddress> {
     const address = hostPortText(broker);
     if (!throughProxy || asked.target.address === address) return { physical: broker, proxyToBroker: undefined };
@@ -117,5 +120,5 @@ export class Lookup {
 }
 
 function unexpected(topic: string, name: string): TransportError {
-  return connectionLost(`lookup of ${topic}: the broker answered ${name}`);
+  return connectionLost(`lookup of ${topic}: unexpected response ${name}`);
 }

@@ -1,5 +1,4 @@
-// What a producer wrote beside a payload, as the fields of a message: the same in the metadata of an entry and of a
-// message in a batch.
+// Converts entry metadata or per-message batch metadata to message fields.
 import type { EncodedMessage, MessageKey } from '../../core/message.js';
 import type { MessageProperties } from '../../core/properties.js';
 import { NO_PROPERTIES } from '../../core/properties.js';
@@ -37,7 +36,7 @@ export function copyOf(bytes: Uint8Array | undefined): Uint8Array | undefined {
   return bytes === undefined ? undefined : Buffer.from(bytes);
 }
 
-/** Without a prototype: a property may be called `__proto__`. Of equal names the last counts, as in other clients. */
+/** The result has no prototype, because a name may be `__proto__`. The last duplicate wins, as in other clients. */
 export function propertiesOf(list: readonly KeyValue[] | undefined): MessageProperties {
   if (list === undefined) return NO_PROPERTIES;
   const properties = Object.create(null) as Record<string, string>;

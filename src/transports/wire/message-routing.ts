@@ -1,12 +1,12 @@
-// Which partition of a publisher a message goes to. A key always goes to the same one; messages without a key stay
-// together for as long as one batch is open, or batches would be as small as there are partitions.
+// Chooses a partition for each message. Keys are hashed. Messages without a key stay on one partition until its batch
+// is sent, which keeps batches large.
 import { PulseworkError, describeValue } from '../../core/errors.js';
 import { javaStringHash, keyText, murmur3 } from '../../core/key-hash.js';
 import type { EncodedMessage } from '../../core/message.js';
 import type { ResolvedPublisherOptions } from './publisher-options.js';
 
 export interface Partition {
-  /** Grows with each batch that was sent. */
+  /** Increases whenever a batch is sent. */
   readonly batchesSent: number;
 }
 
@@ -14,11 +14,14 @@ export class MessageRouting<P extends Partition> {
   readonly #partitions: readonly P[];
   readonly #options: Pick<ResolvedPublisherOptions, 'routing' | 'keyHash'>;
   readonly #random: () => number;
-  /** Where messages without a key go now, -1 before the first; and what it had sent when they began to. */
+  /** The current partition for messages without a key, or -1 before the first one. */
   #current = -1;
   #sentBefore = -1;
 
-  /** @param partitions may grow. @param random a number in [0, 1): where messages without a key begin. */
+  /**
+   * @param partitions may grow.
+   * @param random returns a number in [0, 1) to pick the starting partition.
+   */
   constructor(
     partitions: readonly P[],
     options: Pick<ResolvedPublisherOptions, 'routing' | 'keyHash'>,
@@ -29,14 +32,14 @@ export class MessageRouting<P extends Partition> {
     this.#random = random;
   }
 
-  /** @throws PulseworkError CONFIGURATION_INVALID when an own rule names no partition. */
+  /** @throws PulseworkError CONFIGURATION_INVALID if a custom router returns an invalid partition. */
   partitionFor(message: EncodedMessage): P {
     const [only] = this.#partitions;
     if (this.#partitions.length === 1 && only !== undefined) return only;
     const index = this.#indexFor(message);
     const partition = this.#partitions[index];
     if (partition !== undefined) return partition;
-    const rule = `routing must give a partition from 0 to ${this.#partitions.length - 1}, got ${describeValue(index)}`;
+    const rule = `routing must return a partition from 0 to ${this.#partitions.length - 1}, got ${describeValue(index)}`;
     throw new PulseworkError('CONFIGURATION_INVALID', rule);
   }
 
@@ -48,10 +51,10 @@ export class MessageRouting<P extends Partition> {
       return (keyHash === 'java' ? javaStringHash(text) : murmur3(text)) % this.#partitions.length;
     }
     if (this.#current < 0) this.#current = Math.floor(this.#random() * this.#partitions.length);
-    return routing === 'single' ? this.#current : this.#inTurn();
+    return routing === 'single' ? this.#current : this.#roundRobin();
   }
 
-  #inTurn(): number {
+  #roundRobin(): number {
     if (this.#partitions[this.#current]?.batchesSent !== this.#sentBefore) {
       if (this.#sentBefore >= 0) this.#current = (this.#current + 1) % this.#partitions.length;
       this.#sentBefore = this.#partitions[this.#current]?.batchesSent ?? 0;

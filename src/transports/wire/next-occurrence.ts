@@ -1,4 +1,4 @@
-// Lets several callers wait for the next time that something happens, but not for ever.
+// Lets several callers wait for the next occurrence of an event, with a timeout.
 import type { Clock } from '../../ports/clock.js';
 
 export class NextOccurrence {
@@ -9,7 +9,7 @@ export class NextOccurrence {
     this.#clock = clock;
   }
 
-  /** Resolves when it happens, or after `limitMs`. */
+  /** Resolves on the next event, or after `limitMs`. */
   wait(limitMs: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = this.#clock.setTimer(limitMs, resolve);

@@ -1,5 +1,4 @@
-// Negative acknowledgements that keep the order of a key (PIP-493): what tells the broker which messages failed and which
-// go back behind them, and what is told where a subscription needs that and its broker cannot.
+// Key-ordered negative acknowledgements (PIP-493): builds the commands and reports missing broker support.
 import { TransportError } from '../../core/errors.js';
 import { minutes } from '../../core/options.js';
 import type { SubscriptionSpec } from '../../core/subscription-spec.js';
@@ -12,10 +11,10 @@ import type { MessageIdData } from './protocol/message-metadata.js';
 
 type Wanted = Pick<SubscriptionSpec, 'orderedNegativeAck'>;
 
-/** As many ids as acknowledgements have in one command. */
+/** The same per-command limit as for acknowledgements. */
 const MAX_IDS = 1_000;
 
-/** All that failed comes first: what goes back must not be sent again before the broker knows behind what it waits. */
+/** Failed ids go first, so that the broker blocks their keys before it can redeliver the returned messages. */
 export function orderedNegativeAcks(
   consumerId: number,
   failed: readonly MessageIdData[],
@@ -33,7 +32,7 @@ export function orderedNegativeAcks(
   return bodies;
 }
 
-/** Whether the broker of a connection keeps the order of a key whose message failed, and is asked for it. */
+/** Whether ordered negative acknowledgements are both requested and supported on this connection. */
 export function keepsOrder(
   { orderedNegativeAck: mode = 'disabled' }: Wanted,
   connection: Connection | undefined,
@@ -41,19 +40,21 @@ export function keepsOrder(
   return mode !== 'disabled' && connection?.takesOrderedNegativeAck === true;
 }
 
-/** Whether it is required there, and the broker cannot. */
+/** Whether ordered negative acknowledgements are required but unsupported. */
 export function missesOrder({ orderedNegativeAck }: Wanted, connection: Connection): boolean {
   return orderedNegativeAck === 'required' && !connection.takesOrderedNegativeAck;
 }
 
-/** Why a subscription with such a topic is not opened. @param isSpoken whether this client was told to speak it. */
+/** The error for a subscription that cannot keep order. @param isSpoken whether the client option is set. */
 export function orderNotKept(topic: string, isSpoken: boolean): TransportError {
-  const reason = isSpoken ? 'its broker does not have it' : 'it needs the option "experimentalOrderedNegativeAck"';
-  const text = `${topic}: "orderedNegativeAck" is "required", and ${reason}`;
+  const reason = isSpoken
+    ? 'the broker does not support it'
+    : 'the client option "experimentalOrderedNegativeAck" is not set';
+  const text = `${topic}: "orderedNegativeAck" is "required", but ${reason}`;
   return new TransportError('NOT_SUPPORTED', text, { retriable: false });
 }
 
-/** Tells of topics that are suspended, each once a minute at most. Close it with its subscription. */
+/** Logs each suspended topic at most once a minute. Close it with its subscription. */
 export class SuspensionLog {
   readonly #logger: LimitedLogger | undefined;
 
@@ -63,8 +64,8 @@ export class SuspensionLog {
   }
 
   suspended(subscription: string, topic: string): void {
-    const text = `subscription "${subscription}" takes nothing from ${topic}`;
-    this.#logger?.error(`${text}: "orderedNegativeAck" is "required", and its broker does not have it`);
+    const text = `subscription "${subscription}" is suspended on ${topic}`;
+    this.#logger?.error(`${text}: "orderedNegativeAck" is "required", but the broker does not support it`);
   }
 
   close(): void {

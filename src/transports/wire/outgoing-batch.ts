@@ -1,5 +1,5 @@
-// Messages that travel as one entry, written down as they come: nothing of what the callers gave is kept or copied
-// twice, and what they do to their bytes later changes nothing.
+// The messages of one entry, encoded as they are added. This avoids a second copy, and later changes to the caller's
+// buffers have no effect.
 import type { EncodedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';
 import { messageFieldsOf } from './message-fields.js';
@@ -9,38 +9,37 @@ import { PendingReceipts } from './pending-receipts.js';
 import { BatchWriter, decodeBatch } from './protocol/batch.js';
 import type { OpenTransaction } from '../../transactions/open-transaction.js';
 
-/** Of a batch that has no message yet. */
+/** Placeholder for an empty batch. */
 const NONE: EncodedMessage = { payload: null, properties: {} };
 
 export class OutgoingBatch {
   readonly receipts: PendingReceipts;
-  /** Sequence ids: they grow within a batch. */
+  /** Sequence ids increase within a batch. */
   lowestId = -1;
   highestId = -1;
-  /** What its messages are parts of, all of them. */
+  /** Shared by all messages in the batch. */
   transaction: OpenTransaction | undefined;
   readonly #writer: BatchWriter;
   #first: EncodedMessage = NONE;
 
-  /** @param nowMs when it is begun. @param writer empty; it belongs to this batch until the batch was sent. */
+  /** @param writer must be empty. The batch owns it until it is sent. */
   constructor(nowMs: number, writer = new BatchWriter()) {
     this.receipts = new PendingReceipts(nowMs);
     this.#writer = writer;
   }
 
-  /** How many messages. */
   get size(): number {
     return this.receipts.count;
   }
 
-  /** The first message: its key stands for the batch, and alone it takes another form than in a batch. */
+  /** The first message supplies the batch's key. If it stays alone, it is encoded as an unbatched message. */
   get first(): EncodedMessage {
     return this.#first;
   }
 
   /**
-   * @returns the receipt. @throws what a message that cannot be written makes the writer throw; the batch is as before
-   *   then.
+   * @returns the receipt.
+   * @throws if the message cannot be encoded. The batch is then unchanged.
    */
   add(message: PendingMessage): Promise<MessageId> {
     this.#writer.addMessage(message.message, message.sequenceId);
@@ -48,24 +47,24 @@ export class OutgoingBatch {
     return this.#count(message);
   }
 
-  /** The only message of its entry. It is not copied: to be sent within the call that published it. */
+  /** Adds the entry's only message without copying it. The batch must be sent synchronously. */
   addAlone(message: PendingMessage): Promise<MessageId> {
     this.#first = message.message;
     return this.#count(message);
   }
 
-  /** The payload of the entry; a view that the next use of the writer changes. */
+  /** A view of the entry's payload, valid until the writer is used again. */
   payload(): Buffer {
     return this.#writer.view();
   }
 
-  /** The writer for another batch, once this one was sent. */
+  /** Releases the writer for reuse after the batch is sent. */
   freeWriter(): BatchWriter {
     this.#writer.reset();
     return this.#writer;
   }
 
-  /** The same messages as two batches, whose receipts they have from now on. */
+  /** Splits the batch in two. Pending receipts follow their messages. */
   halves(): readonly [OutgoingBatch, OutgoingBatch] {
     const { sinceMs } = this.receipts;
     const halves = [new OutgoingBatch(sinceMs), new OutgoingBatch(sinceMs)] as const;

@@ -1,4 +1,4 @@
-// The chunks of one message on their way: it is stored once each of them has its receipt.
+// Tracks the chunks of an outgoing message, which counts as stored once every chunk has a receipt.
 import { chunkedPlace } from '../../chunks/chunk.js';
 import { chunkFramesOf } from './chunk-encoder.js';
 import type { ChunkSizes } from './chunk-encoder.js';
@@ -7,7 +7,7 @@ import type { OutgoingBatch } from './outgoing-batch.js';
 import type { PendingEntry } from './pending-entries.js';
 import type { EntryPlace } from './pending-receipts.js';
 
-/** What makes an entry a chunk. */
+/** Identifies an entry as a chunk of a message. */
 export interface OutgoingChunk {
   readonly index: number;
   readonly of: OutgoingChunks;
@@ -28,7 +28,7 @@ export class OutgoingChunks {
     return index === this.#count - 1;
   }
 
-  /** Called once for each chunk. @returns where the message is once all of them are stored: its last and first chunk. */
+  /** Call once per chunk. @returns the message's position once all chunks are stored. */
   stored(index: number, place: EntryPlace): EntryPlace | undefined {
     this.#left -= 1;
     if (index === 0) this.#first = place;
@@ -38,7 +38,7 @@ export class OutgoingChunks {
   }
 }
 
-/** The entries of one message, one when it fits; undefined when it cannot be cut, see `chunkFramesOf`. */
+/** Returns a message's entries, or undefined if it cannot be split. See `chunkFramesOf`. */
 export function chunkEntriesOf(
   { first, lowestId: sequenceId, receipts }: OutgoingBatch,
   origin: EntryOrigin,

@@ -1,5 +1,4 @@
-// Notices when a partitioned topic gets more partitions: asks at an interval, each time a little earlier or later than
-// the other clients of the broker.
+// Polls a partitioned topic for new partitions, with jitter.
 import { toError } from '../../core/errors.js';
 import type { Timer } from '../../ports/clock.js';
 import type { WireContext } from './wire-context.js';
@@ -7,11 +6,11 @@ import type { WireContext } from './wire-context.js';
 export interface PartitionGrowthParts {
   /** Full name without a partition. */
   readonly topic: string;
-  /** Partitions that are known. They never become fewer. */
+  /** The known partition count, which never decreases. */
   readonly count: number;
   /** Milliseconds; 0 for never. */
   readonly everyMs: number;
-  /** Takes partitions `from` to `to` - 1. When it rejects they are offered again at the next time. */
+  /** Handles the new partitions `from` to `to - 1`. If it rejects, the next poll calls it again. */
   readonly grew: (from: number, to: number) => Promise<void>;
 }
 
@@ -47,18 +46,18 @@ export class PartitionGrowth {
     try {
       const count = await lookup.partitionsNow(topic);
       if (count > this.#count && !this.#closed) {
-        options.logger?.info(`${topic} has ${count} partitions now, ${this.#count} before`);
+        options.logger?.info(`${topic} grew from ${this.#count} to ${count} partitions`);
         await grew(this.#count, count);
         this.#count = count;
       }
     } catch (error) {
-      options.logger?.warn(`${topic}: new partitions are looked for again later: ${toError(error).message}`);
+      options.logger?.warn(`${topic}: partition discovery failed and will be retried: ${toError(error).message}`);
     }
     this.#schedule();
   }
 }
 
-/** Up to a tenth more or less: thousands of clients that were started together must not ask together. */
+/** Adds ±10%, so that clients that started together do not poll together. */
 export function withJitter(everyMs: number, random: () => number): number {
   return everyMs * (0.9 + 0.2 * random());
 }

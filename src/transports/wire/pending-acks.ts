@@ -1,19 +1,19 @@
-// Acknowledgements on their way: those of one turn of the event loop travel in one command, and each caller learns
-// whether the broker has them. When the consumer is detached nobody answers any more, so all of them fail at once.
+// Groups the acknowledgements of one event loop turn into one command and reports the result to each caller. All
+// pending acknowledgements fail when the consumer disconnects.
 import type { Clock } from '../../ports/clock.js';
 import { idDataOfAll, idsIn } from './entry-acks.js';
 import type { AckItem } from './entry-acks.js';
 import type { MessageIdData } from './protocol/message-metadata.js';
 
-/** As many ids as other clients put into one command. */
+/** The same per-command limit as in other clients. */
 const MAX_IDS = 1_000;
 
 export type AckType = 'individual' | 'cumulative';
 
 interface Group {
-  /** A set: of a batch, however many of its messages are acknowledged in one turn, one id goes out. */
+  /** A set, so that several acknowledgements of one batch produce a single id. */
   readonly items: Set<AckItem>;
-  /** What messages in chunks name beyond one id each, about. */
+  /** An estimate of the extra ids that chunked messages add. */
   furtherIds: number;
   readonly settled: Promise<void>;
   readonly resolve: () => void;
@@ -23,7 +23,7 @@ interface Group {
 export class PendingAcks {
   /** Sends one command and resolves with the broker's answer. */
   readonly #send: (type: AckType, ids: readonly MessageIdData[]) => Promise<unknown>;
-  /** Told what the broker has, before those who acknowledged it. */
+  /** Called with confirmed items before the callers' promises resolve. */
   readonly #confirmed: (items: Iterable<AckItem>) => void;
   readonly #clock: Clock;
   #open: Group | undefined;
@@ -40,8 +40,8 @@ export class PendingAcks {
   }
 
   /**
-   * Resolves when the broker answered: one promise for all that are added in one turn. @throws what `failAll` is given,
-   * or the broker's error.
+   * Resolves when the broker confirms. Items in the same command share one promise.
+   * @throws the broker's error, or the error passed to `failAll`.
    */
   add(item: AckItem): Promise<void> {
     const group = this.#open ?? this.#begin();
@@ -51,7 +51,7 @@ export class PendingAcks {
     return group.settled;
   }
 
-  /** The same for everything up to and including `item`; in a command of its own, after what waits. */
+  /** Flushes, then sends a cumulative acknowledgement as a separate command. */
   addCumulative(item: AckItem): Promise<void> {
     this.flush();
     const group = newGroup();
@@ -60,7 +60,7 @@ export class PendingAcks {
     return group.settled;
   }
 
-  /** Sends now what waits for the end of the turn. */
+  /** Sends the open group without waiting for the end of the event loop turn. */
   flush(): void {
     const group = this.#open;
     if (group === undefined) return;

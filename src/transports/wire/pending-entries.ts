@@ -1,5 +1,5 @@
-// Entries that were sent and have no receipt yet, in the order of sending. Receipts come in that order, so only the
-// oldest entry can be completed: a receipt for a later one says that something was lost.
+// Entries that await a receipt, in send order. Receipts arrive in that order, so a receipt for any entry but the oldest
+// means that an entry or receipt was lost.
 import { Fifo } from './fifo.js';
 import type { OutgoingChunk } from './outgoing-chunks.js';
 import type { PendingReceipts } from './pending-receipts.js';
@@ -7,15 +7,15 @@ import type { OpenTransaction } from '../../transactions/open-transaction.js';
 
 /** One frame: a single message, a batch, or a chunk of a message. */
 export interface PendingEntry {
-  /** What the receipt will name. */
+  /** The id that the receipt will carry. */
   readonly sequenceId: number;
-  /** Sent again as it is after a reconnect: a batch that is cut differently loses messages under deduplication. */
+  /** Resent unchanged after a reconnect. Regrouping a batch would lose messages under deduplication. */
   readonly frame: Buffer;
-  /** Of all messages in it; those of a message in chunks are the same for each of its entries. */
+  /** The receipts of the entry's messages. All chunks of a message share this object. */
   readonly receipts: PendingReceipts;
   /** The chunks of a message follow each other, with one sequence id. */
   readonly chunk?: OutgoingChunk;
-  /** Its sequence id was sent more than once: a receipt of it does not say that no socket reads this frame any more. */
+  /** The sequence id was sent more than once, so a socket may still be using this frame after a receipt. */
   sentBefore: boolean;
   /** The frame was queued while the producer was disconnected, and no broker has seen it yet. */
   isUnsent?: boolean;
@@ -27,12 +27,12 @@ export interface PendingEntry {
 }
 
 export type ReceiptVerdict =
-  /** For an entry that was given up before: nothing to do. */
+  /** The entry has already failed. Ignore the receipt. */
   | 'late'
-  /** Receipts are missing before this one: only sending everything again helps. */
+  /** Earlier receipts are missing. All pending entries must be resent. */
   | 'gap';
 
-/** Of a message in chunks its last one. */
+/** True for an unchunked entry or a last chunk. */
 export function isEndOfMessage({ chunk }: PendingEntry): boolean {
   return chunk === undefined || chunk.of.isLast(chunk.index);
 }
@@ -53,38 +53,38 @@ export class PendingEntries {
     return this.#entries.peek();
   }
 
-  /** Takes out the entry that a receipt completes. */
+  /** Removes the entry that a receipt confirms. */
   receipt(sequenceId: number): PendingEntry | ReceiptVerdict {
     if (this.#entries.peek()?.sequenceId !== sequenceId) {
       return this.#entries.some((entry) => entry.sequenceId === sequenceId) ? 'gap' : 'late';
     }
     const completed = this.#entries.shift() as PendingEntry;
-    this.#tellEmpty();
+    this.#notifyIfEmpty();
     return completed;
   }
 
-  /** Takes out the entry that the broker had before. Of a message in chunks it knows, and tells, the last one only. */
+  /** Removes an entry that the broker reported as a duplicate. Only a last chunk is reported that way. */
   repeated(sequenceId: number): PendingEntry | undefined {
     const removed = this.#entries.remove((entry) => entry.sequenceId === sequenceId && isEndOfMessage(entry));
-    this.#tellEmpty();
+    this.#notifyIfEmpty();
     return removed;
   }
 
-  /** Takes out what the broker refused: a message in chunks with all that is left of them. */
+  /** Removes a rejected entry, and any remaining chunks of its message. */
   refused(sequenceId: number): PendingEntry | undefined {
     const removed = this.#entries.remove((entry) => entry.sequenceId === sequenceId);
     if (removed?.chunk !== undefined) this.removeChunks(removed.receipts);
-    this.#tellEmpty();
+    this.#notifyIfEmpty();
     return removed;
   }
 
-  /** What is left of a message in chunks that failed. */
+  /** Removes the remaining chunks of a failed message. */
   removeChunks(receipts: PendingReceipts): void {
     this.#entries.removeAll((entry) => entry.receipts === receipts);
-    this.#tellEmpty();
+    this.#notifyIfEmpty();
   }
 
-  /** Those with that sequence id: more than one only of a message in chunks, or when it was published twice. */
+  /** Several entries match only if the message is chunked or was published twice. */
   withId(sequenceId: number): PendingEntry[] {
     return this.toArray().filter((entry) => entry.sequenceId === sequenceId);
   }
@@ -102,7 +102,7 @@ export class PendingEntries {
         .map((entry) => [entry.receipts, entry]),
     );
     if (taken.size > 0) this.#entries.removeAll(({ receipts }) => taken.has(receipts));
-    this.#tellEmpty();
+    this.#notifyIfEmpty();
     return [...taken.values()];
   }
 
@@ -112,7 +112,7 @@ export class PendingEntries {
 
   takeAll(): PendingEntry[] {
     const all = this.#entries.takeAll();
-    this.#tellEmpty();
+    this.#notifyIfEmpty();
     return all;
   }
 
@@ -122,7 +122,7 @@ export class PendingEntries {
     return new Promise((resolve) => this.#whenEmpty.push(resolve));
   }
 
-  #tellEmpty(): void {
+  #notifyIfEmpty(): void {
     if (this.#whenEmpty.length === 0 || this.size > 0) return;
     for (const resolve of this.#whenEmpty.splice(0)) resolve();
   }

@@ -1,5 +1,5 @@
-// One message from `publish` to its receipt, and the room that such messages take: per publisher in messages, per client
-// in bytes. What finds no room waits in order; the promise that its publisher awaits is the back-pressure.
+// Backpressure for publishing. Pending messages are limited by count per publisher and by bytes per client. Messages
+// over a limit wait in order.
 import type { EncodedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';
 import type { MessageProperties } from '../../core/properties.js';
@@ -10,24 +10,23 @@ import type { PendingReceipts } from './pending-receipts.js';
 import type { OpenTransaction } from '../../transactions/open-transaction.js';
 
 export interface PendingMessage {
-  /** What its publisher gave; a copy of it once it waits for room. */
+  /** The caller's message, or a copy if it has to wait for capacity. */
   readonly message: EncodedMessage;
   readonly sequenceId: number;
-  /** What it counts in limits. */
+  /** The size counted against `maxPendingBytes`. */
   readonly bytes: number;
   /** When it was published; undefined for now. */
   readonly sinceMs: number | undefined;
-  /** What it is a part of. */
   readonly transaction?: OpenTransaction | undefined;
 }
 
-/** One that waits for room, and what settles the promise that its publisher has. */
+/** A message that waits for capacity, and the resolver of its publish promise. */
 interface WaitingMessage {
   readonly message: PendingMessage;
   readonly settle: (receipt: Promise<MessageId>) => void;
 }
 
-/** What waits is written later: what the caller does to its bytes meanwhile must change nothing. */
+/** Copies a message that will be encoded later, so that the caller can reuse its buffers. */
 export function ownCopy(message: EncodedMessage): EncodedMessage {
   const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = message;
   return {
@@ -40,15 +39,15 @@ export function ownCopy(message: EncodedMessage): EncodedMessage {
   };
 }
 
-/** Most messages have none: an object without a prototype costs more than all the rest. */
+/** Skips the costly null-prototype allocation in the common case of no properties. */
 function copyOfSome(properties: MessageProperties): MessageProperties {
   return Object.keys(properties).length === 0 ? NO_PROPERTIES : copyProperties(properties);
 }
 
-/** The key and sizes of an entry's metadata, about. */
+/** The approximate size of the tags and lengths in a message's metadata. */
 const OVERHEAD_BYTES = 32;
 
-/** About what a message takes in an entry: exact but for text beyond ASCII. */
+/** Estimates the encoded size. Non-ASCII strings are undercounted. */
 export function sizeOf({ payload, key, orderingKey, properties }: EncodedMessage): number {
   let bytes = OVERHEAD_BYTES + (payload === null ? 0 : payload.length);
   if (key !== undefined) bytes += key.length;
@@ -61,7 +60,7 @@ export function sizeOf({ payload, key, orderingKey, properties }: EncodedMessage
 export class PendingBytes {
   readonly max: number;
   used = 0;
-  /** Whoever has messages waiting for room. */
+  /** The publisher queues that are waiting for capacity. */
   readonly waiting = new Set<PendingRoom>();
 
   constructor(max: number) {
@@ -69,7 +68,7 @@ export class PendingBytes {
   }
 }
 
-/** Sends a message that has found room, and gives its receipt. */
+/** Sends an admitted message and returns its receipt. */
 type Admit = (message: PendingMessage) => Promise<MessageId>;
 
 export class PendingRoom {
@@ -79,7 +78,7 @@ export class PendingRoom {
   readonly #admit: Admit;
   readonly #queue = new Fifo<WaitingMessage>();
   #messages = 0;
-  /** A message that fails at once leaves while others are let in: the loop that lets them in goes on, not a new one. */
+  /** Prevents recursion when an admitted message fails synchronously and frees its capacity. */
   #admitting = false;
 
   constructor(maxMessages: number, bytes: PendingBytes, clock: Clock, admit: Admit) {
@@ -89,7 +88,7 @@ export class PendingRoom {
     this.#admit = admit;
   }
 
-  /** Sends it now, or once those before it were sent and there is room. */
+  /** Sends the message as soon as there is capacity and all earlier messages have been sent. */
   enter(message: PendingMessage): Promise<MessageId> {
     if (this.#queue.size === 0 && this.#fits(message)) return this.#take(message);
     const own = { ...message, message: ownCopy(message.message), sinceMs: this.#clock.elapsedMs() };
@@ -97,14 +96,14 @@ export class PendingRoom {
     return new Promise((settle) => this.#queue.push({ message: own, settle }));
   }
 
-  /** Called once for each message that was admitted: it has its receipt, or failed. */
+  /** Frees capacity. Call once for each admitted message when it is stored or fails. */
   leave({ count, bytes }: Pick<PendingReceipts, 'count' | 'bytes'>): void {
     this.#messages -= count;
     this.#bytes.used -= bytes;
     for (const room of this.#bytes.waiting) room.#admitWaiting();
   }
 
-  /** Fails what waits; what was admitted is not touched. */
+  /** Rejects waiting messages. Admitted messages are unaffected. */
   close(error: Error): void {
     this.#bytes.waiting.delete(this);
     for (const { settle } of this.#queue.takeAll()) settle(Promise.reject(error));
@@ -127,7 +126,7 @@ export class PendingRoom {
     return this.#admit(message);
   }
 
-  /** One that is larger than all the room goes when it is alone. */
+  /** A message larger than the byte limit is admitted when nothing else is pending. */
   #fits({ bytes }: PendingMessage): boolean {
     const { used, max } = this.#bytes;
     return this.#messages < this.#maxMessages && (used === 0 || used + bytes <= max);

@@ -1,6 +1,5 @@
-// The promises of messages that share one entry: stored together, or failed together. Tens of thousands wait at a time
-// and the garbage collector walks over all of them, so all wait for one promise of their entry: each is what `then` made
-// of it, and nothing is kept for a message but that.
+// The publish promises of one entry's messages, which succeed or fail together. Tens of thousands can be pending, so
+// each is only a `then` on one shared promise. That keeps garbage collection cheap.
 import type { EntryPosition, MessageId } from '../../core/message-id.js';
 
 export interface EntryPlace {
@@ -8,23 +7,22 @@ export interface EntryPlace {
   readonly entryId: number;
   readonly partition: number;
   readonly topic: string;
-  /** Of a message in chunks, whose last one is here. */
+  /** Set for a chunked message. The other fields then refer to its last chunk. */
   readonly firstChunk?: EntryPosition;
 }
 
-/** What became of the message at a place in its entry. */
+/** Returns the result for the message at a batch index. */
 type Outcome = (index: number) => MessageId | Promise<MessageId>;
 
 export class PendingReceipts {
-  /** How many messages. */
   count = 0;
-  /** What they count in limits, together. */
+  /** The size counted against `maxPendingBytes`. */
   bytes = 0;
-  /** When the oldest was published; the send timeout runs from here. */
+  /** When the oldest message was published, which starts the send timeout. */
   sinceMs: number;
   readonly #outcome: Promise<Outcome>;
   #settle!: (outcome: Outcome | Promise<never>) => void;
-  /** One function for all messages: what waits for a promise is told in the order in which it began to. */
+  /** One callback serves all messages, because promise callbacks run in registration order. */
   readonly #next: (outcome: Outcome) => MessageId | Promise<MessageId>;
 
   constructor(sinceMs: number) {
@@ -34,7 +32,7 @@ export class PendingReceipts {
     this.#next = (outcome) => outcome(index++);
   }
 
-  /** One more, in the order of publishing. @returns the receipt. @param sinceMs undefined for when the entry began. */
+  /** Adds a message in publish order and returns its receipt. @param sinceMs defaults to the entry's start time. */
   add(bytes: number, sinceMs: number | undefined): Promise<MessageId> {
     if (sinceMs !== undefined && this.count === 0) this.sinceMs = sinceMs;
     this.count += 1;
@@ -51,7 +49,7 @@ export class PendingReceipts {
     });
   }
 
-  /** They went into other entries, from which each has its receipt. */
+  /** Forwards the receipts of messages that were moved to other entries. */
   movedTo(receipts: readonly Promise<MessageId>[]): void {
     this.#settle((index) => receipts[index] as Promise<MessageId>);
   }

@@ -1,13 +1,13 @@
-// How many messages a broker may still send to one consumer, and when to allow more. What was dropped on arrival was
-// never queued, so its permits come back by themselves: nothing has to be given back one by one.
+// Flow control for one consumer. Messages dropped on arrival are never counted as queued, so the next grant replaces
+// their permits automatically.
 
-/** The most that one command may grant: brokers read a signed number. */
+/** Brokers read the permit count as a signed 32-bit integer. */
 const MAX_GRANT = 2 ** 31 - 1;
 
 export class Permits {
-  /** Granted less charged: below zero after a batch that was larger than what was left. */
+  /** Permits granted minus permits used. A large batch can make this negative. */
   #atBroker = 0;
-  /** Messages that arrived and were not handed on yet. */
+  /** Messages in the receive queue. */
   #queued = 0;
 
   /** Whether the broker may send something now. */
@@ -19,13 +19,13 @@ export class Permits {
     return this.#queued;
   }
 
-  /** A new registration begins without permits, whatever the old one had. */
+  /** A new registration starts with no permits. */
   reset(): void {
     this.#atBroker = 0;
     this.#queued = 0;
   }
 
-  /** An entry came. @param charged what the broker took for it. @param kept messages of it that wait here now. */
+  /** Records an entry that used `charged` permits and added `kept` messages to the queue. */
   arrived(charged: number, kept: number): void {
     this.#atBroker -= charged;
     this.#queued += kept;
@@ -36,14 +36,14 @@ export class Permits {
     this.#atBroker = atBroker;
   }
 
-  /** Messages left the queue, handed on or dropped. */
+  /** Records messages that left the receive queue, whether delivered or dropped. */
   left(messages: number): void {
     this.#queued -= messages;
   }
 
   /**
-   * What to grant now so that `target` messages lie here or are on their way; 0 for nothing. In lots of half the target,
-   * as Pulsar's clients do (S-10): fewer commands.
+   * Returns the permits to grant so that `target` messages are queued or in flight. Like Pulsar's clients, it waits
+   * until half the target is missing, to send fewer commands (S-10).
    */
   take(target: number): number {
     const missing = Math.min(target - this.#queued - this.#atBroker, MAX_GRANT);

@@ -1,9 +1,9 @@
-// Why a message, or a producer, is refused by this client before or after the broker has seen it.
+// Errors that the client raises for a publish or a producer.
 import { TransportError } from '../../core/errors.js';
 
 /** The transaction ended before the connection was back. */
 export function endedUnsent(topic: string): TransportError {
-  const text = `SEND to ${topic}: its transaction ended before it had a receipt`;
+  const text = `SEND to ${topic}: the transaction ended before the broker confirmed the message`;
   return new TransportError('TRANSACTION_ENDED', text, { retriable: false });
 }
 
@@ -18,7 +18,7 @@ export function receiptLostInTransaction(topic: string, cause: Error | undefined
 
 /** @param cause why the producer is not connected, if it is not. */
 export function sendTimedOut(topic: string, timeoutMs: number, cause: Error | undefined): TransportError {
-  const text = `SEND to ${topic}: no receipt within ${timeoutMs} ms; whether it was stored is unknown`;
+  const text = `SEND to ${topic}: no receipt within ${timeoutMs} ms; the message may or may not be stored`;
   return new TransportError('CALL_TIMED_OUT', cause === undefined ? text : `${text} (${cause.message})`, {
     retriable: true,
     cause,
@@ -26,7 +26,7 @@ export function sendTimedOut(topic: string, timeoutMs: number, cause: Error | un
 }
 
 export function messageTooLarge(topic: string, bytes: number, limit: number): TransportError {
-  const text = `message for "${topic}" has ${bytes} bytes, the broker takes ${limit}`;
+  const text = `message for "${topic}" has ${bytes} bytes, which exceeds the limit of ${limit}`;
   return new TransportError('MESSAGE_TOO_LARGE', text, { retriable: false });
 }
 
@@ -36,13 +36,13 @@ export function overtaken(topic: string): TransportError {
   return new TransportError('BROKER_ERROR', text, { retriable: false });
 }
 
-/** Sending it again would store it once more, at such a place again. */
+/** Not retriable: a retry would store a duplicate with another unusable id. */
 export function storedOutOfReach(topic: string): TransportError {
-  const text = `a message for "${topic}" was stored, but its message id has a number above 2^53-1`;
+  const text = `a message for "${topic}" was stored, but its ledger id or entry id exceeds 2^53-1`;
   return new TransportError('MESSAGE_ID_INVALID', text, { retriable: false });
 }
 
-/** The broker drops what is not above the last sequence id of a name, and there is no number above it here. */
+/** Deduplication needs a sequence id above the name's last one, and no safe integer is that large. */
 export function nameUsedUp(topic: string, name: string): TransportError {
   const text = `producer name "${name}" on "${topic}" was used with a sequence id above 2^53-1; publish under another name`;
   return new TransportError('NOT_SUPPORTED', text, { retriable: false });

@@ -1,4 +1,4 @@
-// The options of one publisher: what they mean, their defaults, their checks. Numbers are Java's unless said otherwise.
+// Publisher options, defaults and validation. Defaults match the Java client unless noted.
 import type { AccessMode } from '../../core/access-mode.js';
 import { ConfigurationError } from '../../core/errors.js';
 import type { EncodedMessage } from '../../core/message.js';
@@ -11,22 +11,23 @@ import type { SchemaData } from './protocol/schema-commands.js';
 import { checkSchema, schemaData } from './topic-schema.js';
 import type { WireSchema } from './topic-schema.js';
 
-/** Messages that are published close together travel as one entry, with one receipt for all of them. */
+/** Controls how messages published close together are combined into one entry. */
 export interface BatchingOptions {
-  /** @default 1,000 */
+  /** The maximum number of messages in a batch. @default 1,000 */
   readonly maxMessages?: number | undefined;
-  /** Of payloads, keys and properties, before compression. @default 128 KiB */
+  /** The maximum size of a batch's payloads, keys and properties, before compression. @default 128 KiB */
   readonly maxBytes?: number | undefined;
-  /** How long the first message waits for others; 0 sends at the end of the turn of the event loop. @default 1 ms */
+  /** How long a batch waits for more messages. With 0 it is sent at the end of the event loop turn. @default 1 ms */
   readonly maxDelayMs?: number | undefined;
   /**
-   * A batch for each ordering key, else key. Needed where consumers share a subscription by key (Key_Shared): a batch
-   * goes to one consumer as a whole. @default false
+   * Builds a separate batch per ordering key, or per key if there is none. Key_Shared subscriptions need this, because
+   * the broker delivers a whole batch to one consumer.
+   * @default false
    */
   readonly byKey?: boolean | undefined;
 }
 
-/** The partition for a message, 0 to `partitions` - 1. */
+/** Returns the partition for a message, from 0 to `partitions - 1`. */
 export type Routing = (message: EncodedMessage, partitions: number) => number;
 
 export const ACCESS_MODE_NUMBERS: Readonly<Record<AccessMode, number>> = {
@@ -37,63 +38,73 @@ export const ACCESS_MODE_NUMBERS: Readonly<Record<AccessMode, number>> = {
 };
 
 export interface WirePublisherOptions {
-  /** Unique on the topic. Brokers that deduplicate know a producer by it. @default the broker makes one */
+  /** Must be unique on the topic. Broker deduplication is tracked per name. @default assigned by the broker */
   readonly producerName?: string | undefined;
   /**
-   * With `wait-for-exclusive`, `publisher()` resolves when its turn has come, however long that takes; closing the client
-   * ends the wait. On a partitioned topic the partitions are taken one after the other. @default 'shared'
+   * Whether other producers may use the topic. With `wait-for-exclusive`, `publisher()` waits until it gets access or
+   * the client closes. Partitions are acquired one at a time.
+   * @default 'shared'
    */
   readonly accessMode?: AccessMode | undefined;
-  /** What the broker shows beside the producer, e.g. the version of the service. @default none */
+  /** Metadata shown in the topic's statistics, such as your service version. @default none */
   readonly properties?: Readonly<Record<string, string>> | undefined;
   /**
-   * How often a partitioned topic is asked for new partitions, in milliseconds; 0 or false: never. The partition of a key is its
-   * hash modulo the number of partitions: once there are more, a key may go to another one than before, and its order
-   * holds on each side of that moment, not across it. @default 60 seconds, as Java's client
+   * How often to check for new partitions; 0 or false disables the check. Adding partitions can move a key to another
+   * partition, so key order is not guaranteed across the change.
+   * @default 60 seconds, as in the Java client
    */
   readonly partitionsUpdateMs?: number | false | undefined;
   /**
-   * What payloads are. The broker keeps it for the topic and refuses one that does not fit what it has, with
-   * SCHEMA_INCOMPATIBLE; messages carry its version. Payloads are not touched. @default bytes
+   * The schema to register for the topic. The broker rejects an incompatible one with SCHEMA_INCOMPATIBLE. Messages
+   * carry the schema version, but the client does not encode or validate payloads.
+   * @default bytes
    */
   readonly schema?: WireSchema | undefined;
   /**
-   * A subscription that the broker creates at the earliest message before it confirms this producer, where the topic has
-   * none of that name (D-19). Refused with NOT_ALLOWED where brokers may not create subscriptions. @default none
+   * A subscription that the broker creates at the earliest position, if it is missing, before it accepts the producer
+   * (D-19). Fails with NOT_ALLOWED if subscription auto-creation is disabled.
+   * @default none
    */
   readonly initialSubscription?: string | undefined;
-  /** `false` sends each message by itself. @default batches with the limits above */
+  /** Batch limits, or `false` to send each message separately. @default enabled, see `BatchingOptions` */
   readonly batching?: BatchingOptions | false | undefined;
   /**
-   * Cuts a message that is larger than the broker takes for one entry (5 MiB by default) into chunks, which consumers join
-   * again. Needs `batching: false` and a persistent topic. The receipt is that of the last chunk. A chunk that fails, or a
-   * send timeout for the whole, fails the message; chunks that are stored then stay on the topic, and consumers skip them
-   * once the message is published again. At most 2 GiB, and consumers have limits of their own. @default false
+   * Splits a message that exceeds the broker's limit (5 MiB by default) into chunks, which consumers reassemble.
+   * Requires `batching: false` and a persistent topic. The maximum is 2 GiB, and consumers have their own limits.
+   *
+   * `publish` returns the last chunk's id. It fails if any chunk fails or the send times out. Stored chunks then stay
+   * on the topic, and consumers skip them once the message is published again.
+   * @default false
    */
   readonly chunking?: boolean | undefined;
   /**
-   * Payload bytes in one chunk, at least 1,024. @default what the broker takes, less the properties and 10 KiB: storage adds
-   * to each entry
+   * Payload bytes per chunk, at least 1,024.
+   * @default the broker's limit, minus metadata and 10 KiB of storage overhead
    */
   readonly maxChunkBytes?: number | undefined;
-  /** Of payloads, a batch as a whole. What it does not make smaller is sent as it is. @default 'none' */
+  /** The codec for payloads or whole batches. Data that does not shrink is sent uncompressed. @default 'none' */
   readonly compression?: Compression | undefined;
   /**
-   * Messages without a receipt; further ones wait for a place. @default 50,000. There is also the limit in bytes of the
-   * client, see `WireOptions.maxPendingBytes`.
+   * How many messages may await a receipt before `publish` waits. See also `WireOptions.maxPendingBytes`.
+   * @default 50,000
    */
   readonly maxPendingMessages?: number | undefined;
   /**
-   * From `publish` to the receipt. Once it is over for the oldest message, it and all that were published after it fail
-   * with CALL_TIMED_OUT, so that they can be published again in order. `Infinity` waits for ever. @default 30 seconds
+   * The timeout from `publish` to the receipt. When the oldest message times out, all later ones also fail with
+   * CALL_TIMED_OUT, so that you can republish them in order. `Infinity` disables it.
+   * @default 30 seconds
    */
   readonly sendTimeoutMs?: number | undefined;
   /**
-   * The partition of a message. Without an own rule, a key goes by its hash; messages without a key take turns, batch by
-   * batch (`round-robin`), or all go to one partition chosen at random (`single`). @default 'round-robin'
+   * How to choose a partition. Both built-in modes hash the key. Messages without a key rotate batch by batch
+   * (`round-robin`) or all go to one random partition (`single`). A function routes every message.
+   * @default 'round-robin'
    */
   readonly routing?: 'round-robin' | 'single' | Routing | undefined;
-  /** `java` is what Java's producers do unless told otherwise; `murmur3` is the same in every client. @default 'java' */
+  /**
+   * The hash for routing keys. `java` is the Java client's default; `murmur3` is identical in all clients.
+   * @default 'java'
+   */
   readonly keyHash?: 'java' | 'murmur3' | undefined;
 }
 
@@ -148,7 +159,7 @@ const KNOWN: readonly (keyof WirePublisherOptions)[] = [
   'partitionsUpdateMs',
   'schema',
 ];
-const KNOWN_OF_BATCHING: readonly (keyof BatchingOptions)[] = ['maxMessages', 'maxBytes', 'maxDelayMs', 'byKey'];
+const BATCHING_OPTIONS: readonly (keyof BatchingOptions)[] = ['maxMessages', 'maxBytes', 'maxDelayMs', 'byKey'];
 
 /** @param topic for errors. @throws ConfigurationError with every problem. */
 export function resolvePublisherOptions(topic: string, options: WirePublisherOptions): ResolvedPublisherOptions {
@@ -191,7 +202,7 @@ export function resolvePublisherOptions(topic: string, options: WirePublisherOpt
 
 function checkBatching(batching: unknown, check: OptionChecker): void {
   if (batching === undefined || !check.object('batching', batching)) return;
-  check.unknownOptions(batching, KNOWN_OF_BATCHING);
+  check.unknownOptions(batching, BATCHING_OPTIONS);
   check.positiveInteger('batching.maxMessages', batching['maxMessages']);
   check.positiveInteger('batching.maxBytes', batching['maxBytes']);
   check.durationMs('batching.maxDelayMs', batching['maxDelayMs']);

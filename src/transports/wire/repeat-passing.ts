@@ -1,5 +1,5 @@
-// Repeats what fails for a passing reason, with a growing wait: a broker that is not there yet, is moving a topic, or
-// has too many requests. Every first attempt of the client goes through here, so all of them have one time limit.
+// Retries transient failures with backoff, such as an unreachable or overloaded broker or a moving topic. All opening
+// operations use this, so they share one timeout setting.
 import { exponentialBackoff } from '../../core/backoff.js';
 import { TransportError } from '../../core/errors.js';
 import { alreadyClosed } from './server-errors.js';
@@ -10,7 +10,7 @@ export interface RetryOptions extends ResolvedWireOptions {
   readonly closed?: AbortSignal | undefined;
 }
 
-/** The wait before each further attempt; grows with `failures`, the attempts that failed so far. */
+/** Returns a function that maps the number of failed attempts to a backoff delay. */
 export function reconnectWaits(options: ResolvedWireOptions): (failures: number) => number {
   const { reconnectMinMs: minMs, reconnectMaxMs: maxMs, random } = options;
   const backoff = exponentialBackoff({ minMs, maxMs, jitter: 'equal' });
@@ -22,8 +22,9 @@ export function isFinal(error: unknown): boolean {
 }
 
 /**
- * Attempts until one succeeds, until `operationTimeoutMs` is over, or until one fails for good.
- * @param givesUp which errors are not worth another attempt. @throws the error of the last attempt.
+ * Retries until an attempt succeeds or fails permanently, or `operationTimeoutMs` expires.
+ * @param givesUp identifies permanent errors.
+ * @throws the error of the last attempt.
  */
 export async function repeatPassing<T>(
   attempt: () => Promise<T>,

@@ -1,5 +1,4 @@
-// Requests of one connection that wait for an answer, by request id. Each has a time limit, and all of them fail when
-// the connection closes: nobody waits for an answer that cannot come.
+// A connection's pending requests by id. Each has a timeout, and all fail when the connection closes.
 import { TransportError } from '../../core/errors.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Command } from './protocol/commands.js';
@@ -27,25 +26,26 @@ export class RequestTable {
   }
 
   /**
-   * @param subject names the request in errors. @param queued see `queued`.
-   * @throws TransportError CALL_TIMED_OUT, or what `failAll` is given.
+   * @param subject names the request in errors.
+   * @param queued called if the broker queues the request.
+   * @throws TransportError CALL_TIMED_OUT, or the error passed to `failAll`.
    */
   wait(id: number, subject: string, timeoutMs: number, queued?: () => void): Promise<Command> {
     return new Promise((resolve, reject) => {
       const timer = this.#clock.setTimer(timeoutMs, () => {
-        const text = `${subject}: no answer within ${timeoutMs} ms; whether it happened is unknown`;
+        const text = `${subject}: timed out after ${timeoutMs} ms; the broker may still have processed it`;
         this.fail(id, new TransportError('CALL_TIMED_OUT', text, { retriable: true }));
       });
       this.#waiting.set(id, { subject, resolve, reject, timer, queued });
     });
   }
 
-  /** What a waiting request is called; undefined when nobody waits (any more). */
+  /** The request's description, or undefined if it is not pending. */
   subjectOf(id: number): string | undefined {
     return this.#waiting.get(id)?.subject;
   }
 
-  /** The broker has it and answers when its turn comes, whenever that is: no time limit any more. */
+  /** Cancels the timeout of a request that the broker has queued indefinitely. */
   queued(id: number): void {
     const waiting = this.#waiting.get(id);
     waiting?.timer.cancel();

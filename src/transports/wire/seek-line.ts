@@ -1,23 +1,23 @@
-// The seeks of one consumer: one after the other, and known to be under way as long as the broker has not answered,
-// because what is settled meanwhile would be settled at the place that the subscription leaves.
+// Serializes a consumer's seeks and tracks whether one is in flight. Settling during a seek would apply to the old
+// position.
 
 export class SeekLine {
   #asked: Promise<unknown> | undefined;
   #line: Promise<unknown> = Promise.resolve();
 
-  /** Whether one waits for its answer. */
+  /** Whether a seek request is in flight. */
   get isAsked(): boolean {
     return this.#asked !== undefined;
   }
 
-  /** Runs `seek` after those before it, whatever became of them. */
+  /** Runs `seek` after all earlier seeks have succeeded or failed. */
   async run(seek: () => Promise<void>): Promise<void> {
     const inLine = this.#line.then(seek);
     this.#line = inLine.catch(() => undefined);
     await inLine;
   }
 
-  /** The broker was asked for one. @param moved called with its answer, before anything else. @throws as `answer` rejects. */
+  /** Tracks a seek request. On success, calls `moved` before other waiters resume. @throws if `answer` rejects. */
   async ask(answer: Promise<unknown>, moved: () => void): Promise<void> {
     this.#asked = answer;
     try {
@@ -28,7 +28,7 @@ export class SeekLine {
     moved();
   }
 
-  /** Resolves once none waits for its answer. */
+  /** Resolves when no seek request is in flight. */
   async answered(): Promise<void> {
     await this.#asked?.catch(() => undefined);
   }

@@ -1,10 +1,10 @@
-// Where a subscription is moved to, as a SEEK says it.
+// Converts a seek target to the fields of a SEEK command.
 import type { SeekTarget } from '../../core/topic-parts.js';
 import { AckSet } from './ack-set.js';
 import type { CommandBody } from './protocol/commands.js';
 import type { MessageIdData } from './protocol/message-metadata.js';
 
-/** Positions that stand for the ends of a topic. */
+/** Sentinel positions for the start and end of a topic. */
 export const EARLIEST: MessageIdData = { ledgerId: -1, entryId: -1 };
 export const LATEST: MessageIdData = { ledgerId: Infinity, entryId: Infinity };
 

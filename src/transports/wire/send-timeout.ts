@@ -1,5 +1,4 @@
-// The time limit from `publish` to the receipt. One timer for all entries of a producer: it runs for the oldest, whose
-// time is up first.
+// The send timeout of a producer. One timer is enough, because the oldest entry always expires first.
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { PendingEntries, PendingEntry } from './pending-entries.js';
 
@@ -18,7 +17,7 @@ export class SendTimeout {
     this.#overdue = overdue;
   }
 
-  /** Says that there are entries. */
+  /** Starts the timer if necessary. Call after adding an entry. */
   watch(): void {
     const oldest = this.#pending.oldest();
     if (this.#timer !== undefined || oldest === undefined || this.#limitMs === Infinity) return;
@@ -31,7 +30,7 @@ export class SendTimeout {
     this.#timer = undefined;
   }
 
-  /** The entry it was set for has its receipt, most likely. */
+  /** The entry that started the timer has usually been confirmed, so check the current oldest one. */
   #check(): void {
     this.#timer = undefined;
     const oldest = this.#pending.oldest();

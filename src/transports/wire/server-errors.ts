@@ -1,4 +1,4 @@
-// What a broker's error numbers mean for the caller: which code, and whether the same call can succeed later.
+// Maps the broker's error numbers to error codes and retriability.
 import { TransportError } from '../../core/errors.js';
 import type { ErrorCode } from '../../core/errors.js';
 
@@ -11,7 +11,7 @@ interface Meaning {
 const retriable = (name: string, code: ErrorCode = 'BROKER_ERROR'): Meaning => ({ name, code, retriable: true });
 const final = (name: string, code: ErrorCode): Meaning => ({ name, code, retriable: false });
 
-/** By number of the protocol's ServerError. */
+/** Indexed by the protocol's ServerError value. */
 const MEANINGS: readonly Meaning[] = [
   retriable('UnknownError'),
   retriable('MetadataError'),
@@ -49,7 +49,7 @@ export const SERVER_ERROR = {
   notAllowed: 22,
 } as const;
 
-/** @param subject what was asked, e.g. `SUBSCRIBE of "persistent://…"`. Numbers that are not known can be tried again. */
+/** Unknown errors are retriable. @param subject the request, e.g. `SUBSCRIBE of "persistent://…"`. */
 export function serverError(subject: string, number: number, message: string | undefined): TransportError {
   const meaning = MEANINGS[number] ?? retriable(`error ${number}`);
   const text = `${subject}: the broker answered ${meaning.name}${message === undefined ? '' : `, "${message}"`}`;

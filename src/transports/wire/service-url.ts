@@ -14,17 +14,17 @@ export interface ServiceUrl {
 const PLAIN_PORT = 6650;
 const TLS_PORT = 6651;
 
-/** The URL, or the sentence that says what is wrong with it. */
+/** Returns the parsed URL, or a description of the problem. */
 export function parseServiceUrl(url: unknown): ServiceUrl | string {
   const match = typeof url === 'string' ? /^(pulsar|pulsar\+ssl):\/\/([^/?#@]+)\/?$/.exec(url) : null;
-  if (match === null) return 'must be like "pulsar://host:6650" or "pulsar+ssl://host:6651"';
+  if (match === null) return 'must look like "pulsar://host:6650" or "pulsar+ssl://host:6651"';
   const tls = match[1] === 'pulsar+ssl';
   const hosts = (match[2] ?? '').split(',').map((text) => parseHost(text.trim(), tls ? TLS_PORT : PLAIN_PORT));
-  if (hosts.some((host) => host === undefined)) return 'has a host or a port that is not valid';
+  if (hosts.some((host) => host === undefined)) return 'has an invalid host or port';
   return { tls, hosts: hosts as HostPort[] };
 }
 
-/** Where a broker says it, or another one, can be reached. Undefined when it names no usable address. */
+/** Picks the plain or TLS address that a broker advertised. Returns undefined if it is missing or invalid. */
 export function advertisedHost(
   urls: { readonly plain?: string | undefined; readonly tls?: string | undefined },
   tls: boolean,

@@ -1,11 +1,10 @@
-// What goes out on one socket: frames of one turn of the event loop leave together, so that thousands of small
-// commands cost one system call.
+// Combines the frames of one event loop turn into a single socket write, to save system calls.
 import type { Socket } from 'node:net';
 import type { Clock } from '../../ports/clock.js';
 
-/** So much does not wait for the end of the turn. */
+/** Flush immediately once this much is buffered. */
 const MAX_GATHERED_BYTES = 128 * 1024;
-/** A frame as large as this is handed over as it is: copying it would cost more than a place of its own in the call. */
+/** Frames of this size are cheaper to write as separate buffers than to copy. */
 const LARGE_FRAME_BYTES = 16 * 1024;
 
 export class SocketWriter {

@@ -1,4 +1,4 @@
-// The SUBSCRIBE of one consumer: how the protocol names what a subscription asks for.
+// Builds a consumer's SUBSCRIBE command.
 import type { SubscriptionSpec, SubscriptionType } from '../../core/subscription-spec.js';
 import { redeliversSingly } from '../../core/subscription-spec.js';
 import type { CommandBody } from './protocol/commands.js';
@@ -6,19 +6,20 @@ import type { ChunkLimits } from '../../chunks/chunk.js';
 import type { KeyValue, MessageIdData } from './protocol/message-metadata.js';
 import type { SchemaData } from './protocol/schema-commands.js';
 
-/** What a consumer of this client asks for beyond the port's specification. */
+/** The port's `SubscriptionSpec`, plus settings specific to the wire client. */
 export interface ConsumerSpec extends SubscriptionSpec {
-  /** What the broker shows beside the consumer. @default none */
+  /** Metadata shown in the topic's statistics, such as your service version. @default none */
   readonly properties?: readonly KeyValue[] | undefined;
-  /** Registered for the topic, or checked against what it has. @default none */
+  /** Registered for the topic, or checked against its existing schema. @default none */
   readonly schema?: SchemaData | undefined;
   /** @default DEFAULT_CHUNK_LIMITS */
   readonly chunkLimits?: ChunkLimits | undefined;
-  /** Whether a topic that does not exist is made. @default the broker's choice */
+  /** Whether to create a missing topic. @default decided by the broker */
   readonly createTopics?: boolean | undefined;
   /**
-   * Makes it a reader's: its position is not kept by the broker, each registration begins where this says (that entry
-   * included), and the subscription goes with its last consumer. @default the broker keeps the position
+   * Makes the subscription non-durable, for readers. Each registration starts at the returned entry, inclusive, and the
+   * subscription is removed with its last consumer.
+   * @default a durable subscription
    */
   readonly startOf?: ((topic: string) => MessageIdData) | undefined;
 }

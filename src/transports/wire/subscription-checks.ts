@@ -1,4 +1,4 @@
-// What is wrong with a subscription that is asked for: all of it at once, before any broker is bothered.
+// Validates subscription options and reports all problems before a broker is contacted.
 import { OptionChecker } from '../../core/options.js';
 import { SUBSCRIPTION_FIELDS, checkSubscriptionFields } from '../../core/subscription-spec.js';
 import type { SubscriptionSpec } from '../../core/subscription-spec.js';
@@ -10,10 +10,10 @@ const NOTHING = {
   prefetch: undefined,
   consumerName: undefined,
 };
-/** Of patterns the client has an option of its own; negative acknowledgement in order is for owners that guard keys. */
+/** Callers that support `pattern` or `orderedNegativeAck` add them through `FurtherOptions`. */
 const KNOWN = SUBSCRIPTION_FIELDS.filter((name) => name !== 'pattern' && name !== 'orderedNegativeAck');
 
-/** Options of an owner beside those of the specification: their names and their check. */
+/** Additional option names and their validation. */
 export interface FurtherOptions {
   readonly names: readonly string[];
   readonly check: (check: OptionChecker) => void;

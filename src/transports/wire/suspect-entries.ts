@@ -1,10 +1,10 @@
-// Entries whose checksum was wrong on arrival. The way to here may have changed them, so they are asked for again a few
+// Tracks entries with a checksum mismatch. They may have been damaged in transit, so they are requested again a few
 // times before they count as unreadable.
 import type { EntryPosition } from '../../core/message-id.js';
 
-/** The first arrival included. */
+/** Includes the first delivery. */
 const MAX_ARRIVALS = 3;
-/** The newest so many are remembered. */
+/** The oldest entries are evicted beyond this limit. */
 const MAX_SUSPECTS = 10_000;
 
 export class SuspectEntries {
@@ -24,7 +24,7 @@ export class SuspectEntries {
     return true;
   }
 
-  /** How many redeliveries of it were asked for here: they were no failures of whoever handles it. */
+  /** The redeliveries requested because of a bad checksum, which must not count as handler failures. */
   askedBack(position: EntryPosition): number {
     return this.#suspects.size === 0 ? 0 : (this.#suspects.get(textOf(position))?.counted ?? 0);
   }

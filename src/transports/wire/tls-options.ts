@@ -1,4 +1,4 @@
-// What TLS is told, its checks, and the one context that all connections of a client share.
+// TLS options, their validation, and the secure context shared by a client's connections.
 import { createSecureContext } from 'node:tls';
 import type { ConnectionOptions, SecureContext, SecureContextOptions } from 'node:tls';
 import { isIP } from 'node:net';
@@ -7,13 +7,13 @@ import type { OptionChecker } from '../../core/options.js';
 import type { HostPort } from './service-url.js';
 
 export interface TlsOptions {
-  /** PEM; replaces the authorities that Node knows. */
+  /** Trusted certificate authorities in PEM format. Replaces Node's default list. */
   readonly ca?: string | Buffer | readonly (string | Buffer)[] | undefined;
-  /** PEM, the client's certificate and its key. */
+  /** The client certificate in PEM format, for mutual TLS. Requires its private `key`. */
   readonly cert?: string | Buffer | undefined;
   readonly key?: string | Buffer | undefined;
   readonly passphrase?: string | undefined;
-  /** Whether the certificate must name the host. @default true */
+  /** Whether the broker's certificate must match the host name. @default true */
   readonly verifyHostName?: boolean | undefined;
 }
 
@@ -23,8 +23,8 @@ export interface ResolvedTls {
 }
 
 /**
- * Undefined when something is wrong, which `check` is told: that the files cannot be read, or do not belong together, is
- * a mistake of now and not of the first connection.
+ * Builds the context up front, so that invalid or mismatched certificates and keys fail before the first connection. On
+ * failure, reports to `check` and returns undefined.
  */
 export function resolveTls(tls: unknown, check: OptionChecker): ResolvedTls | undefined {
   const given = tls ?? {};
@@ -33,7 +33,7 @@ export function resolveTls(tls: unknown, check: OptionChecker): ResolvedTls | un
   check.boolean('tls.verifyHostName', given['verifyHostName']);
   const { ca, cert, key, passphrase, verifyHostName } = given as TlsOptions;
   if ((cert === undefined) !== (key === undefined)) {
-    check.problem('"tls.cert" and "tls.key" belong together: give both or none');
+    check.problem('"tls.cert" and "tls.key" must be set together');
     return undefined;
   }
   const files = Object.entries({ ca, cert, key, passphrase }).filter(([, value]) => value !== undefined);
@@ -41,8 +41,8 @@ export function resolveTls(tls: unknown, check: OptionChecker): ResolvedTls | un
     const context = createSecureContext(Object.fromEntries(files) as SecureContextOptions);
     return { context, verifyHostName: verifyHostName !== false };
   } catch (error) {
-    // OpenSSL's words; they name what is wrong and show nothing of a key.
-    check.problem(`"tls" cannot be used: ${toError(error).message}`);
+    // OpenSSL's message contains no key material.
+    check.problem(`"tls" is invalid: ${toError(error).message}`);
     return undefined;
   }
 }
@@ -52,9 +52,9 @@ export function tlsConnection({ host, port }: HostPort, tls: ResolvedTls): Conne
     host,
     port,
     secureContext: tls.context,
-    // Whatever the environment says: who wants no proof must not ask for TLS.
+    // Always verify, regardless of NODE_TLS_REJECT_UNAUTHORIZED.
     rejectUnauthorized: true,
-    // The extension for the server's name is for names; an address is checked against the certificate all the same.
+    // SNI does not allow IP addresses. They are still checked against the certificate.
     ...(isIP(host) === 0 ? { servername: host } : {}),
     ...(tls.verifyHostName ? {} : { checkServerIdentity: () => undefined }),
   };

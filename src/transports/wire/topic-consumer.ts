@@ -1,5 +1,5 @@
-// The consumer of one topic or partition: its registration at the broker over all reconnects, its permits, its
-// acknowledgements. Each registration is a new generation: nothing of an older one counts any more.
+// The consumer of one topic or partition: registration, reconnects, permits and acknowledgements. Each registration
+// starts a new generation and invalidates the previous one's state.
 import { TransportError, toError } from '../../core/errors.js';
 import type { ReceivedMessage } from '../../core/message.js';
 import type { EntryPosition, MessageId } from '../../core/message-id.js';
@@ -36,16 +36,18 @@ import { UnackedWatch } from './unacked-watch.js';
 import type { WireContext } from './wire-context.js';
 
 const ACK_NUMBERS: Readonly<Record<AckType, number>> = { individual: 0, cumulative: 1 };
-/** Permits that are worth a system call of their own. */
+/** A grant of this size is flushed immediately. */
 const LARGE_GRANT = 100;
 
-/** What a consumer tells its subscription. */
+/** Callbacks from a consumer to its subscription. */
 export interface ConsumerOwner {
   arrived(consumer: TopicConsumer, messages: readonly ReceivedMessage[]): void;
-  /** What of this consumer lies in the queue is to be dropped where `drop` says so. Returns how many were. */
+  /** Removes this consumer's queued messages that match `drop`, and returns their count. */
   dropQueued(consumer: TopicConsumer, drop: (message: ReceivedMessage) => boolean): number;
   stateChanged(consumer: TopicConsumer): void;
-  /** Whether all of the first topics were attached: from then on a broker that cannot do what is required suspends its topic. */
+  /**
+   * Whether the initial topics are attached. After that, missing broker support suspends a topic instead of failing.
+   */
   readonly isOpen: () => boolean;
 }
 
@@ -67,13 +69,13 @@ export class TopicConsumer implements ConsumerSide {
   #unackedWatch: UnackedWatch | undefined;
   #generation = 0;
   #state: SubscriptionState['state'] = 'lost';
-  /** What the broker said of a Failover consumer of this registration. */
+  /** The Failover status that the broker reported for this registration. */
   #active: boolean | undefined;
-  /** Grows with each request to send everything again; older messages are dropped. Exclusive and Failover only. */
+  /** Increases with each full redelivery, so that stale messages can be dropped. Exclusive and Failover only. */
   #epoch = 0;
-  /** How many messages may lie here; set by the owner, 0 while nothing is wanted. */
+  /** The prefetch target set by the subscription; 0 when no messages are wanted. */
   #target = 0;
-  /** Until one has its answer the consumer is not attached again. */
+  /** Reconnecting waits for any seek in flight. */
   readonly #seeks = new SeekLine();
   readonly #nextRegistration: NextOccurrence;
   readonly #place: TopicPlace;
@@ -96,7 +98,7 @@ export class TopicConsumer implements ConsumerSide {
       chunkLimits: spec.chunkLimits ?? DEFAULT_CHUNK_LIMITS,
       isStale: ({ consumerEpoch = this.#epoch }) => consumerEpoch < this.#epoch || this.#active === false,
       mayArrive: () => this.#permits.areLeft && this.#unackedWatch?.isBlocked !== true,
-      judged: (verdict, charged) => this.#carryOut(verdict, charged),
+      judged: (verdict, charged) => this.#applyVerdict(verdict, charged),
     });
     this.#acks = new PendingAcks(
       clock,
@@ -108,7 +110,7 @@ export class TopicConsumer implements ConsumerSide {
     const parts = {
       subject: `subscription "${spec.subscription}" on ${topic}`,
       attach: () => this.#attach(),
-      // A deleted topic may be made again, a right may be granted again: a subscription never gives up by itself.
+      // A subscription retries forever, because a deleted topic or revoked permission may be restored.
       stall: new StallSlot(context.reports, { kind: 'connection', topic, subscription: spec.subscription }),
       connection: () => this.#connection,
       givesUp: () => false,
@@ -127,18 +129,18 @@ export class TopicConsumer implements ConsumerSide {
     return this.#attachment.open();
   }
 
-  /** Grants permits so that `target` messages lie here or are on their way. */
+  /** Grants permits so that `target` messages are queued or in flight. */
   grantUpTo(target: number): void {
     this.#target = target;
     if (this.#connection === undefined || this.#state === 'suspended' || target < 1) return;
     const messagePermits = this.#permits.take(target);
     if (messagePermits < 1) return;
     this.#connection.send('FLOW', { consumerId: this.#id, messagePermits });
-    // The turn may last as long as there are messages here: the broker sends the next ones meanwhile.
+    // This event loop turn may last until the queue is empty. Flush so that the broker can refill it meanwhile.
     if (messagePermits >= LARGE_GRANT) this.#connection.flush();
   }
 
-  /** `messages` of this consumer left the queue. */
+  /** Records messages that left the receive queue, whether delivered or dropped. */
   handedOn(messages: number): void {
     this.#permits.left(messages);
     if (this.#permits.queued <= 0) this.#arrivals.queueEmptied();
@@ -154,7 +156,7 @@ export class TopicConsumer implements ConsumerSide {
     this.#entryAcks.check(id);
   }
 
-  /** Not an async function: those of one turn share a promise, where one for each message would cost more than the rest. */
+  /** Not async: calls in one event loop turn share a promise, which avoids a costly allocation per message. */
   acknowledge(id: MessageId): Promise<void> {
     try {
       this.checkSettles();
@@ -164,7 +166,7 @@ export class TopicConsumer implements ConsumerSide {
     return this.#acks.add(this.#entryAcks.acknowledge(id));
   }
 
-  /** As parts of `transaction`. Resolves once they are in there. @throws TransportError, see `TransactionalAcks`. */
+  /** Resolves once the acknowledgements are part of `transaction`. @throws TransportError, see `TransactionalAcks`. */
   acknowledgeIn(transaction: OpenTransaction, ids: readonly MessageId[], sending: () => void): Promise<void> {
     return this.#inTransactions.acknowledge(transaction, ids, sending);
   }
@@ -184,10 +186,10 @@ export class TopicConsumer implements ConsumerSide {
     this.grantUpTo(this.#target);
   }
 
-  /** See `Subscription`. A broker that does not keep the order gets back what is returned all the same, counted. */
+  /** See `Subscription`. Without broker support, `returned` is redelivered normally, which raises its count. */
   negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
     const connection = this.#connection;
-    if (connection === undefined || this.#seeks.isAsked) return; // All of it comes again.
+    if (connection === undefined || this.#seeks.isAsked) return; // The broker redelivers everything anyway.
     if (!keepsOrder(this.#spec, connection)) return returned.length === 0 ? undefined : this.redeliver(returned);
     this.#acks.flush();
     const commands = orderedNegativeAcks(this.#id, this.#entryAcks.failed(nacked), this.#giveBack(returned));
@@ -195,7 +197,7 @@ export class TopicConsumer implements ConsumerSide {
     this.grantUpTo(this.#target);
   }
 
-  /** Everything that is not acknowledged, from the first on. */
+  /** Requests redelivery of all unacknowledged messages. */
   redeliverAll(): void {
     const connection = this.checkSettles();
     this.#acks.flush();
@@ -206,7 +208,7 @@ export class TopicConsumer implements ConsumerSide {
     this.grantUpTo(this.#target);
   }
 
-  /** Moves the subscription and resolves once this consumer is attached to it again, or after one request's time. */
+  /** Seeks, then waits up to `requestTimeoutMs` for the consumer to reconnect. */
   seek(to: SeekTarget): Promise<void> {
     return this.#seeks.run(() => this.#seekNow(to));
   }
@@ -222,7 +224,7 @@ export class TopicConsumer implements ConsumerSide {
     return this.#endReached;
   }
 
-  /** Sends what is acknowledged, then leaves. Calling it twice is allowed. */
+  /** Flushes acknowledgements and closes the consumer. Idempotent. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#attachment.close();
@@ -248,7 +250,7 @@ export class TopicConsumer implements ConsumerSide {
 
   activeChanged(active: boolean): void {
     this.#active = active;
-    // What lies here, or was handed on and is not settled, goes to the consumer that is active now.
+    // The broker redelivers all queued and unsettled messages to the new active consumer.
     if (!active) {
       this.#arrivals.forgetIncomplete();
       this.#drop(() => true);
@@ -259,7 +261,9 @@ export class TopicConsumer implements ConsumerSide {
 
   endReached(): void {
     this.#endReached = true;
-    this.#context.options.logger?.info(`subscription "${this.#spec.subscription}" is at the end of ${this.topic}`);
+    this.#context.options.logger?.info(
+      `subscription "${this.#spec.subscription}" reached the end of the terminated topic ${this.topic}`,
+    );
   }
 
   detached(reason: Error, assigned?: BrokerAddress): void {
@@ -284,16 +288,14 @@ export class TopicConsumer implements ConsumerSide {
     const { subscription } = this.#spec;
     if (this.#closed) throw alreadyClosed(`subscription "${subscription}"`);
     if (this.#connection !== undefined) return this.#connection;
-    throw connectionLost(
-      `subscription "${subscription}" lost its connection for ${this.topic} and waits for a new one`,
-    );
+    throw connectionLost(`subscription "${subscription}" lost its connection for ${this.topic} and is reconnecting`);
   }
 
-  /** The same where something is to be settled: after a seek it would settle what was asked for again. */
+  /** Like `checkConnected`, but also throws during a seek, when settling could affect replayed messages. */
   checkSettles(): Connection {
     const connection = this.checkConnected();
     if (!this.#seeks.isAsked) return connection;
-    throw connectionLost(`subscription "${this.#spec.subscription}" on ${this.topic} is being moved by a seek`);
+    throw connectionLost(`subscription "${this.#spec.subscription}" on ${this.topic} has a seek in progress`);
   }
 
   async #attach(): Promise<void> {
@@ -313,13 +315,13 @@ export class TopicConsumer implements ConsumerSide {
       await this.#place.unlessLeft(answer);
     } catch (error) {
       connection.consumers.delete(this.#id);
-      // Without an answer the broker may have it all the same, holding messages that nobody reads.
+      // After a timeout the broker may still have registered the consumer, which would hold messages forever.
       if (error instanceof TransportError && error.code === 'CALL_TIMED_OUT') this.#leave(connection);
       throw error;
     }
     this.#leaveIfClosed(connection);
     if (!connection.isOpen || connection.consumers.get(this.#id) !== this) {
-      throw connectionLost(`subscription on ${this.topic}: closed while it was registered`);
+      throw connectionLost(`subscription on ${this.topic}: disconnected while registering with the broker`);
     }
     this.#registered(connection);
   }
@@ -336,7 +338,7 @@ export class TopicConsumer implements ConsumerSide {
     this.#nextRegistration.happened();
   }
 
-  /** The broker closes the consumers on the way, before or after its answer (G-03); they come back afterwards. */
+  /** A seek makes the broker disconnect consumers, before or after it responds (G-03). They then reconnect. */
   async #seekNow(to: SeekTarget): Promise<void> {
     const connection = this.checkConnected();
     this.#acks.flush();
@@ -345,8 +347,8 @@ export class TopicConsumer implements ConsumerSide {
     await this.#seeks.ask(answer, () => {
       this.#entryAcks.batches.movedTo(to, this.#partition);
       if (this.#connection !== connection) return;
-      // Still attached: what lies here, or is on its way, is from before. Only a new registration tells old from new.
-      this.#resubscribe('it was moved by a seek');
+      // Queued and in-flight messages predate the seek. Only a new registration separates them from new ones.
+      this.#resubscribe('reconnecting after a seek');
     });
     await this.#nextRegistration.wait(this.#context.options.requestTimeoutMs);
   }
@@ -378,7 +380,7 @@ export class TopicConsumer implements ConsumerSide {
     if (this.#closed) throw alreadyClosed(`subscription "${this.#spec.subscription}"`);
   }
 
-  /** It was closed while the broker registered it: nobody would read what it holds. */
+  /** Undoes a registration that completed after `close()`, so that it does not hold messages. */
   #leaveIfClosed(connection: Connection): void {
     if (!this.#closed) return;
     connection.consumers.delete(this.#id);
@@ -390,14 +392,14 @@ export class TopicConsumer implements ConsumerSide {
     connection.request('CLOSE_CONSUMER', { consumerId: this.#id }, this.topic).catch(() => undefined);
   }
 
-  #carryOut(verdict: Verdict, charged: number): void {
+  #applyVerdict(verdict: Verdict, charged: number): void {
     const messages = verdict.kind === 'hand-on' ? verdict.messages : [];
     this.#permits.arrived(charged, messages.length);
     if (messages.length > 0) this.#owner.arrived(this, messages);
     else this.grantUpTo(this.#target);
     if (verdict.kind === 'get-rid') this.#discard(verdict.entries);
     if (verdict.kind === 'resubscribe') this.#resubscribe('a corrupt entry is requested again');
-    if (verdict.kind === 'ask-back') this.#askBack(verdict.entries);
+    if (verdict.kind === 'ask-back') this.#requestRedelivery(verdict.entries);
   }
 
   #discard(entries: readonly EntryPosition[]): void {
@@ -405,8 +407,8 @@ export class TopicConsumer implements ConsumerSide {
     this.#connection?.send('ACK', body);
   }
 
-  #askBack(entries: readonly EntryPosition[]): void {
-    if (this.#seeks.isAsked) return; // Then all of it comes again.
+  #requestRedelivery(entries: readonly EntryPosition[]): void {
+    if (this.#seeks.isAsked) return; // The broker redelivers everything anyway.
     if (!redeliversSingly(this.#spec.type)) return this.redeliverAll();
     const body = { consumerId: this.#id, messageIds: entries.map(placeOf) };
     this.#connection?.send('REDELIVER_UNACKNOWLEDGED_MESSAGES', body);
@@ -414,16 +416,16 @@ export class TopicConsumer implements ConsumerSide {
 
   #sendAcks(type: AckType, messageId: readonly MessageIdData[]): Promise<unknown> {
     if (this.#connection === undefined) {
-      return Promise.reject(connectionLost(`acknowledgements on ${this.topic}: the connection is gone`));
+      return Promise.reject(connectionLost(`cannot acknowledge on ${this.topic}: the connection was lost`));
     }
     return this.#connection.requestAck({ consumerId: this.#id, ackType: ACK_NUMBERS[type], messageId }, this.topic);
   }
 
-  /** What names these messages, which are here no more. */
+  /** Releases messages locally and returns their entry ids for the broker. */
   #giveBack(ids: readonly MessageId[]): readonly MessageIdData[] {
     const own = ids.map((id) => ({ ...id, partition: this.#partition }));
     const entries = new Set(ids.map(({ ledgerId, entryId }) => `${ledgerId}:${entryId}`));
-    // Copies that lie here would be handed on besides the redelivered ones: drop them first (N-33).
+    // Drop queued copies first, or they would be delivered in addition to the redelivered ones (N-33).
     this.#drop(({ id }) => entries.has(`${id.ledgerId}:${id.entryId}`));
     return this.#entryAcks.gaveBack(own).map(placeOf);
   }

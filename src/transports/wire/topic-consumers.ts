@@ -1,5 +1,5 @@
-// The consumers of one subscription, one per topic or partition, while topics come and go: those that are new join, those
-// that are gone leave, and what fails for a passing reason is tried again.
+// Manages a subscription's consumers, one per topic or partition. Adds and removes them as topics change, and retries
+// failed registrations.
 import { TransportError, toError } from '../../core/errors.js';
 import { partitionOf, withoutPartition } from '../../core/topic-name.js';
 import type { Timer } from '../../ports/clock.js';
@@ -9,9 +9,9 @@ import { reconnectWaits } from './repeat-passing.js';
 import type { TopicConsumer } from './topic-consumer.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 
-/** Registrations under way at once: a thousand topics must not ask a broker for a thousand ledgers in one moment. */
+/** Limits concurrent registrations, so that a broker does not have to open thousands of ledgers at once. */
 const MAX_CONCURRENT_JOINS = 50;
-/** Topics that left and are still known by name, the newest: their messages may be settled late. */
+/** How many removed topics to remember, because their messages may still be settled. */
 const MAX_DEPARTED = 1_000;
 
 export interface TopicConsumersParts {
@@ -19,13 +19,13 @@ export interface TopicConsumersParts {
   readonly subject: string;
   /** Set while a new topic or partition has no consumer. */
   readonly stall: StallSlot;
-  /** @param isNewPartition of a topic that other partitions were read of before. */
+  /** @param isNewPartition whether other partitions of the topic are already being consumed. */
   readonly make: (topic: string, isNewPartition: boolean) => TopicConsumer;
-  /** Whether a topic that does not exist is left out: it was deleted after it was listed. */
+  /** Whether to skip a topic that was deleted after it was listed. */
   readonly skipsMissing: boolean;
-  /** It is attached, later than the first ones. */
+  /** Called when a consumer is added after the initial ones. */
   readonly joined: (consumer: TopicConsumer) => void;
-  /** It is closed and its topic gone. */
+  /** Called after the consumer of a removed topic has closed. */
   readonly left: (consumer: TopicConsumer) => void;
 }
 
@@ -35,7 +35,7 @@ export class TopicConsumers {
   readonly #limit = new ConcurrencyLimit(MAX_CONCURRENT_JOINS);
   readonly #byTopic = new Map<string, TopicConsumer>();
   readonly #departed = new Set<string>();
-  /** The topics that there should be; undefined while that is what there is. */
+  /** The desired topics, or undefined if no change is pending. */
   #wanted: readonly string[] | undefined;
   #following = false;
   #failures = 0;
@@ -63,19 +63,19 @@ export class TopicConsumers {
     return this.#byTopic.values();
   }
 
-  /** Whether a consumer of this topic has left. */
+  /** Whether the topic was recently removed. */
   hasDeparted(topic: string): boolean {
     return this.#departed.has(topic);
   }
 
-  /** The first ones: all or none. @throws TransportError */
+  /** Opens the initial consumers. @throws TransportError if any of them fails. */
   async open(topics: readonly string[]): Promise<void> {
     const joins = topics.map((topic) => this.#join(topic, false));
     const failed = (await Promise.allSettled(joins)).find((join) => join.status === 'rejected');
     if (failed !== undefined) throw failed.reason as Error;
   }
 
-  /** From now on there should be exactly these. Returns at once. */
+  /** Sets the desired topics and applies the change in the background. */
   follow(topics: readonly string[]): void {
     this.#wanted = topics;
     if (!this.#following) void this.#follow();
@@ -97,14 +97,14 @@ export class TopicConsumers {
       const failed = await this.#change(new Set(wanted));
       if (failed === 0) this.#failures = 0;
       else if ((this.#wanted as readonly string[] | undefined) === undefined) {
-        this.#later(wanted);
+        this.#scheduleRetry(wanted);
         break;
       }
     }
     this.#following = false;
   }
 
-  /** Gives how many could not join. */
+  /** Returns the number of failed registrations. */
   async #change(wanted: ReadonlySet<string>): Promise<number> {
     const read = new Set(this.all().map(({ topic }) => withoutPartition(topic)));
     const gone = this.all().filter(({ topic }) => !wanted.has(topic));
@@ -117,12 +117,12 @@ export class TopicConsumers {
       if (consumer !== undefined) this.#parts.joined(consumer);
     });
     const failed = (await Promise.allSettled(joins)).filter((join) => join.status === 'rejected');
-    if (failed.length > 0 && !this.#closed) this.#tell(failed.length, failed[0]?.reason);
+    if (failed.length > 0 && !this.#closed) this.#reportFailure(failed.length, failed[0]?.reason);
     else this.#parts.stall.clear();
     return failed.length;
   }
 
-  /** Undefined for a topic that is left out. @throws TransportError */
+  /** Returns undefined for a skipped topic. @throws TransportError */
   #join(topic: string, isNewPartition: boolean): Promise<TopicConsumer | undefined> {
     return this.#limit.run(async () => {
       if (this.#closed) return undefined;
@@ -150,15 +150,15 @@ export class TopicConsumers {
     this.#parts.left(consumer);
   }
 
-  #later(wanted: readonly string[]): void {
+  #scheduleRetry(wanted: readonly string[]): void {
     this.#failures += 1;
     const waitMs = reconnectWaits(this.#options)(this.#failures);
     this.#timer = this.#options.clock.setTimer(waitMs, () => this.follow(this.#wanted ?? wanted));
   }
 
-  #tell(count: number, reason: unknown): void {
+  #reportFailure(count: number, reason: unknown): void {
     this.#parts.stall.set(toError(reason));
-    const text = `${this.#parts.subject}: ${count} topics could not be attached and are tried again`;
-    this.#options.logger?.warn(`${text}, the first because ${toError(reason).message}`);
+    const text = `${this.#parts.subject}: ${count} topics could not be subscribed to and will be retried`;
+    this.#options.logger?.warn(`${text}; first error: ${toError(reason).message}`);
   }
 }

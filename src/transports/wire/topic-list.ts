@@ -1,6 +1,5 @@
-// The topics of a namespace that match a pattern, as they come and go. The broker tells of them where it can; beside that
-// it is asked at an interval, which closes every gap: before the watching began, after a lost connection, or where the
-// broker does not watch at all.
+// Tracks the topics of a namespace that match a pattern. Uses a broker-side watcher if available. Polling covers the
+// gaps: before the watch starts, after a disconnect, and on brokers without watchers.
 import { TransportError, toError } from '../../core/errors.js';
 import type { Timer } from '../../ports/clock.js';
 import { StallSlot } from '../../ports/stall-slot.js';
@@ -22,20 +21,23 @@ export class TopicList implements WatcherSide {
   readonly #id: number;
   readonly #attachment: Attachment;
   #topics: ReadonlySet<string> = new Set();
-  /** Which of the pattern's forms the broker takes: it may refuse a long one. */
+  /** Index into the pattern's `forBroker` forms. The broker may reject a long form. */
   #form = 0;
-  /** Of the list that is known, as the broker computed it. */
+  /** The broker's hash of the current list. */
   #hash: string | undefined;
-  /** Updates since the oldest question under way: its answer may be older than they are. */
+  /** Updates received since the oldest pending list request, whose response may predate them. */
   #recent: CommandBody<'WATCH_TOPIC_UPDATE'>[] = [];
-  #questions = 0;
-  /** Over which the broker tells of changes. */
+  #pendingRequests = 0;
+  /** The connection that carries the watch. */
   #connection: Connection | undefined;
   #isOpen = false;
   #timer: Timer | undefined;
   #closed = false;
 
-  /** @param everyMs 0 for never. @param changed is told of each change after `open`. */
+  /**
+   * @param everyMs the polling interval; 0 disables polling.
+   * @param changed called on each change after `open`.
+   */
   constructor(
     context: WireContext,
     pattern: TopicPattern,
@@ -58,7 +60,7 @@ export class TopicList implements WatcherSide {
     this.#attachment = new Attachment(parts, context.options);
   }
 
-  /** Full names of those that match, partitions one by one. */
+  /** The full names of matching topics, with each partition listed separately. */
   get topics(): ReadonlySet<string> {
     return this.#topics;
   }
@@ -72,7 +74,7 @@ export class TopicList implements WatcherSide {
   }
 
   topicsChanged(update: CommandBody<'WATCH_TOPIC_UPDATE'>): void {
-    if (this.#questions > 0) this.#recent.push(update);
+    if (this.#pendingRequests > 0) this.#recent.push(update);
     this.#hash = update.topicsHash;
     this.#take(updated([...this.#topics], update));
   }
@@ -93,9 +95,9 @@ export class TopicList implements WatcherSide {
     if (this.#connection !== undefined) this.#leave(this.#connection);
     this.#checkOpen();
     const { domain } = this.#pattern;
-    // Brokers watch what is stored, nothing else.
+    // Brokers only watch persistent topics.
     if (domain === 'persistent' && connection.features.supportsTopicWatchers === true) await this.#watch(connection);
-    // Also behind a list that came with the watching: what was made between the two is told by nobody.
+    // List again: a topic created between the watcher's snapshot and its start produces no update.
     await this.#ask(connection);
     if (this.#isClosed()) this.#leave(connection);
   }
@@ -117,7 +119,7 @@ export class TopicList implements WatcherSide {
       try {
         const answer = await connection.request('WATCH_TOPIC_LIST', body, text);
         if (answer.name !== 'WATCH_TOPIC_LIST_SUCCESS')
-          throw connectionLost(`pattern ${text}: answered ${answer.name}`);
+          throw connectionLost(`pattern ${text}: unexpected response ${answer.name}`);
         this.#connection = connection;
         this.#hash = answer.body.topicsHash;
         this.#take(answer.body.topics ?? []);
@@ -131,36 +133,36 @@ export class TopicList implements WatcherSide {
     connection.watchers.delete(this.#id);
     if (!refused) return;
     this.#context.options.logger?.info(
-      `topics for pattern ${text} are looked for at an interval: the broker does not tell`,
+      `topics for pattern ${text} will be polled, because the broker rejected the topic watcher`,
     );
   }
 
-  /** The whole list, unless it is the one that is known. @throws TransportError */
+  /** Fetches the topic list, unless its hash is unchanged. @throws TransportError */
   async #ask(connection: Connection): Promise<void> {
     const { namespace, domain, forBroker, text } = this.#pattern;
     const form = forBroker[Math.min(this.#form, forBroker.length - 1)];
     const topicsPattern = domain === 'persistent' ? form : undefined;
     const body = { namespace, mode: MODE_NUMBERS[domain], topicsPattern, topicsHash: this.#hash };
     const before = this.#recent.length;
-    this.#questions += 1;
+    this.#pendingRequests += 1;
     try {
       const answer = await connection.request('GET_TOPICS_OF_NAMESPACE', body, text);
       if (answer.name !== 'GET_TOPICS_OF_NAMESPACE_RESPONSE') {
-        throw connectionLost(`topics for pattern ${text}: the broker answered ${answer.name}`);
+        throw connectionLost(`topics for pattern ${text}: unexpected response ${answer.name}`);
       }
       const { topics = [], changed, topicsHash } = answer.body;
       if (changed === false) return;
       const since = this.#recent.slice(before);
-      // Of a list that updates came after, the broker has another one than is known here.
+      // The response's hash is stale if updates arrived meanwhile.
       this.#hash = since.length === 0 ? topicsHash : undefined;
       this.#take(since.reduce(updated, topics));
     } finally {
-      this.#questions -= 1;
-      if (this.#questions === 0) this.#recent = [];
+      this.#pendingRequests -= 1;
+      if (this.#pendingRequests === 0) this.#recent = [];
     }
   }
 
-  /** Also what the broker has filtered is filtered here: it ignores a pattern that is too long for it. */
+  /** Always filters locally, because the broker ignores a pattern that is too long. */
   #take(listed: readonly string[]): void {
     const topics = new Set(listed.filter((topic) => this.#pattern.matches(topic)));
     const same = topics.size === this.#topics.size && [...topics].every((topic) => this.#topics.has(topic));
@@ -171,15 +173,17 @@ export class TopicList implements WatcherSide {
   #schedule(): void {
     const { clock, random } = this.#context.options;
     if (this.#everyMs === 0 || this.#closed) return;
-    this.#timer = clock.setTimer(withJitter(this.#everyMs, random), () => void this.#askAgain());
+    this.#timer = clock.setTimer(withJitter(this.#everyMs, random), () => void this.#poll());
   }
 
-  async #askAgain(): Promise<void> {
+  async #poll(): Promise<void> {
     try {
       await this.#context.pool.askService((host) => this.#ask(host), { hedge: false });
     } catch (error) {
       const { logger } = this.#context.options;
-      logger?.warn(`topics for pattern ${this.#pattern.text} are looked for again later: ${toError(error).message}`);
+      logger?.warn(
+        `topics for pattern ${this.#pattern.text} could not be listed, will retry: ${toError(error).message}`,
+      );
     }
     this.#schedule();
   }

@@ -1,5 +1,4 @@
-// Where one topic is now: the broker that the last one named when it closed us, the cluster that it migrated to, or
-// what a lookup says.
+// Locates a topic's broker, using the previous broker's hint or a lookup. Follows cluster migrations.
 import type { BrokerAddress, Connection } from './connection.js';
 import type { HostPort } from './service-url.js';
 import type { WireContext } from './wire-context.js';
@@ -16,24 +15,24 @@ export class TopicPlace {
     this.#topic = topic;
   }
 
-  /** The topic left its broker. @param assigned where it is now, as that broker said. */
+  /** Call when the topic leaves its broker. @param assigned the new broker, if the old one named it. */
   left(reason: Error, assigned: BrokerAddress | undefined): void {
     this.#assigned = assigned;
     this.#registrationEnds(reason);
   }
 
-  /** The broker's answer to a registration; rejects at once when the topic leaves meanwhile: then none will come. */
+  /** Awaits a registration response. Rejects if the topic moves first, because no response will follow. */
   unlessLeft<T>(answer: Promise<T>): Promise<T> {
     const left = new Promise<never>((_, reject) => (this.#registrationEnds = reject));
     return Promise.race([answer, left]);
   }
 
-  /** It is on another cluster, for good: lookups ask there. */
+  /** Sends all future lookups to the topic's new cluster. */
   migratedTo(cluster: readonly HostPort[]): void {
     this.#cluster = cluster;
   }
 
-  /** An assigned broker is tried once; whatever goes wrong with it, a lookup tells more. @throws TransportError */
+  /** Tries an assigned broker once. Later attempts use a lookup. @throws TransportError */
   connect(): Promise<Connection> {
     const assigned = this.#assigned;
     this.#assigned = undefined;

@@ -1,5 +1,5 @@
-// The producer of one topic or partition: its registration at the broker over all reconnects, and the entries without a
-// receipt, which are sent again in order, unchanged, after each new registration. Transactional entries are never resent.
+// The producer of one topic or partition. After each reconnect it resends unconfirmed entries unchanged and in order.
+// Transactional entries are never resent.
 import { TransportError, toError } from '../../core/errors.js';
 import type { ErrorCode } from '../../core/errors.js';
 import type { MessageId } from '../../core/message-id.js';
@@ -37,7 +37,7 @@ import { TopicPlace } from './topic-place.js';
 import { transactionBufferError } from './transaction-buffer-errors.js';
 import type { WireContext } from './wire-context.js';
 
-/** The place of an entry that the broker had before, under another receipt. */
+/** The position that the broker reports for a duplicate. */
 const NOWHERE = { ledgerId: -1, entryId: -1 } as const;
 
 /** After these rejections the producer can never register again. */
@@ -49,9 +49,9 @@ const STILL_WRITING = 'Cannot determine whether the message is a duplicate';
 export interface TopicProducerParts {
   readonly options: ResolvedPublisherOptions;
   readonly compression: EntryOrigin['compression'];
-  /** What the broker takes for one entry, metadata included. */
+  /** The broker's size limit for one entry, including metadata. */
   readonly maxEntryBytes: () => number;
-  /** Told once of each message that was published: it has its receipt, or failed. */
+  /** Called once for each published message when it is stored or fails. */
   readonly done: (receipts: Pick<PendingReceipts, 'count' | 'bytes'>) => void;
 }
 
@@ -68,9 +68,9 @@ export class TopicProducer implements ProducerSide {
   readonly #batcher: Batcher;
   readonly #pending = new PendingEntries();
   readonly #timeout: SendTimeout;
-  /** Where frames go; undefined while the broker would not take them. */
+  /** Undefined while the producer is not registered. */
   #connection: Connection | undefined;
-  /** Asked for, or given by the broker at the first registration and asked for again at the others. */
+  /** The configured or broker-assigned name, reused on reconnects. */
   #name: string | undefined;
   readonly #stall: StallSlot;
   /** Why the last registration failed; undefined after a successful one. */
@@ -80,7 +80,7 @@ export class TopicProducer implements ProducerSide {
   /** The highest sequence id of any entry so far. */
   #highestQueued = -1;
   #registered = false;
-  /** The broker has it in line behind the producer that has the topic for itself. */
+  /** Whether the producer is waiting for exclusive access. */
   #queued = false;
   #epoch = 0;
   #topicEpoch: number | undefined;
@@ -89,7 +89,7 @@ export class TopicProducer implements ProducerSide {
   /** Sequence ids up to this one may have failed without a receipt. */
   #givenUpTo = -1;
   #closing = false;
-  /** Why no more can be published, ever. */
+  /** The error that stopped this producer permanently. */
   #dead: Error | undefined;
 
   constructor(context: WireContext, topic: string, parts: TopicProducerParts) {
@@ -117,8 +117,8 @@ export class TopicProducer implements ProducerSide {
   }
 
   /**
-   * With the access mode wait-for-exclusive it resolves once the producer has the topic for itself.
-   * @throws TransportError when the broker refuses it for good or stays away too long.
+   * With `wait-for-exclusive`, resolves once the producer has exclusive access.
+   * @throws TransportError if the broker rejects it permanently or stays unreachable.
    */
   async open(): Promise<void> {
     for (let inLine = true; inLine;) {
@@ -126,7 +126,7 @@ export class TopicProducer implements ProducerSide {
       inLine = await this.#attachment.open().then(
         () => false,
         (error: unknown) => {
-          // The place in line went with the connection: it is taken again, with all the time of a first attempt.
+          // A disconnect loses the place in the broker's queue. Queue again with a fresh timeout.
           if (this.#queued && error instanceof TransportError && error.retriable) return true;
           throw error;
         },
@@ -135,12 +135,12 @@ export class TopicProducer implements ProducerSide {
     this.#batcher.startAfter(this.#lastSequenceId);
   }
 
-  /** The highest sequence id that the broker has of a producer of this name; -1 for a new one. */
+  /** The highest sequence id stored under this producer name, or -1 for a new name. */
   get lastSequenceId(): number {
     return this.#lastSequenceId;
   }
 
-  /** What the broker knows it by, once it is registered. */
+  /** The producer name. Always set after registration. */
   get name(): string | undefined {
     return this.#name;
   }
@@ -164,7 +164,7 @@ export class TopicProducer implements ProducerSide {
     }
   }
 
-  /** Sends what is gathered. */
+  /** Sends the open batches. */
   flush(): void {
     this.#batcher.flush();
   }
@@ -172,7 +172,7 @@ export class TopicProducer implements ProducerSide {
   receipt({ sequenceId, messageId }: CommandBody<'SEND_RECEIPT'>): void {
     const { ledgerId, entryId } = messageId ?? NOWHERE;
     if (this.#isOfEarlierChunks(sequenceId)) return;
-    // That it had the entry before the broker says at once, ahead of receipts for what it is still storing.
+    // The broker reports a duplicate immediately, ahead of receipts for entries that it is still writing.
     const entry = ledgerId < 0 ? this.#pending.repeated(sequenceId) : this.#pending.receipt(sequenceId);
     if (entry === undefined || entry === 'late') return;
     if (entry === 'gap') return this.#skippedBefore(sequenceId);
@@ -208,8 +208,8 @@ export class TopicProducer implements ProducerSide {
   }
 
   /**
-   * Chunks that were given up have the sequence id of those that are published instead. Between two registrations nothing
-   * is sent, so what comes then is for the earlier ones; what of it was meant for these is sent once more.
+   * Republished chunks share a sequence id with the failed attempt. Nothing is sent between registrations, so a receipt
+   * in that window is treated as stale. If it was not, the chunk is simply resent.
    */
   #isOfEarlierChunks(sequenceId: number): boolean {
     return this.#connection === undefined && this.#pending.withId(sequenceId)[0]?.chunk !== undefined;
@@ -222,7 +222,7 @@ export class TopicProducer implements ProducerSide {
 
   sendFailed({ sequenceId, error, message }: CommandBody<'SEND_ERROR'>): void {
     const failure = serverError(`SEND to ${this.topic}`, error, message);
-    if (error === SERVER_ERROR.topicTerminated) return this.#die(failure);
+    if (error === SERVER_ERROR.topicTerminated) return this.#failPermanently(failure);
     const entries = this.#pending.withId(sequenceId);
     const transaction = entries[0]?.transaction;
     const bufferError = transaction && transactionBufferError(failure, this.topic, transaction.id);
@@ -235,7 +235,7 @@ export class TopicProducer implements ProducerSide {
       entry.sendError = failure;
       entry.mayBeSkipped ||= !failure.message.includes(STILL_WRITING);
     }
-    // For all others sending again is the way out: over the same connection, which others use as well.
+    // Recover from other errors by resending. Keep the connection open, because it is shared.
     this.#registerAgain();
   }
 
@@ -243,7 +243,11 @@ export class TopicProducer implements ProducerSide {
     this.#connection = undefined;
     this.#place.left(reason, assigned);
     if (this.#closing)
-      this.#failAll(connectionLost(`producer of ${this.topic}: the connection was lost while it closed`));
+      this.#failAll(
+        connectionLost(
+          `producer of ${this.topic}: the connection was lost while closing; pending messages may not be stored`,
+        ),
+      );
     else this.#attachment.lost(reason);
   }
 
@@ -252,8 +256,7 @@ export class TopicProducer implements ProducerSide {
   }
 
   /**
-   * Sends what is gathered and waits for receipts while there is a broker to give them. What is left fails: whether it
-   * was stored is unknown. Calling it twice is allowed.
+   * Flushes and waits for receipts while connected. Any remaining messages fail with an unknown outcome. Idempotent.
    */
   async close(): Promise<void> {
     this.#closing = true;
@@ -282,7 +285,7 @@ export class TopicProducer implements ProducerSide {
       throw error;
     }
     if (!connection.isOpen || connection.producers.get(this.#id) !== this) {
-      throw connectionLost(`producer of ${this.topic}: closed while it was registered`);
+      throw connectionLost(`producer of ${this.topic}: disconnected while registering with the broker`);
     }
     // Failing these only now keeps the abort behind any frame that the old connection still delivers.
     const unsendable = this.#pending.takeUnsendable();
@@ -310,7 +313,7 @@ export class TopicProducer implements ProducerSide {
 
   /** A missing topic, permission or token may be back later, so most rejections fail only the pending messages. */
   #rejected(error: TransportError): void {
-    if (PERMANENT_REJECTIONS.includes(error.code)) return this.#die(error);
+    if (PERMANENT_REJECTIONS.includes(error.code)) return this.#failPermanently(error);
     this.#stall.clear();
     this.#isRejected = true;
     this.#failAll(error);
@@ -333,7 +336,8 @@ export class TopicProducer implements ProducerSide {
     this.#epoch += 1;
     const request = connection.request('PRODUCER', body, this.topic, () => (this.#queued = true));
     const answer = await this.#place.unlessLeft(request);
-    if (answer.name !== 'PRODUCER_SUCCESS') throw connectionLost(`PRODUCER of ${this.topic}: answered ${answer.name}`);
+    if (answer.name !== 'PRODUCER_SUCCESS')
+      throw connectionLost(`PRODUCER of ${this.topic}: unexpected response ${answer.name}`);
     const { producerName, topicEpoch, lastSequenceId = -1 } = answer.body;
     const unusable =
       this.#dead ?? (Number.isSafeInteger(lastSequenceId) ? undefined : nameUsedUp(this.topic, producerName));
@@ -345,12 +349,12 @@ export class TopicProducer implements ProducerSide {
     this.#registered = true;
     this.#name = producerName;
     this.#topicEpoch = topicEpoch;
-    // Read as a view of what came in. A producer without a schema writes by none, whatever the topic has.
+    // Copy the version out of the read buffer. A producer without a schema sends none, even if the topic has one.
     const { schemaVersion: version } = answer.body;
     this.#schemaVersion = schema === undefined || version === undefined ? undefined : Uint8Array.from(version);
   }
 
-  /** Without an answer the broker may have it all the same, and would refuse the next attempt. */
+  /** After a timeout the broker may still have registered the producer, and would reject the next attempt. */
   #undo(connection: Connection, error: unknown): void {
     if (error instanceof TransportError && error.code === 'CALL_TIMED_OUT') void this.#deregister(connection);
   }
@@ -360,7 +364,7 @@ export class TopicProducer implements ProducerSide {
     if (connection.producers.get(this.#id) === this) connection.producers.delete(this.#id);
   }
 
-  /** Closes it at the broker, which gives the receipts that are under way first, and registers it anew. */
+  /** Closes the producer on the broker, which first sends outstanding receipts, and then registers it again. */
   #registerAgain(): void {
     const connection = this.#connection;
     if (connection === undefined) return;
@@ -371,13 +375,13 @@ export class TopicProducer implements ProducerSide {
         connection.close(connectionLost(`producer of ${this.topic} could not be closed`, error)),
       )
       .then(() => {
-        if (connection.producers.get(this.#id) !== this) return; // It was told meanwhile that it is detached.
+        if (connection.producers.get(this.#id) !== this) return; // Already detached.
         connection.producers.delete(this.#id);
-        this.detached(connectionLost(`producer of ${this.topic} is registered again`));
+        this.detached(connectionLost(`producer of ${this.topic} is reconnecting`));
       });
   }
 
-  /** Its entry on its way, or its chunks. */
+  /** Sends a batch as one entry or as chunks. */
   #send(batch: OutgoingBatch, isSplit = false): void {
     let entries: readonly PendingEntry[];
     try {
@@ -417,7 +421,7 @@ export class TopicProducer implements ProducerSide {
     };
   }
 
-  /** Beyond the limit the broker closes the connection without a word, for everybody on it. */
+  /** An oversized frame would make the broker close the shared connection without an error. */
   #tooLarge(batch: OutgoingBatch, bytes: number, limit: number): void {
     if (batch.size > 1) return batch.halves().forEach((half) => this.#send(half, true));
     this.#fail(batch.receipts, messageTooLarge(this.topic, bytes, limit));
@@ -432,7 +436,7 @@ export class TopicProducer implements ProducerSide {
     const { sendTimeoutMs } = this.#parts.options;
     const hasChunks = this.#pending.toArray().some(({ chunk }) => chunk !== undefined);
     this.#failAll(sendTimedOut(this.topic, sendTimeoutMs, this.#attachError));
-    // Receipts of chunks that are still to come must not be taken for those of another attempt.
+    // Late chunk receipts must not be attributed to a later attempt.
     if (hasChunks) this.#registerAgain();
   }
 
@@ -446,7 +450,7 @@ export class TopicProducer implements ProducerSide {
     this.#fail(receipts, error);
   }
 
-  /** In order, what is gathered last. */
+  /** Fails all messages in order: pending entries first, then open batches. */
   #failAll(error: Error): void {
     const gathered = this.#batcher.takeAll();
     let chunks: PendingReceipts | undefined;
@@ -461,7 +465,7 @@ export class TopicProducer implements ProducerSide {
     }
   }
 
-  #die(error: Error): void {
+  #failPermanently(error: Error): void {
     this.#dead ??= error;
     this.#stall.clear();
     this.#attachment.close();

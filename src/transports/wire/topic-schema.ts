@@ -1,12 +1,11 @@
-// Schemas that brokers keep for topics: what a producer or a consumer registers, and what a topic has. Payloads are not
-// touched: who publishes encodes them, and who receives decodes them.
+// Registers and fetches topic schemas. The application encodes and decodes payloads itself.
 import { describeValue } from '../../core/errors.js';
 import type { OptionChecker } from '../../core/options.js';
 import type { Connection } from './connection.js';
 import type { SchemaData } from './protocol/schema-commands.js';
 import { SERVER_ERROR, connectionLost, serverError } from './server-errors.js';
 
-/** By the numbers of the protocol. */
+/** Indexed by the protocol's schema type. */
 const TYPES = [
   ...['bytes', 'string', 'json', 'protobuf', 'avro', 'boolean', 'int8', 'int16', 'int32', 'int64', 'float', 'double'],
   ...['date', 'time', 'timestamp', 'key-value', 'instant', 'local-date', 'local-time', 'local-date-time'],
@@ -14,22 +13,22 @@ const TYPES = [
 ];
 const NUMBERS = { string: 1, json: 2 } as const;
 
-/** What payloads on a topic are, as the broker is told. */
+/** The schema that a producer or consumer declares to the broker. */
 export type WireSchema =
-  /** Nothing is registered; brokers take it on a topic that has a schema unless its namespace forbids it. */
+  /** Registers no schema. Allowed on a topic with a schema, unless the namespace enforces validation. */
   | { readonly type: 'bytes' }
   /** UTF-8 text. */
   | { readonly type: 'string' }
-  /** JSON; `schema` is an Avro record definition, as text or as an object, by which brokers decide what is compatible. */
+  /** `schema` is an Avro record definition, as an object or a JSON string, for the broker's compatibility check. */
   | { readonly type: 'json'; readonly schema: string | Readonly<Record<string, unknown>> };
 
-/** What a topic has. */
+/** A schema stored on the broker. */
 export interface TopicSchema {
   /** `json`, `string`, `avro`, ... */
   readonly type: string;
-  /** Of `json` and `avro` a record definition in JSON; empty for `string` and the like. */
+  /** The record definition as JSON for `json` and `avro`. Empty for primitive types. */
   readonly definition: string;
-  /** The broker's number of it, as it stands in messages; the first one is eight zero bytes. */
+  /** The schema version, as carried in messages. The first version is eight zero bytes. */
   readonly version: Uint8Array;
 }
 
@@ -44,10 +43,10 @@ export function checkSchema(value: unknown, check: OptionChecker): void {
       '"schema.schema" must be an Avro record definition, { type: \'record\', name, fields } as an object or its JSON';
     check.problem(`${rule}, got ${describeValue(schema)}`);
   }
-  if (type !== 'json' && schema !== undefined) check.problem('"schema.schema" is for the type json only');
+  if (type !== 'json' && schema !== undefined) check.problem('"schema.schema" is only allowed with the type "json"');
 }
 
-/** As PRODUCER and SUBSCRIBE carry it; checked before. */
+/** Converts a validated schema for PRODUCER and SUBSCRIBE. */
 export function schemaData(schema: WireSchema | undefined): SchemaData | undefined {
   if (schema === undefined || schema.type === 'bytes') return undefined;
   if (schema.type === 'string') return { name: 'String', schemaData: Buffer.alloc(0), type: NUMBERS.string };
@@ -57,7 +56,8 @@ export function schemaData(schema: WireSchema | undefined): SchemaData | undefin
 /** The newest schema of a topic; undefined when it has none. @param topic full name. @throws TransportError */
 export async function askSchema(connection: Connection, topic: string): Promise<TopicSchema | undefined> {
   const answer = await connection.request('GET_SCHEMA', { topic }, topic);
-  if (answer.name !== 'GET_SCHEMA_RESPONSE') throw connectionLost(`GET_SCHEMA of ${topic}: answered ${answer.name}`);
+  if (answer.name !== 'GET_SCHEMA_RESPONSE')
+    throw connectionLost(`GET_SCHEMA of ${topic}: unexpected response ${answer.name}`);
   const { errorCode, errorMessage, schema, schemaVersion } = answer.body;
   if (errorCode === SERVER_ERROR.topicNotFound) return undefined;
   if (errorCode !== undefined) throw serverError(`GET_SCHEMA of ${topic}`, errorCode, errorMessage);
@@ -69,7 +69,7 @@ export async function askSchema(connection: Connection, topic: string): Promise<
   };
 }
 
-/** The JSON text of a record, or a text that is the JSON of one. To a definition that is none brokers give no answer. */
+/** Returns a record definition as JSON, or undefined if it is invalid. Brokers never respond to an invalid one. */
 function definitionOf(schema: unknown): string | undefined {
   try {
     const text = typeof schema === 'string' ? schema : JSON.stringify(schema);

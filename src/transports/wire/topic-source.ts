@@ -1,5 +1,4 @@
-// Which topics a subscription has: those it names, with the partitions they get while it runs, or those of a namespace
-// that match its pattern.
+// Resolves a subscription's topics from names or a pattern, and follows new topics and partitions.
 import { partitionName, partitionOf } from '../../core/topic-name.js';
 import { toError } from '../../core/errors.js';
 import { attachable, listedPartitions } from './listed-topics.js';
@@ -12,11 +11,12 @@ export interface TopicSource {
   /** For logs. */
   readonly text: string;
   /**
-   * The topics now, partitions one by one. @param changed is called with all of them whenever there are others.
+   * Returns the current topics, with each partition listed separately.
+   * @param changed called with the full list after each change.
    * @throws TransportError
    */
   open(changed: (topics: readonly string[]) => void): Promise<readonly string[]>;
-  /** Nothing is told any more. */
+  /** Stops change notifications. */
   close(): void;
 }
 
@@ -40,7 +40,7 @@ export class NamedTopics implements TopicSource {
   readonly #topics = new Set<string>();
   #closed = false;
 
-  /** @param names full; a partitioned topic without its partitions, or single partitions. */
+  /** @param names the full names of topics or individual partitions. */
   constructor(context: WireContext, names: readonly string[], intervals: Intervals) {
     this.#context = context;
     this.#names = [...new Set(names)];
@@ -81,16 +81,16 @@ export class PatternTopics implements TopicSource {
   readonly #context: WireContext;
   readonly #pattern: TopicPattern;
   readonly #list: TopicList;
-  /** Partitions of each partitioned topic, and of how many listed ones that was the answer. */
+  /** Each topic's partition count, and how many partitions were listed when it was fetched. */
   #counts = new Map<string, { readonly listed: number; readonly count: number }>();
   #changed: (topics: readonly string[]) => void = () => undefined;
-  /** One list after the other: a late answer about partitions must not bring back an older one. */
+  /** Serializes updates, so that a slow partition lookup cannot restore an older list. */
   #line: Promise<unknown> = Promise.resolve();
 
   constructor(context: WireContext, pattern: TopicPattern, { patternUpdateMs }: Intervals) {
     this.#context = context;
     this.#pattern = pattern;
-    this.#list = new TopicList(context, pattern, patternUpdateMs, (listed) => void this.#told(listed));
+    this.#list = new TopicList(context, pattern, patternUpdateMs, (listed) => void this.#listChanged(listed));
   }
 
   get text(): string {
@@ -100,8 +100,8 @@ export class PatternTopics implements TopicSource {
   async open(changed: (topics: readonly string[]) => void): Promise<readonly string[]> {
     const topics = await this.#attachable(await this.#list.open());
     this.#changed = changed;
-    // What came or went meanwhile was told to nobody.
-    void this.#told(this.#list.topics);
+    // Report changes that happened while opening.
+    void this.#listChanged(this.#list.topics);
     return topics;
   }
 
@@ -110,7 +110,7 @@ export class PatternTopics implements TopicSource {
     this.#list.close();
   }
 
-  #told(listed: ReadonlySet<string>): Promise<unknown> {
+  #listChanged(listed: ReadonlySet<string>): Promise<unknown> {
     const snapshot = [...listed];
     this.#line = this.#line.then(async () => this.#changed(await this.#attachable(snapshot)));
     return this.#line;
@@ -129,12 +129,12 @@ export class PatternTopics implements TopicSource {
     return attachable(listed, new Map([...counts].map(([base, { count }]) => [base, count])));
   }
 
-  /** Where the broker does not tell, what is listed counts, and the next list asks again. */
+  /** Falls back to the known count on failure. The next list update tries again. */
   async #partitions(topic: string, known: number): Promise<number> {
     try {
       return await this.#context.lookup.partitionsNow(topic);
     } catch (error) {
-      this.#context.options.logger?.debug(`partitions of ${topic} are not known: ${toError(error).message}`);
+      this.#context.options.logger?.debug(`partition lookup of ${topic} failed: ${toError(error).message}`);
       return known;
     }
   }

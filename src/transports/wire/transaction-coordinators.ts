@@ -1,5 +1,4 @@
-// The coordinators of a cluster: how many there are, where each is now, and what they are asked for. A coordinator moves
-// like a topic does: whoever does not find it where it was looks it up again.
+// Finds and calls transaction coordinators. A coordinator can move like a topic, and is then looked up again.
 import { TransportError } from '../../core/errors.js';
 import type { TransactionId } from '../../core/transaction-id.js';
 import { transactionText } from '../../core/transaction-id.js';
@@ -12,14 +11,14 @@ import type { CoordinatorCalls } from '../../transactions/open-transaction.js';
 import { outcomeUnknown, transactionsUnavailable } from '../../transactions/transaction-errors.js';
 import type { WireContext } from './wire-context.js';
 
-/** A topic that nobody reads: each of its partitions is served by the broker that has the coordinator of that number. */
+/** The broker that owns partition N of this topic runs coordinator N. */
 const COORDINATOR_TOPIC = 'persistent://pulsar/system/transaction_coordinator_assign';
 const ACTIONS = { commit: 0, abort: 1 } as const;
 
 export class TransactionCoordinators implements CoordinatorCalls {
   readonly #context: WireContext;
   #count: number | undefined;
-  /** New transactions go to one after the other. */
+  /** Round-robin counter for new transactions. */
   #next = 0;
   readonly #connections = new Map<number, Promise<Connection>>();
 
@@ -27,14 +26,16 @@ export class TransactionCoordinators implements CoordinatorCalls {
     this.#context = context;
   }
 
-  /** @throws TransportError TRANSACTIONS_UNAVAILABLE; CALL_TIMED_OUT, also when a coordinator has too many of them. */
+  /**
+   * @throws TransportError TRANSACTIONS_UNAVAILABLE; CALL_TIMED_OUT, also if the coordinator has too many transactions.
+   */
   async begin(timeoutMs: number, forget: (ended: OpenTransaction) => void): Promise<OpenTransaction> {
     const { clock } = this.#context.options;
-    const count = await this.#howMany();
+    const count = await this.#coordinatorCount();
     const tcId = this.#next++ % count;
     let deadlineMs = 0;
     const answer = await this.#ask(tcId, (connection) => {
-      // Whether the broker counts from here or from later, here it is over first.
+      // Starting before the request ensures that the local deadline expires before the broker's.
       deadlineMs = clock.now() + timeoutMs;
       return connection.request('NEW_TXN', { tcId, txnTtlSeconds: timeoutMs }, `coordinator ${tcId}`);
     });
@@ -57,8 +58,8 @@ export class TransactionCoordinators implements CoordinatorCalls {
   }
 
   /**
-   * That a coordinator does not know the transaction means that it was aborted, unless an earlier request may have
-   * committed it: coordinators forget what has ended (T-04).
+   * Coordinators forget finished transactions (T-04). An unknown transaction was therefore aborted, unless an earlier
+   * attempt may have committed it.
    */
   async commit(id: TransactionId): Promise<void> {
     const earlier = { mayHaveBeen: false };
@@ -67,7 +68,7 @@ export class TransactionCoordinators implements CoordinatorCalls {
         try {
           await this.#requestEnd(connection, id, 'commit');
         } catch (error) {
-          if (isPassing(error) && error.code !== 'TRANSACTIONS_UNAVAILABLE') earlier.mayHaveBeen = true;
+          if (isTransient(error) && error.code !== 'TRANSACTIONS_UNAVAILABLE') earlier.mayHaveBeen = true;
           throw error;
         }
         return undefined;
@@ -77,7 +78,7 @@ export class TransactionCoordinators implements CoordinatorCalls {
     }
   }
 
-  /** Of a transaction that was never to be committed: when it is not known any more, it is aborted. */
+  /** No commit was requested, so a transaction that the coordinator has forgotten counts as aborted. */
   async abort(id: TransactionId, once = false): Promise<void> {
     const end = (connection: Connection): Promise<unknown> => this.#requestEnd(connection, id, 'abort');
     const aborting = once ? this.#askOnce(coordinatorOf(id), end) : this.#ask(coordinatorOf(id), end);
@@ -91,11 +92,14 @@ export class TransactionCoordinators implements CoordinatorCalls {
     return connection.request('END_TXN', body, `transaction ${transactionText(id)}, ${action}`);
   }
 
-  async #howMany(): Promise<number> {
+  async #coordinatorCount(): Promise<number> {
     if (this.#count !== undefined) return this.#count;
     const { lookup, options } = this.#context;
     const count = await repeatPassing(() => lookup.partitionsNow(COORDINATOR_TOPIC), options).catch(asUnavailable);
-    if (count === 0) throw transactionsUnavailable('the cluster has no coordinators: they are switched off there');
+    if (count === 0)
+      throw transactionsUnavailable(
+        'the cluster has no transaction coordinators; set transactionCoordinatorEnabled=true on the brokers',
+      );
     this.#count = count;
     return count;
   }
@@ -109,8 +113,8 @@ export class TransactionCoordinators implements CoordinatorCalls {
     try {
       return await request(connection);
     } catch (error) {
-      // It may be elsewhere by now.
-      if (isPassing(error)) this.#connections.delete(tcId);
+      // The coordinator may have moved.
+      if (isTransient(error)) this.#connections.delete(tcId);
       throw error;
     }
   }
@@ -131,7 +135,7 @@ export class TransactionCoordinators implements CoordinatorCalls {
     return connecting;
   }
 
-  /** A broker whose coordinator was not asked for by a client does not have to load it. */
+  /** A broker may not load its coordinator until a client connects to it. */
   async #connect(tcId: number): Promise<Connection> {
     const connection = await this.#context.lookup.connectionFor(`${COORDINATOR_TOPIC}-partition-${tcId}`);
     await connection.request('TC_CLIENT_CONNECT_REQUEST', { tcId }, `coordinator ${tcId}`).catch(asUnavailable);
@@ -147,16 +151,16 @@ function coordinatorOf({ mostBits }: TransactionId): number {
   return Number(BigInt.asUintN(64, mostBits));
 }
 
-function isPassing(error: unknown): error is TransportError {
+function isTransient(error: unknown): error is TransportError {
   return error instanceof TransportError && error.retriable;
 }
 
-/** What a cluster without transactions answers, or one in which this client may not use them. */
+/** Translates the errors that mean transactions are disabled or not permitted. */
 function asUnavailable(error: unknown): never {
   const isRefusal = error instanceof TransportError && ['TOPIC_NOT_FOUND', 'NOT_ALLOWED'].includes(error.code);
   throw isRefusal ? transactionsUnavailable(error.message, error) : error;
 }
 
 function unexpected(what: string, { name }: Command): TransportError {
-  return connectionLost(`${what}: the broker answered ${name}`);
+  return connectionLost(`${what}: unexpected response ${name}`);
 }

@@ -1,6 +1,5 @@
-// Messages of transactions on their way to one partition: the first one of each waits until the coordinator knows the
-// partition, which is told of all of them at once, and what was published after it waits behind it. Order counts, and a broker that deduplicates drops what
-// has a lower sequence id than it has seen.
+// Holds a transaction's first message to a partition until the coordinator has registered that partition. Later
+// messages wait behind it, to keep their order and because deduplication drops lower sequence ids.
 import { containRejection } from '../../core/errors.js';
 import type { MessageId } from '../../core/message-id.js';
 import { Fifo } from './fifo.js';
@@ -11,7 +10,7 @@ export interface TransactionGateParts {
   /** Full name, with its partition. */
   readonly topic: string;
   readonly publish: (message: PendingMessage) => Promise<MessageId>;
-  /** Told of each message that is not published. */
+  /** Called for each message that is rejected instead of published. */
   readonly refused: (message: PendingMessage) => void;
 }
 
@@ -32,20 +31,20 @@ export class TransactionGate {
   enter(message: PendingMessage): Promise<MessageId> {
     if (this.#held.size === 0 && this.#mayPass(message)) return this.#parts.publish(message);
     const own = { ...message, message: ownCopy(message.message) };
-    // One after the other, they would time out in this line behind a coordinator that is slow.
+    // Register concurrently. Sequential calls to a slow coordinator would make queued transactions time out.
     if (!this.#mayPass(message)) containRejection(message.transaction?.addPartition(this.#parts.topic));
     const isFirst = this.#held.size === 0;
     const receipt = new Promise<MessageId>((settle) => this.#held.push({ message: own, settle }));
-    if (isFirst) this.#passing = this.#letPass();
+    if (isFirst) this.#passing = this.#releaseHeld();
     return receipt;
   }
 
-  /** Resolves once nothing is held: it was published, or refused. */
+  /** Resolves once all held messages have been published or rejected. */
   empty(): Promise<void> {
     return this.#passing;
   }
 
-  async #letPass(): Promise<void> {
+  async #releaseHeld(): Promise<void> {
     for (let first = this.#held.peek(); first !== undefined; first = this.#held.peek()) {
       const { message, settle } = first;
       const failure = this.#mayPass(message) ? undefined : await this.#failureOfAdding(message);

@@ -1,5 +1,5 @@
-// Acknowledgements of one consumer that are parts of transactions. They name what the call named and nothing else: what
-// else of a batch is acknowledged would be acknowledged twice, which is a conflict (T-10).
+// A consumer's transactional acknowledgements. They cover only the given ids, because repeating an earlier
+// acknowledgement from the same batch causes a conflict (T-10).
 import type { MessageId } from '../../core/message-id.js';
 import { AckSet } from './ack-set.js';
 import { BatchEntry } from './batch-acks.js';
@@ -12,7 +12,7 @@ import type { OpenTransaction } from '../../transactions/open-transaction.js';
 
 const INDIVIDUAL = 0;
 
-/** The consumer, as far as it is needed here. */
+/** The part of `TopicConsumer` that this class uses. */
 export interface SettlingConsumer {
   readonly topic: string;
   /** @throws TransportError while nothing can be settled. */
@@ -29,7 +29,7 @@ export interface TransactionalAcksParts {
 export class TransactionalAcks {
   readonly #consumer: SettlingConsumer;
   readonly #parts: TransactionalAcksParts;
-  /** What fails those that wait for an answer. */
+  /** Reject callbacks of the pending requests. */
   readonly #waiting = new Set<(error: Error) => void>();
 
   constructor(consumer: SettlingConsumer, parts: TransactionalAcksParts) {
@@ -38,7 +38,8 @@ export class TransactionalAcks {
   }
 
   /**
-   * Resolves once it is in there. @param sending called just before the broker is asked for it.
+   * Resolves once the acknowledgements are part of the transaction.
+   * @param sending called just before the request is sent.
    * @throws TransportError TRANSACTION_CONFLICT, TRANSACTION_ENDED, CONNECTION_LOST, ...
    */
   async acknowledge(transaction: OpenTransaction, ids: readonly MessageId[], sending: () => void): Promise<void> {
@@ -47,16 +48,16 @@ export class TransactionalAcks {
     await transaction.addSubscription(topic, this.#parts.spec.subscription);
     transaction.checkMayChange();
     const connection = this.#consumer.checkSettles();
-    // Where a broker sends nothing by itself after an abort, whoever aborts asks: so the port has it of every transport (T-17).
+    // If the broker does not redeliver after an abort, the port requires the caller to request it (T-17).
     transaction.join({ committed: () => this.#committed(ids), aborted: () => undefined });
     const { mostBits: txnidMostBits, leastBits: txnidLeastBits } = transaction.id;
-    const messageId = this.#onlyThese(ids);
+    const messageId = this.#exactIds(ids);
     const body = { consumerId: this.#parts.consumerId, ackType: INDIVIDUAL, messageId, txnidLeastBits, txnidMostBits };
     sending();
     await this.#unlessDetached(connection.requestAck(body, topic));
   }
 
-  /** The consumer is detached: the broker answers no more. */
+  /** Call on disconnect, after which no responses arrive. */
   failAll(error: Error): void {
     for (const fail of this.#waiting) fail(error);
   }
@@ -72,7 +73,7 @@ export class TransactionalAcks {
     }
   }
 
-  #onlyThese(ids: readonly MessageId[]): readonly MessageIdData[] {
+  #exactIds(ids: readonly MessageId[]): readonly MessageIdData[] {
     const { chunked, batches } = this.#parts.entryAcks;
     const data: MessageIdData[] = [];
     const parts = new Map<string, BatchEntry>();
@@ -87,13 +88,13 @@ export class TransactionalAcks {
       part.acknowledge(id.batchIndex);
       parts.set(key, part);
     }
-    // In a transaction the size of the batch is needed with the whole of it, too.
+    // A transactional acknowledgement needs the batch size even when it covers the whole batch.
     return [...data, ...[...parts.values()].map((part) => ({ ...part.idData(), batchSize: part.own.size }))];
   }
 
   /**
-   * What is acknowledged here is known from now on. Of a batch of which nothing is left the entry is acknowledged as a
-   * whole, as always: a broker may have forgotten what was acknowledged of it message by message.
+   * Records committed acknowledgements. A completed batch is also acknowledged as a whole entry, because the broker may
+   * have lost its per-message state.
    */
   #committed(ids: readonly MessageId[]): void {
     const { entryAcks, acks } = this.#parts;

@@ -1,5 +1,4 @@
-// The public client on Pulsar's binary protocol, for use without the runtime: connections, lookup, and what was opened
-// on them. The transport is a thin face of it.
+// The standalone client for Pulsar's binary protocol. `WireTransport` adapts it to the runtime.
 import { fullTopicName } from '../../core/topic-name.js';
 import { redeliversSingly } from '../../core/subscription-spec.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
@@ -34,7 +33,7 @@ import { resolveReaderOptions } from './wire-reader-options.js';
 import type { WireReaderOptions } from './wire-reader-options.js';
 import { WireSubscription } from './wire-subscription.js';
 
-/** What brokers take unless configured otherwise; the true limit is known once a broker was asked. */
+/** Pulsar's default, used until a broker reports its limit. */
 const DEFAULT_MAX_MESSAGE_BYTES = 5 * 1024 * 1024;
 
 export class WireClient {
@@ -44,18 +43,26 @@ export class WireClient {
   #maxMessageBytes = DEFAULT_MAX_MESSAGE_BYTES;
   #closed = false;
 
-  /** Nothing is connected before it is needed. @throws ConfigurationError. */
+  /**
+   * Creates a client for use without the runtime. It connects on first use.
+   * @throws ConfigurationError if an option is invalid.
+   * @example
+   * const client = new WireClient({ serviceUrl: 'pulsar://localhost:6650' });
+   * const publisher = await client.publisher('orders');
+   * await publisher.publish({ payload: Buffer.from('hello'), properties: {} });
+   * await client.close();
+   */
   constructor(options: WireOptions) {
     this.#context = createWireContext(resolveWireOptions(options));
     this.#coordinators = new TransactionCoordinators(this.#context);
   }
 
-  /** What the broker takes for one message, in bytes; Pulsar's default before a broker was asked. */
+  /** The broker's message size limit in bytes, or Pulsar's default before the first connection. */
   get maxMessageBytes(): number {
     return this.#maxMessageBytes;
   }
 
-  /** Whether `experimentalOrderedNegativeAck` is set; whether a broker has it is in the states of a subscription. */
+  /** Whether `experimentalOrderedNegativeAck` is set. A subscription's state shows whether the broker supports it. */
   get speaksOrderedNegativeAck(): boolean {
     return this.#context.options.experimentalOrderedNegativeAck;
   }
@@ -66,8 +73,12 @@ export class WireClient {
   }
 
   /**
-   * Opens a consumer per topic or partition. Resolves once the broker has confirmed all of them.
+   * Opens a consumer on each topic or partition. Resolves once the broker has confirmed all of them.
    * @throws ConfigurationError; TransportError, see `Transport.subscribe`.
+   * @example
+   * const consumer = await client.subscribe({ topics: ['orders'], subscription: 'billing' });
+   * const message = await consumer.receive(AbortSignal.timeout(5_000));
+   * if (message !== undefined) await consumer.acknowledge([message.id]);
    */
   async subscribe(options: WireConsumerOptions): Promise<WireConsumer> {
     this.#checkOpen();
@@ -75,21 +86,22 @@ export class WireClient {
     return this.#keep(this.#consumerOf(await this.#attach(resolved), resolved));
   }
 
-  /** The same without redelivery delays and ack timeout, for an owner that has its own, as the runtime has. */
+  /** Like `subscribe`, without redelivery delays or an ack timeout. For callers that manage those, like the runtime. */
   async openSubscription(options: OwnerSubscribeOptions): Promise<WireSubscription> {
     this.#checkOpen();
     return this.#keep(await this.#attach(resolveSubscribeOptions(options, this.#context.options.random)));
   }
 
   /**
-   * Opens a producer per partition. @param topic short or full. @throws ConfigurationError; TransportError, see
-   * `Transport.publisher`.
+   * Opens a producer on each partition.
+   * @param topic a short or full topic name.
+   * @throws ConfigurationError; TransportError, see `Transport.publisher`.
    */
   async publisher(topic: string, options: WirePublisherOptions = {}): Promise<WirePublisher> {
     this.#checkOpen();
     const full = fullTopicName(topic);
     const resolved = resolvePublisherOptions(full, options);
-    await this.#learnLimit();
+    await this.#fetchSizeLimit();
     const publisher = await WirePublisher.open(this.#context, full, {
       options: resolved,
       maxMessageBytes: () => this.#maxMessageBytes,
@@ -99,19 +111,23 @@ export class WireClient {
   }
 
   /**
-   * Reads a topic without a position that the broker keeps: nothing is acknowledged, and nothing of it is left when the
-   * reader is closed. @throws ConfigurationError; TransportError, see `Transport.subscribe`.
+   * Reads a topic without a durable subscription. A reader acknowledges nothing and leaves no state on the broker.
+   * @throws ConfigurationError; TransportError, see `Transport.subscribe`.
+   * @example
+   * const reader = await client.reader({ topic: 'orders', start: 'earliest' });
+   * const first = await reader.read(AbortSignal.timeout(5_000));
    */
   async reader(options: WireReaderOptions): Promise<WireReader> {
     this.#checkOpen();
     const resolved = resolveReaderOptions(options, this.#context.options.random);
-    await this.#learnLimit();
+    await this.#fetchSizeLimit();
     const reader = await WireReader.open(this.#context, resolved, (closed) => void this.#open.delete(closed));
     return this.#keep(reader);
   }
 
   /**
-   * The newest schema that the broker has for a topic; undefined when it has none. @param topic short or full.
+   * Returns the topic's latest schema, or undefined if it has none.
+   * @param topic a short or full topic name.
    * @throws PulseworkError TOPIC_NAME_INVALID; TransportError
    */
   async topicSchema(topic: string): Promise<TopicSchema | undefined> {
@@ -127,9 +143,10 @@ export class WireClient {
   }
 
   /**
-   * Begins a transaction: give it to `publish` and `acknowledge`, then commit or abort it. Readers of the topics that are
-   * published to in it see nothing behind its first message until it ends, so keep it short (T-07).
-   * @throws ConfigurationError; TransportError TRANSACTIONS_UNAVAILABLE, CALL_TIMED_OUT, also when the broker has too many.
+   * Starts a transaction. Pass it to `publish` and `acknowledge`, then commit or abort it. Keep it short: until it
+   * ends, consumers of its topics receive nothing published after its first message (T-07).
+   * @throws ConfigurationError; TransportError TRANSACTIONS_UNAVAILABLE, or CALL_TIMED_OUT, which can also mean that
+   * the broker has too many open transactions.
    */
   async newTransaction(options: TransactionOptions = {}): Promise<Transaction> {
     this.#checkOpen();
@@ -137,7 +154,7 @@ export class WireClient {
     return this.#keep(await this.#coordinators.begin(timeoutMs, (ended) => void this.#open.delete(ended)));
   }
 
-  /** Aborts transactions that are open, closes what is still open, then the connections. Calling it twice is allowed. */
+  /** Aborts open transactions and closes all consumers, publishers, readers and connections. Idempotent. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#context.reports.close();
@@ -152,7 +169,7 @@ export class WireClient {
   }
 
   async #attach(resolved: ResolvedSubscription): Promise<WireSubscription> {
-    await this.#learnLimit();
+    await this.#fetchSizeLimit();
     const { spec, pattern } = resolved;
     const source =
       pattern === undefined
@@ -182,12 +199,12 @@ export class WireClient {
     return new WireConsumer(subscription, { redelivery, order, forget });
   }
 
-  async #learnLimit(): Promise<void> {
+  async #fetchSizeLimit(): Promise<void> {
     const { options, pool } = this.#context;
     this.#maxMessageBytes = (await repeatPassing(() => pool.toService(), options)).maxMessageBytes;
   }
 
-  /** What was opened while the client closed must not stay. */
+  /** Tracks a new resource, or closes it if `close()` was called while it was opening. */
   async #keep<T extends { close(): Promise<void> }>(opened: T): Promise<T> {
     this.#open.add(opened);
     if (!this.#closed) return opened;

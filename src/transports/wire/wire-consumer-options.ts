@@ -1,4 +1,4 @@
-// What a subscription of the wire client is asked for: the subscription itself, and how its messages come again.
+// Subscription and redelivery options of the wire client, with their validation.
 import type { Backoff } from '../../core/backoff.js';
 import { ConfigurationError, describeValue } from '../../core/errors.js';
 import { OptionChecker } from '../../core/options.js';
@@ -24,42 +24,49 @@ import type { WireSchema } from './topic-schema.js';
 import type { Intervals } from './topic-source.js';
 
 export interface WireSubscribeOptions {
-  /** Short or full names, at least one. Either this or `pattern`. */
+  /** One or more short or full topic names. Set either this or `pattern`. */
   readonly topics?: readonly string[] | undefined;
   /**
-   * All topics of one namespace whose local name (without `-partition-N`) matches as a whole: `orders-.*`,
-   * `tenant/namespace/orders-.*`, `persistent://tenant/namespace/orders-.*`, or a RegExp of such a text. The namespace is
-   * taken literally; without one it is `public/default`. Topics that are made later join, deleted ones leave. Never meant:
-   * topics that brokers keep for themselves (`__...`), and those that end in `-<subscription>-RETRY` or
-   * `-<subscription>-DLQ`, which are what this subscription itself makes: name them in `topics` to read them.
+   * Subscribes to all topics in one namespace whose entire local name (without `-partition-N`) matches. Accepts
+   * `orders-.*`, `tenant/namespace/orders-.*`, `persistent://tenant/namespace/orders-.*`, or an equivalent RegExp. The
+   * namespace is literal and defaults to `public/default`. New topics are added and deleted ones removed.
+   *
+   * System topics (`__...`) and this subscription's `-<subscription>-RETRY` and `-<subscription>-DLQ` topics never
+   * match. Use `topics` to read them.
    */
   readonly pattern?: string | RegExp | undefined;
-  /** Which topics `pattern` means: stored ones or not. @default what the pattern begins with, else 'persistent' */
+  /**
+   * Whether `pattern` matches persistent topics, non-persistent topics or both.
+   * @default the pattern's scheme, otherwise 'persistent'
+   */
   readonly patternDomain?: PatternDomain | undefined;
   /**
-   * How often the broker is asked for the topics of the namespace, in milliseconds; 0 or false: never. Where the broker
-   * tells of new topics by itself, which is within a second, this only closes gaps. @default 60 seconds, as Java's client
+   * How often to poll for matching topics; 0 or false disables polling. A broker with topic watchers reports new topics
+   * within a second, and polling is then only a fallback.
+   * @default 60 seconds, as in the Java client
    */
   readonly patternUpdateMs?: number | false | undefined;
   /**
-   * How often a partitioned topic is asked for new partitions, in milliseconds; 0 or false: never. New ones are read from
-   * their first message. @default 60 seconds, as Java's client
+   * How often to check for new partitions; 0 or false disables the check. New partitions are read from the start.
+   * @default 60 seconds, as in the Java client
    */
   readonly partitionsUpdateMs?: number | false | undefined;
   /**
-   * Messages that their producers cut into chunks and of which some have not come, per topic or partition. With more, the
-   * one that waits longest for a chunk is given up: not acknowledged, told in the log, and asked for again once its last
-   * chunk has come. @default 10, as Java's client
+   * How many incomplete chunked messages to buffer per topic or partition. Beyond that, the message that has waited
+   * longest for a chunk is evicted and logged. It stays unacknowledged and is requested again when its last chunk
+   * arrives.
+   * @default 10, as in the Java client
    */
   readonly maxIncompleteChunkedMessages?: number | undefined;
   /**
-   * How long such a message waits for its next chunk while the broker may send it, in milliseconds; then it is given up as
-   * above. `Infinity` waits for ever. @default 1 minute, as Java's client
+   * How long an incomplete message waits for its next chunk before it is evicted. Applies only while the broker is
+   * allowed to deliver. `Infinity` disables expiry.
+   * @default 1 minute, as in the Java client
    */
   readonly expireIncompleteChunksMs?: number | undefined;
   /**
-   * The largest message that is joined from chunks, in bytes, compressed and decompressed. The chunks of a larger one stay
-   * unacknowledged and are told in the log. Incomplete messages may take `maxIncompleteChunkedMessages` times as much.
+   * The size limit for a chunked message, both before and after decompression. A larger message is unreadable (see
+   * `deliverUnreadable`). Buffers can use `maxIncompleteChunkedMessages` times this much memory.
    * @default 64 MiB
    */
   readonly maxChunkedMessageBytes?: number | undefined;
@@ -70,67 +77,74 @@ export interface WireSubscribeOptions {
    */
   readonly deliverUnreadable?: boolean | undefined;
   /**
-   * What payloads are expected to be. Refused with SCHEMA_INCOMPATIBLE where it does not fit what the topic has; a topic
-   * without a schema gets it. Payloads are not touched. @default any
+   * The expected schema. Subscribing fails with SCHEMA_INCOMPATIBLE if it conflicts with the topic's schema, and
+   * registers it if the topic has none. The client does not decode or validate payloads.
+   * @default any
    */
   readonly schema?: WireSchema | undefined;
-  /** What the broker shows beside the consumer, e.g. the version of the service. @default none */
+  /** Metadata shown in the topic's statistics, such as your service version. @default none */
   readonly properties?: Readonly<Record<string, string>> | undefined;
   readonly subscription: string;
   /** @default 'shared' */
   readonly type?: SubscriptionType | undefined;
-  /** Only for a subscription that does not exist yet. @default 'earliest' */
+  /** Where a new subscription starts. Ignored for an existing one. @default 'earliest' */
   readonly initialPosition?: InitialPosition | undefined;
-  /** How many messages may lie in the client beyond those handed on. @default 1000, as Java's client */
+  /** How many messages to buffer ahead of the application. @default 1000, as in the Java client */
   readonly prefetch?: number | undefined;
-  /** Unique on the subscription: Failover and Key_Shared choose by it. @default pulsework-<random> */
+  /**
+   * Must be unique on the subscription, because Failover and Key_Shared assign messages by name.
+   * @default pulsework-<random>
+   */
   readonly consumerName?: string | undefined;
 }
 
 export interface WireConsumerOptions extends WireSubscribeOptions {
   /**
-   * Milliseconds that a negatively acknowledged message waits where no backoff applies: always without
-   * `negativeAckBackoff`, and by id (N-13). 0 asks for it at once. @default 60 seconds, as other Pulsar clients (N-10)
+   * The redelivery delay after a negative acknowledgement; 0 redelivers immediately. Applies if `negativeAckBackoff` is
+   * not set, and always to `negativeAcknowledgeId` (N-13).
+   * @default 60 seconds, as in other Pulsar clients (N-10)
    */
   readonly negativeAckRedeliveryDelayMs?: number | undefined;
   /**
-   * The wait by the broker's redelivery count, 0 on the first delivery (N-09); called once per negative
-   * acknowledgement of a message. May be given beside the fixed delay (N-14). @default none: the fixed delay
+   * Computes the redelivery delay from the broker's redelivery count, which starts at 0 (N-09). Called once per
+   * negative acknowledgement. Can be combined with the fixed delay (N-14).
+   * @default none: the fixed delay applies
    */
   readonly negativeAckBackoff?: Backoff | undefined;
   /**
-   * Milliseconds after which a message is asked back that was handed on and is neither acknowledged nor negatively
-   * acknowledged; at least 1,000, or 0 for none (A-01). Counted per entry: from the first message of a producer batch
-   * that was handed on (A-04). @default none
+   * Redelivers a received message that is not acknowledged or negatively acknowledged within this time. At least 1,000,
+   * or 0 to disable (A-01). For a producer batch, the timer starts when its first message is received (A-04).
+   * @default none
    */
   readonly ackTimeoutMs?: number | undefined;
-  /** A further wait by redelivery count, added to `ackTimeoutMs` (A-06). @default none */
+  /** Computes an extra delay from the redelivery count and adds it to `ackTimeoutMs` (A-06). @default none */
   readonly ackTimeoutBackoff?: Backoff | undefined;
   /**
-   * Key_Shared only: whether brokers are told which message of a key failed, so that nothing later of it is received before
-   * that one is acknowledged (PIP-493, an open proposal). `best-effort`: where a broker can; elsewhere later messages pass.
-   * `required`: opening fails with NOT_SUPPORTED when the broker of one topic or partition cannot, and one that comes to such
-   * a broker later is suspended (K-50). @default 'best-effort' with the client's `experimentalOrderedNegativeAck`, else
-   * 'disabled'
+   * Key_Shared only. Makes the broker hold back later messages of a key until its failed message is acknowledged
+   * (PIP-493, an open proposal).
+   * - `best-effort`: on brokers without support, later messages can overtake the failed one.
+   * - `required`: subscribing fails with NOT_SUPPORTED if any topic's broker lacks support. A topic that later moves to
+   * such a broker is suspended (K-50).
+   * @default 'best-effort' if the client sets `experimentalOrderedNegativeAck`, otherwise 'disabled'
    */
   readonly orderedNegativeAck?: OrderedNegativeAckMode | undefined;
   /**
-   * Whether all messages are tracked from their arrival, so that `acquireForOrderedProcessing` can be asked before each is
-   * handled; about 400 bytes per message that is here (K-51). Needs the type 'key-shared' and an `orderedNegativeAck` other
-   * than 'disabled'. @default false
+   * Enables `acquireForOrderedProcessing` by tracking every message from its arrival, at about 400 bytes each (K-51).
+   * Requires the type 'key-shared' and an `orderedNegativeAck` other than 'disabled'.
+   * @default false
    */
   readonly orderedProcessingAdmission?: boolean | undefined;
 }
 
-/** With what only an owner can ask for that keeps later messages of a failed key from its handlers. */
+/** Adds `orderedNegativeAck`, for callers that hold back later messages of a failed key themselves. */
 export type OwnerSubscribeOptions = WireSubscribeOptions & Pick<SubscriptionSpec, 'orderedNegativeAck'>;
 
-/** What of the client's options decides about a consumer's. */
+/** The client options that affect consumer defaults. */
 type ClientOptions = Pick<ResolvedWireOptions, 'random' | 'experimentalOrderedNegativeAck'>;
 
 export const DEFAULT_WIRE_SUBSCRIPTION = { type: 'shared', initialPosition: 'earliest', prefetch: 1_000 } as const;
 
-/** The part of the options that says how messages come again. */
+/** The options that control redelivery. */
 export type RedeliveryOptions = Pick<WireConsumerOptions, (typeof REDELIVERY_OPTIONS)[number]>;
 
 const SUBSCRIBE_OPTIONS = [
@@ -152,21 +166,24 @@ const REDELIVERY_OPTIONS = [
   'ackTimeoutBackoff',
 ] as const satisfies readonly (keyof WireConsumerOptions)[];
 
-/** What is subscribed to, checked. */
+/** Validated subscription options. */
 export interface ResolvedSubscription extends Intervals {
   readonly spec: ConsumerSpec;
-  /** Instead of `spec.topics`, which are none then. */
+  /** If set, `spec.topics` is empty. */
   readonly pattern: TopicPattern | undefined;
 }
 
-/** With full topic names. @throws ConfigurationError with every problem; PulseworkError TOPIC_NAME_INVALID. */
+/**
+ * Validates options and expands topic names.
+ * @throws ConfigurationError with every problem; PulseworkError TOPIC_NAME_INVALID.
+ */
 export function resolveSubscribeOptions(options: OwnerSubscribeOptions, random: () => number): ResolvedSubscription {
   const check = (checker: OptionChecker): void => checkOrderedNegativeAck(options, checker);
   const resolved = resolve(options, random, { names: ['orderedNegativeAck'], check });
   return withOrder(resolved, options.orderedNegativeAck);
 }
 
-/** Without keys that are kept together there is no order of a key to keep (K-40). */
+/** Ordered negative acknowledgements apply only to Key_Shared (K-40). */
 function withOrder(resolved: ResolvedSubscription, mode: OrderedNegativeAckMode | undefined): ResolvedSubscription {
   const orderedNegativeAck = resolved.spec.type === 'key-shared' ? mode : undefined;
   return { ...resolved, spec: { ...resolved.spec, orderedNegativeAck } };
@@ -177,7 +194,7 @@ export interface ResolvedConsumer extends ResolvedSubscription {
   readonly hasAdmission: boolean;
 }
 
-/** The same for a consumer. @throws as above. */
+/** Like `resolveSubscribeOptions`, including the redelivery options. */
 export function resolveConsumerOptions(options: WireConsumerOptions, client: ClientOptions): ResolvedConsumer {
   const check = (checker: OptionChecker): void => {
     checkRedelivery(options, checker);
@@ -213,7 +230,7 @@ function resolve(options: WireSubscribeOptions, random: () => number, own: Furth
   const { subscription, type, initialPosition, prefetch, consumerName } = all;
   const topics = (options.topics ?? []).map((topic) => fullTopicName(topic));
   const properties = shownProperties(options.properties);
-  // A topic that was deleted must not be made again by who only looks for topics that are there.
+  // A pattern subscription must not recreate a deleted topic.
   const createTopics = pattern === undefined ? undefined : false;
   return {
     spec: {
@@ -254,9 +271,9 @@ function checkedPattern(options: WireSubscribeOptions, check: OptionChecker): To
     if (patternDomain !== undefined) check.problem('"patternDomain" needs "pattern"');
     return undefined;
   }
-  if (topics !== undefined) check.problem('"topics" and "pattern" exclude each other: give one of them');
+  if (topics !== undefined) check.problem('set either "topics" or "pattern", not both');
   if (typeof (pattern as unknown) !== 'string' && !((pattern as unknown) instanceof RegExp)) {
-    check.problem(`"pattern" must be a text or a RegExp, got ${describeValue(pattern)}`);
+    check.problem(`"pattern" must be a string or a RegExp, got ${describeValue(pattern)}`);
     return undefined;
   }
   const parsed = topicPattern(pattern, subscription, patternDomain);
@@ -265,7 +282,7 @@ function checkedPattern(options: WireSubscribeOptions, check: OptionChecker): To
   return undefined;
 }
 
-/** Options set to `undefined` are absent. Unknown ones stay in, so that the check finds them. */
+/** Treats `undefined` as unset. Keeps unknown options so that validation reports them. */
 function withDefaults<T extends WireSubscribeOptions>(options: T, random: () => number): T & SubscriptionDefaults {
   return {
     ...options,
@@ -278,20 +295,20 @@ function withDefaults<T extends WireSubscribeOptions>(options: T, random: () => 
 
 function checkOrderedNegativeAck({ type, orderedNegativeAck }: OwnerSubscribeOptions, check: OptionChecker): void {
   if (orderedNegativeAck !== 'required' || type === 'key-shared') return;
-  check.problem('"orderedNegativeAck" of "required" needs the type "key-shared"');
+  check.problem('"orderedNegativeAck" can only be "required" with the type "key-shared"');
 }
 
 function orderMode({ orderedNegativeAck }: WireConsumerOptions, client: ClientOptions): OrderedNegativeAckMode {
   return orderedNegativeAck ?? (client.experimentalOrderedNegativeAck ? 'best-effort' : 'disabled');
 }
 
-/** Where the order can never be kept, nothing could ever be admitted with it (K-52). */
+/** Admission requires a subscription that can keep key order (K-52). */
 function checkAdmission(options: WireConsumerOptions, client: ClientOptions, check: OptionChecker): void {
   check.boolean('orderedProcessingAdmission', options.orderedProcessingAdmission);
   if (options.orderedProcessingAdmission !== true) return;
   if (options.type !== 'key-shared') check.problem('"orderedProcessingAdmission" needs the type "key-shared"');
   if (orderMode(options, client) !== 'disabled') return;
-  const remedy = client.experimentalOrderedNegativeAck ? '' : ': see "experimentalOrderedNegativeAck" of the client';
+  const remedy = client.experimentalOrderedNegativeAck ? '' : '; set "experimentalOrderedNegativeAck" on the client';
   check.problem(`"orderedProcessingAdmission" needs an "orderedNegativeAck" that is not "disabled"${remedy}`);
 }
 
@@ -304,6 +321,6 @@ function checkRedelivery(options: RedeliveryOptions, check: OptionChecker): void
   if (ackTimeoutMs !== 0) check.durationMs('ackTimeoutMs', ackTimeoutMs, { minMs: MIN_ACK_TIMEOUT_MS });
   check.function('ackTimeoutBackoff', options.ackTimeoutBackoff);
   if (options.ackTimeoutBackoff !== undefined && (ackTimeoutMs ?? 0) === 0) {
-    check.problem('"ackTimeoutBackoff" needs "ackTimeoutMs": it is added to it');
+    check.problem('"ackTimeoutBackoff" needs "ackTimeoutMs", because the backoff extends that timeout');
   }
 }

@@ -1,5 +1,5 @@
-// The order of keys on a consumer of the wire client (PIP-493): its broker is told at once which message failed, what comes
-// later on that key goes back instead of being handed on, and who queues messages by himself asks before he handles one.
+// Keeps key order on a wire consumer (PIP-493). Reports failures to the broker immediately, returns later messages of a
+// failed key, and provides admission checks for applications with their own queues.
 import type { ReceivedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';
 import { sameEntry } from '../../core/message-id.js';
@@ -14,10 +14,10 @@ import type { MessageWatch, WireSubscription } from './wire-subscription.js';
 
 export interface ConsumerOrderParts {
   readonly subscription: Pick<WireSubscription, 'negativeAcknowledgeOrdered' | 'queued'>;
-  /** Told what is here no more. */
+  /** Notified of messages that this consumer no longer holds. */
   readonly redelivery: Pick<ConsumerRedelivery, 'askedBack' | 'discarded'>;
   readonly clock: Clock;
-  /** Whether all messages are tracked, so that `acquire` can be asked (K-51). */
+  /** Whether all messages are tracked, which `acquire` requires (K-51). */
   readonly hasAdmission: boolean;
 }
 
@@ -34,14 +34,14 @@ export class ConsumerOrder implements MessageWatch {
     if (parts.hasAdmission) this.#admission = new OrderedAdmission({ giveBack: ({ id }) => this.#giveBack([id]) });
   }
 
-  /** Whether acknowledgements change nothing here. */
+  /** Whether there is no state for an acknowledgement to update. */
   get isIdle(): boolean {
     return this.#guards.size === 0 && (this.#admission?.isEmpty ?? true);
   }
 
   /**
-   * The application says that `message` failed; it will be asked back at `dueMs`. The broker hears of it now, with what goes
-   * back behind it (K-41). Without a key, as by id alone, it takes no part (K-43, K-48).
+   * Reports a failed message to the broker and returns the queued messages behind it (K-41). Its redelivery is
+   * requested at `dueMs`. A message without a key, or nacked by id, blocks nothing (K-43, K-48).
    */
   failed(message: KeyedMessage, dueMs: number): void {
     const { id } = message;
@@ -51,14 +51,14 @@ export class ConsumerOrder implements MessageWatch {
       return;
     }
     this.#admission?.failed(id, true);
-    // Its own entry waits for the retry: in both lists it would come again at once.
+    // Exclude the failed entry itself. Returning it would skip its retry delay.
     const isBehind = (one: ReceivedMessage): boolean => !sameEntry(one.id, id) && this.#guards.turnsBack(one);
     const behind = this.#parts.subscription.queued(isBehind).map((one) => one.id);
     this.#parts.subscription.negativeAcknowledgeOrdered([id], behind);
     this.#parts.redelivery.askedBack(behind);
   }
 
-  /** Asked just before `message` is handed on. @returns whether it goes back instead (K-44) */
+  /** Call just before delivery. @returns true if the message was returned to the broker instead (K-44). */
   sendsBack(message: ReceivedMessage): boolean {
     if (!this.#guards.turnsBack(message)) return false;
     this.#admission?.wentBack(message.id);
@@ -66,7 +66,7 @@ export class ConsumerOrder implements MessageWatch {
     return true;
   }
 
-  /** The acknowledgement is on its way: what the broker sends from then on is in its place, so nothing more goes back. */
+  /** Unblocks keys as the acknowledgement is sent, because the broker's deliveries are in order from then on. */
   acknowledged(ids: readonly MessageId[]): void {
     for (const id of ids) {
       this.#guards.acknowledged(id);
@@ -74,12 +74,12 @@ export class ConsumerOrder implements MessageWatch {
     }
   }
 
-  /** The broker was asked to send these again. An id without a batch index means all that its entry has here. */
+  /** Records a redelivery request. An id without a batch index covers the whole entry. */
   askedBack(ids: readonly MessageId[]): void {
     for (const id of ids) this.#admission?.askedBack(id);
   }
 
-  /** Undefined without `hasAdmission`: nothing is known that could answer it. */
+  /** Returns undefined unless `hasAdmission` is set. */
   acquire(message: ReceivedMessage): Admission | undefined {
     const admission = this.#admission?.acquire(message);
     if (admission?.outcome === 'returned' && this.#admission?.isHere(message.id) === false) {

@@ -1,5 +1,5 @@
-// When the messages of one consumer come again: its negative acknowledgements and its ack timeouts, and what ends
-// either of them. One entry is asked back once, whichever of the two is due first.
+// Schedules a consumer's redeliveries for negative acknowledgements and ack timeouts. An entry is requested once, by
+// whichever is due first.
 import type { MessageId } from '../../core/message-id.js';
 import type { ReceivedMessage } from '../../core/message.js';
 import type { Subscription, SubscriptionState } from '../../ports/transport.js';
@@ -11,17 +11,17 @@ import type { ResolvedWireOptions } from './wire-options.js';
 
 export interface ConsumerRedeliveryParts {
   readonly subscription: Pick<Subscription, 'redeliver'>;
-  /** Whether one entry can be asked back alone: on Shared and Key_Shared (N-31). */
+  /** Whether entries can be redelivered individually, as on Shared and Key_Shared (N-31). */
   readonly singly: boolean;
   /** For log lines. */
   readonly subject: string;
-  /** Told what was asked back because its delay or its time was over. */
+  /** Called after a delay or timeout has triggered a redelivery request. */
   readonly askedFor?: ((ids: readonly MessageId[]) => void) | undefined;
 }
 
 /**
- * What is negatively acknowledged: a received message. Without its redelivery count it waits the fixed delay; without
- * its connection it may be of an older one; without its keys nothing is done for the order of its key.
+ * A received message to negatively acknowledge. Without `redeliveryCount` the fixed delay applies. Without `connection`
+ * a stale delivery cannot be detected. Without keys, key order is not protected.
  */
 export interface NackedArrival extends NackedMessage, Pick<ReceivedMessage, 'key' | 'orderingKey'> {
   readonly connection?: number | undefined;
@@ -31,7 +31,7 @@ export class ConsumerRedelivery {
   readonly #parts: ConsumerRedeliveryParts;
   readonly #nacks: NegativeAckTracker;
   readonly #timeouts: AckTimeoutTracker | undefined;
-  /** Topics whose messages are with this consumer, and the generation of their connection. */
+  /** The connection generation of each topic that this consumer is active on. */
   readonly #connections = new Map<string, number>();
 
   constructor(parts: ConsumerRedeliveryParts, options: RedeliveryOptions, client: ResolvedWireOptions) {
@@ -42,8 +42,11 @@ export class ConsumerRedelivery {
       random,
       redeliver: (ids: readonly MessageId[]) => this.#redeliver(ids),
       onRequestFailed: (error: Error, { length }: readonly MessageId[]) =>
-        logger?.debug(`${parts.subject}: redelivery of ${length} entries is asked for again: ${error.message}`),
-      onBackoffFailed: (error: Error) => logger?.error(`${parts.subject}: a backoff failed: ${error.message}`),
+        logger?.debug(
+          `${parts.subject}: redelivery of ${length} entries could not be requested, will retry: ${error.message}`,
+        ),
+      onBackoffFailed: (error: Error) =>
+        logger?.error(`${parts.subject}: the backoff function failed: ${error.message}`),
     };
     const { negativeAckRedeliveryDelayMs: delayMs, negativeAckBackoff, ackTimeoutMs = 0, ackTimeoutBackoff } = options;
     this.#nacks = new NegativeAckTracker({ ...shared, delayMs, backoff: negativeAckBackoff });
@@ -52,12 +55,12 @@ export class ConsumerRedelivery {
     }
   }
 
-  /** Whether messages must be told when they are handed on. */
+  /** Whether `handedOn` must be called for each delivery. */
   get hasTimeout(): boolean {
     return this.#timeouts !== undefined;
   }
 
-  /** Whether nothing waits: then nothing needs to be cancelled. */
+  /** Whether no redelivery or timeout is pending. */
   get isIdle(): boolean {
     return this.#nacks.size === 0 && (this.#timeouts?.size ?? 0) === 0;
   }
@@ -67,9 +70,8 @@ export class ConsumerRedelivery {
   }
 
   /**
-   * A message of an older connection is with the broker again, or came again, and while the topic has no connection the
-   * broker sends all of it again: then nothing is to be asked for (N-29, N-32).
-   * @returns when it is asked for, epoch milliseconds; undefined where it is not.
+   * Ignores a message whose connection was lost, because the broker redelivers it anyway (N-29, N-32).
+   * @returns the redelivery time in epoch milliseconds, or undefined if the message was ignored.
    */
   negativeAcknowledge(message: NackedArrival): number | undefined {
     if (!this.#isHere(message)) return undefined;
@@ -77,12 +79,12 @@ export class ConsumerRedelivery {
     return this.#nacks.negativeAcknowledge(message);
   }
 
-  /** It will not be settled: its entry comes again, and nobody waits for it. */
+  /** Cancels the ack timeout of a message whose entry is already being redelivered. */
   discarded(id: MessageId): void {
     this.#timeouts?.remove(id);
   }
 
-  /** These are acknowledged: neither their delay nor their time limit goes on (N-27). */
+  /** Cancels the delays and timeouts of acknowledged messages (N-27). */
   acknowledged(ids: readonly MessageId[]): void {
     for (const id of ids) {
       this.#nacks.acknowledge(id);
@@ -90,19 +92,19 @@ export class ConsumerRedelivery {
     }
   }
 
-  /** The same for everything up to `id` (N-28). */
+  /** Like `acknowledged`, for all messages up to `id` (N-28). */
   acknowledgedThrough(id: MessageId): void {
     this.#nacks.acknowledgeCumulative(id);
     this.#timeouts?.removeThrough(id);
   }
 
-  /** These were asked back, or went back, as whole entries: their siblings come again with them, and nothing waits for them any more. */
+  /** Cancels the timers of returned entries, including other messages of the same batches. */
   askedBack(ids: readonly MessageId[]): void {
     if (!this.#parts.singly) return this.#clear();
     this.acknowledged(ids.map((id) => ({ ...id, batchIndex: -1 })));
   }
 
-  /** Without a connection, and on standby, everything unacknowledged is with the broker again, uncounted (N-16, N-29). */
+  /** On disconnect or standby, the broker takes back unacknowledged messages without counting it (N-16, N-29). */
   stateChanged({ topic, connection, state }: SubscriptionState): void {
     if (state !== 'lost' && state !== 'standby') {
       this.#connections.set(topic, connection);
@@ -125,7 +127,7 @@ export class ConsumerRedelivery {
 
   #isHere({ id, connection }: NackedArrival): boolean {
     const { topic } = id;
-    if (topic === '') return this.#connections.size > 0; // Taken only where the subscription has one topic.
+    if (topic === '') return this.#connections.size > 0; // Valid only on a single-topic subscription.
     const now = this.#connections.get(topic);
     return now !== undefined && (connection === undefined || connection === now);
   }

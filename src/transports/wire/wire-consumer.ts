@@ -1,5 +1,5 @@
-// The consumer of the wire client for use without the runtime: a subscription with Pulsar's negative acknowledgements
-// (PIP-106) and ack timeout. Who has delays of its own, as the runtime has, takes the subscription alone.
+// The standalone consumer: a subscription plus negative acknowledgement backoff (PIP-106) and an ack timeout. The
+// runtime manages its own delays and uses `WireSubscription` directly.
 import { PulseworkError, notSent } from '../../core/errors.js';
 import type { ReceivedMessage } from '../../core/message.js';
 import { checkMessageId } from '../../core/message-id.js';
@@ -18,7 +18,7 @@ export type { Admission, ReturnReason } from '../../redelivery/ordered-admission
 
 export interface WireConsumerParts {
   readonly redelivery: ConsumerRedelivery;
-  /** Undefined where the order of keys that failed is not asked for. */
+  /** Undefined if ordered negative acknowledgements are disabled. */
   readonly order: ConsumerOrder | undefined;
   /** Called once at close. */
   readonly forget: (closed: WireConsumer) => void;
@@ -41,22 +41,25 @@ export class WireConsumer implements Subscription {
     subscription.onState((state) => this.#stateChanged(state));
   }
 
-  /** The next message; undefined once `close()` was called or `signal` aborted. One call at a time. */
+  /**
+   * Waits for the next message. Returns undefined after `close()` or when `signal` aborts. Do not call concurrently.
+   */
   receive(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
     const next = this.#subscription.receive(signal);
     return this.#order === undefined && !this.#redelivery.hasTimeout ? next : this.#handOn(next, signal);
   }
 
   /**
-   * The handler failed: the message comes again after `negativeAckBackoff` for its redelivery count, or after
-   * `negativeAckRedeliveryDelayMs` without a backoff. The whole entry comes: messages of one producer batch are asked
-   * back together, and those of it that are acknowledged are not handed on again (N-22). An acknowledgement of the
-   * message meanwhile cancels it (N-27). On Exclusive and Failover everything unacknowledged comes again (N-31).
-   * Nothing is asked for when the connection it came over is gone, or after `close()`: then the broker sends it again at
-   * once, whatever the delay (N-16); nor when its topic was deleted. Returns at once.
-   * On Key_Shared with `orderedNegativeAck` the broker is told at once, and nothing later of the key of `message` is received
-   * before it is acknowledged; messages without a key, and those that came in chunks, take no part (K-41, K-43, K-44).
-   * @throws PulseworkError MESSAGE_ID_INVALID for a foreign message.
+   * Schedules redelivery after `negativeAckBackoff`, or else `negativeAckRedeliveryDelayMs`, and returns immediately.
+   * Acknowledging the message before then cancels the redelivery (N-27).
+   *
+   * All unacknowledged messages of the same producer batch are redelivered together (N-22). On Exclusive and Failover,
+   * every unacknowledged message is (N-31). After a disconnect or `close()`, the broker redelivers without the delay
+   * (N-16). The call does nothing if the topic was deleted.
+   *
+   * On Key_Shared with `orderedNegativeAck`, the broker is notified immediately, and later messages of the key wait
+   * until this one is acknowledged. This excludes chunked messages and messages without a key (K-41, K-43, K-44).
+   * @throws PulseworkError MESSAGE_ID_INVALID if the message is not from this subscription.
    */
   negativeAcknowledge(message: NackedArrival): void {
     if (this.#closed) return;
@@ -67,22 +70,24 @@ export class WireConsumer implements Subscription {
   }
 
   /**
-   * The same by id alone. Its count is not known: it waits `negativeAckRedeliveryDelayMs` (N-13). Nor is its key: later
-   * messages of it are handed on meanwhile, whatever `orderedNegativeAck` says (K-48). @throws as above.
+   * Like `negativeAcknowledge`, given only an id. The delay is always `negativeAckRedeliveryDelayMs` (N-13). Later
+   * messages of the same key are not held back, regardless of `orderedNegativeAck` (K-48).
+   * @throws PulseworkError MESSAGE_ID_INVALID if the id is not from this subscription.
    */
   negativeAcknowledgeId(id: MessageId): void {
     this.negativeAcknowledge({ id });
   }
 
   /**
-   * Whether `message` may be handled now, for who receives messages before he handles them and keeps the order of each key.
-   * Ask once, just before it is handled; settle it before the next message of its key is asked about, in the order in which
-   * they were received (one that is acknowledged in a transaction is settled when that is committed). Admitted is the
-   * earliest message of its key that is not acknowledged. One that is returned is with the broker again, uncounted: discard
-   * it (K-51). What came over a connection that was replaced is always returned, and for what came from a broker that does
-   * not keep the order nothing is promised (K-52).
-   * @throws PulseworkError ILLEGAL_STATE without the option `orderedProcessingAdmission`; MESSAGE_ID_INVALID for a message of
-   *   another topic.
+   * Checks whether `message` can be processed now without breaking key order. Use it if you queue received messages
+   * yourself. Call it once per message, in receive order, just before processing. Settle each message before you check
+   * the next one of its key. A transactional acknowledgement settles a message on commit.
+   *
+   * Only the earliest unacknowledged message of a key is admitted. Discard a returned message: the broker redelivers it
+   * without raising its count (K-51). Messages from an earlier connection are always returned. Order is not guaranteed
+   * on a broker without support (K-52).
+   * @throws PulseworkError ILLEGAL_STATE unless `orderedProcessingAdmission` is set; MESSAGE_ID_INVALID for a message
+   * from another topic.
    */
   acquireForOrderedProcessing(message: ReceivedMessage): Admission {
     const { id } = (message as ReceivedMessage | null | undefined) ?? {};
@@ -90,32 +95,35 @@ export class WireConsumer implements Subscription {
     if (!this.#closed) this.#subscription.readsTopicOf(id as MessageId);
     const admission = this.#order?.acquire(message);
     if (admission !== undefined) return admission;
-    const text = 'acquireForOrderedProcessing() needs the option "orderedProcessingAdmission" of its consumer';
+    const text = 'acquireForOrderedProcessing() needs the consumer option "orderedProcessingAdmission"';
     throw new PulseworkError('ILLEGAL_STATE', text);
   }
 
   /**
-   * Resolves with the broker's receipt. Redelivery of these messages is cancelled at the call; batch siblings keep
-   * theirs. When the call fails, the message is unacknowledged: acknowledge it again, or negatively.
-   * @param options `{ transaction }`: resolves when they are in it. They come no more while it is open, are acknowledged once
-   *   it is committed, and come again when it is aborted. The same message in two transactions is a conflict, and one that
-   *   is acknowledged without a transaction meanwhile stays acknowledged whatever becomes of it (T-10, T-14).
-   * @throws TransportError CONNECTION_LOST (retriable), ALREADY_CLOSED; in a transaction TRANSACTION_CONFLICT,
-   *   TRANSACTION_ENDED; PulseworkError MESSAGE_ID_INVALID.
+   * Acknowledges messages and resolves when the broker confirms. Their pending redeliveries are cancelled immediately;
+   * the rest of their batch is unaffected. If the call fails, acknowledge or negatively acknowledge them again.
+   * @param options with `{ transaction }`, resolves once the acknowledgements are part of it. The messages are withheld
+   * while it is open, acknowledged on commit and redelivered on abort. Using one message in two transactions is a
+   * conflict. A plain acknowledgement made meanwhile holds regardless of the outcome (T-10, T-14).
+   * @throws TransportError CONNECTION_LOST (retriable), ALREADY_CLOSED, TRANSACTION_CONFLICT, TRANSACTION_ENDED;
+   * PulseworkError MESSAGE_ID_INVALID.
    */
   acknowledge(ids: readonly MessageId[], options?: InTransaction): Promise<void> {
     const isIdle = this.#redelivery.isIdle && (this.#order?.isIdle ?? true);
     return isIdle ? this.#subscription.acknowledge(ids, options) : this.#acknowledge(ids, options);
   }
 
-  /** Exclusive and Failover only: everything up to and including `id`. @throws TransportError NOT_SUPPORTED elsewhere. */
+  /**
+   * Acknowledges all messages up to and including `id`.
+   * @throws TransportError NOT_SUPPORTED on Shared and Key_Shared.
+   */
   async acknowledgeCumulative(id: MessageId): Promise<void> {
     this.#subscription.checkCumulative(id);
     this.#redelivery.acknowledgedThrough(id);
     await this.#subscription.acknowledgeCumulative(id);
   }
 
-  /** Asks for redelivery at once, instead of any delay that these entries wait for. See the port. */
+  /** Requests redelivery now and cancels any pending delay for these entries. See `Subscription.redeliver`. */
   async redeliver(ids: readonly MessageId[]): Promise<void> {
     await this.#subscription.redeliver(ids);
     if (ids.length === 0) return;
@@ -136,19 +144,19 @@ export class WireConsumer implements Subscription {
   }
 
   /**
-   * The last message of each topic, by full name with its partition; undefined for a topic that has none.
+   * Returns the last message id of each topic or partition, keyed by full name. An empty topic maps to undefined.
    * @throws TransportError CONNECTION_LOST (retriable), ALREADY_CLOSED.
    */
   lastMessageIds(): Promise<ReadonlyMap<string, MessageId | undefined>> {
     return this.#subscription.lastMessageIds();
   }
 
-  /** Full names of the topics that are read now, partitions one by one. */
+  /** The full names of the subscribed topics, with each partition listed separately. */
   topics(): readonly string[] {
     return this.#subscription.topics();
   }
 
-  /** Whether all topics were terminated and everything on them is acknowledged: no message will come any more. */
+  /** Whether all topics are terminated and fully acknowledged, so that no more messages will arrive. */
   hasReachedEnd(): boolean {
     return this.#subscription.hasReachedEnd();
   }
@@ -157,7 +165,10 @@ export class WireConsumer implements Subscription {
     this.#listener.listen(report, this.#subscription.states());
   }
 
-  /** Gives unsettled messages back, what waits for redelivery too: at once and uncounted (N-16, N-29). */
+  /**
+   * Closes the consumer. The broker redelivers unsettled messages immediately, skipping pending delays and without
+   * raising their redelivery count (N-16, N-29).
+   */
   async close(): Promise<void> {
     this.#closed = true;
     this.#redelivery.close();
@@ -179,7 +190,7 @@ export class WireConsumer implements Subscription {
   }
 
   async #acknowledge(ids: readonly MessageId[], options?: InTransaction): Promise<void> {
-    // First: a foreign id fails the call before anything is cancelled (G-04).
+    // Validate first, so that an invalid id fails the call before any timer is cancelled (G-04).
     try {
       this.#subscription.checkIds(ids);
     } catch (error) {
@@ -191,12 +202,12 @@ export class WireConsumer implements Subscription {
     await answer;
   }
 
-  /** In the turn of the acknowledgement: after its receipt, messages that the broker sends behind it would go back. */
+  /** Unblocks keys synchronously. Waiting for the receipt would bounce the messages that the broker sends next. */
   #resolved(ids: readonly MessageId[], options: InTransaction | undefined): void {
     if (this.#order === undefined) return;
     const transaction = transactionOf(options);
     if (transaction === undefined) return this.#order.acknowledged(ids);
-    // Before it is committed the broker waits for these messages still, and after an abort they come again.
+    // Keys stay blocked until the commit, because an abort redelivers these messages.
     transaction.join({ committed: () => this.#order?.acknowledged(ids), aborted: () => undefined });
   }
 

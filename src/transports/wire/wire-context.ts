@@ -1,4 +1,4 @@
-// What every producer and consumer of one client shares.
+// State shared by all producers and consumers of a client.
 import { TransportReports } from '../../system/transport-reports.js';
 import { ConnectionPool } from './connection-pool.js';
 import { Lookup } from './lookup.js';
@@ -12,7 +12,7 @@ export interface WireContext {
   readonly reports: TransportReports;
   readonly pool: ConnectionPool;
   readonly lookup: Lookup;
-  /** What all its publishers may have without a receipt. */
+  /** The byte budget for unconfirmed messages across all publishers. */
   readonly pendingBytes: PendingBytes;
   /** Producer and consumer ids: one counter for the client, so that they are unique on each of its connections. */
   nextId(): number;

@@ -1,4 +1,4 @@
-// The options of the wire client: what they mean, their defaults, their checks.
+// Wire client options, defaults and validation.
 import { ConfigurationError, describeValue } from '../../core/errors.js';
 import { OptionChecker, minutes, seconds } from '../../core/options.js';
 import { CLOCK_METHODS } from '../../ports/clock.js';
@@ -16,26 +16,32 @@ import { limitedLog } from './wire-log.js';
 
 export interface WireOptions {
   /**
-   * `pulsar://host:6650[,host:port…]`, `pulsar+ssl://host:6651`: brokers or Pulsar proxies. Of several hosts one is chosen
-   * at random, and the next one asked whenever a host fails.
+   * The address of the brokers or Pulsar proxies: `pulsar://host:6650[,host:port…]` or `pulsar+ssl://host:6651`. With
+   * several hosts, the client starts with a random one and fails over to the next.
    */
   readonly serviceUrl: string;
-  /** `tokenAuthentication(...)`, `oauth2Authentication(...)` and the like. @default none */
+  /** Credentials, such as `tokenAuthentication(...)` or `oauth2Authentication(...)`. @default none */
   readonly authentication?: Authentication | undefined;
-  /** Only with `pulsar+ssl://`. */
+  /** TLS settings. Requires a `pulsar+ssl://` URL. */
   readonly tls?: TlsOptions | undefined;
-  /** To connect, TLS included, and as long again from there to CONNECTED. @default 10 seconds, as Java's client */
+  /**
+   * The timeout for connecting, including TLS. It applies again to the Pulsar handshake.
+   * @default 10 seconds, as in the Java client
+   */
   readonly connectTimeoutMs?: number | undefined;
-  /** For one answer of the broker. @default 30 seconds, as Java's client */
+  /** The timeout for a single broker request. @default 30 seconds, as in the Java client */
   readonly requestTimeoutMs?: number | undefined;
-  /** A ping that often; a connection that is silent twice as long is dead. @default 30 seconds, as brokers do */
+  /** The ping interval. A connection that is silent for two intervals is closed. @default 30 seconds, as on brokers */
   readonly keepAliveMs?: number | undefined;
-  /** How long `subscribe` and `publisher` repeat what failed for a passing reason. @default 30 seconds */
+  /** How long `subscribe` and `publisher` retry transient failures. @default 30 seconds */
   readonly operationTimeoutMs?: number | undefined;
-  /** First and longest wait between two attempts to connect again. @default 100 ms and 1 minute */
+  /** The initial and maximum reconnect backoff. @default 100 ms and 1 minute */
   readonly reconnectMinMs?: number | undefined;
   readonly reconnectMaxMs?: number | undefined;
-  /** Of messages without a receipt, all publishers together; further ones wait. @default 64 MiB, as Java's client */
+  /**
+   * How many bytes may await a receipt, across all publishers, before `publish` waits.
+   * @default 64 MiB, as in the Java client
+   */
   readonly maxPendingBytes?: number | undefined;
   /** The largest size of an entry after decompression. A larger entry counts as unreadable. @default 64 MiB */
   readonly maxDecompressedBytes?: number | undefined;
@@ -45,19 +51,24 @@ export interface WireOptions {
    * `authentication` and `tls`. @default none: the client can only suspect that limit
    */
   readonly adminUrl?: string | undefined;
-  /** Which of its advertised addresses a broker should name. @default the broker's own choice */
+  /** The advertised listener to request in lookups. @default chosen by the broker */
   readonly listenerName?: string | undefined;
   /**
-   * Whether `ordered-negative-ack` is spoken with brokers that advertise it (PIP-493, an open proposal): which message of a
-   * key failed, so that nothing later of the key is sent meanwhile. No released broker has it, and its numbers in the protocol may
-   * still change. @default false
+   * Enables key-ordered negative acknowledgements on brokers that advertise them (PIP-493, an open proposal). The
+   * broker then holds back later messages of a failed key. No released broker supports this, and the protocol may
+   * change.
+   * @default false
    */
   readonly experimentalOrderedNegativeAck?: boolean | undefined;
-  /** Of lines of one kind it gets ten in 10 s, and then a count. What it throws is swallowed. @default the logger of the runtime; none for a bare client */
+  /**
+   * Receives the client's logs. Beyond ten similar lines in 10 s, only a count is logged. Errors thrown by the logger
+   * are ignored.
+   * @default the runtime's logger; none for a standalone client
+   */
   readonly logger?: Logger | undefined;
   /** @default systemClock */
   readonly clock?: Clock | undefined;
-  /** A number in [0, 1): for jitter and the choice of a host. @default Math.random */
+  /** Returns a number in [0, 1), for jitter and host selection. @default Math.random */
   readonly random?: (() => number) | undefined;
 }
 
@@ -88,7 +99,7 @@ export interface ResolvedWireOptions {
   readonly adminUrl: string | undefined;
   readonly listenerName: string | undefined;
   readonly experimentalOrderedNegativeAck: boolean;
-  /** Lines that repeat without end are counted, see `LimitedLogger`. */
+  /** Suppresses repeated lines, see `LimitedLogger`. */
   readonly logger: LimitedLogger | undefined;
   readonly clock: Clock;
   readonly random: () => number;
@@ -176,7 +187,7 @@ function checkAuthentication(authentication: unknown, check: OptionChecker): voi
   const { method, data } = authentication;
   check.required(
     authentication,
-    { method: 'the name of a method such as token', data: 'a function that gives its data' },
+    { method: 'the name of a method such as token', data: 'a function that returns the credentials' },
     'authentication.',
   );
   check.nonEmptyString('authentication.method', method);
@@ -187,10 +198,10 @@ function checkAuthentication(authentication: unknown, check: OptionChecker): voi
 function checkTlsAuthentication({ authentication, tls }: WireOptions, usesTls: boolean, check: OptionChecker): void {
   if ((authentication as Authentication | null | undefined)?.method !== 'tls') return;
   if (usesTls && tls?.cert !== undefined) return;
-  check.problem('authentication by "tls" needs pulsar+ssl:// and the client\'s "tls.cert" and "tls.key"');
+  check.problem('TLS authentication needs pulsar+ssl:// and the client\'s "tls.cert" and "tls.key"');
 }
 
-/** A password has no place in a service URL; who put one there must not find it in a log. */
+/** Keeps a password that was put in a URL by mistake out of logs. */
 function withoutUserInfo(url: unknown): unknown {
   return typeof url === 'string' ? url.replace(/\/\/.*@/, '//[redacted]@') : url;
 }

@@ -1,5 +1,4 @@
-// The Publisher port over the wire: one producer per partition, the choice of the partition, and the room for messages
-// that wait for receipts.
+// Implements the Publisher port with one producer per partition, routing and backpressure.
 import { toError } from '../../core/errors.js';
 import type { EncodedMessage } from '../../core/message.js';
 import { publishProblem } from '../../core/message-checks.js';
@@ -28,7 +27,7 @@ import type { WireContext } from './wire-context.js';
 
 export interface WirePublisherParts {
   readonly options: ResolvedPublisherOptions;
-  /** What the broker takes for one entry. */
+  /** The broker's size limit for one entry, including metadata. */
   readonly maxMessageBytes: () => number;
   readonly forget: (closed: WirePublisher) => void;
 }
@@ -38,7 +37,7 @@ export class WirePublisher implements Publisher {
   readonly #parts: WirePublisherParts;
   readonly #context: WireContext;
   readonly #producerParts: TopicProducerParts;
-  /** By number of the partition; grows with the topic. */
+  /** Indexed by partition. Grows when partitions are added. */
   readonly #producers: TopicProducer[] = [];
   readonly #routing: MessageRouting<TopicProducer>;
   readonly #room: PendingRoom;
@@ -70,12 +69,12 @@ export class WirePublisher implements Publisher {
     return publisher;
   }
 
-  /** Opens producers of further partitions: all or none. */
+  /** Opens producers for new partitions. If one fails, all of them are closed. */
   async #take(names: readonly string[]): Promise<void> {
     const fresh = names.map((name) => new TopicProducer(this.#context, name, this.#producerParts));
     try {
       if (this.#parts.options.accessMode === 'shared') await allOf(fresh.map((producer) => producer.open()));
-      // One after the other: of two that both want all of them, each would keep what the other waits for.
+      // Acquire partitions in order, or two exclusive publishers could deadlock.
       else for (const producer of fresh) await producer.open();
     } catch (error) {
       await Promise.all(fresh.map((producer) => producer.close()));
@@ -100,16 +99,18 @@ export class WirePublisher implements Publisher {
   }
 
   /**
-   * See the port. @param sequenceId undefined for `nextSequenceId()`. @param options `{ transaction }`: the message is shown
-   * once that is committed. It is never resent: if its receipt is lost, the call fails and the transaction must be aborted.
-   * Waits for room when too much is without a receipt. @throws ConfigurationError for what is no message; TransportError
-   * also CALL_TIMED_OUT, see `sendTimeoutMs`.
+   * Publishes a message and resolves with its id once it is stored. Waits if too many messages are pending. See
+   * `Publisher.publish`.
+   * @param sequenceId defaults to `nextSequenceId()`.
+   * @param options with `{ transaction }`, the message becomes visible on commit. It is never resent: if its receipt is
+   * lost, the call fails and the transaction must be aborted.
+   * @throws ConfigurationError for an invalid message; TransportError, including CALL_TIMED_OUT after `sendTimeoutMs`.
    */
   publish(message: EncodedMessage, sequenceId = this.nextSequenceId(), options?: InTransaction): Promise<MessageId> {
     if (options !== undefined) return this.#publishIn(options, message, sequenceId);
-    const wrong = this.#whatIsWrong(message, sequenceId);
+    const wrong = this.#validate(message, sequenceId);
     if (wrong !== undefined) return Promise.reject(wrong);
-    // Not an async function: the promise of one around this promise would cost as much as all the rest.
+    // Not async: the extra promise would double the cost of this path.
     return this.#room.enter({
       message,
       sequenceId,
@@ -129,20 +130,20 @@ export class WirePublisher implements Publisher {
     if (transaction === undefined) return this.publish(message, sequenceId);
     transaction.publishesBy(this);
     return transaction.run(() => {
-      const wrong = this.#whatIsWrong(message, sequenceId);
+      const wrong = this.#validate(message, sequenceId);
       if (wrong !== undefined) return Promise.reject(wrong);
       return this.#room.enter({ message, sequenceId, bytes: sizeOf(message), sinceMs: undefined, transaction });
     });
   }
 
-  #whatIsWrong(message: EncodedMessage, sequenceId: number): Error | undefined {
+  #validate(message: EncodedMessage, sequenceId: number): Error | undefined {
     if (this.#closed) return alreadyClosed(`publisher of "${this.topic}"`);
     const problem = publishProblem(message, sequenceId);
     if (problem !== undefined) return problem;
     const { payload } = message;
     const isCut = this.#parts.options.maxChunkBytes !== undefined;
     const limit = isCut ? MAX_CHUNKED_BYTES : this.#parts.maxMessageBytes();
-    // Not even when compression would make it small enough: those who read it refuse it.
+    // The limit applies before compression, because consumers may reject a larger decompressed payload.
     if (payload === null || payload.length <= limit) return undefined;
     return messageTooLarge(this.topic, payload.length, limit);
   }
@@ -153,21 +154,21 @@ export class WirePublisher implements Publisher {
   }
 
   /**
-   * The name that the broker knows it by: `producerName`, or the one that the broker made. Of a partitioned topic that of
-   * the first partition: a broker makes one for each.
+   * The configured or broker-assigned producer name. Assigned names differ per partition; this returns the first
+   * partition's.
    */
   get producerName(): string {
     return this.#producers[0]?.name ?? '';
   }
 
-  /** Sends at once what waits for its batch to fill. */
+  /** Sends all open batches immediately. */
   flush(): void {
     for (const producer of this.#producers) producer.flush();
   }
 
   /**
-   * Waits for the receipts of what was sent, or waits for a coordinator, while there is a broker to give them; what waits
-   * for room fails.
+   * Closes the publisher. While connected, waits for messages that were sent or are waiting for a transaction
+   * coordinator. Messages that are waiting for capacity are rejected.
    */
   async close(): Promise<void> {
     if (this.#closed) return;
@@ -192,7 +193,7 @@ export class WirePublisher implements Publisher {
     return this.#gateTo(producer).enter(message);
   }
 
-  /** From the first transaction on: what is published afterwards may have to wait for what was before. */
+  /** After the first transaction, every message passes through a gate so that it cannot overtake a held one. */
   #gateTo(producer: TopicProducer): TransactionGate {
     const known = this.#gates.get(producer);
     if (known !== undefined) return known;
@@ -206,7 +207,7 @@ export class WirePublisher implements Publisher {
   }
 }
 
-/** Waits for all of them, then fails as the first that failed. */
+/** Waits for all promises, then throws the first error. */
 async function allOf(opening: readonly Promise<void>[]): Promise<void> {
   const failed = (await Promise.allSettled(opening)).find((result) => result.status === 'rejected');
   if (failed !== undefined) throw failed.reason as Error;

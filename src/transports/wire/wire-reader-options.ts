@@ -1,4 +1,4 @@
-// The options of a reader: what they mean, their defaults, their checks.
+// Reader options, defaults and validation.
 import { ConfigurationError, describeValue } from '../../core/errors.js';
 import { checkMessageId } from '../../core/message-id.js';
 import type { MessageId } from '../../core/message-id.js';
@@ -10,25 +10,25 @@ import type { ConsumerSpec } from './subscribe-command.js';
 import type { Intervals } from './topic-source.js';
 
 export interface WireReaderOptions {
-  /** Short or full. Of a partitioned topic all partitions are read; a single one is named with `-partition-N`. */
+  /** A short or full topic name. All partitions are read, unless the name ends in `-partition-N`. */
   readonly topic: string;
   /**
-   * Where to begin: at the first message that the topic has, after the last one that it has when the reader is opened,
-   * at a message, or at the first message published at a time or later (by the clocks of the producers). A message of a
-   * partitioned topic needs the name of its partition as `topic`.
+   * Where to start: at the oldest message, after the current last message, at a message id, or at the first message
+   * published at or after a time (by the producer's clock). For an id from a partitioned topic, `topic` must name its
+   * partition.
    */
   readonly start: 'earliest' | 'latest' | MessageId | Date;
-  /** Whether the message `start`, or the last one with `latest`, is read too. @default false */
+  /** Whether to include the `start` message, or the current last message for `latest`. @default false */
   readonly startInclusive?: boolean | undefined;
-  /** How many messages may lie in the client beyond those given out. @default 1000, as Java's client */
+  /** How many messages to buffer ahead of the application. @default 1000, as in the Java client */
   readonly prefetch?: number | undefined;
-  /** What the broker shows of it. @default pulsework-reader-<random> */
+  /** The name shown in the topic's statistics. @default pulsework-reader-<random> */
   readonly readerName?: string | undefined;
-  /** What the broker shows beside it. @default none */
+  /** Metadata shown in the topic's statistics, such as your service version. @default none */
   readonly properties?: Readonly<Record<string, string>> | undefined;
   /**
-   * How often a partitioned topic is asked for new partitions, which are read from their first message; milliseconds, 0
-   * or false for never. @default 60 seconds, as Java's client
+   * How often to check for new partitions; 0 or false disables the check. New partitions are read from the start.
+   * @default 60 seconds, as in the Java client
    */
   readonly partitionsUpdateMs?: number | false | undefined;
 }
@@ -95,11 +95,11 @@ function checkStart(start: unknown, check: OptionChecker): void {
   check.problem(`"start" must be earliest, latest, a message id or a valid Date, got ${describeValue(start)}`);
 }
 
-/** With a message as its start it must be the one that the message is of. @throws ConfigurationError */
+/** Returns the full topic name. @throws ConfigurationError if `start` is an id from another topic. */
 function topicOf({ topic: asked, start }: WireReaderOptions): string {
   const topic = fullTopicName(asked);
   if (typeof start !== 'object' || start instanceof Date) return topic;
   if (start.partition === partitionOf(topic) && (start.topic === '' || start.topic === topic)) return topic;
   const place = start.topic === '' ? `partition ${start.partition}` : start.topic;
-  throw new ConfigurationError([`reader: "start" is a message of ${place}, but "topic" names ${topic}`]);
+  throw new ConfigurationError([`reader: "start" is a message id from ${place}, but "topic" names ${topic}`]);
 }

@@ -1,5 +1,4 @@
-// Reads a topic without a position at the broker: from where it is told to begin, and after a lost connection from the
-// message that it gave out last.
+// Reads a topic without a durable cursor. After a reconnect it resumes from the last message it returned.
 import { ConfigurationError } from '../../core/errors.js';
 import { compareMessageIds, sameEntry } from '../../core/message-id.js';
 import type { MessageId } from '../../core/message-id.js';
@@ -14,10 +13,10 @@ import type { WireContext } from './wire-context.js';
 import type { ResolvedReaderOptions } from './wire-reader-options.js';
 import { WireSubscription } from './wire-subscription.js';
 
-/** Where one topic is read on. */
+/** The read position in one topic. */
 type Place =
   | { readonly from: 'earliest' }
-  /** The first message that was published then or later; it is not among those up to `behind`. */
+  /** The first message published at or after `ms`. Messages up to `behind` are known to be too early. */
   | { readonly from: 'time'; readonly ms: number; readonly behind?: MessageId }
   | { readonly from: 'message'; readonly id: MessageId; readonly inclusive: boolean };
 
@@ -27,7 +26,7 @@ export class WireReader {
   readonly #subscription: WireSubscription;
   /** By full topic name; a topic that is not in it is read from its first message. */
   readonly #places: Map<string, Place>;
-  /** By topic: messages of this generation of its connection and of older ones were sent before it was moved. */
+  /** By topic, the last connection generation before a seek. Messages up to that generation are stale. */
   readonly #movedAfter = new Map<string, number>();
 
   readonly #forget: (closed: WireReader) => void;
@@ -72,8 +71,8 @@ export class WireReader {
   }
 
   /**
-   * The next message; undefined once `close()` was called or `signal` aborted. One call at a time. There is nothing to
-   * acknowledge. Messages of one partition come in order, those of several as they arrive.
+   * Waits for the next message. Returns undefined after `close()` or when `signal` aborts. Do not call concurrently.
+   * Messages need no acknowledgement and are ordered only within a partition.
    */
   async read(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
     for (;;) {
@@ -83,12 +82,12 @@ export class WireReader {
         this.#places.set(message.id.topic, { from: 'message', id: message.id, inclusive: false });
         return message;
       }
-      this.#leftOut(message);
+      this.#recordSkipped(message);
     }
   }
 
   /**
-   * Whether there is a message that `read` has not given out yet, at the moment of the answer.
+   * Asks the broker whether there is a message that `read` has not returned yet.
    * @throws TransportError CONNECTION_LOST (retriable), ALREADY_CLOSED.
    */
   async hasMessageAvailable(): Promise<boolean> {
@@ -100,14 +99,14 @@ export class WireReader {
   }
 
   /**
-   * Moves to a message, which is then the next one; to the first one of a time or later; or to an end of the topic.
-   * @throws TransportError; PulseworkError MESSAGE_ID_INVALID for what is no such place.
+   * Moves to a message id (inclusive), the first message at or after a time, or either end of the topic.
+   * @throws TransportError; PulseworkError MESSAGE_ID_INVALID for an invalid target.
    */
   async seek(to: SeekTarget): Promise<void> {
     const places = await this.#placesFor(to);
     const before = [...places.keys()].map((topic) => [topic, this.#places.get(topic) ?? FROM_THE_FIRST] as const);
     const generations = new Map(this.#subscription.states().map(({ topic, connection }) => [topic, connection]));
-    // Before the request: whoever is registered anew on the way has to begin at the new place.
+    // Update first, so that a reconnect during the seek starts at the new position.
     for (const [topic, place] of places) {
       this.#places.set(topic, place);
       this.#movedAfter.set(topic, generations.get(topic) ?? 0);
@@ -123,17 +122,17 @@ export class WireReader {
     }
   }
 
-  /** Calling it twice is allowed. */
+  /** Closes the reader. Idempotent. */
   close(): Promise<void> {
     this.#forget(this);
     return this.#subscription.close();
   }
 
-  /** Nothing was asked for yet: the place is settled first, so that it holds over a connection that is lost meanwhile. */
+  /** Fixes the start position before requesting messages, so that it survives a reconnect. */
   async #begin({ topic, start, startInclusive: inclusive }: ResolvedReaderOptions): Promise<void> {
     const isMessage = typeof start === 'object' && !(start instanceof Date);
     if (isMessage && !this.topics().includes(topic)) {
-      const rule = `"start" is a message, but ${topic} has partitions: name the one that the message is of`;
+      const rule = `"start" is a message id, but ${topic} is partitioned; set "topic" to the message's partition`;
       throw new ConfigurationError([`reader: ${rule}`]);
     }
     if (start instanceof Date) await this.seek(start);
@@ -155,13 +154,13 @@ export class WireReader {
     }
     if (to === 'earliest') return new Map(topics.map((topic) => [topic, FROM_THE_FIRST]));
     if (to instanceof Date) return new Map(topics.map((topic) => [topic, { from: 'time', ms: to.getTime() }]));
-    // What is no place at all is refused by the subscription.
+    // The subscription rejects an invalid target.
     if (typeof to !== 'object' || (to as unknown) === null) return new Map();
     const topic = to.topic === '' ? (topics[0] ?? '') : to.topic;
     return new Map([[topic, { from: 'message', id: { ...to, topic }, inclusive: true }]]);
   }
 
-  /** The broker begins with a whole entry, and with the one that was given out last. */
+  /** Detects messages to skip. The broker resumes with the whole entry that was last read. */
   #isBefore({ id, publishTimeMs, connection }: ReceivedMessage): boolean {
     if (connection <= (this.#movedAfter.get(id.topic) ?? 0)) return true;
     const place = this.#places.get(id.topic) ?? FROM_THE_FIRST;
@@ -171,15 +170,15 @@ export class WireReader {
     return order < 0 || (order === 0 && !place.inclusive);
   }
 
-  /** Who waits for the first message of a time must not look for it again in what was too early. */
-  #leftOut({ id, connection }: ReceivedMessage): void {
+  /** Records progress past messages published before the target time. */
+  #recordSkipped({ id, connection }: ReceivedMessage): void {
     const place = this.#places.get(id.topic);
     if (place?.from !== 'time' || connection <= (this.#movedAfter.get(id.topic) ?? 0)) return;
     this.#places.set(id.topic, { ...place, behind: id });
   }
 }
 
-/** Whether the last message of a topic is still to come. @param sentBehind where the broker begins, if it tells. */
+/** Whether the topic's last message is still unread. @param sentBehind the mark-delete position, if known. */
 function isAhead(last: MessageId, place: Place, sentBehind: LastMessage['behind']): boolean {
   if (place.from === 'earliest') return true;
   if (place.from === 'time') {
@@ -190,17 +189,17 @@ function isAhead(last: MessageId, place: Place, sentBehind: LastMessage['behind'
   return order > 0 || (order === 0 && place.inclusive);
 }
 
-/** A place without a batch index is the whole entry. */
+/** A position without a batch index covers the whole entry. */
 function compareToPlace(id: MessageId, place: MessageId): number {
   return place.batchIndex < 0 && sameEntry(id, place) ? 0 : compareMessageIds(id, place);
 }
 
-/** Behind the last message of a topic. */
+/** The position after a topic's last message. */
 function placeAfter(last: MessageId | undefined): Place {
   return last === undefined ? FROM_THE_FIRST : { from: 'message', id: last, inclusive: false };
 }
 
-/** Where the broker is to begin, the entry included. Before the place of `latest` is known it is the end. */
+/** The inclusive start entry for SUBSCRIBE. Until `latest` is resolved to an id, it means the end of the topic. */
 function startOf(place: Place | undefined, start: SeekTarget): MessageIdData {
   if (place === undefined) return start === 'latest' ? LATEST : EARLIEST;
   if (place.from !== 'message') return EARLIEST;

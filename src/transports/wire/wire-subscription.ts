@@ -1,5 +1,5 @@
-// The Subscription port over the wire: one consumer per topic or partition, one receive queue for all of them, and
-// permits so that no more than `prefetch` messages lie here beyond those handed on.
+// Implements the Subscription port with one consumer per topic or partition and a shared receive queue. Permits limit
+// the queue to `prefetch` messages.
 import { PulseworkError, TransportError, toError } from '../../core/errors.js';
 import type { ReceivedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';
@@ -27,20 +27,20 @@ import type { InTransaction } from '../../ports/transaction.js';
 import type { OpenTransaction } from '../../transactions/open-transaction.js';
 import type { WireContext } from './wire-context.js';
 
-/** How a subscription is opened, beside what it asks for. */
+/** Dependencies and initial state of a subscription. */
 export interface WireSubscriptionParts {
   readonly source: TopicSource;
   /** Called once at close. */
   readonly forget: (closed: WireSubscription) => void;
-  /** Whether no message is asked for before `resume()`. @default false */
+  /** Whether to request no messages until `resume()`. @default false */
   readonly paused?: boolean | undefined;
 }
 
-/** Follows the messages on their way through a subscription. */
+/** Observes messages as they enter and leave the receive queue. */
 export interface MessageWatch {
-  /** An entry came: these are left of it, and none of them has been handed on. */
+  /** Called with an entry's unacknowledged messages before any of them is delivered. */
   arrived(messages: readonly ReceivedMessage[]): void;
-  /** These went out of the queue without being handed on: they come again, here or elsewhere. */
+  /** Called with messages removed from the queue undelivered. The broker will redeliver them. */
   dropped(messages: readonly ReceivedMessage[]): void;
 }
 
@@ -48,7 +48,7 @@ export class WireSubscription implements Subscription {
   readonly #spec: ConsumerSpec;
   readonly #parts: WireSubscriptionParts;
   readonly #queue = new ReceiveQueue();
-  /** By full topic name, partitions one by one. */
+  /** Keyed by the full name of the topic or partition. */
   readonly #consumers: TopicConsumers;
   readonly #listener = new StateListener<SubscriptionState>();
   readonly #suspensions: SuspensionLog;
@@ -56,7 +56,7 @@ export class WireSubscription implements Subscription {
   #paused: boolean;
   #isOpen = false;
   #closed = false;
-  /** Of the client, whose transactions it takes. */
+  /** Identifies the client whose transactions this subscription accepts. */
   readonly #context: WireContext;
 
   private constructor(context: WireContext, spec: ConsumerSpec, parts: WireSubscriptionParts) {
@@ -71,7 +71,7 @@ export class WireSubscription implements Subscription {
       stateChanged: ({ state }) => this.#stateChanged(state),
       isOpen: () => this.#isOpen,
     };
-    // What a new partition holds already came after those that are read: from its start, whatever the first position was.
+    // A new partition holds only new messages, so read it from the start regardless of `initialPosition`.
     const grown: ConsumerSpec = { ...spec, initialPosition: 'earliest' };
     const consumers: TopicConsumersParts = {
       subject: `subscription "${spec.subscription}" on ${parts.source.text}`,
@@ -84,7 +84,7 @@ export class WireSubscription implements Subscription {
     this.#consumers = new TopicConsumers(consumers, context.options);
   }
 
-  /** All topics that there are or none; those that come later join. @throws TransportError */
+  /** Subscribes to all current topics or to none. Later topics are added as they appear. @throws TransportError */
   static async open(context: WireContext, spec: ConsumerSpec, parts: WireSubscriptionParts): Promise<WireSubscription> {
     const subscription = new WireSubscription(context, spec, parts);
     try {
@@ -118,17 +118,17 @@ export class WireSubscription implements Subscription {
     return Promise.resolve(message);
   }
 
-  /** @param options `{ transaction }`: they are acknowledged once that is committed, see `WireConsumer.acknowledge`. */
+  /** Acknowledges messages, on commit if `options` has a transaction. See `WireConsumer.acknowledge`. */
   acknowledge(ids: readonly MessageId[], options?: InTransaction): Promise<void> {
     try {
       const transaction = transactionOf(options, this.#context);
       if (transaction !== undefined) return this.#acknowledgeIn(transaction, ids);
       this.#checkOpen();
       checkMessageIdList(ids);
-      // All are checked first: a foreign id fails the call before anything is acknowledged (G-04).
-      const taken = ids.map((id) => ({ id, consumer: this.#consumerThatTakes(id) }));
+      // Validate all ids before acknowledging any (G-04).
+      const taken = ids.map((id) => ({ id, consumer: this.#checkedConsumerOf(id) }));
       const answers = taken.map(({ id, consumer }) => consumer.acknowledge(id));
-      // Most calls have one id, and ids of one turn share their answer.
+      // Fast path: ids acknowledged in one event loop turn usually share a promise.
       const [first] = answers;
       if (first !== undefined && answers.every((answer) => answer === first)) return first;
       return Promise.all(answers).then(() => undefined);
@@ -160,7 +160,7 @@ export class WireSubscription implements Subscription {
       this.#redeliverAll();
       return;
     }
-    // All or none: what was asked for before the topic that fails would be asked for, and counted, twice.
+    // Check every topic first. Retrying after a partial failure would count some redeliveries twice.
     for (const consumer of byConsumer.keys()) consumer.checkSettles();
     for (const [consumer, own] of byConsumer) consumer.redeliver(own);
   }
@@ -176,21 +176,24 @@ export class WireSubscription implements Subscription {
   /** @throws PulseworkError MESSAGE_ID_INVALID when one of `ids` cannot be acknowledged here; TransportError ALREADY_CLOSED. */
   checkIds(ids: readonly MessageId[]): void {
     checkMessageIdList(ids);
-    for (const id of ids) this.#consumerThatTakes(id);
+    for (const id of ids) this.#checkedConsumerOf(id);
   }
 
-  /** The same for a cumulative acknowledgement. @throws TransportError also NOT_SUPPORTED on Shared and Key_Shared. */
+  /**
+   * Like `checkIds`, for a cumulative acknowledgement.
+   * @throws TransportError NOT_SUPPORTED on Shared and Key_Shared.
+   */
   checkCumulative(id: MessageId): void {
     if (redeliversSingly(this.#spec.type)) {
       const text = `subscription "${this.#spec.subscription}" is ${this.#spec.type}: cumulative acknowledgement needs exclusive or failover`;
       throw new TransportError('NOT_SUPPORTED', text, { retriable: false });
     }
-    this.#consumerThatTakes(id).checkCumulative(id);
+    this.#checkedConsumerOf(id).checkCumulative(id);
   }
 
   /**
-   * Whether the topic of `id` is read now; false once it was deleted and has left.
-   * @throws PulseworkError MESSAGE_ID_INVALID when `id` is not of this subscription; TransportError ALREADY_CLOSED.
+   * Whether the topic of `id` is still subscribed. Returns false after a deleted topic is removed.
+   * @throws PulseworkError MESSAGE_ID_INVALID if `id` is not from this subscription; TransportError ALREADY_CLOSED.
    */
   readsTopicOf(id: MessageId): boolean {
     return this.#consumerIfRead(id) !== undefined;
@@ -213,35 +216,35 @@ export class WireSubscription implements Subscription {
   }
 
   /**
-   * The last message of each topic, by full name with its partition; undefined for a topic that has none.
+   * Returns the last message id of each topic or partition, keyed by full name. An empty topic maps to undefined.
    * @throws TransportError CONNECTION_LOST (retriable), ALREADY_CLOSED.
    */
   async lastMessageIds(): Promise<ReadonlyMap<string, MessageId | undefined>> {
     return new Map([...(await this.lastMessages())].map(([topic, { last }]) => [topic, last]));
   }
 
-  /** The same with how far the subscription has come. @throws as above. */
+  /** Like `lastMessageIds`, including each mark-delete position. */
   async lastMessages(): Promise<ReadonlyMap<string, LastMessage>> {
     this.#checkOpen();
     const consumers = this.#consumers.all();
     return new Map(await Promise.all(consumers.map(async (one) => [one.topic, await one.lastMessage()] as const)));
   }
 
-  /** Full names of the topics that are read now, partitions one by one. */
+  /** The full names of the subscribed topics, with each partition listed separately. */
   topics(): readonly string[] {
     return this.states().map(({ topic }) => topic);
   }
 
-  /** Whether all topics were terminated and everything on them is acknowledged: no message will come any more. */
+  /** Whether all topics are terminated and fully acknowledged, so that no more messages will arrive. */
   hasReachedEnd(): boolean {
     const consumers = this.#consumers.all();
     return consumers.length > 0 && consumers.every((consumer) => consumer.hasReachedEnd);
   }
 
-  /** What `onState` tells at once. */
+  /** The current state of each topic, as first reported by `onState`. */
   states(): readonly SubscriptionState[] {
     const states = this.#consumers.all().map(({ state }) => state);
-    // One that is still joining tells of itself when it has joined.
+    // A consumer that is still registering reports its state when it is done.
     return states.filter(({ connection }) => connection > 0);
   }
 
@@ -249,12 +252,12 @@ export class WireSubscription implements Subscription {
     this.#listener.listen(report, this.states());
   }
 
-  /** In the turn in which it was opened: before any message. */
+  /** Sets the message observer. Call it in the event loop turn that opened the subscription, before messages arrive. */
   watchMessages(watch: MessageWatch): void {
     this.#watch = watch;
   }
 
-  /** What of the messages that wait to be received `wanted` picks, in order. */
+  /** Returns the queued messages that match `wanted`, in order. */
   queued(wanted: (message: ReceivedMessage) => boolean): readonly ReceivedMessage[] {
     return this.#queue.pick(wanted);
   }
@@ -272,16 +275,16 @@ export class WireSubscription implements Subscription {
 
   async #next(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
     const next = this.#queue.wait(signal);
-    // Else whoever took a message has granted the next one already, and there may be a thousand topics.
+    // With prefetch, permits are granted as messages are taken. Skip the loop over what may be thousands of topics.
     if (this.#share > 0) return next;
     this.#grantAll();
     const message = await next;
-    // What was granted stays; but a topic that connects again from now on has nobody who waits for its messages.
+    // Reset the target, so that a reconnecting topic requests nothing. Permits already granted remain.
     this.#grantAll();
     return message;
   }
 
-  #consumerThatTakes(id: MessageId): TopicConsumer {
+  #checkedConsumerOf(id: MessageId): TopicConsumer {
     const consumer = this.#consumerOf(id);
     consumer.checkId(id);
     return consumer;
@@ -320,7 +323,7 @@ export class WireSubscription implements Subscription {
     if (!this.#closed) this.#grantAll();
   }
 
-  /** Messages that may lie here per topic; at least 1 unless `prefetch` is 0. */
+  /** The prefetch quota per topic; at least 1 unless `prefetch` is 0. */
   get #share(): number {
     const { prefetch } = this.#spec;
     return prefetch === 0 ? 0 : Math.max(1, Math.floor(prefetch / Math.max(1, this.#consumers.size)));
@@ -341,7 +344,7 @@ export class WireSubscription implements Subscription {
   #redeliverAll(): void {
     this.#checkOpen();
     const consumers = this.#consumers.all();
-    // All or none: half of a subscription sent again would look like an order that the topics do not have.
+    // Check every topic first. Rewinding only some would produce a misleading order.
     for (const consumer of consumers) consumer.checkSettles();
     for (const consumer of consumers) consumer.redeliverAll();
   }
@@ -352,7 +355,7 @@ export class WireSubscription implements Subscription {
     return byConsumer;
   }
 
-  /** The same without messages of topics that have left. */
+  /** Like `#byConsumer`, ignoring removed topics. */
   #byConsumerIfRead(ids: readonly MessageId[]): Map<TopicConsumer, MessageId[]> {
     checkMessageIdList(ids);
     return this.#byConsumer(ids.filter((id) => this.readsTopicOf(id)));
@@ -365,14 +368,14 @@ export class WireSubscription implements Subscription {
     throw new TransportError('TOPIC_NOT_FOUND', text, { retriable: false });
   }
 
-  /** Undefined for a message of a topic that has left. */
+  /** Returns undefined if the message's topic was removed. */
   #consumerIfRead(id: MessageId): TopicConsumer | undefined {
     this.#checkOpen();
     const consumer = partOf(this.#consumers, id);
     if (id.batchSize > MAX_BATCH_SIZE) {
       throw new PulseworkError(
         'MESSAGE_ID_INVALID',
-        `message id with a batchSize of ${id.batchSize}, at most ${MAX_BATCH_SIZE}`,
+        `the batchSize of a message id must be at most ${MAX_BATCH_SIZE}, got ${id.batchSize}`,
       );
     }
     if (consumer === undefined && !this.#consumers.hasDeparted(id.topic)) {

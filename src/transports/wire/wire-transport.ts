@@ -1,4 +1,4 @@
-// The Transport port over Pulsar's binary protocol: the wire client as the runtime sees it.
+// Adapts the wire client to the Transport port.
 import type { SubscriptionSpec } from '../../core/subscription-spec.js';
 import type {
   Capability,
@@ -22,12 +22,17 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
   'transactions',
 ]);
 
-/** Who awaits one receipt must not wait for others, and any subscription may turn out to share messages by key. */
+/** No batching delay, to keep latency low. Batches are per key, because any subscription may be Key_Shared. */
 const PUBLISHER_OPTIONS = { batching: { maxDelayMs: 0, byKey: true } } as const;
 /** For dead letters and retry letters that exceed the broker's size limit. */
 const CHUNKING_OPTIONS = { batching: false, chunking: true, compression: 'zlib' } as const;
 
-/** A transport on real Pulsar. Nothing is connected before it is needed. @throws ConfigurationError. */
+/**
+ * Creates a transport that speaks Pulsar's binary protocol, without a native addon. It connects on first use.
+ * @throws ConfigurationError if an option is invalid.
+ * @example
+ * const transport = wire({ serviceUrl: 'pulsar://localhost:6650' });
+ */
 export function wire(options: WireOptions): WireTransport {
   return new WireTransport(new WireClient(options));
 }

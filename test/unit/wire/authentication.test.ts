@@ -59,19 +59,19 @@ describe('what the broker is given', () => {
 });
 
 describe('a supplier', () => {
-  it('that throws is asked again later, and the error is its own', async () => {
+  it('that throws is asked will be retried, and the error is its own', async () => {
     const { outcome } = await connectWith(tokenAuthentication(() => Promise.reject(new Error('vault is sealed'))));
 
     expect(outcome).toMatchObject({
       code: 'CREDENTIALS_UNAVAILABLE',
       retriable: true,
-      message: 'authentication "token": its data could not be had: vault is sealed',
+      message: 'authentication "token": cannot get credentials: vault is sealed',
     });
   });
 
   it.each([
     ['nothing', tokenAuthentication(() => undefined as unknown as string)],
-    ['an empty text', tokenAuthentication(() => '')],
+    ['an empty string', tokenAuthentication(() => '')],
     ['a name with a colon', basicAuthentication({ username: () => 'a:b', password: SECRET })],
     ['no text and no bytes', { method: 'own', data: () => 5 as unknown as string }],
   ])('that gives %s is a mistake for good', async (_, authentication) => {
@@ -96,7 +96,7 @@ describe('a supplier', () => {
     await clock.advanceUntil(() => aborted);
     await expect(failure).resolves.toMatchObject({
       code: 'CONNECTION_LOST',
-      message: expect.stringMatching(/no CONNECTED within 10000 ms/) as unknown,
+      message: expect.stringMatching(/handshake timed out after 10000 ms/) as unknown,
     });
   });
 });
@@ -150,12 +150,14 @@ describe('options', () => {
     expect(thrownBy(() => basicAuthentication(wrong))).toMatchObject({
       problems: [
         'basicAuthentication: unknown option "passwort", did you mean "password"?',
-        'basicAuthentication: "password" must be a non-empty string, or a function that gives one, got a number',
-        'basicAuthentication: "username" must not have a ":"',
+        'basicAuthentication: "password" must be a non-empty string or a function that returns one, got a number',
+        'basicAuthentication: "username" must not contain ":"',
       ],
     });
     const text = `ann:${SECRET}` as unknown as BasicAuthenticationOptions;
-    expect(thrownBy(() => basicAuthentication(text))).toMatchObject({ problems: [expect.stringContaining('a text')] });
+    expect(thrownBy(() => basicAuthentication(text))).toMatchObject({
+      problems: [expect.stringContaining('a string')],
+    });
     const buffer = Buffer.from(SECRET) as unknown as string;
     expect(thrownBy(() => tokenAuthentication(buffer))).toMatchObject({ code: 'CONFIGURATION_INVALID' });
     expect(thrownBy(() => tokenAuthentication(' '))).toMatchObject({ code: 'CONFIGURATION_INVALID' });

@@ -237,9 +237,8 @@ describe('what stays incomplete', () => {
     await settled();
 
     expect(all('ACK')).toEqual([]);
-    const reason =
-      /entry 1:0 of .* stays unacknowledged .* 1 of 3 chunks of its message came, and more than 2 messages/;
-    expect(lines).toMatchObject([{ level: 'error', text: reason }]);
+    const reason = /entry 1:0 of .* stays unacknowledged .* 1 of 3 chunks arrived, and more than 2 messages/;
+    expect(lines).toMatchObject([{ level: 'error', text: expect.stringMatching(reason) }]);
   });
 
   it('is joined after all when its last chunk comes: all are asked for again, uncounted', async () => {
@@ -269,7 +268,7 @@ describe('what stays incomplete', () => {
     await clock.advanceBy(1);
 
     expect(lines).toMatchObject([
-      { text: expect.stringMatching(/2 of 3 chunks of its message came, and no further one within 1000 ms/) },
+      { text: expect.stringMatching(/2 of 3 chunks arrived, and no more followed within 1000 ms/) },
     ]);
     expect(all('ACK')).toEqual([]);
   });
@@ -321,18 +320,22 @@ describe('chunks that say what cannot be', () => {
     [
       'of a message above the limit',
       { totalChunkMsgSize: 2 ** 31 - 1 },
-      /2147483647 bytes, "maxChunkedMessageBytes" is/,
+      /2147483647 bytes, but "maxChunkedMessageBytes" is/,
     ],
     [
       'that inflates above the limit',
       { compression: 2, uncompressedSize: 2 ** 32 - 1 },
-      /4294967295 bytes, "maxChunked/,
+      /4294967295 bytes, but "maxChunked/,
     ],
-    ['that are negative in all', { totalChunkMsgSize: -5 }, /of -5 bytes in all, and has 2 itself/],
-    ['that are less in all than one of them', { totalChunkMsgSize: 1 }, /of 1 bytes in all, and has 2 itself/],
-    ['too many', { numChunksFromMsg: 2 ** 31 - 1 }, /in 2147483647 chunks, at most 10000/],
-    ['with a number outside', { chunkId: 3 }, /chunk 3 of a message in 3 chunks, at most/],
-    ['with a negative number', { chunkId: -1 }, /chunk -1 of a message in 3 chunks, at most/],
+    ['that are negative in all', { totalChunkMsgSize: -5 }, /has 2 bytes, more than the declared total of -5/],
+    [
+      'that are less in all than one of them',
+      { totalChunkMsgSize: 1 },
+      /has 2 bytes, more than the declared total of 1/,
+    ],
+    ['too many', { numChunksFromMsg: 2 ** 31 - 1 }, /in 2147483647 chunks; .* at most 10000/],
+    ['with a number outside', { chunkId: 3 }, /chunk 3 of a message in 3 chunks; the zero-based index/],
+    ['with a negative number', { chunkId: -1 }, /chunk -1 of a message in 3 chunks; the zero-based index/],
     ['without a uuid', { uuid: '' }, /that has no uuid/],
   ])('%s stay unacknowledged, are told, and give their permit back', async (_, more, reason) => {
     const { deliver, subscription, granted, lines, all, settled } = await startSubscription({ prefetch: 1 });
@@ -341,7 +344,7 @@ describe('chunks that say what cannot be', () => {
 
     expect(textOf(await subscription.receive(never))).toBe('next');
     await settled();
-    expect(lines).toMatchObject([{ level: 'error', text: reason }]);
+    expect(lines).toMatchObject([{ level: 'error', text: expect.stringMatching(reason) }]);
     expect(all('ACK')).toEqual([]);
     expect(granted()).toBe(3);
   });
@@ -355,7 +358,7 @@ describe('chunks that say what cannot be', () => {
     deliver(3, section('next'));
 
     expect(textOf(await subscription.receive(never))).toBe('next');
-    expect(lines).toMatchObject([{ level: 'error', text: reason }]);
+    expect(lines).toMatchObject([{ level: 'error', text: expect.stringMatching(reason) }]);
   });
 
   it('another number of chunks than before begins another message', async () => {

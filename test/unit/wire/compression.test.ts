@@ -72,5 +72,5 @@ describe('the size that a zstd frame claims', () => {
 });
 
 it('an unknown number is refused by name', async () => {
-  await expect(loadCodec(9)).rejects.toThrow('compression 9 is not known');
+  await expect(loadCodec(9)).rejects.toThrow('unknown compression type 9');
 });

@@ -64,7 +64,9 @@ describe('what a subscription is told of its topic', () => {
     await settled();
 
     expect([before, subscription.hasReachedEnd()]).toEqual([false, true]);
-    expect(lines).toMatchObject([{ level: 'info', text: expect.stringMatching(/"s" is at the end of persistent/) }]);
+    expect(lines).toMatchObject([
+      { level: 'info', text: expect.stringMatching(/"s" reached the end of the terminated topic persistent/) },
+    ]);
   });
 
   it('its last message, or that it has none', async () => {

@@ -59,7 +59,7 @@ describe('entries that cannot be handed on', () => {
 
   it.each([
     ['that is encrypted', { encryptionKeys: [{ key: 'k1', value: Buffer.of(1) }] }, /encrypted with the key "k1"/],
-    ['in an unknown codec', { compression: 9 }, /compression 9 is not known/],
+    ['in an unknown codec', { compression: 9 }, /unknown compression type 9/],
     ['that says it inflates beyond the limit', { compression: 2, uncompressedSize: 2 ** 31 }, /2147483648 bytes after/],
     ['in a codec that its bytes are not of', { compression: 2, uncompressedSize: 9 }, /cannot be decompressed/],
     ['that is a chunk', { numChunksFromMsg: 3, chunkId: 1, uuid: 'u' }, /chunk 1 of a message in 3 chunks/],
@@ -72,7 +72,7 @@ describe('entries that cannot be handed on', () => {
     await settled();
     expect(all('ACK')).toEqual([]);
     expect(granted()).toBe(10);
-    expect(lines).toMatchObject([{ level: 'error', text: reason }]);
+    expect(lines).toMatchObject([{ level: 'error', text: expect.stringMatching(reason) }]);
   });
 
   it('a topic full of unreadable entries does not fill the log', async () => {

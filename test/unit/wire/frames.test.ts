@@ -84,7 +84,7 @@ describe('frames', () => {
   it('a number above 2^53-1 is refused by the name of its field', () => {
     const frame = encodeCommand('FLOW', { consumerId: 2 ** 60, messagePermits: 1 });
 
-    expect(() => received(frame)).toThrow('FLOW.consumerId: a number above 2^53-1');
+    expect(() => received(frame)).toThrow('FLOW.consumerId: the number exceeds 2^53-1');
   });
 
   it('a missing required field is named', () => {
@@ -130,7 +130,7 @@ describe('frame reader', () => {
     head.writeUInt32BE(size);
     const reader = new FrameReader(10_000, () => undefined);
 
-    expect(() => reader.push(head)).toThrow(`a frame of ${size} bytes, allowed are 4 to 10000`);
+    expect(() => reader.push(head)).toThrow(`a frame of ${size} bytes is outside the allowed range of 4 to 10000`);
   });
 });
 
@@ -171,7 +171,9 @@ describe('hostile bytes', () => {
   });
 
   it('a batch that claims two thousand million messages makes no list', () => {
-    expect(() => decodeBatch(Buffer.alloc(100), 2 ** 31 - 1)).toThrow('a batch of 2147483647 messages in 100 bytes');
+    expect(() => decodeBatch(Buffer.alloc(100), 2 ** 31 - 1)).toThrow(
+      'a batch of 2147483647 messages cannot fit in 100 bytes',
+    );
   });
 });
 

@@ -109,11 +109,15 @@ describe('a stream of frames', () => {
   });
 
   it.each([
-    ['a command longer than its frame', '00000008000000ff08121a00', /a command of 255 bytes in a frame of 8/],
-    ['a length beyond the end', '0000000d00000009080b5a20087f10ff7f', /length of 32 with 5 bytes left/],
-    ['a number without an end', '0000000f0000000b' + '08ffffffffffffffffffff', /number of more than 10 bytes/],
-    ['no command number', '0000000800000004' + '12000000', /a command: it does not start with its number/],
-    ['an absurd size', 'ffffffff', /a frame of 4294967295 bytes, allowed are 4 to 10000/],
+    [
+      'a command longer than its frame',
+      '00000008000000ff08121a00',
+      /a command of 255 bytes does not fit in a frame of 8/,
+    ],
+    ['a length beyond the end', '0000000d00000009080b5a20087f10ff7f', /length of 32 exceeds the remaining 5 bytes/],
+    ['a number without an end', '0000000f0000000b' + '08ffffffffffffffffffff', /varint longer than 10 bytes/],
+    ['no command number', '0000000800000004' + '12000000', /a command: the command type must be the first field/],
+    ['an absurd size', 'ffffffff', /a frame of 4294967295 bytes is outside the allowed range of 4 to 10000/],
   ])('with %s is refused by name', (_, hex, reason) => {
     expect(refusal(() => readStream(Buffer.from(hex, 'hex'), [3]))?.message).toMatch(reason);
   });
@@ -186,7 +190,7 @@ describe('an entry', () => {
 
     expect(decode(entryOf(circle, { compression: CODECS.snappy, uncompressedSize: 5 }))).toMatchObject({
       kind: 'unreadable',
-      reason: expect.stringContaining('longer than what is left') as string,
+      reason: expect.stringContaining('extends past the end of the block') as string,
     });
   });
 
@@ -214,7 +218,7 @@ describe('an entry', () => {
     expect(decode(entryOf(Buffer.alloc(10), { numMessagesInBatch: 2 ** 31 - 1 }))).toMatchObject({
       kind: 'unreadable',
       charged: 2 ** 31 - 1,
-      reason: 'a batch of 2147483647 messages',
+      reason: 'invalid batch size 2147483647',
     });
   });
 });

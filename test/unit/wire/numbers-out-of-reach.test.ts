@@ -27,7 +27,7 @@ describe('a message whose id is out of reach', () => {
     await settled();
     expect([all('ACK'), all('SUBSCRIBE').length, granted()]).toEqual([[], 1, 5]);
     expect(lines).toMatchObject([
-      { level: 'error', text: expect.stringMatching(/cannot be read .* its message id has a number above 2\^53-1/) },
+      { level: 'error', text: expect.stringMatching(/cannot be read .* its ledger id or entry id exceeds 2\^53-1/) },
     ]);
   });
 
@@ -88,7 +88,7 @@ describe('a message whose id is out of reach', () => {
     await expect(publisher.publish(hello, 0)).rejects.toMatchObject({
       code: 'MESSAGE_ID_INVALID',
       retriable: false,
-      message: expect.stringMatching(/was stored, but its message id has a number above 2\^53-1/) as unknown,
+      message: expect.stringMatching(/was stored, but its ledger id or entry id exceeds 2\^53-1/) as unknown,
     });
     await expect(publisher.publish(hello, 1)).resolves.toMatchObject({ entryId: 1 });
     expect(server.received.filter(({ name }) => name === 'SEND' || name === 'CONNECT')).toHaveLength(3);

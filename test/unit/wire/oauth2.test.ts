@@ -123,7 +123,7 @@ describe('a request', () => {
     await expect(failed).resolves.toMatchObject({
       code: 'CREDENTIALS_UNAVAILABLE',
       retriable: true,
-      message: `oauth2: no token from ${server.url}: nothing within 2000 ms`,
+      message: `oauth2: no token from ${server.url}: timed out after 2000 ms`,
     });
     await server.until(() => server.abandoned === 1);
   });
@@ -151,7 +151,7 @@ describe('a request', () => {
     await expect(failure()).resolves.toMatchObject({
       code: 'AUTHENTICATION_FAILED',
       retriable: false,
-      message: `oauth2: ${server.url}/token refused client "shop" with status 401, "invalid_client, no [redacted] here"`,
+      message: `oauth2: ${server.url}/token rejected client "shop" with status 401, "invalid_client, no [redacted] here"`,
     });
   });
 
@@ -252,10 +252,10 @@ describe('options', () => {
     const wrong = { clientId: '', clientSecret: { secret: SECRET }, audience: 5, keyfile: SECRET, requestTimeoutMs: 0 };
     expect(problemsOf(wrong as unknown as OAuth2Options)).toEqual([
       'oauth2Authentication: unknown option "keyfile", did you mean "keyFile"?',
-      'oauth2Authentication: "clientId" must be a non-empty string, given or in "keyFile", got an empty text',
-      'oauth2Authentication: "clientSecret" must be a non-empty string, given or in "keyFile", got an object',
-      issuer('must be like "https://issuer.example.com", got undefined'),
-      expect.stringContaining('"audience" must be a text'),
+      'oauth2Authentication: "clientId" must be a non-empty string, set directly or in "keyFile", got an empty string',
+      'oauth2Authentication: "clientSecret" must be a non-empty string, set directly or in "keyFile", got an object',
+      issuer('must look like "https://issuer.example.com", got undefined'),
+      expect.stringContaining('"audience" must be a non-empty string'),
       expect.stringContaining('"requestTimeoutMs" must be a duration of at least 1 ms'),
     ]);
     expect(problemsOf({ keyFile: `{"client_secret": "${SECRET}` })).toContainEqual(
@@ -267,10 +267,19 @@ describe('options', () => {
     ['https://issuer.example', undefined],
     ['http://localhost:8080/realm', undefined],
     ['http://[::1]:80', undefined],
-    ['http://issuer.example', 'must begin with https:// (http:// only on this machine): secrets travel over it'],
-    ['http://127.evil.example', 'must begin with https:// (http:// only on this machine): secrets travel over it'],
-    [`https://a:${encodeURIComponent(SECRET)}@issuer.example`, 'must not hold a user name or a password'],
-    ['file:///etc/passwd', 'must begin with https:// (http:// only on this machine): secrets travel over it'],
+    [
+      'http://issuer.example',
+      'must begin with https:// to protect the client secret (http:// is only allowed for localhost)',
+    ],
+    [
+      'http://127.evil.example',
+      'must begin with https:// to protect the client secret (http:// is only allowed for localhost)',
+    ],
+    [`https://a:${encodeURIComponent(SECRET)}@issuer.example`, 'must not contain a username or password'],
+    [
+      'file:///etc/passwd',
+      'must begin with https:// to protect the client secret (http:// is only allowed for localhost)',
+    ],
   ])('an issuer may be on this machine or behind TLS: %#', (issuerUrl, problem) => {
     const problems = problemsOf({ issuerUrl, clientId: 'a', clientSecret: SECRET });
 

@@ -73,7 +73,7 @@ describe('required', () => {
 
     await expect(client.openSubscription({ ...SPEC, orderedNegativeAck: 'required' })).rejects.toMatchObject({
       ...{ code: 'NOT_SUPPORTED', retriable: false },
-      message: `${SECOND}: "orderedNegativeAck" is "required", and its broker does not have it`,
+      message: `${SECOND}: "orderedNegativeAck" is "required", but the broker does not support it`,
     });
 
     expect([named(server, 'SUBSCRIBE'), named(server, 'CLOSE_CONSUMER'), named(server, 'FLOW')]).toEqual([1, 1, 0]);
@@ -112,7 +112,7 @@ describe('required', () => {
     expect(stateOf(subscription.states(), SECOND)).toMatchObject({ state: 'connected', orderedNegativeAck: true });
     expect(told).toEqual(['connected', 'lost', 'suspended', 'lost', 'connected']);
     expect(lines.filter(({ level }) => level === 'error').map(({ text }) => text)).toEqual([
-      `subscription "s" takes nothing from ${SECOND}: "orderedNegativeAck" is "required", and its broker does not have it`,
+      `subscription "s" is suspended on ${SECOND}: "orderedNegativeAck" is "required", but the broker does not support it`,
     ]);
     expect(named(server, 'SUBSCRIBE')).toBe(1);
   });

@@ -96,7 +96,7 @@ describe('the option', () => {
 
     await expect(client.openSubscription({ ...SPEC, orderedNegativeAck: 'required' })).rejects.toMatchObject({
       ...{ code: 'NOT_SUPPORTED', retriable: false },
-      message: expect.stringContaining('needs the option "experimentalOrderedNegativeAck"') as unknown,
+      message: expect.stringContaining('option "experimentalOrderedNegativeAck" is not set') as unknown,
     });
   });
 });
@@ -106,7 +106,7 @@ describe('what may be asked for', () => {
     const { client } = await startClient();
 
     await expect(client.openSubscription({ ...SPEC, type: 'shared', orderedNegativeAck: 'required' })).rejects.toThrow(
-      /"orderedNegativeAck" of "required" needs the type "key-shared"/,
+      /"orderedNegativeAck" can only be "required" with the type "key-shared"/,
     );
   });
 });

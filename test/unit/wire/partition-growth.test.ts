@@ -90,7 +90,7 @@ describe('a publisher', () => {
         : peer.send('PRODUCER_SUCCESS', { requestId, producerName: 'p' });
     grow(4);
 
-    await passing(() => expect(lines.map(({ text }) => text)).toContainEqual(expect.stringMatching('again later')));
+    await passing(() => expect(lines.map(({ text }) => text)).toContainEqual(expect.stringMatching('will be retried')));
     expect(publisher.topics()).toHaveLength(2);
     await server.command('CLOSE_PRODUCER');
 

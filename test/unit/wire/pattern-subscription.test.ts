@@ -295,10 +295,10 @@ it('topics and a pattern at once, a bad pattern, a bad interval: all are told at
     }),
   ).rejects.toMatchObject({
     problems: [
-      expect.stringContaining('exclude each other'),
+      expect.stringContaining('not both'),
       expect.stringContaining('is no regular expression'),
       expect.stringContaining('"patternUpdateMs"'),
-      expect.stringContaining('"properties" must be texts'),
+      expect.stringContaining('"properties" values must be strings'),
     ],
   });
   await expect(client.subscribe({ subscription: 's' })).rejects.toThrow('"topics" is missing');

@@ -310,7 +310,7 @@ describe('the partition of a message', () => {
   it('is what an own rule says, and an own rule that names none is told', () => {
     expect(routing({ routing: (_, count) => count - 1 }).partitionFor(plain).index).toBe(3);
     expect(() => routing({ routing: () => 4 }).partitionFor(plain)).toThrow(
-      'routing must give a partition from 0 to 3, got 4',
+      'routing must return a partition from 0 to 3, got 4',
     );
   });
 });

@@ -214,7 +214,7 @@ describe('a reader is refused', () => {
   it('when its start is a message of another topic or partition', async () => {
     const { client } = await startClient();
 
-    await expect(client.reader({ topic: 'other', start: PLACE })).rejects.toThrow('is a message of persistent://');
+    await expect(client.reader({ topic: 'other', start: PLACE })).rejects.toThrow('is a message id from persistent://');
     const start = { ...PLACE, topic: '', partition: 2 };
     await expect(client.reader({ topic: TOPIC, start })).rejects.toThrow('partition 2');
   });
@@ -225,7 +225,7 @@ describe('a reader is refused', () => {
         peer.send('PARTITIONED_METADATA_RESPONSE', { requestId, partitions: 2, response: 0 }),
     });
 
-    await expect(client.reader({ topic: TOPIC, start: PLACE })).rejects.toThrow('name the one');
+    await expect(client.reader({ topic: TOPIC, start: PLACE })).rejects.toThrow('is partitioned; set "topic"');
     await vi.waitFor(() => expect(server.received.filter(({ name }) => name === 'CLOSE_CONSUMER')).toHaveLength(2));
   });
 });

@@ -18,13 +18,13 @@ it('a broker that goes away under a hundred subscriptions writes ten lines of ea
   const counts = (): typeof lines => lines.filter(({ message }) => message.startsWith('lines like one above'));
   await clock.advanceUntil(() => counts().length >= 2);
 
-  const again = lines.filter(({ message }) => message.endsWith('could not be attached again'));
-  const lost = lines.filter(({ message }) => message === 'a connection failed or was lost');
+  const again = lines.filter(({ message }) => message.endsWith('reconnect failed'));
+  const lost = lines.filter(({ message }) => message === 'broker connection failed or was lost');
   expect(again).toHaveLength(10);
   expect(lost.length).toBeGreaterThan(0);
   expect(lost.length).toBeLessThanOrEqual(11);
   expect(counts().map(({ fields }) => fields?.['line'])).toContain(
-    'warn subscription # on # could not be attached again TransportError CONNECTION_LOST',
+    'warn subscription # on # reconnect failed TransportError CONNECTION_LOST',
   );
   await client.close();
   expect(clock.pendingTimers.length).toBe(0);

@@ -124,7 +124,7 @@ describe('several hosts', () => {
     await expect(clientOf([a, b]).publisher(TOPIC)).rejects.toMatchObject({
       code: 'AUTHENTICATION_FAILED',
       retriable: false,
-      message: expect.stringContaining(`none of the 2 hosts of the service can be used: ${hostOf(a)}: `) as unknown,
+      message: expect.stringContaining(`none of the 2 hosts in the service URL can be used: ${hostOf(a)}: `) as unknown,
     });
     await expect(clientOf([a, dead], { operationTimeoutMs: 0 }).publisher(TOPIC)).rejects.toMatchObject({
       code: 'CONNECTION_LOST',

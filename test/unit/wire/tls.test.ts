@@ -165,16 +165,16 @@ describe('options of TLS', () => {
     const { cert } = authority.issue();
     const { key } = authority.issue();
 
-    expect(problemsOf({ ca, cert, key })).toEqual([expect.stringMatching(/"tls" cannot be used: .*mismatch/)]);
-    expect(problemsOf({ cert: 'no certificate', key })).toEqual([expect.stringContaining('"tls" cannot be used')]);
-    expect(problemsOf({ cert })).toEqual([expect.stringContaining('belong together')]);
+    expect(problemsOf({ ca, cert, key })).toEqual([expect.stringMatching(/"tls" is invalid: .*mismatch/)]);
+    expect(problemsOf({ cert: 'no certificate', key })).toEqual([expect.stringContaining('"tls" is invalid')]);
+    expect(problemsOf({ cert })).toEqual([expect.stringContaining('must be set together')]);
     expect(problemsOf({ cert, key }, { serviceUrl: 'pulsar://h' })).toContainEqual(
       expect.stringContaining('"tls" needs a serviceUrl'),
     );
   });
 
   it('without a certificate do not go with authentication by it', () => {
-    const rule = expect.stringContaining('authentication by "tls" needs');
+    const rule = expect.stringContaining('TLS authentication needs');
 
     expect(problemsOf({ ca }, { authentication: tlsAuthentication() })).toEqual([rule]);
     expect(problemsOf(undefined, { authentication: tlsAuthentication(), serviceUrl: 'pulsar://h' })).toEqual([rule]);

@@ -16,7 +16,7 @@ describe('a schema', () => {
     [{ type: 'json', schema: { type: 'record', fields: [] } }, `${RECORD}, got an object`],
     [{ type: 'json', schema: { type: 'record', name: 'A' } }, `${RECORD}, got an object`],
     [{ type: 'json', schema: '"record"' }, `${RECORD}, got ${JSON.stringify('"record"')}`],
-    [{ type: 'string', schema: {} }, '"schema.schema" is for the type json only'],
+    [{ type: 'string', schema: {} }, '"schema.schema" is only allowed with the type "json"'],
     [{ type: 'string', shema: 1 }, 'unknown option "schema.shema", did you mean "schema"?'],
   ])('%j is refused by producers and consumers', async (given, problem) => {
     const { client } = await startClient();

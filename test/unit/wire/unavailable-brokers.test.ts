@@ -58,7 +58,7 @@ describe('a worker', () => {
     Object.assign(script, { PING: ignore, CONNECT: ignore });
     await pass(10_000);
     expect(runtime.stalls()).toMatchObject([{ reason: expect.stringContaining('does not answer pings') as unknown }]);
-    expect([server.peers.length, count('a connection failed')]).toEqual([1, 0]);
+    expect([server.peers.length, count('broker connection failed')]).toEqual([1, 0]);
 
     await pass(300_000);
     expect([count('progress stalled'), count('stall ended')]).toEqual([1, 0]);

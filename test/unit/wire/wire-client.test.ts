@@ -68,7 +68,7 @@ describe('connection', () => {
 
     await expect(failure).resolves.toMatchObject({
       code: 'CONNECTION_LOST',
-      message: expect.stringMatching(/no CONNECTED within 10000 ms/) as unknown,
+      message: expect.stringMatching(/handshake timed out after 10000 ms/) as unknown,
     });
   });
 

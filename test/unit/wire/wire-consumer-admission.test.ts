@@ -155,7 +155,7 @@ describe('what may be asked for (K-52)', () => {
   const withOption: Partial<WireOptions> = { experimentalOrderedNegativeAck: true };
   it.each<[string, Partial<WireConsumerOptions>, Partial<WireOptions>, RegExp]>([
     ['beside disabled', { orderedNegativeAck: 'disabled' }, withOption, /"orderedNegativeAck" that is not "disabled"$/],
-    ['without the option of the client', {}, {}, /not "disabled": see "experimentalOrderedNegativeAck" of the client$/],
+    ['without the option of the client', {}, {}, /not "disabled"; set "experimentalOrderedNegativeAck" on the client$/],
     ['on Shared', { type: 'shared' }, withOption, /"orderedProcessingAdmission" needs the type "key-shared"/],
     [
       'by other than true or false',

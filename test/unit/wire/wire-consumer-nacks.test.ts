@@ -86,7 +86,7 @@ describe('the delay of a negative acknowledgement', () => {
     subscription.negativeAcknowledge(await next(1));
 
     expect(await after(5_000)).toEqual([[1]]);
-    expect(lines).toMatchObject([{ level: 'error', text: 'subscription "s": a backoff failed: bug' }]);
+    expect(lines).toMatchObject([{ level: 'error', text: 'subscription "s": the backoff function failed: bug' }]);
   });
 
   it('ends for several entries in one request when they are due together (N-21)', async () => {

@@ -298,7 +298,9 @@ describe('the mode', () => {
     await expect(client.subscribe(asked)).rejects.toMatchObject({
       ...{ code: 'NOT_SUPPORTED', message: expect.stringContaining(TOPIC) as unknown },
     });
-    await expect(client.subscribe({ ...asked, type: 'shared' })).rejects.toThrow(/needs the type "key-shared"/);
+    await expect(client.subscribe({ ...asked, type: 'shared' })).rejects.toThrow(
+      /only be "required" with the type "key-shared"/,
+    );
     await expect(client.subscribe({ ...asked, orderedNegativeAck: 'never' as never })).rejects.toThrow(
       /"orderedNegativeAck" must be one of/,
     );

@@ -1,4 +1,4 @@
-// Asks an authentication for what a CONNECT carries, and keeps what it is out of the errors about it.
+// Obtains credentials for CONNECT and redacts them from errors.
 import { PulseworkError, TransportError, toError } from '../../../core/errors.js';
 import type { Authentication } from './authentication.js';
 
@@ -19,19 +19,19 @@ export async function credentialsOf(
     data = await authentication.data(signal);
   } catch (error) {
     if (error instanceof PulseworkError) throw error;
-    const text = `authentication "${method}": its data could not be had: ${toError(error).message}`;
+    const text = `authentication "${method}": cannot get credentials: ${toError(error).message}`;
     throw new TransportError('CREDENTIALS_UNAVAILABLE', text, { retriable: true, cause: error });
   }
   if (typeof data === 'string') return { authMethodName: method, authData: Buffer.from(data) };
   if (data instanceof Uint8Array) return { authMethodName: method, authData: data };
-  const text = `authentication "${method}": data() gave something that is neither a text nor bytes`;
+  const text = `authentication "${method}": data() must return a string or a Uint8Array`;
   throw new TransportError('AUTHENTICATION_FAILED', text, { retriable: false });
 }
 
-/** Shorter ones are parts of ordinary words, and no secrets. */
+/** Shorter strings would match parts of ordinary words. */
 const MIN_SECRET_LENGTH = 4;
 
-/** `text` of somebody who was told `secrets`: where it repeats one of them, that is left out. */
+/** Redacts `secrets` from a message that may echo them. */
 export function withoutSecrets(text: string, secrets: readonly string[]): string {
   return secrets
     .filter((secret) => secret.length >= MIN_SECRET_LENGTH)

@@ -1,5 +1,5 @@
-// OAuth2 client credentials: a token is fetched when it is first needed and again before it runs out; one request at a
-// time serves all connections. Nothing that leaves this file but the token itself holds a secret.
+// The OAuth2 client credentials flow. A token is fetched on first use and renewed before it expires. All connections
+// share one request. Errors never contain the client secret.
 import { TransportError, toError } from '../../../core/errors.js';
 import { causeChain, errorMessage } from '../../../core/failure-report.js';
 import type { HttpAnswer, HttpRequest } from '../../../ports/http.js';
@@ -9,16 +9,16 @@ import { problemOfUrl, resolveOAuth2Options } from './oauth2-options.js';
 import type { OAuth2Options, ResolvedOAuth2Options } from './oauth2-options.js';
 import { SharedRequest } from './shared-request.js';
 
-/** Far above any token or configuration. */
+/** Far larger than any token or discovery document. */
 const MAX_ANSWER_BYTES = 1024 * 1024;
 const MAX_SHOWN = 200;
-/** A token is renewed once so much of its life is over: what is sent now must still hold when it arrives. */
+/** The fraction of its lifetime after which a token is renewed, so that it cannot expire in transit. */
 const RENEWED_AT = 0.9;
-/** A token that young is not fetched anew when brokers refuse it: the next one would not be better. */
+/** A rejected token younger than this is kept, because a new one would be rejected too. */
 const MIN_AGE_MS = 10_000;
-/** Answers of a server that may be better soon; beyond them all from 500 on. */
-const PASSING_STATUS: readonly number[] = [408, 425, 429];
-/** What a token endpoint says when it does not accept the client or what it asks for (RFC 6749, 5.2). */
+/** Transient HTTP statuses, in addition to 5xx. */
+const TRANSIENT_STATUSES: readonly number[] = [408, 425, 429];
+/** Statuses that reject the client or its request (RFC 6749, 5.2). */
 const REFUSED_STATUS: readonly number[] = [400, 401, 403];
 
 interface Token {
@@ -28,7 +28,12 @@ interface Token {
   readonly endsAtMs: number;
 }
 
-/** Tokens of an OAuth2 server by client id and secret (RFC 6749, 4.4). @throws ConfigurationError with every problem. */
+/**
+ * Authenticates with the OAuth2 client credentials flow (RFC 6749, 4.4). Tokens are cached and renewed automatically.
+ * @throws ConfigurationError with every problem.
+ * @example
+ * const authentication = oauth2Authentication({ issuerUrl: 'https://auth.example.com', clientId, clientSecret });
+ */
 export function oauth2Authentication(options: OAuth2Options): Authentication {
   return new OAuth2Authentication(resolveOAuth2Options(options));
 }
@@ -36,7 +41,7 @@ export function oauth2Authentication(options: OAuth2Options): Authentication {
 class OAuth2Authentication implements Authentication {
   readonly method = 'token';
   readonly #options: ResolvedOAuth2Options;
-  readonly #request = new SharedRequest((abandoned) => this.#withinTime(abandoned));
+  readonly #request = new SharedRequest((abandoned) => this.#fetchWithTimeout(abandoned));
   #token: Token | undefined;
   #endpoint: string | undefined;
 
@@ -52,7 +57,7 @@ class OAuth2Authentication implements Authentication {
       return (await this.#request.result(signal)).text;
     } catch (error) {
       if (signal?.aborted === true) throw error;
-      // A server that is down for a moment costs nothing while the token still holds.
+      // During an issuer outage, keep using the cached token until it expires.
       const passing = error instanceof TransportError && error.retriable;
       if (passing && known !== undefined && this.#options.clock.now() < known.endsAtMs) return known.text;
       throw error;
@@ -66,7 +71,7 @@ class OAuth2Authentication implements Authentication {
     return true;
   }
 
-  async #withinTime(abandoned: AbortSignal): Promise<Token> {
+  async #fetchWithTimeout(abandoned: AbortSignal): Promise<Token> {
     const { clock, requestTimeoutMs } = this.#options;
     const late = new AbortController();
     const timer = clock.setTimer(requestTimeoutMs, () => late.abort());
@@ -75,10 +80,10 @@ class OAuth2Authentication implements Authentication {
     try {
       return (this.#token = await this.#fetchToken(late.signal));
     } catch (error) {
-      // Whatever it was: the next request finds the endpoint anew.
+      // Rediscover the endpoint after any failure.
       this.#endpoint = undefined;
       if (abandoned.aborted || !late.signal.aborted) throw error;
-      throw this.#unavailable(this.#options.issuerUrl, `nothing within ${requestTimeoutMs} ms`);
+      throw this.#unavailable(this.#options.issuerUrl, `timed out after ${requestTimeoutMs} ms`);
     } finally {
       abandoned.removeEventListener('abort', abandon);
       timer.cancel();
@@ -102,8 +107,8 @@ class OAuth2Authentication implements Authentication {
     if (REFUSED_STATUS.includes(answer.status)) throw this.#refusedBy(url, answer.status, fields);
     this.#checkStatus(url, answer.status);
     const { access_token: text, expires_in: expires } = fields;
-    if (typeof text !== 'string' || text === '') throw this.#unavailable(url, 'an answer without "access_token"');
-    // Without it nobody knows how long the token holds: it is fetched anew each time.
+    if (typeof text !== 'string' || text === '') throw this.#unavailable(url, 'the response has no "access_token"');
+    // A token without `expires_in` is not reused.
     const livesMs = Number.isFinite(Number(expires)) ? Math.max(0, Number(expires ?? 0)) * 1_000 : 0;
     return { text, obtainedAtMs, renewAtMs: obtainedAtMs + livesMs * RENEWED_AT, endsAtMs: obtainedAtMs + livesMs };
   }
@@ -124,38 +129,38 @@ class OAuth2Authentication implements Authentication {
     } catch (error) {
       const failure = toError(error);
       const causes = causeChain(failure);
-      // Not as its cause: whoever sends the request may keep all of it, the secret included, in the error.
+      // Do not attach the cause: an HTTP client's error may hold the request, including the secret.
       throw this.#unavailable(request.url, `${errorMessage(failure)}${causes === '' ? '' : ` <- ${causes}`}`);
     }
   }
 
   #checkStatus(url: string, status: number): void {
     if (status >= 200 && status < 300) return;
-    throw this.#unavailable(url, `status ${status}`, status >= 500 || PASSING_STATUS.includes(status));
+    throw this.#unavailable(url, `status ${status}`, status >= 500 || TRANSIENT_STATUSES.includes(status));
   }
 
   #refusedBy(url: string, status: number, fields: Readonly<Record<string, unknown>>): TransportError {
     const said = [fields['error'], fields['error_description']].filter((text) => typeof text === 'string').join(', ');
-    const words = said === '' ? '' : `, "${this.#shown(said)}"`;
-    const text = `oauth2: ${url} refused client "${this.#options.clientId}" with status ${status}${words}`;
+    const words = said === '' ? '' : `, "${this.#redacted(said)}"`;
+    const text = `oauth2: ${url} rejected client "${this.#options.clientId}" with status ${status}${words}`;
     return new TransportError('AUTHENTICATION_FAILED', text, { retriable: false });
   }
 
   #unavailable(url: string, what: string, retriable = true): TransportError {
-    return new TransportError('CREDENTIALS_UNAVAILABLE', `oauth2: no token from ${url}: ${this.#shown(what)}`, {
+    return new TransportError('CREDENTIALS_UNAVAILABLE', `oauth2: no token from ${url}: ${this.#redacted(what)}`, {
       retriable,
     });
   }
 
-  /** Words of others, who know the secret. */
-  #shown(text: string): string {
+  /** Redacts and truncates external text that may echo the secret. */
+  #redacted(text: string): string {
     const { clientSecret } = this.#options;
     const encoded = new URLSearchParams({ s: clientSecret }).toString().slice(2);
     return withoutSecrets(text, [clientSecret, encoded, encodeURIComponent(clientSecret)]).slice(0, MAX_SHOWN);
   }
 }
 
-/** The fields of a JSON object; none when it is not one. */
+/** Parses a JSON object. Any other input yields an empty object. */
 function fieldsOf(body: string): Readonly<Record<string, unknown>> {
   try {
     const parsed: unknown = JSON.parse(body);

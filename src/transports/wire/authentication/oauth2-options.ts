@@ -1,4 +1,4 @@
-// What OAuth2 client credentials are told, and its checks: no problem they report repeats a value that may be secret.
+// OAuth2 options and validation. Error messages never include a value that may be secret.
 import { ConfigurationError } from '../../../core/errors.js';
 import { OptionChecker, seconds } from '../../../core/options.js';
 import { CLOCK_METHODS } from '../../../ports/clock.js';
@@ -10,26 +10,28 @@ import { kindOf } from './authentication.js';
 
 export interface OAuth2Options {
   /**
-   * Of the server that gives tokens; its `/.well-known/openid-configuration` names the token endpoint. `https://`, or
-   * `http://` on this machine. @default `issuer_url` of `keyFile`
+   * The issuer, whose `/.well-known/openid-configuration` names the token endpoint. Must use `https://`, except on
+   * localhost.
+   * @default `issuer_url` of `keyFile`
    */
   readonly issuerUrl?: string | undefined;
   /** @default `client_id` of `keyFile` */
   readonly clientId?: string | undefined;
   /** @default `client_secret` of `keyFile` */
   readonly clientSecret?: string | undefined;
-  /** The contents of a key file, not its path: JSON with `client_id` and `client_secret`, as other clients take it. */
+  /** The contents of a Pulsar key file, not its path: JSON with `client_id` and `client_secret`. */
   readonly keyFile?: string | undefined;
-  /** For whom the tokens are, as the broker's operator says. @default not sent */
+  /** The token audience that the broker expects. @default not sent */
   readonly audience?: string | undefined;
-  /** What the tokens are to allow, separated by spaces. @default not sent */
+  /** The scopes to request, separated by spaces. @default not sent */
   readonly scope?: string | undefined;
   /**
-   * For one token, both requests together. Must be below the client's `connectTimeoutMs`, within which a connection needs
-   * its token. @default 5 seconds
+   * The timeout for endpoint discovery and the token request together. Must be less than the client's
+   * `connectTimeoutMs`, which includes fetching the token.
+   * @default 5 seconds
    */
   readonly requestTimeoutMs?: number | undefined;
-  /** For other ways to send requests, say through a proxy. @default Node's `fetch` */
+  /** A custom HTTP client, for example to use a proxy. @default Node's `fetch` */
   readonly http?: HttpFetch | undefined;
   /** @default systemClock */
   readonly clock?: Clock | undefined;
@@ -65,7 +67,7 @@ export function resolveOAuth2Options(options: OAuth2Options): ResolvedOAuth2Opti
   const check = new OptionChecker('oauth2Authentication');
   const given: unknown = options;
   if (typeof given !== 'object' || given === null) {
-    check.problem(`takes { issuerUrl, clientId, clientSecret }, got ${kindOf(given)}`);
+    check.problem(`expected { issuerUrl, clientId, clientSecret }, got ${kindOf(given)}`);
     throw new ConfigurationError(check.problems);
   }
   check.unknownOptions(options, KNOWN);
@@ -81,7 +83,7 @@ export function resolveOAuth2Options(options: OAuth2Options): ResolvedOAuth2Opti
   check.nonEmptyString('scope', options.scope);
   check.durationMs('requestTimeoutMs', options.requestTimeoutMs, { minMs: 1 });
   check.function('http', options.http);
-  check.methods('clock', options.clock, CLOCK_METHODS, 'systemClock, say');
+  check.methods('clock', options.clock, CLOCK_METHODS, 'e.g. systemClock');
   check.throwIfAny();
   return {
     issuerUrl: issuerUrl as string,
@@ -95,18 +97,18 @@ export function resolveOAuth2Options(options: OAuth2Options): ResolvedOAuth2Opti
   };
 }
 
-/** What is wrong with a URL that secrets are to be sent to; undefined when nothing is. */
+/** Returns the reason why secrets must not be sent to `url`, or undefined if it is acceptable. */
 export function problemOfUrl(url: unknown): string | undefined {
   let parsed: URL;
   try {
     parsed = new URL(String(url));
   } catch {
-    return `must be like "https://issuer.example.com", got ${kindOf(url)}`;
+    return `must look like "https://issuer.example.com", got ${kindOf(url)}`;
   }
-  if (parsed.username !== '' || parsed.password !== '') return 'must not hold a user name or a password';
+  if (parsed.username !== '' || parsed.password !== '') return 'must not contain a username or password';
   if (parsed.protocol === 'https:') return undefined;
   if (parsed.protocol === 'http:' && isLoopback(parsed.hostname)) return undefined;
-  return 'must begin with https:// (http:// only on this machine): secrets travel over it';
+  return 'must begin with https:// to protect the client secret (http:// is only allowed for localhost)';
 }
 
 function isLoopback(hostname: string): boolean {
@@ -115,7 +117,7 @@ function isLoopback(hostname: string): boolean {
 
 function checkText(name: string, value: unknown, check: OptionChecker): void {
   if (typeof value === 'string' && value.trim() !== '') return;
-  check.problem(`"${name}" must be a text that is not empty, given or in "keyFile", got ${kindOf(value)}`);
+  check.problem(`"${name}" must be a non-empty string, set directly or in "keyFile", got ${kindOf(value)}`);
 }
 
 function keyFileOf(contents: unknown, check: OptionChecker): Readonly<Record<string, unknown>> {
@@ -124,7 +126,7 @@ function keyFileOf(contents: unknown, check: OptionChecker): Readonly<Record<str
     const parsed: unknown = typeof contents === 'string' ? JSON.parse(contents) : undefined;
     if (typeof parsed === 'object' && parsed !== null) return { ...parsed };
   } catch {
-    // JSON's own errors show what they could not read.
+    // Discard the parse error, because it may quote the secret.
   }
   check.problem('"keyFile" must be the contents of a key file, JSON with "client_id" and "client_secret"');
   return {};

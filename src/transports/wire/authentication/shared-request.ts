@@ -1,5 +1,4 @@
-// One request at a time for all who ask for the same thing: who asks while it is under way gets its result too. When
-// nobody waits for it any more, it is given up.
+// Shares one in-flight request among concurrent callers, and aborts it when none of them is waiting.
 
 interface UnderWay<T> {
   readonly result: Promise<T>;
@@ -9,17 +8,17 @@ interface UnderWay<T> {
 
 export class SharedRequest<T> {
   readonly #ask: (signal: AbortSignal) => Promise<T>;
-  #underWay: UnderWay<T> | undefined;
+  #inFlight: UnderWay<T> | undefined;
 
-  /** @param ask one request; `signal` aborts when its result is of no use. */
+  /** @param ask runs one request. Its `signal` aborts when the result is no longer needed. */
   constructor(ask: (signal: AbortSignal) => Promise<T>) {
     this.#ask = ask;
   }
 
-  /** @param signal who asks waits no longer: rejects with its reason. */
+  /** @param signal cancels this caller's wait, rejecting with the abort reason. */
   async result(signal?: AbortSignal): Promise<T> {
     signal?.throwIfAborted();
-    const request = (this.#underWay ??= this.#begin());
+    const request = (this.#inFlight ??= this.#begin());
     request.waiting += 1;
     let leave = (): void => undefined;
     const left = new Promise<never>((_, reject) => {
@@ -40,9 +39,9 @@ export class SharedRequest<T> {
     return { result: this.#ask(abandon.signal), abandon, waiting: 0 };
   }
 
-  /** Nobody waits: it is over, or of no use. */
+  /** Called when the last waiter leaves. */
   #end(request: UnderWay<T>): void {
-    if (this.#underWay === request) this.#underWay = undefined;
+    if (this.#inFlight === request) this.#inFlight = undefined;
     request.abandon.abort();
   }
 }

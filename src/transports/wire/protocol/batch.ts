@@ -1,4 +1,4 @@
-// Batches: several messages in one entry, each with a small metadata of its own before its payload.
+// The batch format: several messages in one entry, each with its own metadata before its payload.
 import type { EncodedMessage } from '../../../core/message.js';
 import { SINGLE_MESSAGE_METADATA } from './message-metadata.js';
 import type { SingleMessageMetadata } from './message-metadata.js';
@@ -9,7 +9,7 @@ import { WireFormatError } from './wire-format-error.js';
 const SIZE_BYTES = 4;
 const NO_BYTES = Buffer.alloc(0);
 
-/** Gathers the messages of one entry. */
+/** Encodes the messages of one batch. */
 export class BatchWriter {
   readonly #writer = new ProtoWriter();
   #count = 0;
@@ -18,7 +18,6 @@ export class BatchWriter {
     return this.#count;
   }
 
-  /** Bytes so far. */
   get length(): number {
     return this.#writer.length;
   }
@@ -33,7 +32,7 @@ export class BatchWriter {
     this.#count += 1;
   }
 
-  /** One message as its publisher gave it. */
+  /** Appends a message. The batch is unchanged if encoding fails. */
   addMessage(message: EncodedMessage, sequenceId: number): void {
     const writer = this.#writer;
     const start = writer.length;
@@ -62,39 +61,41 @@ export class BatchWriter {
 }
 
 export interface BatchedMessage {
-  /** The place in the batch, by which it is acknowledged. */
+  /** The batch index, used for acknowledgements. */
   readonly index: number;
   readonly metadata: SingleMessageMetadata;
-  /** Where its payload lies in the batch. */
+  /** The payload's byte range in the batch. */
   readonly start: number;
   readonly end: number;
 }
 
 /**
- * The messages of a batch in order.
- * @param count `num_messages_in_batch`. @param indexes which places the payload holds where the broker compacted it.
- * @throws WireFormatError when the payload does not hold exactly these messages.
+ * Returns a batch's messages in order.
+ * @param count `num_messages_in_batch`.
+ * @param indexes the remaining batch indexes, if the broker compacted the batch.
+ * @throws WireFormatError if the payload does not hold exactly these messages.
  */
 export function decodeBatch(payload: Buffer, count: number, indexes?: readonly number[]): BatchedMessage[] {
-  // A message takes five bytes or more: a count that cannot be true must not make a large list.
+  // Reject an impossible count before allocating. Each message needs at least five bytes.
   const expected = indexes?.length ?? count;
   if (expected < 0 || expected * SIZE_BYTES > payload.length) {
-    throw new WireFormatError(`a batch of ${expected} messages in ${payload.length} bytes`);
+    throw new WireFormatError(`a batch of ${expected} messages cannot fit in ${payload.length} bytes`);
   }
   const messages: BatchedMessage[] = [];
   let at = 0;
   for (let i = 0; i < expected; i++) {
-    if (at + SIZE_BYTES > payload.length) throw new WireFormatError(`a batch that ends before message ${i}`);
+    if (at + SIZE_BYTES > payload.length) throw new WireFormatError(`the batch is truncated before message ${i}`);
     const payloadAt = at + SIZE_BYTES + payload.readUInt32BE(at);
-    if (payloadAt > payload.length) throw new WireFormatError(`message ${i} of a batch: its metadata is cut off`);
+    if (payloadAt > payload.length) throw new WireFormatError(`message ${i} of a batch: its metadata is truncated`);
     const metadata = readSingleMessage(payload, at + SIZE_BYTES, payloadAt);
     const end = payloadAt + metadata.payloadSize;
     if (metadata.payloadSize < 0 || end > payload.length) {
-      throw new WireFormatError(`message ${i} of a batch: a payload of ${metadata.payloadSize} bytes`);
+      throw new WireFormatError(`message ${i} of a batch: invalid payload size ${metadata.payloadSize}`);
     }
     messages.push({ index: indexes === undefined ? i : (indexes[i] ?? i), metadata, start: payloadAt, end });
     at = end;
   }
-  if (at !== payload.length) throw new WireFormatError(`a batch with ${payload.length - at} bytes too many`);
+  if (at !== payload.length)
+    throw new WireFormatError(`the batch has ${payload.length - at} unexpected trailing bytes`);
   return messages;
 }

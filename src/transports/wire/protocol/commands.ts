@@ -1,5 +1,4 @@
-// The commands of Pulsar's binary protocol (4.0) that this client speaks. The number of a command is also the number of
-// the field that holds its body.
+// The supported commands of Pulsar's binary protocol (4.0). A command's type is also the field number of its body.
 import { COMMANDS_ON_CONNECTION } from './connection-commands.js';
 import type { Decoded, MessageType } from './message-type.js';
 import { COMMANDS_ON_NAMESPACE } from './namespace-commands.js';
@@ -30,7 +29,7 @@ const BY_NUMBER = new Map<number, CommandName>(
   Object.entries(COMMANDS).map(([name, { number }]) => [number, name as CommandName]),
 );
 
-/** Undefined when a newer broker sends what is not known here. */
+/** Returns undefined for an unknown command from a newer broker. */
 export function commandNamed(number: number): CommandName | undefined {
   return BY_NUMBER.get(number);
 }

@@ -9,20 +9,20 @@ import { WireFormatError } from './wire-format-error.js';
 
 export interface CompressionCodec {
   compress(payload: Uint8Array): Uint8Array;
-  /** @param size of the result, as the producer wrote it. Anything may be thrown for bytes that are not valid. */
+  /** May throw any error for invalid input. @param size the uncompressed size that the producer declared. */
   decompress(payload: Uint8Array, size: number): Uint8Array;
 }
 
 const ZSTD_MAGIC = 0xfd2fb528;
 
-/** Loaded codecs by number, and the loading of those that are under way. */
+/** Codecs by compression type. */
 const loaded = new Map<number, CompressionCodec>();
 const loading = new Map<number, Promise<CompressionCodec>>();
 
 const LOADERS: Readonly<Record<Exclude<Compression, 'none'>, () => Promise<CompressionCodec>>> = {
   zlib: async () => ({
     compress: (payload) => deflateSync(payload),
-    // Java's client flushes its stream and never ends it; what is truly cut off has not the size that was written.
+    // The Java client flushes its stream without finishing it. The size check still catches truncation.
     decompress: (payload, size) =>
       inflateSync(payload, { maxOutputLength: Math.max(1, size), finishFlush: constants.Z_SYNC_FLUSH }),
   }),
@@ -31,15 +31,15 @@ const LOADERS: Readonly<Record<Exclude<Compression, 'none'>, () => Promise<Compr
   snappy: loadSnappy,
 };
 
-/** The codec when it is loaded. @param number of `MessageMetadata.compression`, not 0. */
+/** Returns the codec if it is loaded. @param number a non-zero `MessageMetadata.compression` value. */
 export function loadedCodec(number: number): CompressionCodec | undefined {
   return loaded.get(number);
 }
 
-/** @throws WireFormatError for a number that no codec has. Also fails when the package is not installed. */
+/** @throws WireFormatError for an unknown compression type. Also fails if the codec's package is missing. */
 export async function loadCodec(number: number): Promise<CompressionCodec> {
   const name = compressionName(number);
-  if (name === undefined || name === 'none') throw new WireFormatError(`compression ${number} is not known`);
+  if (name === undefined || name === 'none') throw new WireFormatError(`unknown compression type ${number}`);
   const codec = loading.get(number) ?? LOADERS[name]();
   loading.set(number, codec);
   try {
@@ -55,21 +55,23 @@ export function compressionName(number: number): Compression | undefined {
   return (Object.keys(COMPRESSION_NUMBERS) as Compression[]).find((name) => COMPRESSION_NUMBERS[name] === number);
 }
 
-/** @throws WireFormatError when the bytes are not valid or have another size than `size`. */
+/** @throws WireFormatError if the input is invalid or does not decompress to `size` bytes. */
 export function decompress(codec: CompressionCodec, payload: Uint8Array, size: number): Buffer {
   let result: Uint8Array;
   try {
     result = codec.decompress(payload, size);
   } catch (error) {
-    throw new WireFormatError(`a payload that cannot be decompressed: ${String(error)}`);
+    throw new WireFormatError(`the payload cannot be decompressed: ${String(error)}`);
   }
   if (result.length !== size) {
-    throw new WireFormatError(`a payload of ${result.length} bytes after decompression, the producer wrote ${size}`);
+    throw new WireFormatError(
+      `the payload has ${result.length} bytes after decompression, but the producer declared ${size}`,
+    );
   }
   return Buffer.from(result.buffer, result.byteOffset, result.length);
 }
 
-/** Node's own from 22.15 on, WebAssembly before. */
+/** Uses Node's built-in zstd from 22.15, and WebAssembly on older versions. */
 async function loadZstd(): Promise<CompressionCodec> {
   const { zstdCompressSync, zstdDecompressSync } = zlib as unknown as NodeZstd;
   if (zstdCompressSync !== undefined && zstdDecompressSync !== undefined) {
@@ -87,7 +89,8 @@ async function loadZstd(): Promise<CompressionCodec> {
       const frame = zstdContentSize(payload) === undefined ? withContentSize(payload, size) : payload;
       const claimed = zstdContentSize(frame);
       if (claimed === undefined) throw new WireFormatError('the zstd frame header is invalid');
-      if (claimed > BigInt(size)) throw new WireFormatError(`a frame that claims ${claimed} bytes`);
+      if (claimed > BigInt(size))
+        throw new WireFormatError(`the zstd frame claims ${claimed} bytes, more than the producer declared`);
       return zstd.decompress(frame);
     },
   };
@@ -104,7 +107,7 @@ function withContentSize(frame: Uint8Array, size: number): Uint8Array {
   return sized;
 }
 
-/** What the header of a zstd frame says of its size (RFC 8878, 3.1.1.1); undefined where it says nothing. */
+/** Reads the optional content size from a zstd frame header (RFC 8878, 3.1.1.1). */
 export function zstdContentSize(frame: Uint8Array): bigint | undefined {
   const view = new DataView(frame.buffer, frame.byteOffset, frame.length);
   if (frame.length < 5 || view.getUint32(0, true) !== ZSTD_MAGIC) return undefined;
@@ -115,7 +118,7 @@ export function zstdContentSize(frame: Uint8Array): bigint | undefined {
   const sizeBytes = [isSingleSegment ? 1 : 0, 2, 4, 8][descriptor >>> 6] ?? 0;
   if (sizeBytes === 0 || at + sizeBytes > frame.length) return undefined;
   if (sizeBytes === 1) return BigInt(view.getUint8(at));
-  // Two bytes hold 256 less than the size.
+  // The two-byte form is offset by 256.
   if (sizeBytes === 2) return BigInt(view.getUint16(at, true)) + 256n;
   return sizeBytes === 4 ? BigInt(view.getUint32(at, true)) : view.getBigUint64(at, true);
 }
@@ -160,6 +163,6 @@ function snappyOutputBytes(payload: Uint8Array): number {
       produced += kind === 1 ? ((tag >>> 2) & 7) + 4 : (tag >>> 2) + 1;
     }
   }
-  if (at > block.length) throw new WireFormatError('a snappy literal is longer than what is left');
+  if (at > block.length) throw new WireFormatError('a snappy literal extends past the end of the block');
   return produced;
 }

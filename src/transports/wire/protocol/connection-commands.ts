@@ -1,4 +1,4 @@
-// Commands about a connection, and about finding topics. Field numbers are the protocol's.
+// Connection and lookup commands.
 import { bool, bytes, int32, long, messageType, optional, repeated, required, string, uint32 } from './message-type.js';
 import { KEY_VALUE } from './message-metadata.js';
 
@@ -8,7 +8,7 @@ const FEATURE_FLAGS = messageType('FeatureFlags', {
   supportsPartialProducer: optional(3, bool),
   supportsTopicWatchers: optional(4, bool),
   supportsGetPartitionedMetadataWithoutAutoCreation: optional(5, bool),
-  /** Of an open proposal (PIP-493): no released broker has it. */
+  /** From PIP-493, an open proposal that no released broker supports. */
   supportsKeyOrderedNegativeAck: optional(10, bool),
 });
 

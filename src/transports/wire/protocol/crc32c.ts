@@ -1,17 +1,17 @@
-// CRC-32C (Castagnoli), which protects metadata and payload of every message. Sixteen bytes per step over sixteen tables
-// where there are many, eight where there are few: a view of words, or a call into WebAssembly, would cost more there.
+// CRC-32C (Castagnoli), the checksum of message metadata and payloads. Uses slicing-by-16 for large inputs. Small
+// inputs use slicing-by-8, because a word view or a WebAssembly call would cost more than it saves.
 
 /** The Castagnoli polynomial with its bits in reverse. */
 const POLYNOMIAL = 0x82f63b78;
 const SLICES = 16;
 const TABLES = buildTables();
-/** From here on a view of words is worth making. */
+/** The input size at which a word view pays off. */
 const MANY_BYTES = 256;
-const WORDS_START_LOW = new Uint8Array(new Uint32Array([1]).buffer)[0] === 1;
+const IS_LITTLE_ENDIAN = new Uint8Array(new Uint32Array([1]).buffer)[0] === 1;
 
 /** The checksum of `bytes[start, end)`, 0 to 2^32-1. */
 export function crc32c(bytes: Uint8Array, start = 0, end = bytes.length): number {
-  if (end - start < MANY_BYTES || !WORDS_START_LOW) return ~overBytes(-1, bytes, start, end) >>> 0;
+  if (end - start < MANY_BYTES || !IS_LITTLE_ENDIAN) return ~overBytes(-1, bytes, start, end) >>> 0;
   const wordsAt = start + (-(bytes.byteOffset + start) & 3);
   const words = new Int32Array(bytes.buffer, bytes.byteOffset + wordsAt, ((end - wordsAt) >>> 4) * 4);
   const crc = overWords(overBytes(-1, bytes, start, wordsAt), words);
@@ -30,7 +30,7 @@ function overBytes(before: number, bytes: Uint8Array, start: number, end: number
   return crc;
 }
 
-/** @param words a multiple of four, the lowest byte first. */
+/** @param words little-endian words. The count must be a multiple of four. */
 function overWords(before: number, words: Int32Array): number {
   const tables = TABLES;
   let crc = before;
@@ -44,7 +44,7 @@ function overWords(before: number, words: Int32Array): number {
   return crc;
 }
 
-/** The effect of four bytes, whose last has table `base`. */
+/** The CRC contribution of four bytes. `base` is the table offset for the last byte. */
 function fourBytes(tables: Int32Array, base: number, word: number): number {
   return (
     (tables[base + 0x300 + (word & 0xff)] as number) ^
@@ -54,7 +54,7 @@ function fourBytes(tables: Int32Array, base: number, word: number): number {
   );
 }
 
-/** Four bytes, the lowest first. */
+/** Reads a little-endian 32-bit word. */
 function wordAt(bytes: Uint8Array, at: number): number {
   return (
     (bytes[at] as number) |

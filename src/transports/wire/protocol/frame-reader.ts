@@ -1,25 +1,25 @@
-// Cuts a byte stream into frames, whatever way it was split. At most one frame is gathered at a time, in a buffer of
-// exactly its size, so memory is bounded by the largest frame that is allowed and no byte is copied twice.
+// Splits a byte stream into frames. At most one partial frame is buffered, at its exact size, so memory is bounded by
+// the frame limit and no byte is copied twice.
 import { SIZE_BYTES } from './frames.js';
 import { WireFormatError } from './wire-format-error.js';
 
 export class FrameReader {
   readonly #onFrame: (frame: Buffer) => void;
-  /** The largest total size taken; may be raised once the broker has told its limit. */
+  /** The frame size limit. Updated when the broker reports its own. */
   maxFrameBytes: number;
-  /** The total size of the next frame as far as it has come, then the frame that is being gathered. */
+  /** The partially received size prefix of the next frame. */
   readonly #size = Buffer.alloc(SIZE_BYTES);
   #sizeBytes = 0;
   #frame: Buffer | undefined;
   #frameBytes = 0;
 
-  /** @param onFrame gets each frame without its total size, as a view of the chunk it came in where it lies in one. */
+  /** @param onFrame receives each frame without its size prefix, as a view of the input if it arrived in one piece. */
   constructor(maxFrameBytes: number, onFrame: (frame: Buffer) => void) {
     this.maxFrameBytes = maxFrameBytes;
     this.#onFrame = onFrame;
   }
 
-  /** @throws WireFormatError when a frame claims to be larger than allowed: nothing behind it can be trusted. */
+  /** @throws WireFormatError for an invalid frame size. The rest of the stream is then unusable. */
   push(chunk: Buffer): void {
     let at = 0;
     while (at < chunk.length) {
@@ -29,7 +29,7 @@ export class FrameReader {
     }
   }
 
-  /** The common case: the frame lies in this chunk. */
+  /** Fast path for a frame that is entirely inside this chunk. */
   #wholeFrame(chunk: Buffer, at: number): number {
     const size = this.#checked(chunk.readUInt32BE(at));
     const start = at + SIZE_BYTES;
@@ -66,6 +66,8 @@ export class FrameReader {
 
   #checked(size: number): number {
     if (size >= SIZE_BYTES && size <= this.maxFrameBytes) return size;
-    throw new WireFormatError(`a frame of ${size} bytes, allowed are ${SIZE_BYTES} to ${this.maxFrameBytes}`);
+    throw new WireFormatError(
+      `a frame of ${size} bytes is outside the allowed range of ${SIZE_BYTES} to ${this.maxFrameBytes}`,
+    );
   }
 }

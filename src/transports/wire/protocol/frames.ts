@@ -1,4 +1,4 @@
-// Frames: how commands, and the messages behind SEND and MESSAGE, lie in the byte stream.
+// Encodes and decodes frames. SEND and MESSAGE use the payload layout.
 //   simple:  u32 size, u32 command size, command
 //   payload: the same, then [u16 0x0e02, u32 size, broker's metadata] [u16 0x0e01, u32 CRC-32C] u32 size, metadata, payload
 import { COMMANDS, commandNamed } from './commands.js';
@@ -16,10 +16,10 @@ const CHECKSUM_MARK = 0x0e01;
 const BROKER_METADATA_MARK = 0x0e02;
 /** Field 1 of the command: its number. */
 const TYPE_KEY = 1 << 3;
-/** Bytes of the total size, of the command size. */
+/** The width of a size prefix. */
 export const SIZE_BYTES = 4;
 
-/** Reused for every frame: nothing here waits between the first write and the copy. */
+/** Shared by all frames, which is safe because encoding is synchronous. */
 const writer = new ProtoWriter();
 
 /** A frame without a payload. */
@@ -29,7 +29,7 @@ export function encodeCommand<N extends CommandName>(name: N, body: CommandBody<
   return writer.copy();
 }
 
-/** A SEND frame with its checksum. It stays the same when it is sent again over another connection. */
+/** Encodes a SEND frame with its checksum. It can be resent unchanged on another connection. */
 export function encodeSend(send: CommandBody<'SEND'>, metadata: MessageMetadata, payload: Uint8Array): Buffer {
   beginFrame('SEND', send);
   writer.uint16BE(CHECKSUM_MARK);
@@ -48,12 +48,12 @@ export function encodeSend(send: CommandBody<'SEND'>, metadata: MessageMetadata,
   return frame;
 }
 
-/** Bytes of metadata and payload, with what frames them: what brokers limit. */
+/** The size that brokers limit: metadata, payload and their headers. */
 export function sectionBytesOf(sendFrame: Buffer): number {
   return sendFrame.length - 2 * SIZE_BYTES - sendFrame.readUInt32BE(SIZE_BYTES);
 }
 
-/** Whether a SEND frame still has the checksum it was made with. */
+/** Whether a SEND frame still matches its checksum. */
 export function isIntactSend(frame: Buffer): boolean {
   const checksumAt = 2 * SIZE_BYTES + frame.readUInt32BE(SIZE_BYTES) + 2;
   return crc32c(frame, checksumAt + SIZE_BYTES) === frame.readUInt32BE(checksumAt);
@@ -67,24 +67,26 @@ function beginFrame<N extends CommandName>(name: N, body: CommandBody<N>): void 
   writer.long(TYPE_KEY);
   writer.long(number);
   writer.long(((number << 3) | 2) >>> 0);
-  // The name says which body belongs to it; a table of types cannot express that to the compiler.
+  // TypeScript cannot correlate the name with its body type through the table.
   (type as unknown as MessageType<CommandBody<N>>).write(writer, body);
   writer.uint32BEAt(SIZE_BYTES, writer.length - 2 * SIZE_BYTES);
 }
 
-/** A frame that came in. `payload` is what stands behind the command. */
+/** An incoming frame. `payload` holds the bytes after the command. */
 export interface Frame {
-  /** Undefined for a command that is not known here: to be ignored. */
+  /** Undefined for an unknown command, which should be ignored. */
   readonly command: Command | undefined;
   readonly payload: Buffer;
 }
 
 /** @param frame without its total size. @throws WireFormatError naming the command and the field. */
 export function decodeFrame(frame: Buffer): Frame {
-  if (frame.length < SIZE_BYTES) throw new WireFormatError(`a frame of ${frame.length} bytes`);
+  if (frame.length < SIZE_BYTES) throw new WireFormatError(`a frame of ${frame.length} bytes is too short`);
   const commandEnd = SIZE_BYTES + frame.readUInt32BE(0);
   if (commandEnd > frame.length) {
-    throw new WireFormatError(`a command of ${commandEnd - SIZE_BYTES} bytes in a frame of ${frame.length}`);
+    throw new WireFormatError(
+      `a command of ${commandEnd - SIZE_BYTES} bytes does not fit in a frame of ${frame.length}`,
+    );
   }
   return { command: decodeCommand(frame, commandEnd), payload: frame.subarray(commandEnd) };
 }
@@ -93,7 +95,7 @@ function decodeCommand(frame: Buffer, end: number): Command | undefined {
   const reader = new ProtoReader(frame, SIZE_BYTES, end);
   let name: CommandName | undefined;
   try {
-    if (reader.key() !== TYPE_KEY) throw new WireFormatError('it does not start with its number');
+    if (reader.key() !== TYPE_KEY) throw new WireFormatError('the command type must be the first field');
     const number = reader.uint32();
     name = commandNamed(number);
     if (name === undefined) return undefined;
@@ -105,13 +107,13 @@ function decodeCommand(frame: Buffer, end: number): Command | undefined {
     throw new WireFormatError(`${name} has no body`);
   } catch (error) {
     if (!(error instanceof WireFormatError)) throw error;
-    // Errors of a field name it, and its command, themselves.
+    // Field errors already name their command.
     if (name !== undefined && error.message.startsWith(name)) throw error;
     throw new WireFormatError(`${name ?? 'a command'}: ${error.message}`);
   }
 }
 
-/** An entry as it stands in a MESSAGE frame: metadata and the payload, still compressed. */
+/** The entry in a MESSAGE frame. Its payload is still compressed. */
 export interface Entry {
   readonly metadata: MessageMetadata;
   readonly payload: Buffer;
@@ -132,7 +134,7 @@ export const VALIDATION_ERRORS = {
 } as const;
 
 /**
- * Reads what stands behind a MESSAGE command. Never throws: one bad entry must not end the connection.
+ * Decodes the bytes after a MESSAGE command. Never throws, because one bad entry must not close the connection.
  * @param verifies false ignores the checksum, to salvage the metadata of a damaged entry.
  */
 export function decodeEntry(section: Buffer, verifies = true): Entry | CorruptEntry {
@@ -149,7 +151,7 @@ function readEntry(section: Buffer, verifies: boolean): Entry | CorruptEntry {
   if (markAt(section, at) === BROKER_METADATA_MARK) {
     const size = uint32At(section, at + 2);
     const end = at + 6 + size;
-    if (end > section.length) throw new WireFormatError(`broker metadata of ${size} bytes`);
+    if (end > section.length) throw new WireFormatError(`broker metadata of ${size} bytes does not fit in the entry`);
     BROKER_ENTRY_METADATA.decode(section, at + 6, end);
     at = end;
   }
@@ -159,19 +161,19 @@ function readEntry(section: Buffer, verifies: boolean): Entry | CorruptEntry {
     at += 6;
     const found = verifies ? crc32c(section, at) : expected;
     if (found !== expected) {
-      const reason = `the checksum is ${found.toString(16)}, the entry says ${expected.toString(16)}`;
+      const reason = `the checksum is ${found.toString(16)}, but the entry declares ${expected.toString(16)}`;
       return { validationError: VALIDATION_ERRORS.checksum, reason };
     }
   }
   const size = uint32At(section, at);
   const metadataEnd = at + SIZE_BYTES + size;
-  if (metadataEnd > section.length) throw new WireFormatError(`metadata of ${size} bytes`);
+  if (metadataEnd > section.length) throw new WireFormatError(`metadata of ${size} bytes does not fit in the entry`);
   try {
     const metadata = MESSAGE_METADATA.decode(section, at + SIZE_BYTES, metadataEnd);
     return { metadata, payload: section.subarray(metadataEnd) };
   } catch (error) {
     if (!isChecked || !(error instanceof WireFormatError)) throw error;
-    // With a right checksum it is what the producer wrote.
+    // The checksum matches, so the producer wrote invalid metadata.
     return { validationError: VALIDATION_ERRORS.batch, reason: error.message };
   }
 }
@@ -181,6 +183,6 @@ function markAt(section: Buffer, at: number): number {
 }
 
 function uint32At(section: Buffer, at: number): number {
-  if (at + SIZE_BYTES > section.length) throw new WireFormatError('an entry that ends inside its header');
+  if (at + SIZE_BYTES > section.length) throw new WireFormatError('the entry header is truncated');
   return section.readUInt32BE(at);
 }

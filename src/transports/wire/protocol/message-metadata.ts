@@ -1,5 +1,4 @@
-// What a producer writes beside a payload: field numbers of Pulsar's MessageMetadata, of the metadata of each message
-// in a batch, and of message ids.
+// Protobuf definitions of entry metadata, per-message batch metadata and message ids.
 import {
   bits64,
   bool,
@@ -45,7 +44,7 @@ export const MESSAGE_METADATA = messageType('MessageMetadata', {
   partitionKeyB64Encoded: optional(17, bool),
   orderingKey: optional(18, bytes),
   deliverAtTime: optional(19, nearestLong),
-  /** Its presence means an entry of the broker's own, never a message. */
+  /** Its presence marks an internal broker entry. */
   markerType: optional(20, int32),
   txnidLeastBits: optional(22, bits64),
   txnidMostBits: optional(23, bits64),
@@ -76,14 +75,14 @@ export type SingleMessageMetadata = Decoded<typeof SINGLE_MESSAGE_METADATA>;
 
 const positionFields = {
   /**
-   * -1 with an entry of -1: before everything; Infinity, only written: after everything. Above 2^53-1 it is read as the
-   * nearest number, which is no safe integer: who gets it refuses it, and nobody else on the connection is concerned.
+   * -1:-1 means earliest. Infinity (write only) means latest. A value above 2^53-1 is rounded on reading and rejected
+   * by the receiving producer or consumer, so the shared connection is unaffected.
    */
   ledgerId: required(1, nearestLong),
   entryId: required(2, nearestLong),
   partition: optional(3, int32),
   batchIndex: optional(4, int32),
-  /** A set bit is a message still to be processed; absent is the whole entry. */
+  /** A set bit marks an unacknowledged message. If absent, the id covers the whole entry. */
   ackSet: repeated(5, bits64),
   batchSize: optional(6, int32),
 } as const;

@@ -1,6 +1,5 @@
-// Protobuf messages described as tables: one table gives the TypeScript type, the writer and the reader. Small on
-// purpose: Pulsar uses proto2 with these few kinds of values, and the commands of each message on the hot path go
-// through here 300,000 times a second.
+// Table-driven protobuf: one field table yields the TypeScript type, encoder and decoder. It supports only the proto2
+// types that Pulsar uses, and is on the per-message hot path.
 import { ProtoReader } from './proto-reader.js';
 import type { WireType } from './proto-reader.js';
 import type { ProtoWriter } from './proto-writer.js';
@@ -25,7 +24,7 @@ type Fields = Readonly<Record<string, Field<never, Presence> | Field<unknown, Pr
 type ValueOf<F> = F extends Field<infer T, Presence> ? T : never;
 type KeysWith<F, P extends Presence> = { [K in keyof F]: F[K] extends { readonly presence: P } ? K : never }[keyof F];
 
-/** The TypeScript type of a message: required fields are there, the others may be absent. */
+/** The TypeScript type of a message with the fields `F`. */
 export type MessageOf<F> = { readonly [K in KeysWith<F, 'required'>]: ValueOf<F[K]> } & {
   readonly [K in KeysWith<F, 'optional'>]?: ValueOf<F[K]> | undefined;
 } & { readonly [K in KeysWith<F, 'repeated'>]?: readonly ValueOf<F[K]>[] | undefined };
@@ -43,9 +42,9 @@ export const int32: Kind<number> = {
 export const uint32: Kind<number> = { ...int32, read: (reader) => reader.uint32() };
 /** 64-bit numbers within 2^53-1, and -1 as 2^64-1; Infinity is written as 2^63-1. */
 export const long: Kind<number> = { ...int32, read: (reader) => reader.long() };
-/** 64-bit numbers of others that may be larger: they are only shown, or whoever gets them refuses them by name. */
+/** 64-bit values that may be rounded. They must be informational or validated by the caller. */
 export const nearestLong: Kind<number> = { ...int32, read: (reader) => reader.nearestLong() };
-/** 64-bit numbers whose bits count (ack sets, transaction ids); signed. */
+/** Exact signed 64-bit values, for ack sets and transaction ids. */
 export const bits64: Kind<bigint> = {
   wireType: 0,
   write: (writer, value) => writer.bigint(value),
@@ -61,7 +60,7 @@ export const string: Kind<string> = {
   write: (writer, value) => writer.string(value),
   read: (reader) => reader.string(),
 };
-/** Read as a view of the buffer it came in: copy what is kept. */
+/** Decodes to a view of the input buffer. Copy any data that you keep. */
 export const bytes: Kind<Uint8Array> = {
   wireType: 2,
   write: (writer, value) => writer.bytes(value),
@@ -79,7 +78,7 @@ interface Column {
   readonly kind: Kind<unknown>;
 }
 
-/** A message of a fixed shape. As a kind it is a field of other messages. */
+/** A protobuf message type. It is also a `Kind`, so it can be nested. */
 export class MessageType<T extends object> implements Kind<T> {
   readonly wireType = 2;
   readonly name: string;
@@ -157,7 +156,7 @@ export class MessageType<T extends object> implements Kind<T> {
       if (column === undefined) return reader.skipField(key & 7);
       ({ name } = column);
       if (column.presence !== 'repeated') {
-        if (column.key !== key) throw new WireFormatError(`wire type ${key & 7}`);
+        if (column.key !== key) throw new WireFormatError(`unexpected wire type ${key & 7}`);
         message[name] = column.kind.read(reader);
       } else readRepeated(reader, column, key, (message[name] ??= []) as unknown[]);
     } catch (error) {
@@ -167,13 +166,13 @@ export class MessageType<T extends object> implements Kind<T> {
   }
 }
 
-/** One element, or a packed list of numbers: readers of proto2 must take both. */
+/** Reads one element or a packed list. A proto2 decoder must accept both. */
 function readRepeated(reader: ProtoReader, column: Column, key: number, list: unknown[]): void {
   if (column.key === key) {
     list.push(column.kind.read(reader));
     return;
   }
-  if ((key & 7) !== 2) throw new WireFormatError(`wire type ${key & 7}`);
+  if ((key & 7) !== 2) throw new WireFormatError(`unexpected wire type ${key & 7}`);
   const end = reader.lengthEnd();
   const packed = new ProtoReader(reader.bytes, reader.position, end);
   while (!packed.atEnd) list.push(column.kind.read(packed));

@@ -1,5 +1,4 @@
-// Commands about the topics of a namespace: which there are, which come and go, and where a cluster that gives them up
-// sends its clients. Field numbers are the protocol's.
+// Commands for listing and watching a namespace's topics, and for cluster migration.
 import { bool, int32, long, messageType, optional, repeated, required, string } from './message-type.js';
 
 export const COMMANDS_ON_NAMESPACE = {
@@ -10,7 +9,7 @@ export const COMMANDS_ON_NAMESPACE = {
       namespace: required(2, string),
       /** 0 persistent, 1 non-persistent, 2 all. */
       mode: optional(3, int32),
-      /** Too long a one is ignored, not refused: `filtered` of the answer tells. */
+      /** The broker ignores a pattern that is too long. The response's `filtered` shows whether it was applied. */
       topicsPattern: optional(4, string),
       topicsHash: optional(5, string),
     }),
@@ -19,11 +18,11 @@ export const COMMANDS_ON_NAMESPACE = {
     number: 33,
     body: messageType('GET_TOPICS_OF_NAMESPACE_RESPONSE', {
       requestId: required(1, long),
-      /** Partitions one by one. */
+      /** Each partition is listed separately. */
       topics: repeated(2, string),
       filtered: optional(3, bool),
       topicsHash: optional(4, string),
-      /** false: the list is the one whose hash was sent, and is left out. Absent is true. */
+      /** False if the request's hash still matches; `topics` is then omitted. Defaults to true. */
       changed: optional(5, bool),
     }),
   },

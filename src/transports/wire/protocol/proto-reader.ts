@@ -11,7 +11,7 @@ export class ProtoReader {
   readonly bytes: Buffer;
   position: number;
   readonly end: number;
-  /** The halves of the varint read last, when it had more than four bytes. */
+  /** The low and high 32 bits of the last varint, if it was longer than four bytes. */
   #low = 0;
   #high = 0;
 
@@ -28,7 +28,7 @@ export class ProtoReader {
   /** Field number and wire type in one: `number << 3 | type`. */
   key(): number {
     const key = this.uint32();
-    if (key >>> 3 === 0) throw new WireFormatError('field number 0');
+    if (key >>> 3 === 0) throw new WireFormatError('invalid field number 0');
     return key;
   }
 
@@ -47,16 +47,16 @@ export class ProtoReader {
     return short >= 0 ? short !== 0 : this.#low !== 0 || this.#high !== 0;
   }
 
-  /** A 64-bit number as signed: 2^64-1 is -1, as Pulsar means it. @throws above 2^53-1. */
+  /** Reads a signed 64-bit value, so 2^64-1 is -1 as in Pulsar. @throws above 2^53-1. */
   long(): number {
     const short = this.#shortVarint();
     if (short >= 0) return short;
     const value = this.#signed();
     if (Number.isSafeInteger(value)) return value;
-    throw new WireFormatError('a number above 2^53-1');
+    throw new WireFormatError('the number exceeds 2^53-1');
   }
 
-  /** The nearest number, for what is only shown (times, sequence ids of others) or checked by who gets it (positions). */
+  /** Rounds large values. Use it for informational fields, or for positions that the caller validates. */
   nearestLong(): number {
     const short = this.#shortVarint();
     return short >= 0 ? short : this.#signed();
@@ -80,7 +80,7 @@ export class ProtoReader {
     return text;
   }
 
-  /** A view, not a copy: it lives as long as the buffer it came from. */
+  /** Returns a view of the input buffer, not a copy. */
   view(): Buffer {
     const end = this.lengthEnd();
     const view = this.bytes.subarray(this.position, end);
@@ -92,12 +92,12 @@ export class ProtoReader {
   lengthEnd(): number {
     const length = this.uint32();
     if (length > this.end - this.position) {
-      throw new WireFormatError(`a length of ${length} with ${this.end - this.position} bytes left`);
+      throw new WireFormatError(`a length of ${length} exceeds the remaining ${this.end - this.position} bytes`);
     }
     return this.position + length;
   }
 
-  /** Passes over a field that is not known. */
+  /** Skips an unknown field. */
   skipField(wireType: number): void {
     switch (wireType) {
       case 0:
@@ -113,13 +113,13 @@ export class ProtoReader {
         this.#skip(4);
         return;
       default:
-        throw new WireFormatError(`wire type ${wireType}`);
+        throw new WireFormatError(`unexpected wire type ${wireType}`);
     }
   }
 
   #skip(count: number): number {
     const at = this.position;
-    if (count > this.end - at) throw new WireFormatError('it ends inside a value');
+    if (count > this.end - at) throw new WireFormatError('truncated value');
     this.position = at + count;
     return at;
   }
@@ -129,7 +129,7 @@ export class ProtoReader {
     const { bytes, end } = this;
     let value = 0;
     for (let shift = 0; shift < 28; shift += 7) {
-      if (this.position >= end) throw new WireFormatError('it ends inside a number');
+      if (this.position >= end) throw new WireFormatError('truncated varint');
       const byte = bytes[this.position++] ?? 0;
       value |= (byte & 0x7f) << shift;
       if (byte < 0x80) return value;
@@ -142,7 +142,7 @@ export class ProtoReader {
 
   #longVarint(): void {
     for (let shift = 28; shift < 70; shift += 7) {
-      if (this.position >= this.end) throw new WireFormatError('it ends inside a number');
+      if (this.position >= this.end) throw new WireFormatError('truncated varint');
       const byte = this.bytes[this.position++] ?? 0;
       const bits = byte & 0x7f;
       if (shift === 28) {
@@ -153,7 +153,7 @@ export class ProtoReader {
       }
       if (byte < 0x80) return;
     }
-    throw new WireFormatError('a number of more than 10 bytes');
+    throw new WireFormatError('varint longer than 10 bytes');
   }
 
   #signed(): number {

@@ -20,19 +20,19 @@ export class ProtoWriter {
     this.#length = 0;
   }
 
-  /** Forgets what was written from `length` on. */
+  /** Truncates the output to `length` bytes. */
   cutTo(length: number): void {
     this.#length = length;
   }
 
-  /** What was written, in a buffer of its own. */
+  /** Returns a copy of the output. */
   copy(): Buffer {
     const copy = Buffer.allocUnsafe(this.#length);
     this.#bytes.copy(copy, 0, 0, this.#length);
     return copy;
   }
 
-  /** What was written, as a view that the next write may change. */
+  /** Returns a view of the output, valid until the next write. */
   view(start = 0): Buffer {
     return this.#bytes.subarray(start, this.#length);
   }
@@ -92,7 +92,7 @@ export class ProtoWriter {
     this.endLength(start);
   }
 
-  /** Names and keys are short: a loop is faster than a call out of JavaScript. False, and nothing written, if not ASCII. */
+  /** For short strings a loop beats a native call. Returns false and writes nothing if `value` is not ASCII. */
   #shortAscii(value: string): boolean {
     this.#reserve(value.length + 1);
     const bytes = this.#bytes;

@@ -1,4 +1,4 @@
-// Schemas of topics, and the command that asks for one. Field numbers are the protocol's.
+// The Schema message and the GET_SCHEMA command.
 import { KEY_VALUE } from './message-metadata.js';
 import { bytes, int32, long, messageType, optional, repeated, required, string } from './message-type.js';
 import type { Decoded } from './message-type.js';
@@ -17,7 +17,7 @@ export const COMMANDS_ON_SCHEMA = {
     body: messageType('GET_SCHEMA', {
       requestId: required(1, long),
       topic: required(2, string),
-      /** Absent: the newest. */
+      /** Defaults to the latest version. */
       schemaVersion: optional(3, bytes),
     }),
   },

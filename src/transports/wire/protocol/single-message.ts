@@ -1,5 +1,5 @@
-// The metadata of a message in a batch, written and read field by field: that happens 300,000 times a second, and going
-// through the table of its fields would cost more than all the rest of `publish`. Field numbers are those of the table.
+// A specialized codec for SINGLE_MESSAGE_METADATA. It runs for every batched message, where the table-driven codec
+// would dominate the cost of `publish`. Field numbers must match that table.
 import { keyText } from '../../../core/key-hash.js';
 import type { EncodedMessage } from '../../../core/message.js';
 import { KEY_VALUE, SINGLE_MESSAGE_METADATA } from './message-metadata.js';
@@ -17,7 +17,7 @@ const PARTITION_KEY_B64 = 6 << 3;
 const ORDERING_KEY = (7 << 3) | 2;
 const SEQUENCE_ID = 8 << 3;
 const NULL_VALUE = 9 << 3;
-/** Of KEY_VALUE. */
+/** The fields of KEY_VALUE. */
 const KEY = (1 << 3) | 2;
 const VALUE = (2 << 3) | 2;
 
@@ -72,11 +72,11 @@ export function readSingleMessage(bytes: Buffer, start: number, end: number): Si
   } catch (error) {
     if (!(error instanceof WireFormatError)) throw error;
   }
-  // What is unusual, or wrong: the table knows what to say of it.
+  // Fall back to the generic decoder for rare fields and precise errors.
   return SINGLE_MESSAGE_METADATA.decode(bytes, start, end);
 }
 
-/** All fields from the start: one shape for all messages. */
+/** Initializes every field, so that all instances share one hidden class. */
 class SingleMessage {
   properties: KeyValue[] | undefined = undefined;
   partitionKey: string | undefined = undefined;
@@ -89,7 +89,7 @@ class SingleMessage {
   nullValue: boolean | undefined = undefined;
   nullPartitionKey: boolean | undefined = undefined;
 
-  /** False when there is a field that is not known here, or none that must be there. */
+  /** Returns false for an unknown field or a missing required one. */
   read(reader: ProtoReader): boolean {
     let hasSize = false;
     while (!reader.atEnd) {

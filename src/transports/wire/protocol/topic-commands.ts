@@ -1,11 +1,11 @@
-// Commands of producers and consumers. Field numbers are the protocol's.
+// Producer and consumer commands.
 import { bits64, bool, bytes, double, int32, long, messageType, nearestLong } from './message-type.js';
 import { optional, repeated, required, string, uint32 } from './message-type.js';
 import { KEY_VALUE, MESSAGE_ID_DATA } from './message-metadata.js';
 import { SCHEMA } from './schema-commands.js';
 
 const KEY_SHARED_META = messageType('KeySharedMeta', {
-  /** 0: the broker splits the keys, 1: `hashRanges` says which are taken. */
+  /** 0 auto split, 1 sticky (uses `hashRanges`). */
   keySharedMode: required(1, int32),
   hashRanges: repeated(3, messageType('IntRange', { start: required(1, int32), end: required(2, int32) })),
   allowOutOfOrderDelivery: optional(4, bool),
@@ -35,7 +35,7 @@ const PRODUCER_COMMANDS = {
     body: messageType('PRODUCER_SUCCESS', {
       requestId: required(1, long),
       producerName: required(2, string),
-      /** Of whoever had the name before; other clients use numbers above 2^53-1. */
+      /** The last id used under this producer name. Other clients can exceed 2^53-1. */
       lastSequenceId: optional(3, nearestLong),
       schemaVersion: optional(4, bytes),
       topicEpoch: optional(5, long),
@@ -76,7 +76,7 @@ const PRODUCER_COMMANDS = {
     number: 15,
     body: messageType('CLOSE_PRODUCER', {
       producerId: required(1, long),
-      /** -1 when the broker closes; it wants no answer then. */
+      /** -1 if the broker initiates the close. It expects no response. */
       requestId: required(2, long),
       assignedBrokerServiceUrl: optional(3, string),
       assignedBrokerServiceUrlTls: optional(4, string),
@@ -143,7 +143,7 @@ const CONSUMER_COMMANDS = {
       requestId: optional(6, long),
     }),
   },
-  /** 0 permits, or permits before SUBSCRIBE has succeeded, are mistakes of the client. */
+  /** The client must not send zero permits, or any permits before SUBSCRIBE succeeds. */
   FLOW: {
     number: 11,
     body: messageType('FLOW', { consumerId: required(1, long), messagePermits: required(2, uint32) }),
@@ -160,7 +160,7 @@ const CONSUMER_COMMANDS = {
     number: 16,
     body: messageType('CLOSE_CONSUMER', {
       consumerId: required(1, long),
-      /** -1 when the broker closes; it wants no answer then. */
+      /** -1 if the broker initiates the close. It expects no response. */
       requestId: required(2, long),
       assignedBrokerServiceUrl: optional(3, string),
       assignedBrokerServiceUrlTls: optional(4, string),
@@ -175,8 +175,8 @@ const CONSUMER_COMMANDS = {
     }),
   },
   /**
-   * Of an open proposal (PIP-493), K-21: only for a broker that says it has it, others (4.0.7) end the connection. What is
-   * returned comes again uncounted; no entry is in both lists. There is no answer.
+   * From PIP-493, an open proposal (K-21). Send it only if the broker advertises support; 4.0.7 closes the connection.
+   * Returned entries keep their redelivery count. An entry must not be in both lists. There is no response.
    */
   NEGATIVE_ACK: {
     number: 82,

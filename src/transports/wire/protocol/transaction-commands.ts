@@ -1,7 +1,7 @@
-// Commands to the coordinators of transactions. Field numbers are the protocol's.
+// Transaction coordinator commands.
 import { bits64, int32, long, messageType, optional, repeated, required, string } from './message-type.js';
 
-/** Which transaction: 128 bits, of which the upper 64 are the number of its coordinator. */
+/** A transaction id has 128 bits. The upper 64 identify its coordinator. */
 const transactionFields = {
   requestId: required(1, long),
   txnidLeastBits: optional(2, bits64),
@@ -27,7 +27,7 @@ export const COMMANDS_ON_TRANSACTIONS = {
     number: 50,
     body: messageType('NEW_TXN', {
       requestId: required(1, long),
-      /** Milliseconds, whatever the protocol calls it. */
+      /** In milliseconds, despite the name. */
       txnTtlSeconds: optional(2, long),
       tcId: optional(3, long),
     }),

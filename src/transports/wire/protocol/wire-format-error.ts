@@ -1,5 +1,5 @@
-// What is wrong with bytes that came from outside. Internal: a connection turns it into its reason for closing, a
-// subscription into a refused entry. Kept apart from other errors so that a bug of ours is never taken for bad input.
+// An internal error for malformed input, which closes a connection or marks an entry as unreadable. It is a separate
+// class so that a bug is never mistaken for bad input.
 
 export class WireFormatError extends Error {
   override readonly name = 'WireFormatError';
