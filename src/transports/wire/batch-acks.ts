@@ -1,6 +1,6 @@
-// Which messages of each batch are still to be acknowledged here. The broker may not keep that (it is a setting, and
-// lost when a topic moves), so the last acknowledgement of a batch goes out for the whole entry where all of it was made
-// here, and a batch is forgotten only when the broker has answered it: repeating a lost one must say the same again.
+// Tracks the unacknowledged messages of each batch. Broker-side tracking is optional and is lost when a topic moves, so
+// the whole entry is acknowledged once this consumer has acknowledged all its messages. A batch is kept until the
+// broker confirms, so that a lost acknowledgement can be repeated unchanged.
 import { comparePositions } from '../../core/entry-order.js';
 import { PulseworkError } from '../../core/errors.js';
 import { EntryMap } from '../../core/entry-map.js';
@@ -10,15 +10,15 @@ import type { SeekTarget } from '../../core/topic-parts.js';
 import { AckSet, MAX_BATCH_SIZE } from './ack-set.js';
 import type { MessageIdData } from './protocol/message-metadata.js';
 
-/** Batches known in part that are not here: given back, or delivered to another consumer. The newest so many. */
+/** How many partly acknowledged batches to remember that were returned or delivered to another consumer. */
 const MAX_ELSEWHERE = 1_000;
 
-/** A batch of which this consumer has acknowledged, or may acknowledge, a part. */
+/** The acknowledgement state of one batch. */
 export class BatchEntry {
   readonly position: EntryPosition;
-  /** What may be handed on. What the broker holds back may be in a transaction that is aborted later: then it comes again. */
+  /** Deliverable messages. A message that the broker withholds may be redelivered if its transaction aborts. */
   left: AckSet;
-  /** What was not acknowledged here, whoever else may have: of nothing else is the broker told. */
+  /** Messages that this consumer has not acknowledged. Only this set is sent to the broker. */
   readonly own: AckSet;
 
   constructor(position: EntryPosition, left: AckSet) {
@@ -37,7 +37,7 @@ export class BatchEntry {
     this.own.clearThrough(index);
   }
 
-  /** What to send now, so that the broker knows all that is acknowledged: later ones say more than earlier ones. */
+  /** Builds an id that covers every acknowledgement so far. */
   idData(): MessageIdData {
     const { ledgerId, entryId } = this.position;
     if (this.own.isEmpty) return { ledgerId, entryId };
@@ -45,7 +45,7 @@ export class BatchEntry {
   }
 }
 
-/** What an acknowledgement names: an entry, or a batch whose state at the time of sending counts. */
+/** The target of an acknowledgement: an entry, or a batch whose state is read at send time. */
 export type AckItem = MessageIdData | BatchEntry;
 
 export function idDataOf(item: AckItem): MessageIdData {
@@ -54,14 +54,15 @@ export function idDataOf(item: AckItem): MessageIdData {
 
 export class BatchAcks {
   readonly #here = new EntryMap<BatchEntry>();
-  /** By position as text, the oldest first. */
+  /** Keyed by position, oldest first. */
   readonly #elsewhere = new Map<string, BatchEntry>();
   /** Applies to the next registration only: after that, somebody else may have moved the cursor. */
   #seekTarget: MessageId | undefined;
 
   /**
-   * A batch arrived. @param left what the broker says is left. @param gone what nobody will ever acknowledge. Gives what may be
-   * handed on: an index acknowledged here before is not.
+   * Records an arriving batch. Indexes that this consumer has already acknowledged are not delivered again.
+   * @param left the unacknowledged indexes according to the broker.
+   * @param gone the indexes removed by compaction.
    */
   arrived(position: EntryPosition, left: AckSet, gone?: AckSet): BatchEntry {
     let entry = this.#find(position);
@@ -79,21 +80,21 @@ export class BatchAcks {
   check(id: MessageId): void {
     if (id.batchIndex < 0 || this.#find(id) !== undefined) return;
     if (id.batchSize > id.batchIndex && id.batchSize <= MAX_BATCH_SIZE) return;
-    const rule = `message id ${formatMessageId(id)} names a message of a batch: its batchSize must be given, got ${id.batchSize}`;
+    const rule = `message id ${formatMessageId(id)} refers to a batched message and needs a valid batchSize, got ${id.batchSize}`;
     throw new PulseworkError('MESSAGE_ID_INVALID', rule);
   }
 
-  /** Of the batch that a message is in; `id` has passed `check`. */
+  /** The size of the message's batch. `id` must have passed `check`. */
   sizeOf(id: MessageId): number {
     return this.#find(id)?.left.size ?? id.batchSize;
   }
 
-  /** What is not acknowledged of the batch that `position` holds, as brokers write it; undefined where it is not known. */
+  /** The batch's ack set in wire format, or undefined for an unknown batch. */
   leftOf(position: EntryPosition): readonly bigint[] | undefined {
     return this.#find(position)?.left.words();
   }
 
-  /** What to send so that `id` is acknowledged; it has passed `check`. */
+  /** Returns the item to send to acknowledge `id`, which must have passed `check`. */
   acknowledge(id: MessageId): AckItem {
     if (id.batchIndex < 0) return this.#whole(id);
     const entry = this.#known(id);
@@ -102,8 +103,8 @@ export class BatchAcks {
   }
 
   /**
-   * The same for everything up to and including `id`, each item a command of its own. In the middle of a batch the entry
-   * before comes first: a broker that does not keep indexes ignores the command that has them.
+   * Returns the items for a cumulative acknowledgement, one per command. Inside a batch, the previous entry is
+   * acknowledged first, because a broker without batch index tracking ignores a partial acknowledgement.
    */
   acknowledgeThrough(id: MessageId): readonly AckItem[] {
     for (const entry of this.#here.values())
@@ -115,12 +116,12 @@ export class BatchAcks {
     return [{ ledgerId: id.ledgerId, entryId: id.entryId - 1 }, entry];
   }
 
-  /** The broker has answered `items`. */
+  /** Call when the broker has confirmed `items`. */
   confirmed(items: Iterable<AckItem>): void {
     for (const item of items) if (item instanceof BatchEntry && item.left.isEmpty) this.#forget(item);
   }
 
-  /** The entry goes back to the broker and may come to another consumer. */
+  /** Call when an entry is returned to the broker, which may deliver it to another consumer. */
   gaveBack(position: EntryPosition): void {
     const entry = this.#here.get(position);
     if (entry === undefined) return;
