@@ -8,7 +8,7 @@ import { PulsarCluster } from '../../support/real-pulsar/cluster/pulsar-cluster.
 import { PULSAR_VERSIONS, install, missingForCluster } from '../../support/real-pulsar/cluster/versions.js';
 import type { PulsarVersion } from '../../support/real-pulsar/cluster/versions.js';
 import type { Campaign, Choices } from '../campaign.js';
-import type { Evidence } from './evidence.js';
+import type { Evidence, Repair } from './evidence.js';
 import { FAULT_KINDS, planFaults } from './faults.js';
 import { judgeHealth, reportDelays } from './judge-health.js';
 import { runFaults } from './run.js';
@@ -57,12 +57,15 @@ class ClusterCampaign implements Campaign {
       run.faults.flatMap((fault) => [...reportDelays(fault, run.samples).values()]),
     );
     const recoveries = faults.map(({ endedAtMs, recoveredAtMs = Infinity }) => recoveredAtMs - endedAtMs);
+    const repairs = (kind: Repair): number =>
+      this.#runs.flatMap((run) => run.repairs).filter((each) => each === kind).length;
     return [
       `${faults.length} faults`,
       `${inputs} inputs`,
       `slowest stall report: ${slowest(reports)}`,
       `slowest recovery: ${slowest(recoveries)}`,
-      `${this.#runs.flatMap((run) => run.repairs).length} stuck transaction buffers unloaded`,
+      `${repairs('unload')} stuck partitions unloaded`,
+      `${repairs('restart')} stuck brokers restarted`,
       `logs in ${LOG_FOLDER}`,
     ].join(', ');
   }

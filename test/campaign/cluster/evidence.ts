@@ -31,6 +31,9 @@ export interface HealthSample {
 /** By full topic name and input number: when the broker confirmed the input, or when the result first arrived. */
 export type Sightings = Readonly<Record<string, Readonly<Record<number, number>>>>;
 
+/** An operator's action against a broker defect; see operator.ts. */
+export type Repair = 'unload' | 'restart';
+
 export interface Evidence {
   /** Inputs 0 to `sent - 1` were published to each namespace. */
   readonly sent: number;
@@ -40,6 +43,5 @@ export interface Evidence {
   /** In time order for each runtime. */
   readonly samples: readonly HealthSample[];
   readonly faults: readonly FaultRecord[];
-  /** Partitions that had to be unloaded because the broker's transaction buffer was stuck. */
-  readonly repairs: readonly string[];
+  readonly repairs: readonly Repair[];
 }

@@ -9,13 +9,12 @@ import type { Evidence, FaultRecord } from './evidence.js';
 import { inject } from './faults.js';
 import type { Fault } from './faults.js';
 import { judgeMessages } from './judge-messages.js';
+import { Operator } from './operator.js';
 import { createTopics, partitionsToRead, spreadTopics, unfinishedSubscriptions } from './topics.js';
+import { eventually, log, retry } from './waiting.js';
 import { Workers } from './workers.js';
 import { KEYS } from './workload.js';
 
-/** Three times the client's longest reconnect backoff. */
-const RECOVERY_TIMEOUT_MS = 180_000;
-const POLL_INTERVAL_MS = 1_000;
 /** Enough consecutive inputs to use every key, partition and output. */
 const BURST = 2 * KEYS;
 
@@ -58,12 +57,13 @@ class Run {
   readonly #options: RunOptions;
   readonly #auditor: Auditor;
   readonly #workers: Workers;
-  readonly #repairs: string[] = [];
+  readonly #operator: Operator;
 
   constructor(options: RunOptions, auditor: Auditor, workers: Workers) {
     this.#options = options;
     this.#auditor = auditor;
     this.#workers = workers;
+    this.#operator = new Operator(options.cluster, auditor, options.folder);
   }
 
   async execute(): Promise<RunResult> {
@@ -84,7 +84,7 @@ class Run {
       sent,
       sightings,
       faults,
-      repairs: this.#repairs,
+      repairs: this.#operator.repairs,
       samples: this.#workers.samples,
       stored: await this.#readAll(),
     };
@@ -96,14 +96,7 @@ class Run {
     const { cluster, faults, folder } = this.#options;
     const records: FaultRecord[] = [];
     for (const fault of faults) {
-      log(folder, 'spreading the topics over both brokers');
-      await retry(folder, async () => {
-        // A broker may shut itself down after a freeze, when it finds that its ZooKeeper session has expired.
-        await cluster.startBrokers();
-        await spreadTopics(cluster);
-      });
-      if (!(await this.#recovers())) throw new Error('the workers did not recover after their topics moved');
-
+      await this.#spread();
       await this.#auditor.send(BURST);
       await sleep(fault.delayMs);
       log(folder, `${fault.kind}, broker ${fault.broker}, after input ${this.#auditor.sent - 1}`);
@@ -120,35 +113,31 @@ class Run {
     return records;
   }
 
+  async #spread(): Promise<void> {
+    const { cluster, folder } = this.#options;
+    const repairsBefore = this.#operator.repairs.length;
+    log(folder, 'spreading the topics over both brokers');
+    await retry(folder, async () => {
+      // A broker may shut itself down after a freeze, when it finds that its ZooKeeper session has expired.
+      await cluster.startBrokers();
+      await spreadTopics(cluster);
+    });
+    if (!(await this.#recovers())) throw new Error('the workers did not recover after their topics moved');
+    // A repair may have moved the topics again.
+    if (this.#operator.repairs.length > repairsBefore) await this.#spread();
+  }
+
   /** Waits until a burst of new inputs has all its results and every worker is healthy. */
   async #recovers(): Promise<boolean> {
     const [first, sinceMs] = [this.#auditor.sent, Date.now()];
     await this.#auditor.send(BURST);
     return eventually(async () => {
-      await this.#repairTransactionBuffers();
+      await this.#operator.unloadStuckPartitions(this.#workers.unloadAdvised);
+      await this.#operator.restartStuckBrokers();
       // The window moves on, so that a lost result is reported as a loss and does not end the run.
       const from = Math.max(first, this.#auditor.sent - 2 * BURST);
       return (await this.#auditor.hasResults(from, from + BURST)) && this.#workers.healthySince(sinceMs);
     });
-  }
-
-  /**
-   * On Pulsar 4.0.7, one failed transactional write makes a partition reject all later ones, from every client, until it is
-   * unloaded (https://github.com/apache/pulsar/pull/24945). The run unloads it as an operator would, but only if a worker's
-   * log advises that and the Java client fails on the partition too.
-   */
-  async #repairTransactionBuffers(): Promise<void> {
-    const { cluster, folder } = this.#options;
-    if (cluster.version !== '4.0.7') return;
-    for (const partition of Array.from(this.#workers.unloadAdvised)) {
-      const error = await this.#auditor.tryTransaction(partition);
-      if (error !== undefined) {
-        log(folder, `unloading ${partition}, where the Java client also fails: ${error}`);
-        await retry(folder, () => cluster.admin.unload(partition));
-        this.#repairs.push(partition);
-      }
-      this.#workers.unloadAdvised.delete(partition);
-    }
   }
 
   async #readAll(): Promise<Evidence['stored']> {
@@ -161,32 +150,4 @@ class Run {
     }
     return stored;
   }
-}
-
-/** Broker starts and admin calls can fail while the cluster elects a leader or waits for a session to expire. */
-async function retry(folder: string, operation: () => Promise<unknown>): Promise<void> {
-  const succeeded = await eventually(() =>
-    operation().then(
-      () => true,
-      (error: unknown) => {
-        log(folder, `retrying after ${String(error)}`);
-        return false;
-      },
-    ),
-  );
-  if (!succeeded) throw new Error('the cluster did not recover; see run.log');
-}
-
-function log(folder: string, line: string): void {
-  appendFileSync(join(folder, 'run.log'), `${new Date().toISOString()} ${line}\n`);
-}
-
-/** Returns false if the condition does not hold within the recovery timeout. */
-async function eventually(condition: () => boolean | Promise<boolean>): Promise<boolean> {
-  const deadlineMs = Date.now() + RECOVERY_TIMEOUT_MS;
-  while (!(await condition())) {
-    if (Date.now() > deadlineMs) return false;
-    await sleep(POLL_INTERVAL_MS);
-  }
-  return true;
 }
