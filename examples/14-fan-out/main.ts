@@ -1,5 +1,4 @@
-// A month of 40 accounts is closed: each is a workflow, done at the same time as the others. The books are busy once, and one
-// account does not add up.
+// Closes 40 accounts concurrently, with one workflow each. One account fails once, and another fails permanently.
 import { Runtime, consoleLogger, poison } from 'pulsework';
 import { Workflows, memoryWorkflowStore } from 'pulsework/workflow';
 import { startFailed, topics, transport } from '../broker.js';
@@ -39,10 +38,10 @@ const { statement, closing } = monthClosing({
   discard: async (_month, account) => void written.delete(account),
 });
 
-// A store in memory is for tests and for trying out: it is gone with the process.
+// The in-memory store loses its workflows on exit. Use SQLite or PostgreSQL in production.
 const store = memoryWorkflowStore();
 const runtime = await Runtime.start({
-  transport, // embedded, or the broker that PULSAR_URL names
+  transport, // the embedded broker, or the one at PULSAR_URL
   topics,
   handlers: [],
   logger: consoleLogger({ level: 'silent' }),
