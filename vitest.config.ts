@@ -57,7 +57,8 @@ export default defineConfig({
     sequence: { sequencer: LongestFirst },
     // All of them: vitest leaves one processor free, which is half of a small machine.
     maxWorkers: availableParallelism(),
-    testTimeout: 20_000,
+    // Only a guard against hangs: tests on virtual time can be several times slower on a busy machine.
+    testTimeout: 90_000,
     env: { PULSEWORK_LOG_LEVEL: 'silent' },
     typecheck: { enabled: false },
   },

@@ -6,8 +6,10 @@ it('every workflow ends right, whichever process is killed', { timeout: 180_000 
   const totals = { kills: 0, workflows: 0, effects: 0, inDoubt: 0 };
   const place = { store: { kind: 'sqlite' }, broker: { kind: 'embedded' } } as const;
 
-  expect(await runWorkflowKills({ seed: 7, kills: 3, place, totals })).toEqual([]);
-  expect(totals.kills).toBe(3);
-  // Something was cut in its middle.
+  // A kill can fall between two steps. Every run must hold, and at least one must interrupt a step.
+  for (let run = 1; run <= 5 && totals.inDoubt === 0; run++) {
+    expect(await runWorkflowKills({ seed: 6 + run, kills: 3, place, totals })).toEqual([]);
+    expect(totals.kills).toBe(3 * run);
+  }
   expect(totals.inDoubt).toBeGreaterThan(0);
 });

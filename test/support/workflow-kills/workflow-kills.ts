@@ -98,7 +98,10 @@ class KillsRun {
 
   async #moment(process: ServiceProcess): Promise<void> {
     if (this.#next() < SHARE_OF_EARLY_KILLS) return sleep(this.#next() * MAX_EARLY_MS);
-    const bytes = this.#ledgerBytes() + this.#next() * MAX_BYTES;
+    const bytesBefore = this.#ledgerBytes();
+    const bytes = bytesBefore + this.#next() * MAX_BYTES;
+    // Start-up can be slow on a busy machine, so the time limit begins with the first step.
+    while (this.#ledgerBytes() === bytesBefore && !process.hasEnded) await sleep(3);
     const untilMs = systemClock.now() + LONGEST_LIFE_MS;
     while (this.#ledgerBytes() < bytes && systemClock.now() < untilMs && !process.hasEnded) await sleep(3);
     await sleep(this.#next() * 20);
