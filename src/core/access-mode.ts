@@ -1,10 +1,12 @@
-// Who may publish to a topic beside a producer: one set of words for every client and for the embedded broker.
+// Producer access modes, shared by all clients and the embedded broker.
 
 /**
- * Who may publish to a topic beside this publisher. `shared`: all that share. `exclusive`: nobody; refused with
- * PRODUCER_FENCED while there are others. `wait-for-exclusive`: the same, but it waits until it is alone.
- * `exclusive-with-fencing`: at once; exclusive ones that were there are shut out for good (PRODUCER_FENCED), shared ones
- * for as long as it stays.
+ * Controls whether other producers may publish to the topic.
+ * - `shared`: any number of shared producers.
+ * - `exclusive`: fails with PRODUCER_FENCED if other producers are connected.
+ * - `wait-for-exclusive`: waits until no other producer is connected.
+ * - `exclusive-with-fencing`: takes over immediately. Earlier exclusive producers are fenced permanently
+ *   (PRODUCER_FENCED), and shared producers while this one is connected.
  */
 export type AccessMode = 'shared' | 'exclusive' | 'wait-for-exclusive' | 'exclusive-with-fencing';
 

@@ -1,37 +1,38 @@
-// What is known of attempts outside one run: the state of each message's record, what each step and the death of a
-// process make of it, and the bounded table of them. Pure: every AttemptStore keeps these, each in its own place.
+// Attempt records and their state transitions, including after a crash. Pure logic shared by every AttemptStore.
 
 /**
- * `open`: its handler runs, beside others or where others may join. `alone`: it runs and nothing else of the process does.
- * `closed`: its last run ended by itself. `suspect`: the process died while it ran.
+ * - `open`: the handler is running, possibly alongside others.
+ * - `alone`: the handler is running in isolation.
+ * - `closed`: the last run finished.
+ * - `suspect`: the process crashed during the run.
  */
 export type AttemptState = 'open' | 'alone' | 'closed' | 'suspect';
 
 export interface StoredAttempt {
   readonly state: AttemptState;
-  /** Attempts spent; the run that is open is not among them. */
+  /** Attempts used, excluding the current run. */
   readonly attempts: number;
-  /** Deaths of the process since its last run that ended by itself, each while it ran alone. They are among `attempts`. */
+  /** Crashes during isolated runs since the last finished run. Included in `attempts`. */
   readonly deaths: number;
-  /** Not to run before, epoch milliseconds. */
+  /** Earliest time of the next run, in epoch milliseconds. */
   readonly notBeforeMs: number | undefined;
 }
 
 export interface AttemptStart {
-  /** The number of the run, 1 for the first: it tells that one less was spent. */
+  /** The attempt number, starting at 1. All earlier attempts count as used. */
   readonly attempt: number;
-  /** Nothing else of this process runs until this run has ended. */
+  /** Whether the run is isolated: no other handler runs in this process until it ends. */
   readonly alone: boolean;
 }
 
 export interface AttemptEnd {
-  /** Attempts spent so far, this run included where it was a failure. */
+  /** Attempts used, including this run if it failed. */
   readonly attempts: number;
-  /** Epoch milliseconds; kept for a process that takes over. @default none */
+  /** Earliest time of the next run, in epoch milliseconds, for a process that takes over. @default none */
   readonly notBeforeMs?: number | undefined;
 }
 
-/** What one step made of a record; undefined where there is or was none. */
+/** A record before and after an update. Undefined means no record. */
 export interface AttemptChange {
   readonly key: string;
   readonly before: StoredAttempt | undefined;
@@ -39,15 +40,15 @@ export interface AttemptChange {
 }
 
 /**
- * The name of a record: the subscription, by its topic and name, and the message.
- * @param topic full name of the topic the message came from first, without a partition.
- * @param originId the text of the id it came with first: the same on every attempt, retry letters included.
+ * Returns the record key for a message on a subscription.
+ * @param topic full name of the original topic, without a partition.
+ * @param originId the original message id, which stays the same across attempts and retry letters.
  */
 export function attemptKey(topic: string, subscription: string, originId: string): string {
   return `${topic}\t${subscription}\t${originId}`;
 }
 
-/** An end never lowers what is known to be spent: a copy may run beside a newer count. */
+/** Never lowers the count, because a duplicate delivery may have recorded a higher one. */
 function ended(before: StoredAttempt | undefined, { attempts, notBeforeMs }: AttemptEnd): StoredAttempt {
   return { state: 'closed', attempts: Math.max(before?.attempts ?? 0, attempts), deaths: 0, notBeforeMs };
 }
@@ -61,7 +62,7 @@ function begun(before: StoredAttempt | undefined, { attempt, alone }: AttemptSta
   };
 }
 
-/** Whoever ran beside the killer is only suspected; who ran alone has spent an attempt. */
+/** A crash makes every running message a suspect, but counts as an attempt only for an isolated run. */
 export function afterDeath(stored: StoredAttempt): StoredAttempt {
   if (stored.state !== 'open' && stored.state !== 'alone') return stored;
   const convicted = stored.state === 'alone' ? 1 : 0;
@@ -77,7 +78,7 @@ export function isRunning({ state }: StoredAttempt): boolean {
   return state === 'open' || state === 'alone';
 }
 
-/** Records by key, the longest untouched first. Beyond `maxRecords` those are forgotten, never one that is running. */
+/** Records by key. Above `maxRecords`, the least recently updated are evicted unless they are running. */
 export class AttemptRecords {
   readonly #byKey: Map<string, StoredAttempt>;
   readonly #maxRecords: number;
@@ -92,7 +93,7 @@ export class AttemptRecords {
     return this.#byKey.size;
   }
 
-  /** How many were forgotten because there were too many. */
+  /** Number of evicted records. */
   get forgotten(): number {
     return this.#forgotten;
   }
@@ -113,7 +114,7 @@ export class AttemptRecords {
     return this.#put(key, ended(this.#byKey.get(key), end));
   }
 
-  /** Undefined where there was none: then there is nothing to write down either. */
+  /** Returns undefined if there was no record, so there is nothing to persist. */
   delete(key: string): AttemptChange | undefined {
     const before = this.#byKey.get(key);
     if (before === undefined) return undefined;
@@ -121,7 +122,7 @@ export class AttemptRecords {
     return { key, before, after: undefined };
   }
 
-  /** The process died: what ran is a suspect. How many are now. */
+  /** Marks running messages as suspects after a crash. Returns the total number of suspects. */
   processDied(): number {
     let suspects = 0;
     for (const [key, stored] of this.#byKey) {
@@ -132,13 +133,13 @@ export class AttemptRecords {
     return suspects;
   }
 
-  /** The process ends by will: what still runs stands as before its run. */
+  /** On a clean shutdown, closes running records without counting an attempt. */
   closeRunning(): AttemptChange[] {
     const running = [...this.#byKey].filter(([, stored]) => isRunning(stored));
     return running.map(([key, { attempts }]) => this.end(key, { attempts }));
   }
 
-  /** What there is too much of, oldest first. */
+  /** Evicts records above the limit, oldest first. */
   forgetExcess(): AttemptChange[] {
     const changes: AttemptChange[] = [];
     if (this.#byKey.size <= this.#maxRecords) return changes;
@@ -152,14 +153,14 @@ export class AttemptRecords {
     return changes;
   }
 
-  /** Takes back a change that could not be written down, unless a later one of the same record followed. */
+  /** Reverts a change that could not be persisted, unless the record has changed again. */
   undo({ key, before, after }: AttemptChange): void {
     if (this.#byKey.get(key) !== after) return;
     if (before === undefined) this.#byKey.delete(key);
     else this.#byKey.set(key, before);
   }
 
-  /** The newest goes last. */
+  /** Moves the record to the end of the eviction order. */
   #put(key: string, after: StoredAttempt): AttemptChange {
     const before = this.#byKey.get(key);
     if (before !== undefined) this.#byKey.delete(key);

@@ -1,32 +1,40 @@
-// How long to wait before a redelivery (PIP-106). The argument is the number of redeliveries so far:
-// 0 for the first failure, so the first wait is the minimum (N-09). Results are whole milliseconds.
+// Redelivery backoff (PIP-106). The redelivery count starts at 0, so the first delay is the minimum (N-09). Delays are
+// whole milliseconds.
 import { describeValue } from './errors.js';
 import { OptionChecker, hours, minutes, seconds } from './options.js';
 
-/** @param redeliveries 0 for the first failure. @param random a number in [0, 1), used by jitter. @returns milliseconds. */
+/**
+ * Returns the delay before a redelivery, in milliseconds.
+ * @param redeliveries 0 for the first failure.
+ * @param random returns a number in [0, 1), for jitter.
+ */
 export type Backoff = (redeliveries: number, random: () => number) => number;
 
-/** Upper end of what one wait may be: above it a policy is mistaken. */
+/** The longest allowed backoff delay. */
 export const MAX_BACKOFF_MS = hours(24 * 365);
 
 export interface ExponentialBackoffOptions {
-  /** @default 1 second */
+  /** The first delay, in milliseconds. @default 1 second */
   readonly minMs?: number | undefined;
-  /** @default 10 minutes */
+  /** The longest delay, in milliseconds. @default 10 minutes */
   readonly maxMs?: number | undefined;
-  /** Above 1. @default 2 */
+  /** Growth factor, greater than 1. @default 2 */
   readonly multiplier?: number | undefined;
-  /** `full`: anything from 0 to the delay; `equal`: half of it plus anything up to the other half. @default 'none' */
+  /** Randomizes the delay: `full` picks from 0 to 100% of it, `equal` from 50 to 100%. @default 'none' */
   readonly jitter?: 'none' | 'full' | 'equal' | undefined;
 }
 
 export const DEFAULT_BACKOFF = { minMs: seconds(1), maxMs: minutes(10), multiplier: 2, jitter: 'none' } as const;
 
 /**
- * `minMs`, then `multiplier` times as long each time, up to `maxMs`: what the Java and Rust clients call
- * MultiplierRedeliveryBackoff (Java begins at 10 s, N-02), and the fixed schedule of the Go client (N-04). A minimum of 0 stays 0 (N-06). The product is
- * cut to whole milliseconds (N-01: 100 ms times 1.5 three times is 337) and cannot overflow.
- * @throws ConfigurationError naming each constraint that failed and the value.
+ * Starts at `minMs` and multiplies the delay on each redelivery, up to `maxMs`.
+ *
+ * Matches MultiplierRedeliveryBackoff in the Java and Rust clients (Java starts at 10 s, N-02) and the Go client's
+ * schedule (N-04). A minimum of 0 stays 0 (N-06). Delays are truncated to whole milliseconds (N-01) and cannot
+ * overflow.
+ * @throws ConfigurationError if an option is invalid or unknown.
+ * @example
+ * const backoff = exponentialBackoff({ minMs: 500, maxMs: minutes(1), jitter: 'equal' });
  */
 export function exponentialBackoff(options: ExponentialBackoffOptions = {}): Backoff {
   const { minMs = DEFAULT_BACKOFF.minMs, maxMs = DEFAULT_BACKOFF.maxMs } = options;
@@ -44,16 +52,18 @@ export function exponentialBackoff(options: ExponentialBackoffOptions = {}): Bac
 }
 
 /**
- * One wait after the other, as listed; the last one for every further redelivery.
- * @param delaysMs milliseconds, at least one delay; 0 asks for redelivery at once.
- * @throws ConfigurationError naming each delay that is wrong and its place.
+ * Uses the listed delays in order, then repeats the last one.
+ * @param delaysMs at least one delay in milliseconds; 0 redelivers immediately.
+ * @throws ConfigurationError listing each invalid delay.
+ * @example
+ * const backoff = steppedBackoff([seconds(1), seconds(30), minutes(5)]);
  */
 export function steppedBackoff(delaysMs: readonly number[]): Backoff {
   const check = new OptionChecker('steppedBackoff');
   if (!Array.isArray(delaysMs) || delaysMs.length === 0) {
-    check.problem(`"delaysMs" must be a list of at least one delay, got ${describeValue(delaysMs)}`);
+    check.problem(`"delaysMs" must be a non-empty array of delays, got ${describeValue(delaysMs)}`);
   } else {
-    // By index: a hole in the list is a delay that is missing.
+    // Iterate by index to detect holes in a sparse array.
     for (let at = 0; at < delaysMs.length; at++) {
       const name = `delaysMs[${at}]`;
       const delayMs = (delaysMs as unknown[])[at];
@@ -66,7 +76,7 @@ export function steppedBackoff(delaysMs: readonly number[]): Backoff {
   return (redeliveries) => steps[Math.min(Math.max(0, redeliveries), steps.length - 1)] as number;
 }
 
-/** The same wait every time. @param delayMs milliseconds; 0 asks for redelivery at once. */
+/** Uses the same delay for every redelivery. @param delayMs milliseconds; 0 redelivers immediately. */
 export function fixedBackoff(delayMs: number): Backoff {
   const check = new OptionChecker('fixedBackoff');
   check.required({ delayMs }, { delayMs: 'a duration in milliseconds' });
@@ -78,7 +88,7 @@ export function fixedBackoff(delayMs: number): Backoff {
 
 function exponential(redeliveries: number, minMs: number, maxMs: number, multiplier: number): number {
   if (redeliveries <= 0 || minMs === 0) return Math.trunc(minMs);
-  // A large power is Infinity, never negative: the smaller of it and maxMs is maxMs.
+  // A large power overflows to Infinity, which maxMs caps.
   return Math.trunc(Math.min(minMs * multiplier ** redeliveries, maxMs));
 }
 

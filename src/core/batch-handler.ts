@@ -1,27 +1,27 @@
-// Batch handlers: one call for many deliveries, one outcome for all of them or one each. Only the call is shared: each
-// delivery has its own attempt, and is settled by its own outcome.
+// A batch handler receives many deliveries in one call. Each has its own attempt count and is settled separately.
 import type { Delivery } from './delivery.js';
 import type { OptionChecker } from './options.js';
 import type { Outcome } from './outcome.js';
 
-/** When a batch starts: at the first limit that is reached. */
+/** A batch starts as soon as any of these limits is reached. */
 export interface BatchOptions {
   /**
-   * Deliveries in a batch, at most. Up to `concurrency` × `maxMessages` deliveries are taken from the broker at a time; brokers
-   * stop at 50,000 unacknowledged ones of a Shared or Key_Shared consumer. @default 100
+   * Maximum deliveries per batch. Up to `concurrency` × `maxMessages` are in flight at once. Brokers stop delivering to
+   * a Shared or Key_Shared consumer at 50,000 unacknowledged messages.
+   * @default 100
    */
   readonly maxMessages?: number | undefined;
   /**
-   * Milliseconds that the first delivery of a batch waits for others; under `ordering` a key with messages one after the
-   * other waits for each. A batch also starts when the runtime drains. 0 takes what the client has at that moment.
-   * @default 100, as Pulsar's own clients in their batchReceive
+   * How long the first delivery waits for the batch to fill, in milliseconds. With `ordering`, each consecutive message
+   * of a key waits this long. 0 batches only the messages already received. Shutdown ends the wait.
+   * @default 100, like batchReceive in Pulsar's clients
    */
   readonly maxWaitMs?: number | undefined;
-  /** Payload bytes in a batch, at most; a larger message is a batch by itself. @default 10 MiB, as Pulsar's own clients */
+  /** Maximum payload bytes per batch. A larger message forms its own batch. @default 10 MiB, like Pulsar's clients */
   readonly maxBytes?: number | undefined;
 }
 
-/** The limits of a batch handler, all of them. */
+/** Batch options with defaults applied. */
 export interface BatchLimits {
   readonly maxMessages: number;
   readonly maxWaitMs: number;
@@ -30,13 +30,13 @@ export interface BatchLimits {
 
 export const DEFAULT_BATCH_LIMITS: BatchLimits = { maxMessages: 100, maxWaitMs: 100, maxBytes: 10 * 1024 * 1024 };
 
-/** One outcome for every delivery of the batch, or one for each, in the order of the deliveries. */
+/** One outcome for the whole batch, or an array with one outcome per delivery, in order. */
 export type BatchOutcome = Outcome | readonly Outcome[];
 
 /**
- * A batch handler's function. An outcome for all must not carry messages: they would be published once per delivery.
- * Deliveries without an outcome of their own are retried, all of them where there are more outcomes than deliveries; what is
- * thrown is the error of each delivery.
+ * Handles a batch. A single outcome for the batch must not carry messages, because they would be published once per
+ * delivery. Deliveries without an outcome are retried. If there are too many outcomes, all deliveries are retried. A
+ * thrown error applies to every delivery.
  */
 export type BatchHandlerFunction<P> = (deliveries: readonly Delivery<P>[]) => BatchOutcome | Promise<BatchOutcome>;
 
@@ -49,7 +49,7 @@ export function resolveBatchOptions({ maxMessages, maxWaitMs, maxBytes }: BatchO
 }
 
 export function checkBatchOptions(batch: unknown, check: OptionChecker): void {
-  if (batch === undefined || !check.object('batch', batch, '{}, which takes the defaults')) return;
+  if (batch === undefined || !check.object('batch', batch, '{} (all defaults)')) return;
   check.unknownOptions(batch, Object.keys(DEFAULT_BATCH_LIMITS), 'batch.');
   check.positiveInteger('batch.maxMessages', batch['maxMessages']);
   check.durationMs('batch.maxWaitMs', batch['maxWaitMs']);

@@ -1,5 +1,5 @@
-// Whether nearly everything fails, as a state machine without time (K-53): closed while messages are taken, open while none
-// is, half-open while some are taken to try. Whoever owns it waits `delayMs` while it is open and then calls `delayOver`.
+// The circuit breaker behind `deliveryPause` (K-53). It has no timer: when it opens, the owner waits `delayMs` and then
+// calls `delayOver`.
 import type { DeliveryPausePolicy } from './delivery-pause.js';
 import type { Settlement } from './settlement.js';
 
@@ -8,9 +8,9 @@ export type BroadFailureState = 'closed' | 'open' | 'half-open';
 export class BroadFailure {
   readonly #policy: DeliveryPausePolicy;
   #state: BroadFailureState = 'closed';
-  /** Whether each of the newest results was a failure, as a ring. */
+  /** Ring buffer of recent results; true is a failure. */
   #results: boolean[] = [];
-  /** Where the oldest result of a full ring lies. */
+  /** Index of the oldest result once the buffer is full. */
   #oldest = 0;
   #failures = 0;
   #delayMs = 0;
@@ -24,7 +24,7 @@ export class BroadFailure {
     return this.#state;
   }
 
-  /** Milliseconds of the pause that goes on, or was the last one while it is tried whether it may end; 0 when closed. */
+  /** Length of the current pause, or of the last one when half-open. 0 when closed. */
   get delayMs(): number {
     return this.#delayMs;
   }
@@ -34,7 +34,7 @@ export class BroadFailure {
     return this.#opened;
   }
 
-  /** Results since the state began; of a closed one, at most the window. */
+  /** Results recorded in the current state, up to the window size. */
   get results(): number {
     return this.#results.length;
   }
@@ -44,7 +44,7 @@ export class BroadFailure {
     return this.#policy.windowSize - this.#results.length;
   }
 
-  /** A message was acknowledged or has failed. What was taken before it opened says nothing of later. */
+  /** Records a result. Results that arrive while the breaker is open are stale and ignored. */
   add(failed: boolean): void {
     if (this.#state === 'open') return;
     this.#record(failed);
@@ -59,7 +59,7 @@ export class BroadFailure {
     this.#state = 'half-open';
   }
 
-  /** Half-open ends by the results that there are; with none it goes on. */
+  /** Closes or reopens a half-open breaker using the results so far. Does nothing without results. */
   judge(): void {
     if (this.#state !== 'half-open' || this.results === 0) return;
     const { multiplier, maxDelayMs } = this.#policy;
@@ -98,10 +98,7 @@ export class BroadFailure {
   }
 }
 
-/**
- * What a settlement says of the application: whether it failed, undefined where it says nothing, because nothing was tried
- * (too early, something is down).
- */
+/** Whether a settlement counts as a failure. Undefined if no work was attempted, as in a deferral or an outage. */
 export function failedOf(settlement: Settlement): boolean | undefined {
   switch (settlement.kind) {
     case 'acknowledge':

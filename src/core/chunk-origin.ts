@@ -1,11 +1,11 @@
-// What the producer of a chunk says of it: a part of a message that was larger than an entry may be.
+// Producer metadata for one chunk of a large message.
 
 export interface ChunkOrigin {
-  /** The same for all chunks of one message, another one for each message of the producer. */
+  /** Identifies the message among those of its producer. All its chunks share this value. */
   readonly uuid: string;
-  /** From 0. */
+  /** Zero-based chunk index. */
   readonly index: number;
-  /** Of the message: how many chunks, at least 2, and payload bytes in all. */
+  /** Number of chunks in the message, at least 2. */
   readonly count: number;
   readonly totalBytes: number;
 }

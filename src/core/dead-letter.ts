@@ -1,5 +1,4 @@
-// What a dead letter carries: the original message whole, where it came from, and why it failed.
-// Pure: the DeadLetterPublisher sends what `deadLetterMessage` makes.
+// Builds a dead letter from the original message, its origin and the failure. DeadLetterPublisher sends it.
 import {
   causeChain,
   cutStack,
@@ -21,9 +20,9 @@ import { VERSION } from './version.js';
 export type DeadLetterCause = 'poison' | 'redeliveries-exhausted' | 'undecodable' | 'publish-refused' | 'process-died';
 
 export interface DeadLetterFacts {
-  /** Full name of the topic it came from first, without a partition. */
+  /** Full name of the original topic, without a partition. */
   readonly originTopic: string;
-  /** Its id there, in Java's form (D-12). */
+  /** The original message id, in the Java client's format (D-12). */
   readonly originId: string;
   readonly cause: DeadLetterCause;
   readonly failure: Failure;
@@ -37,20 +36,17 @@ export interface DeadLetterFacts {
   readonly host: string;
   readonly processId: number;
   readonly redact: Redact | undefined;
-  /** What the broker takes for one message: payload and properties together, in bytes. */
+  /** The broker's size limit for payload and properties together. */
   readonly maxMessageBytes: number;
 }
 
 /** Version of the property set below; readers should ignore properties they do not know. */
 export const DEAD_LETTER_VERSION = '1';
 
-/** Kept for people, so cut where the gain ends. */
+/** A longer chain would not help with diagnosis. */
 const MAX_CAUSE_CHAIN_BYTES = 4 * 1024;
 
-/**
- * From the least to the most important: cut in this order when the set is too large for the broker, and after them
- * the original properties, and what is in CUT_LAST.
- */
+/** Properties to drop from an oversized letter, least important first. Original properties and CUT_LAST follow. */
 const CUT_ORDER = [
   'pulsework-stack',
   'pulsework-cause-chain',
@@ -68,7 +64,7 @@ const CUT_ORDER = [
   'pulsework-attempt',
 ] as const;
 
-/** Cut only when even without the original properties a message at the broker's limit has no room: it must not be refused. */
+/** Dropped only as a last resort, so that the broker still accepts a payload at its size limit. */
 const CUT_LAST = ['pulsework-dead-letter-version', 'ORIGIN_MESSAGE_ID', 'REAL_TOPIC', 'pulsework-cause'];
 
 /** The message to publish: original payload, key, ordering key, event time and properties, and the reasons. */
@@ -77,7 +73,7 @@ export function deadLetterMessage(message: ReceivedMessage, facts: DeadLetterFac
   // Set by the first dead letter or retry letter of a message and kept by later ones, as Java does (D-11).
   properties['REAL_TOPIC'] ??= facts.originTopic;
   properties['ORIGIN_MESSAGE_ID'] ??= facts.originId;
-  // The reasons of an earlier dead letter are gone with it: an old stack beside a new reason would mislead.
+  // Remove the details of an earlier dead letter: an old stack next to a new reason would mislead.
   // oxlint-disable-next-line typescript/no-dynamic-delete -- a set without prototype, used as a map
   for (const name of CUT_ORDER) delete properties[name];
   const originals = Object.keys(properties);
@@ -126,7 +122,7 @@ function reasonProperties(facts: DeadLetterFacts): Record<string, string> {
   };
 }
 
-/** Removes properties until all of them fit: ours from the least important end, then the original ones, last first. */
+/** Drops properties until the rest fit: CUT_ORDER, then the originals in reverse, then CUT_LAST. */
 function fitInto(properties: Record<string, string>, originals: readonly string[], maxBytes: number): void {
   const sizeOf = (name: string): number => propertyBytes(name, properties[name] ?? '');
   let size = Object.keys(properties).reduce((sum, name) => sum + sizeOf(name), 0);

@@ -1,20 +1,19 @@
-// When nearly everything that a handler is given fails, taking more only makes more failures of it. The options of the pause
-// that follows (K-53): what counts as broad, and how long it lasts.
+// Options of the circuit breaker that pauses delivery when most messages fail (K-53).
 import { describeValue } from './errors.js';
 import type { OptionChecker } from './options.js';
 import { minutes, seconds, withoutAbsent } from './options.js';
 
-/** The numbers are those of the Pulsar proposal for a delivery pause on negative acknowledgements (K-53). */
+/** Circuit breaker options. The defaults follow the Pulsar proposal for a delivery pause on nacks (K-53). */
 export interface DeliveryPauseOptions {
-  /** How many of the newest results decide, and how many messages come to try after a pause. @default 100 */
+  /** Number of recent results to evaluate, and of trial messages after a pause. @default 100 */
   readonly windowSize?: number | undefined;
-  /** The share of failures among them from which nothing more is taken; above 0, at most 1. @default 1: all failed */
+  /** Fraction of failures that pauses delivery; above 0, at most 1. @default 1: all failed */
   readonly failureRatio?: number | undefined;
-  /** Milliseconds of the first pause. @default 1 second */
+  /** Length of the first pause, in milliseconds. @default 1 second */
   readonly initialDelayMs?: number | undefined;
-  /** Milliseconds of the longest pause. @default 1 minute */
+  /** Maximum length of a pause, in milliseconds. @default 1 minute */
   readonly maxDelayMs?: number | undefined;
-  /** How many times longer each pause is when what was tried after the one before failed too; 1 or more. @default 2 */
+  /** Factor by which the pause grows after a failed trial; 1 or more. @default 2 */
   readonly multiplier?: number | undefined;
 }
 
@@ -35,7 +34,7 @@ export function resolveDeliveryPause(options: DeliveryPauseOptions): DeliveryPau
 }
 
 export function checkDeliveryPause(options: unknown, check: OptionChecker): void {
-  if (options === undefined || !check.object('deliveryPause', options, '{}, which takes the defaults')) return;
+  if (options === undefined || !check.object('deliveryPause', options, '{} (all defaults)')) return;
   check.unknownOptions(options, Object.keys(DEFAULT_DELIVERY_PAUSE), 'deliveryPause.');
   check.positiveInteger('deliveryPause.windowSize', options['windowSize']);
   const { failureRatio, multiplier } = options;

@@ -1,4 +1,4 @@
-// Durations as people read them: exact, in the largest units that fit.
+// Formats durations exactly, in the largest units that fit.
 
 const UNITS = [
   ['d', 86_400_000],

@@ -1,11 +1,11 @@
-// Waiting for something, and no longer than may be.
+// Waits for a promise with a timeout.
 
-/** A `Clock`: ports know this folder, not the other way round. */
+/** A subset of `Clock`, because core must not import ports. */
 interface Timers {
   setTimer(delayMs: number, run: () => void): { cancel(): void };
 }
 
-/** Whether `work`, which never rejects, ends within `limitMs` (`Infinity` for no limit), and before `hurried`. */
+/** Whether `work` finishes within `limitMs` (may be `Infinity`) and before `hurried`. `work` must not reject. */
 export function endsWithin(
   clock: Timers,
   work: Promise<unknown>,

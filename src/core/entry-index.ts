@@ -1,24 +1,24 @@
-// From the position of an entry to a slot: a small whole number under which owners keep columns of their own.
-// Three numbers make the key and no text or object is made per entry: tens of thousands of entries wait at a time.
+// Maps entry positions to slots: small integers that index the caller's arrays. It allocates no string or object per
+// entry, because tens of thousands of entries can be waiting.
 import type { EntryPosition } from './message-id.js';
 
-/** What `find` gives for an entry that is not in the index. */
+/** Returned by `find` for an unknown entry. */
 export const NO_SLOT = -1;
 
 const FIRST_CAPACITY = 16;
-/** Half again and not double: less room stands empty, and growth stays rare. */
+/** Wastes less memory than doubling, and still grows rarely. */
 const GROWTH = 1.5;
 /** Ledger, entry and partition, side by side. */
 const KEY_WIDTH = 3;
 
-/** A hash table with chains. A slot stays the same until its entry is removed; then a later entry may get it. */
+/** A chained hash table. An entry keeps its slot until it is removed; the slot may then be reused. */
 export class EntryIndex {
   #capacity = FIRST_CAPACITY;
   /** The three numbers of each slot; NaN as the first marks a free one. */
   #keys = new Float64Array(FIRST_CAPACITY * KEY_WIDTH).fill(NaN);
   /** Used slots: the next one in the same bucket. Free slots: the next free one. */
   #next = new Int32Array(FIRST_CAPACITY);
-  /** First slot of each bucket. As many as a power of two, so that a mask of the hash picks one. */
+  /** First slot of each bucket. The length is a power of two, so masking the hash selects a bucket. */
   #buckets = new Int32Array(FIRST_CAPACITY).fill(NO_SLOT);
   #firstFree = NO_SLOT;
   /** Slots from here on have never been used. */
@@ -29,7 +29,7 @@ export class EntryIndex {
     return this.#size;
   }
 
-  /** Slots are below this number: owners give their columns this length. It grows only in `add`. */
+  /** The length that callers' arrays need. Grows only in `add`. */
   get capacity(): number {
     return this.#capacity;
   }
@@ -40,7 +40,7 @@ export class EntryIndex {
     return slot;
   }
 
-  /** Takes a slot for an entry that is not in the index yet. */
+  /** Allocates a slot. The entry must not be in the index yet. */
   add(entry: EntryPosition): number {
     const slot = this.#takeSlot();
     const { ledgerId, entryId, partition } = entry;
@@ -144,7 +144,7 @@ export function grown<Column extends Float64Array | Int32Array>(from: Column, to
   return to;
 }
 
-/** Spreads neighbours in all three numbers over the buckets; what is above 32 bits counts too. */
+/** Mixes all three numbers, including the bits above 32, so that adjacent entries spread across buckets. */
 function hash(ledgerId: number, entryId: number, partition: number): number {
   let mixed = Math.imul(entryId, 0x9e3779b1) ^ Math.imul(ledgerId, 0x85ebca6b) ^ Math.imul(partition, 0xc2b2ae35);
   mixed ^= Math.imul((entryId / 2 ** 32) | 0, 0x27d4eb2f) ^ Math.imul((ledgerId / 2 ** 32) | 0, 0x165667b1);

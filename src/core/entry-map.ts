@@ -1,5 +1,4 @@
-// A map keyed by the position of an entry. Values by slot of an EntryIndex: no text key is made per look-up, and
-// an entry costs about 60 bytes beside its value.
+// A map keyed by entry position. Lookups allocate no string keys, and each entry has about 60 bytes of overhead.
 import { EntryIndex, NO_SLOT } from './entry-index.js';
 import type { EntryPosition } from './message-id.js';
 
@@ -16,7 +15,7 @@ export class EntryMap<V> {
     return this.#index.find(entry) !== NO_SLOT;
   }
 
-  /** Only ledger, entry and partition count: a message id finds the value of its entry. */
+  /** Also accepts a message id; the batch index is ignored. */
   get(entry: EntryPosition): V | undefined {
     const slot = this.#index.find(entry);
     return slot === NO_SLOT ? undefined : this.#values[slot];
@@ -42,7 +41,7 @@ export class EntryMap<V> {
     this.#values = [];
   }
 
-  /** The values at the time of the call, in no particular order: the map may change while they are walked through. */
+  /** Returns an unordered snapshot, so the map may change during iteration. */
   values(): V[] {
     return this.#index.slots().map((slot) => this.#values[slot] as V);
   }

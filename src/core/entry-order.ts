@@ -1,4 +1,4 @@
-// Entries of one topic or partition: the same, and which comes first.
+// Compares entry positions within one topic or partition.
 import type { EntryPosition } from './message-id.js';
 
 export function samePosition(a: EntryPosition, b: EntryPosition): boolean {

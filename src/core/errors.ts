@@ -1,76 +1,70 @@
-// The errors of Pulsework: few classes, a stable `code` each, data as fields, the cause kept.
-// `ERROR_CODES` is the one table; docs/errors.md lists the same codes and a test compares the two.
+// Error classes and their stable codes. A test compares `ERROR_CODES` with docs/reference/errors.md.
 
 /** Every code an error of this library can carry, with its meaning in one sentence. */
 export const ERROR_CODES = {
-  CONFIGURATION_INVALID: 'One or more options are wrong; every problem found is listed.',
+  CONFIGURATION_INVALID: 'One or more options are invalid; the error lists every problem.',
   ILLEGAL_STATE: 'A method was called in a lifecycle state that does not allow it.',
   START_FAILED: 'A subscription or a dependency could not be opened; everything already open was closed again.',
   HANDLER_RETURNED_NO_OUTCOME: 'A handler returned something that is not an Outcome; the run counts as failed.',
-  HANDLER_TIMED_OUT: 'A handler did not end within `timeoutMs`; the run counts as failed.',
+  HANDLER_TIMED_OUT: 'A handler did not finish within `timeoutMs`; the run counts as failed.',
   HANDLER_REQUESTED_STOP: 'A handler returned `fatal(...)`; the runtime drained and `closed` was rejected.',
-  DRAIN_DEADLINE_PASSED:
-    'The runtime drains and its deadline has passed; the delivery goes back to the broker, uncounted.',
-  DELIVERY_PUT_OFF:
-    'A delivery that waited for its batch may not start now: its subscription stands still or its connection is gone.',
-  POLICY_FAILED: 'A backoff or an `onError` rule threw or gave an unusable value; the default policy was used.',
+  DRAIN_DEADLINE_PASSED: 'The shutdown deadline passed; the message returns to the broker without using an attempt.',
+  DELIVERY_PUT_OFF: 'A message waiting for its batch was postponed because the subscription is paused or disconnected.',
+  POLICY_FAILED: 'A backoff or an `onError` rule threw or returned an invalid value; the default policy was used.',
   PAYLOAD_UNDECODABLE: 'A payload could not be decoded or did not match its schema.',
   PUBLISH_REFUSED:
-    'A message can never be published as it is: size, schema, permission, undeclared or terminated topic.',
-  CALL_TIMED_OUT: 'A call to the transport gave no answer within `callTimeoutMs`; whether it happened is unknown.',
+    'A message was rejected because of its size, its schema, permissions, or an undeclared or terminated topic.',
+  CALL_TIMED_OUT: 'A transport call did not finish within `callTimeoutMs`; it may or may not have taken effect.',
   MESSAGE_ID_INVALID: 'A message id is malformed or has a number above 2^53-1.',
   TOPIC_NAME_INVALID: 'A topic name is malformed.',
-  SUBSCRIPTION_NOT_FOUND: 'No handler of this runtime has the subscription on the topic.',
+  SUBSCRIPTION_NOT_FOUND: 'No handler in this runtime uses that subscription on that topic.',
   TOPIC_NOT_FOUND: 'The topic or the partition does not exist.',
-  TOPIC_TERMINATED: 'The topic was terminated and takes no more messages.',
-  MESSAGE_TOO_LARGE: 'The message is larger than the broker takes.',
-  CONSUMER_BUSY: 'The subscription refuses another consumer of this kind while others are connected.',
-  PRODUCER_BUSY: 'The topic refuses another producer of this name or kind while others are connected.',
-  PRODUCER_FENCED: 'Another producer has the topic for itself; this one is shut out for good.',
-  TRANSACTIONS_UNAVAILABLE: 'The cluster has no transactions, or none that this client can use now.',
-  TRANSACTION_CONFLICT: 'A message is acknowledged already, or in another transaction that is still open.',
-  TRANSACTION_ENDED: 'The transaction is not open any more; what was asked of it was not done.',
-  TRANSACTION_ABORTED: 'The transaction was aborted instead of committed, because something in it had failed.',
-  TRANSACTION_OUTCOME_UNKNOWN: 'Whether the transaction was committed is unknown: the broker gave no clear answer.',
-  SCHEMA_INCOMPATIBLE: 'The schema does not fit the one that the topic has.',
-  AUTHENTICATION_FAILED: 'The broker does not accept who the client says it is.',
-  CREDENTIALS_UNAVAILABLE: 'The credentials that a broker asks for could not be had: who supplies them failed.',
+  TOPIC_TERMINATED: 'The topic was terminated and accepts no more messages.',
+  MESSAGE_TOO_LARGE: 'The message exceeds the maximum message size of the broker.',
+  CONSUMER_BUSY: 'The consumer was rejected because a conflicting consumer is connected to the subscription.',
+  PRODUCER_BUSY: 'A producer with the same name or a conflicting access mode is already connected.',
+  PRODUCER_FENCED: 'Another producer has exclusive access to the topic; this producer is permanently fenced.',
+  TRANSACTIONS_UNAVAILABLE: 'Transactions are disabled on the cluster or unavailable to this client.',
+  TRANSACTION_CONFLICT: 'The message is already acknowledged, or is part of another open transaction.',
+  TRANSACTION_ENDED: 'The transaction is no longer open; the operation was not performed.',
+  TRANSACTION_ABORTED: 'The transaction was aborted because one of its operations failed.',
+  TRANSACTION_OUTCOME_UNKNOWN: 'The broker did not confirm the commit; the transaction may or may not be committed.',
+  SCHEMA_INCOMPATIBLE: 'The schema is incompatible with the schema of the topic.',
+  AUTHENTICATION_FAILED: 'The broker rejected the credentials.',
+  CREDENTIALS_UNAVAILABLE: 'The credentials provider failed to supply credentials.',
   CERTIFICATE_EXPIRED: "The broker's certificate is not valid at this time.",
   CERTIFICATE_NAME_MISMATCH: "The broker's certificate is for another host.",
-  CERTIFICATE_UNTRUSTED: "The broker's certificate is of no authority that the client trusts.",
-  NOT_ALLOWED: 'The broker understood the request and forbids it: permission, policy, or a rule of the topic.',
-  NOT_SUPPORTED: 'The transport or the subscription type cannot do what was asked.',
-  CONNECTION_LOST: 'The connection to the broker was lost before an answer came.',
-  BROKER_ERROR: 'The broker answered that it cannot do it now: not ready, overloaded, or a fault of its own.',
+  CERTIFICATE_UNTRUSTED: 'The broker certificate is not signed by a trusted certificate authority.',
+  NOT_ALLOWED: 'The broker denied the request because of a permission, a policy or a topic rule.',
+  NOT_SUPPORTED: 'The transport or the subscription type does not support the operation.',
+  CONNECTION_LOST: 'The connection was lost before the broker responded.',
+  BROKER_ERROR: 'The broker is not ready, is overloaded, or had an internal error.',
   ALREADY_CLOSED: 'The subscription, publisher, transport or store was closed before the call.',
-  PEER_NOT_INSTALLED: 'An optional package that is needed for what was asked is not installed.',
+  PEER_NOT_INSTALLED: 'This feature needs an optional peer dependency that is not installed.',
   PEER_NOT_LOADABLE:
     'An optional package is installed but cannot be loaded, most often because its native part was not built.',
-  STORE_LOCKED: 'Another process that may still live has the store open.',
-  STORE_FORMAT_UNKNOWN: 'What the store holds was not written by a version that this one can read.',
-  STORE_FULL: 'The store has no room: the disk, a quota or the limit that was set.',
-  STORE_NOT_WRITABLE: 'The place of the store does not exist or may not be written.',
-  STORE_UNREACHABLE:
-    'The database of a store could not be reached, or the connection to it was lost before an answer came.',
-  STORE_NOT_DURABLE: 'A database is set up so that the death of a process damages it; no promise could be kept in it.',
-  STORE_COMMIT_UNKNOWN: 'Whether a transaction of a database was committed is unknown: no clear answer came.',
-  STORE_VERSION_CONFLICT:
-    'A record of a store has another version than the one that was expected; nothing has changed.',
-  STORE_FAILED: 'A call to a store failed or gave no answer; what it was for was not done.',
-  IDEMPOTENCY_KEY_INVALID: 'The `key` function of `idempotent` threw or gave something that is no key.',
-  EFFECTS_OUTCOME_REFUSED:
-    'A handler with `effects` returned a success that carries messages, which no transaction holds.',
-  OUTBOX_LEAD_LOST: 'Another process relays the outbox now, or the connection that made this one the leader is gone.',
-  IDEMPOTENCY_LEASE_LOST: 'A run outlived its claim and somebody else took the key; its outcome was not recorded.',
-  WORKFLOW_FAILED: 'A workflow ended as failed, or says so of itself.',
-  WORKFLOW_STEP_FAILED: 'A step of a workflow, or a compensation, was given up.',
+  STORE_LOCKED: 'The store is locked by another process that may still be running.',
+  STORE_FORMAT_UNKNOWN: 'The stored data has a format that this version cannot read.',
+  STORE_FULL: 'The disk is full, or the store reached a quota or its configured limit.',
+  STORE_NOT_WRITABLE: 'The store location does not exist or is not writable.',
+  STORE_UNREACHABLE: 'The database is unreachable, or the connection was lost before it responded.',
+  STORE_NOT_DURABLE: 'The database settings are unsafe: a process crash could corrupt it.',
+  STORE_COMMIT_UNKNOWN: 'The database did not confirm the commit; the transaction may or may not be committed.',
+  STORE_VERSION_CONFLICT: 'A stored record does not have the expected version; nothing was changed.',
+  STORE_FAILED: 'A store call failed or timed out, so the operation that needed it did not complete.',
+  IDEMPOTENCY_KEY_INVALID: 'The `key` function of `idempotent` threw or returned an invalid key.',
+  EFFECTS_OUTCOME_REFUSED: 'A handler with `effects` returned messages in `success()`; add them to an outbox instead.',
+  OUTBOX_LEAD_LOST: 'This process stopped relaying the outbox: another one took over, or its connection was lost.',
+  IDEMPOTENCY_LEASE_LOST: 'The lease expired and another run claimed the key; the outcome was not recorded.',
+  WORKFLOW_FAILED: 'A workflow failed.',
+  WORKFLOW_STEP_FAILED: 'A workflow step or compensation failed permanently.',
   WORKFLOW_STEP_TIMED_OUT: 'A step did not end within its `timeoutMs`; the attempt counts as failed.',
   WORKFLOW_CANCELLED: 'A workflow was cancelled.',
-  WORKFLOW_TERMINATED: 'A workflow was ended from outside, without compensation.',
-  WORKFLOW_DIVERGED: 'The code of a workflow does not fit what it has recorded, or breaks a rule of replay.',
-  WORKFLOW_NOT_FOUND: 'There is no workflow of that name and id, or no definition of that name.',
-  WORKFLOW_VALUE_INVALID: 'An input, a signal or a result of a workflow does not match its schema or has no JSON form.',
-  WORKFLOW_LEASE_LOST: 'A write of a workflow was refused: another process has taken it over, or it has ended.',
+  WORKFLOW_TERMINATED: 'A workflow was terminated without running its compensations.',
+  WORKFLOW_DIVERGED: 'The workflow code does not match its recorded history, or is not deterministic.',
+  WORKFLOW_NOT_FOUND: 'No workflow has that name and id, or no definition has that name.',
+  WORKFLOW_VALUE_INVALID: 'A workflow input, signal or result does not match its schema or is not JSON-serializable.',
+  WORKFLOW_LEASE_LOST: 'A write was rejected because the workflow has ended or another process took it over.',
 } as const;
 
 export type ErrorCode = keyof typeof ERROR_CODES;
@@ -86,7 +80,7 @@ export class PulseworkError extends Error {
   }
 }
 
-/** All configuration problems found, at once. `problems` holds one sentence each. */
+/** Reports all configuration problems together. `problems` has one sentence per problem. */
 export class ConfigurationError extends PulseworkError {
   override readonly name = 'ConfigurationError';
   readonly problems: readonly string[];
@@ -101,7 +95,7 @@ export class ConfigurationError extends PulseworkError {
 export class TransportError extends PulseworkError {
   override readonly name = 'TransportError';
   readonly retriable: boolean;
-  /** False: what was asked for has not reached the broker, and will not. True: it has, or may have. @default true */
+  /** False if the request did not reach the broker and never will. True if it may have. @default true */
   readonly sent: boolean;
 
   constructor(
@@ -115,26 +109,26 @@ export class TransportError extends PulseworkError {
   }
 }
 
-/** The same error of a call of which nothing has reached the broker; what is no TransportError cannot say so. */
+/** Copies a TransportError with `sent: false`. Other errors are returned unchanged. */
 export function notSent(error: unknown): unknown {
   if (!(error instanceof TransportError)) return error;
   const { code, message, retriable, cause } = error;
   return new TransportError(code, message, { retriable, sent: false, cause });
 }
 
-/** Of what the caller gives, whatever the broker thinks of it. */
+/** Errors caused by the caller's input, regardless of the broker. */
 const REFUSALS: readonly ErrorCode[] = ['PUBLISH_REFUSED', 'CONFIGURATION_INVALID'];
 
-/** Of what can be had anew: a call that failed with one of them may be made again on another one. */
+/** Errors after which the call may succeed on a new publisher, subscription or transaction. */
 const ENDS: readonly ErrorCode[] = ['ALREADY_CLOSED', 'TRANSACTION_ENDED', 'TRANSACTION_ABORTED'];
 
-/** Whether repeating the call that failed with `error` is pointless: what it was given, or a transport, says so. */
+/** Whether the failure is permanent, so that a retry is pointless. */
 export function isRefusedForGood(error: unknown): boolean {
   if (error instanceof TransportError) return !error.retriable && !ENDS.includes(error.code);
   return error instanceof PulseworkError && REFUSALS.includes(error.code);
 }
 
-/** Whether the call failed because what it was made on had been closed. */
+/** Whether the call failed because its target was closed. */
 export function isClosed(error: unknown): boolean {
   return error instanceof PulseworkError && error.code === 'ALREADY_CLOSED';
 }
@@ -145,7 +139,7 @@ export function toError(thrown: unknown): Error {
   return new Error(`a value that is not an Error was thrown: ${describeValue(thrown)}`, { cause: thrown });
 }
 
-/** A promise that nobody will await must not end the process should it reject. */
+/** Prevents an unhandled rejection if `value` is a promise. */
 export function containRejection(value: unknown, report: (error: Error) => void = () => undefined): void {
   if (!isPromise(value)) return;
   value.catch((error: unknown) => report(toError(error)));

@@ -1,19 +1,15 @@
-// An error as text for people: name, message, stack, chain of causes, and a fingerprint that is the same for the
-// same fault. Errors are user objects: a getter that throws must not turn a dead letter into a second failure.
+// Formats and fingerprints errors. Errors come from user code, so every property read tolerates a throwing getter.
 import { describeValue, isError } from './errors.js';
 import type { Failure } from './outcome.js';
 import { cutToBytes } from './text.js';
 
-/** Deep enough for any real chain, and an end for one that refers to itself. */
+/** Covers real cause chains and stops cyclic ones. */
 const MAX_CAUSES = 10;
-/**
- * In dead letters, on spans and in log lines: so much says what there is to say, and a stack of it shows the failing frames
- * of any error. A message may be megabytes long.
- */
+/** Size limits for dead letters, spans and logs. An error message can be megabytes long. */
 const MAX_TEXT_BYTES = 2 * 1024;
 const MAX_STACK_BYTES = 8 * 1024;
 
-/** A reason or a message, for people. */
+/** Truncates a reason or an error message. */
 export function cutText(text: string): string {
   return cutToBytes(text, MAX_TEXT_BYTES);
 }
@@ -24,7 +20,7 @@ export function cutStack(stack: string): string {
 
 export function errorName(error: Error): string {
   const name = textOf(() => error.name, 'Error');
-  // `class CardDeclined extends Error {}` leaves the name of its base: its own says more.
+  // `class CardDeclined extends Error {}` inherits the name "Error". The class name is more useful.
   return name === 'Error' ? textOf(() => error.constructor.name, name) || name : name;
 }
 
@@ -101,7 +97,7 @@ function textOf(read: () => unknown, absent: string): string {
   }
 }
 
-/** An error as fields of a log line, cut. Its stack holds name and message already; the chain of causes is told once. */
+/** An error as truncated log fields. */
 export interface ShownError {
   readonly name: string;
   readonly message: string;
@@ -111,7 +107,7 @@ export interface ShownError {
   readonly causes?: string;
 }
 
-/** @param shown changes each text before it is cut, to keep secrets out */
+/** @param shown redacts each string before it is truncated. */
 export function shownError(error: Error, shown: (text: string) => string = (text) => text): ShownError {
   const code = textOf(() => (error as { readonly code?: unknown }).code ?? '', '');
   const chain = causeChain(error);

@@ -1,23 +1,25 @@
-// How much of a handler one key or tenant may take: the options of fairness, and what they are decided by.
+// Options that limit one key's or tenant's use of a handler.
 import type { Delivery } from './delivery.js';
 import { describeValue } from './errors.js';
 import type { OptionChecker } from './options.js';
 
-/** What is known of a message before it is decoded: of one published again, as it came first. */
+/** The fields available before decoding. For a retry letter, they describe the original message. */
 export type FairnessMessage = Pick<Delivery, 'topic' | 'key' | 'orderingKey' | 'properties'>;
 
-/** At least one of `maxConcurrent` and `ratePerSecond`. */
+/** Quotas per key or tenant. Set `maxConcurrent`, `ratePerSecond` or both. */
 export interface FairnessOptions {
   /**
-   * Whose share a message takes, such as a tenant's name: a text; undefined for one without limits. What is thrown, or is
-   * something else, is logged at error, and the message takes its order key's share. @default the ordering key, else the key
+   * Returns the message's quota group, such as a tenant name, or undefined for no limit. If it throws or returns
+   * another type, an error is logged and the default is used.
+   * @default the ordering key, else the key
    */
   readonly by?: ((message: FairnessMessage) => string | undefined) | undefined;
-  /** Runs of one `by` at a time; of a batch handler, its deliveries in batches. @default as many as there are slots */
+  /** Maximum concurrent deliveries per group, including deliveries in batches. @default no limit per group */
   readonly maxConcurrent?: number | undefined;
   /**
-   * Runs of one `by` that start per second, above 0; 0.5 is one every two seconds. After a quiet time one second's worth may
-   * start at once, at least one: in any `t` seconds at most that and `ratePerSecond × t`. @default as many as there are
+   * Maximum runs started per second per group, above 0; 0.5 means one every two seconds. An idle group may burst by one
+   * second's worth, at least one run. In `t` seconds, at most that burst plus `ratePerSecond × t` start.
+   * @default no limit
    */
   readonly ratePerSecond?: number | undefined;
 }
@@ -38,5 +40,5 @@ export function checkFairness(options: unknown, check: OptionChecker): void {
   if (ratePerSecond !== undefined && !isRate)
     check.problem(`"fairness.ratePerSecond" must be a finite number above 0, got ${describeValue(ratePerSecond)}`);
   if (maxConcurrent === undefined && ratePerSecond === undefined)
-    check.problem('"fairness" limits nothing; give "maxConcurrent", "ratePerSecond" or both');
+    check.problem('"fairness" has no limit; set "maxConcurrent", "ratePerSecond" or both');
 }

@@ -1,4 +1,4 @@
-// What error codes of the file system mean for a store, and what a person can do about them.
+// Maps file system errors to store error codes and remedies.
 import type { ErrorCode } from './errors.js';
 
 export const FILE_SYSTEM_CODES: Readonly<Record<string, ErrorCode>> = {
@@ -14,6 +14,6 @@ export const FILE_SYSTEM_CODES: Readonly<Record<string, ErrorCode>> = {
 };
 
 export const FILE_SYSTEM_REMEDIES: Readonly<Partial<Record<ErrorCode, string>>> = {
-  STORE_FULL: 'make room on its disk',
-  STORE_NOT_WRITABLE: 'its folder must exist and this process must be allowed to write there',
+  STORE_FULL: 'free up disk space',
+  STORE_NOT_WRITABLE: 'check that the directory exists and is writable by this process',
 };

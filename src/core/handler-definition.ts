@@ -1,4 +1,4 @@
-// What a handler is: a source, options and a function. Decorators and defineHandler() both end here.
+// Handler definitions: a source, options and a function. Used by both decorators and defineHandler().
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Backoff } from './backoff.js';
 import type { BatchHandlerFunction, BatchOptions } from './batch-handler.js';
@@ -18,9 +18,11 @@ import type { Topic } from './topic.js';
 import type { TransactionalOptions } from './transactional-options.js';
 
 /**
- * A topic, several topics, a topic name, or all topics of one namespace that a pattern means, those that come later too:
- * `/orders-.+/` in the runtime's own namespace, `/acme\/prod\/orders-.+/` in another one. The whole local name has to match.
- * The retry and dead letter topics of the handler's own subscription are never meant.
+ * The topics that a handler consumes: a topic, an array of topics, a name or a pattern.
+ *
+ * A pattern matches current and future topics in one namespace: `/orders-.+/` in the runtime's namespace, or
+ * `/acme\/prod\/orders-.+/` in another. It must match the whole local name. The subscription's own retry and dead
+ * letter topics are excluded.
  */
 export type Source = Topic<never> | readonly Topic<never>[] | string | { readonly pattern: RegExp };
 
@@ -28,10 +30,7 @@ export function patternOf(source: Source): RegExp | undefined {
   return typeof source === 'object' && 'pattern' in source ? source.pattern : undefined;
 }
 
-/**
- * What a handler of this source gets. A name or a pattern says nothing about payloads: see the option `payload`. `ByCodec` is
- * what a source's codec makes of one without a topic.
- */
+/** The payload type of a source. For a name or a pattern it is the codec's type, `ByCodec`; see also `payload`. */
 export type PayloadOf<S, ByCodec = unknown> = S extends {
   readonly kind: 'topic';
   readonly schema: StandardSchemaV1<unknown, infer Out> | undefined;
@@ -41,7 +40,7 @@ export type PayloadOf<S, ByCodec = unknown> = S extends {
     ? PayloadOf<T>
     : ByCodec;
 
-/** What `idempotent()` and `effects()` make; the runtime knows them by their classes. */
+/** Returned by `idempotent()` and `effects()`. The runtime identifies guards by class. */
 export interface IdempotencyGuard {
   around(...args: never[]): Promise<Outcome>;
 }
@@ -49,111 +48,126 @@ export interface IdempotencyGuard {
 /** Errors of these classes (subclasses included) mean that `dependency` is down. */
 export interface OutageRule {
   readonly dependency: string;
-  /** @default none: this handler does not find out, but waits while another one of the runtime finds `dependency` down */
+  /** Without errors, the handler only pauses when another handler in the runtime detects the outage. @default none */
   readonly errors?: readonly (abstract new (...args: never[]) => Error)[] | undefined;
-  /** Milliseconds until it is probed first; then doubling up to a minute. @default 1 second */
+  /** Delay before the first recovery probe, in milliseconds. Doubles up to a minute. @default 1 second */
   readonly retryAfterMs?: number | undefined;
 }
 
 export type DelayedDelivery = 'client' | 'broker' | 'auto';
 
-/** Whether a key goes on when one of its messages is given up, or waits for a person. */
+/** Whether a key continues after a message fails permanently, or blocks until an operator intervenes. */
 export type OnDeadLetter = 'continue' | 'block-key';
 
-/** `hold`: the message stays, and publishing is tried again with a long backoff. */
+/** `hold` keeps the message and retries the publish with a long backoff. */
 export type RefusalChoice = 'hold' | { readonly fallbackTopic: string };
-/** `acknowledge`: it was dealt with elsewhere, the message may go. What is thrown or rejected means `hold`. */
+/** `acknowledge` discards a message that you have saved elsewhere. Throwing or rejecting means `hold`. */
 export type RefusalDecision = RefusalChoice | 'acknowledge' | Promise<RefusalChoice | 'acknowledge'>;
 
-/** A dead letter that can never be published as it is: too large, no permission, topic terminated. */
+/** A dead letter that the broker rejected, for example because of its size, permissions or a terminated topic. */
 export interface DeadLetterRefusal {
   /** Full name of the dead letter topic. */
   readonly topic: string;
   readonly message: EncodedMessage;
   readonly cause: DeadLetterCause;
   readonly error: Error;
-  /** The message's id as it came first, as text. */
+  /** The original message id. */
   readonly originId: string;
 }
 
-/** The options of one handler; those of `@Handler` are the class's defaults for them. */
+/** Handler options. Options passed to `@Handler` are defaults for the methods of the class. */
 export interface HandlerOptions {
-  /** @default 'shared' */
+  /** The Pulsar subscription type. @default 'shared' */
   readonly type?: SubscriptionType | undefined;
-  /** Where a subscription that does not exist yet begins. @default 'earliest': what was sent before the first start counts */
+  /** Where a new subscription starts. @default 'earliest', which includes messages sent before the first start */
   readonly initialPosition?: InitialPosition | undefined;
-  /** How many runs at a time; of a batch handler, how many batches. @default 16; 1 on Exclusive and Failover */
+  /** Maximum concurrent runs, or concurrent batches for a batch handler. @default 16; 1 on Exclusive and Failover */
   readonly concurrency?: number | undefined;
-  /** `key`: one run per key at a time, in order. `partition`: the same per partition. @default 'none' */
+  /** Handles messages one at a time and in order, per `key` or per `partition`. @default 'none' */
   readonly ordering?: Ordering | undefined;
-  /** Messages lying in the client beyond those being handled. @default `concurrency`, × `maxMessages` with `batch` */
+  /**
+   * Messages buffered in the client, in addition to those being handled.
+   * @default `concurrency`, × `maxMessages` with `batch`
+   */
   readonly prefetch?: number | undefined;
   readonly redelivery?: RedeliveryPolicyOptions | undefined;
-  /** Milliseconds one run may take: then its signal aborts and it counts as failed. @default none */
+  /** Timeout for one run, in milliseconds. On timeout, the signal aborts and the attempt fails. @default none */
   readonly timeoutMs?: number | undefined;
-  /** Milliseconds a timed-out run may go on before it is given up and its slot freed. @default the same as `timeoutMs` */
+  /**
+   * Milliseconds to wait for a timed-out run before abandoning it and freeing its slot.
+   * @default the same as `timeoutMs`
+   */
   readonly abandonAfterMs?: number | undefined;
-  /** From thrown errors to outcomes, first match wins. @default every error is `retry` */
+  /** Maps thrown errors to outcomes. The first matching rule wins. @default every error is `retry` */
   readonly onError?: readonly ErrorRule[] | undefined;
   /**
-   * Errors that mean that something this handler needs is down, where `onError` says nothing of them: they become
-   * `dependencyDown`. All subscriptions of the runtime whose rules name that dependency pause with it. @default none
+   * Maps errors that `onError` does not match to `dependencyDown`. This pauses every subscription in the runtime whose
+   * rules name the same dependency.
+   * @default none
    */
   readonly outage?: readonly OutageRule[] | undefined;
-  /** Made by `idempotent()`: a message whose key was worked on already gets the outcome of that work. @default none */
+  /** A guard from `idempotent()`. Duplicate messages reuse the recorded outcome. @default none */
   readonly idempotent?: IdempotencyGuard | undefined;
   /**
-   * Made by `effects()`: the handler writes in a transaction of a database, which is committed together with the record that
-   * the message was done; messages that follow go into an outbox in it. Not with `batch`, `idempotent` or `transactional`.
+   * A transactional inbox from `effects()`. The handler's database writes commit together with the record that the
+   * message was handled. Add outgoing messages to an outbox in that transaction. Cannot be combined with `batch`,
+   * `idempotent` or `transactional`.
    * @default none
    */
   readonly effects?: IdempotencyGuard | undefined;
   /**
-   * What `success(...)` carries is published and the message acknowledged in one transaction: all of it counts, or nothing
-   * and the message comes again. It begins once the handler has returned; other outcomes, and a success without messages,
-   * need none. Refused at start where the transport or its broker has no transactions. @default false
+   * Publishes the messages in `success(...)` and acknowledges the delivery in one Pulsar transaction. If it aborts, the
+   * message is redelivered. The transaction begins after the handler returns, and only for a success with messages.
+   * Startup fails if the transport or broker does not support transactions.
+   * @default false
    */
   readonly transactional?: boolean | TransactionalOptions | undefined;
-  /** Where this handler may send; sending elsewhere is a failed run. @default anywhere */
+  /** Topics that the handler may publish to. Publishing to another topic fails the run. @default anywhere */
   readonly publishes?: readonly Topic<never>[] | undefined;
   /**
-   * What becomes of a message that is given up (`poison`, undecodable, `maxDeliveries` reached). `skip` acknowledges it and
-   * it is gone; `block`, without `ordering`, keeps it unacknowledged until a restart. @default 'publish'
+   * The action for a permanent failure (`poison`, undecodable, or `maxDeliveries` reached). `publish` dead-letters the
+   * message. `skip` acknowledges and discards it. `block`, without `ordering`, leaves it unacknowledged until a
+   * restart.
+   * @default 'publish'
    */
   readonly deadLetter?: DeadLetterChoice | undefined;
   /**
-   * With `ordering`: whether the key (or partition) goes on when one of its messages is given up. `block-key` keeps that
-   * message unacknowledged and its key waiting until `release(key)` or `skip(key)` of the subscription's handle, or a
-   * restart; what `deadLetter` says happens at `skip`, and at once to a message without a key. @default 'continue'
+   * With `ordering`, whether a key or partition continues after a permanent failure. `block-key` leaves the message
+   * unacknowledged and blocks its key until a restart, or until you call `release(key)` or `skip(key)` on the
+   * subscription handle. The `deadLetter` action runs on `skip`, or immediately if the message has no key.
+   * @default 'continue'
    */
   readonly onDeadLetter?: OnDeadLetter | undefined;
   /**
-   * With `ordering: 'key'`: whether a broker that can is told which message of a key failed (PIP-493), so that the message
-   * need not stay here while it waits, and its key may move meanwhile. `required` fails at start where the transport or a
-   * broker cannot. Elsewhere the failed message waits in place, and its key behind it. @default 'best-effort'
+   * With `ordering: 'key'`, lets the broker preserve key order after a failure (PIP-493). The message then need not
+   * stay in memory, and its key can move to another consumer. Without transport and broker support, `required` fails at
+   * startup; the other modes retry in memory while later messages of the key wait.
+   * @default 'best-effort'
    */
   readonly orderedNegativeAck?: OrderedNegativeAckMode | undefined;
   /** Name of the dead letter topic. @default `<topic>-<subscription>-DLQ` */
   readonly deadLetterTopic?: string | undefined;
   /**
-   * A subscription that dead letters are kept for from the first one on, made with their producer: without any
-   * subscription brokers drop what is published. `false` makes none. @default the handler's subscription
+   * A subscription to create on the dead letter topic with its producer, because brokers drop messages on topics
+   * without subscriptions. `false` creates none.
+   * @default the handler's subscription
    */
   readonly deadLetterSubscription?: string | false | undefined;
-  /** When the broker refuses a dead letter for good: keep the message and ask again, or what is decided. @default 'hold' */
+  /** The action when the broker permanently rejects a dead letter. @default 'hold' */
   readonly onDeadLetterRefused?: RefusalChoice | ((refusal: DeadLetterRefusal) => RefusalDecision) | undefined;
   /**
-   * Publishes waits of more than 10 minutes (1 minute on Key_Shared), and those beyond `maxHeld`, to a retry letter topic
-   * instead of holding them: `true` for `<topic>-<subscription>-RETRY`, or a name. Shared and Key_Shared without
-   * `ordering` only. @default false
+   * Uses a retry topic for delays over 10 minutes (1 minute on Key_Shared) and for retries beyond `maxHeld`. Pass a
+   * name, or `true` for `<topic>-<subscription>-RETRY`. Requires Shared or Key_Shared without `ordering`.
+   * @default false
    */
   readonly retryTopic?: boolean | string | undefined;
   /**
-   * Milliseconds a run may take before the broker is asked for the message again, so that another consumer can take it;
-   * the run goes on. At least 1,000 (A-01) and above `timeoutMs`. Shared and Key_Shared without `ordering` only. @default none
+   * Requests redelivery after a run has taken this many milliseconds, so that another consumer can take over. The run
+   * continues. Must be at least 1,000 (A-01) and above `timeoutMs`. Requires Shared or Key_Shared without `ordering`.
+   * @default none
    */
   readonly ackTimeoutMs?: number | undefined;
-  /** Added to `ackTimeoutMs` by the broker's redelivery count (A-06). @default nothing */
+  /** Extra time added to `ackTimeoutMs`, based on the broker's redelivery count (A-06). @default nothing */
   readonly ackTimeoutBackoff?: Backoff | undefined;
   /**
    * Where a message waits until its `deliverAt`: at the broker (`broker`), in this process (`client`), or at the broker
@@ -161,17 +175,21 @@ export interface HandlerOptions {
    * waits in memory for the remaining time. @default 'auto'
    */
   readonly delayedDelivery?: DelayedDelivery | undefined;
-  /** Deliveries waiting unacknowledged for a due time; at the limit the subscription pauses. @default 1000 */
+  /** Maximum unacknowledged deliveries waiting for a due time. The subscription pauses at the limit. @default 1000 */
   readonly maxHeld?: number | undefined;
-  /** Payload bytes of deliveries kept in place. @default 64 MiB */
+  /** Maximum payload bytes of deliveries waiting in memory. @default 64 MiB */
   readonly maxHeldBytes?: number | undefined;
-  /** Messages of one key waiting behind its head, with `ordering`, or for their share, with `fairness`. @default 1000 */
+  /** Maximum queued messages per key, with `ordering` or `fairness`. @default 1000 */
   readonly maxLaneMessages?: number | undefined;
-  /** How much one key or tenant may take of `concurrency`, and how fast: what is beyond waits, the others go on. @default all */
+  /**
+   * Concurrency and rate quotas per key or tenant. Messages over quota wait while others continue.
+   * @default no quotas
+   */
   readonly fairness?: FairnessOptions | undefined;
   /**
-   * Takes nothing more while nearly everything fails, and tries with a few messages after a while; `{}` takes the defaults.
-   * @default it goes on taking
+   * A circuit breaker: pauses delivery when most messages fail, then tests recovery with trial messages. `{}` uses the
+   * defaults.
+   * @default disabled
    */
   readonly deliveryPause?: DeliveryPauseOptions | undefined;
   /** Applied to reason, message and stack on dead letters. @default nothing is redacted */
@@ -211,7 +229,7 @@ export const HANDLER_OPTION_NAMES = [
   'redact',
 ] as const satisfies readonly (keyof HandlerOptions)[];
 
-/** A handler's function. It must say how it ended: returning nothing does not compile. */
+/** Handles one delivery. It must return an outcome. */
 export type HandlerFunction<P> = (delivery: Delivery<P>) => Outcome | Promise<Outcome>;
 
 export interface HandlerDefinitionOptions<S extends Source, P> extends HandlerOptions {
@@ -228,7 +246,7 @@ export interface BatchHandlerDefinitionOptions<S extends Source, P> extends Omit
   HandlerDefinitionOptions<S, P>,
   'batch' | 'handle'
 > {
-  /** Makes it a batch handler: `handle` gets a list of deliveries. With `ordering` at most one of each key or partition. */
+  /** Passes an array of deliveries to `handle`. With `ordering`, it has at most one per key or partition. */
   readonly batch: BatchOptions;
   readonly handle: BatchHandlerFunction<P>;
 }
@@ -239,13 +257,13 @@ export interface SourcePayload<Schema extends StandardSchemaV1 = StandardSchemaV
   readonly codec?: Codec | undefined;
 }
 
-/** Without a schema: the codec of a source given by name or pattern, and what it makes. */
+/** A codec for a name or pattern source without a schema. `T` is the decoded type. */
 export interface SourceCodec<T = unknown> {
   readonly payload?: undefined;
   readonly codec?: Codec<T> | undefined;
 }
 
-/** A handler as the runtime takes it; nothing has been checked yet, all checks happen together at start. */
+/** A handler to pass to the runtime, which validates it at startup. */
 export interface HandlerDefinition {
   readonly kind: 'handler';
   readonly name: string;
@@ -254,7 +272,7 @@ export interface HandlerDefinition {
   readonly payload: StandardSchemaV1 | undefined;
   readonly codec: Codec | undefined;
   readonly options: HandlerOptions;
-  /** Where it is set, `handle` is a BatchHandlerFunction. */
+  /** If set, `handle` is a BatchHandlerFunction. */
   readonly batch?: BatchOptions | undefined;
   readonly handle: HandlerFunction<never> | BatchHandlerFunction<never>;
 }
@@ -264,7 +282,7 @@ export function defineHandler<Schema extends StandardSchemaV1>(
   options: BatchHandlerDefinitionOptions<string | { readonly pattern: RegExp }, StandardSchemaV1.InferOutput<Schema>> &
     SourcePayload<Schema> & { readonly payload: Schema },
 ): HandlerDefinition;
-/** Declares a batch handler: `handle` gets a list of deliveries, and gives one outcome for all or one each. */
+/** Declares a batch handler. `handle` returns one outcome for the batch or one per delivery. */
 export function defineHandler<const S extends Source, T = unknown>(
   options: BatchHandlerDefinitionOptions<S, PayloadOf<S, NoInfer<T>>> & SourceCodec<T>,
 ): HandlerDefinition;
@@ -273,11 +291,21 @@ export function defineHandler<Schema extends StandardSchemaV1>(
   options: HandlerDefinitionOptions<string | { readonly pattern: RegExp }, StandardSchemaV1.InferOutput<Schema>> &
     SourcePayload<Schema> & { readonly payload: Schema },
 ): HandlerDefinition;
-// The most common form is the last: it is the one that the compiler explains when none fits.
+// Keep the most common overload last: the compiler reports that one when none matches.
 /**
- * Declares a handler without decorators. Options are checked when the runtime starts, all of them together; here it throws a
- * ConfigurationError only where `options` is no object.
- * The payload's type follows from the topic, or from the schema in `payload` where the source is a name or a pattern.
+ * Declares a handler without decorators. The payload type is inferred from the topic, or from `payload` for a name or a
+ * pattern. Options are validated when the runtime starts.
+ * @throws ConfigurationError if `options` is not an object.
+ * @example
+ * const billing = defineHandler({
+ *   name: 'charge',
+ *   source: orders,
+ *   subscription: 'billing',
+ *   handle: async ({ payload }) => {
+ *     await charge(payload);
+ *     return success();
+ *   },
+ * });
  */
 export function defineHandler<const S extends Source, T = unknown>(
   options: HandlerDefinitionOptions<S, PayloadOf<S, NoInfer<T>>> & SourceCodec<T>,
@@ -292,7 +320,7 @@ export function defineHandler(
   return { kind: 'handler', name, source, subscription, payload, codec, options: rest, batch, handle };
 }
 
-/** Where decorators leave what they know about a class. The runtime reads nothing else of them. */
+/** The key under which decorators store class metadata for the runtime. */
 export const HANDLER_CLASS: unique symbol = Symbol.for('pulsework.handler-class') as never;
 
 /** One decorated method. */

@@ -1,17 +1,17 @@
-// Hashes of message keys. Partitions, Key_Shared and the choice of the active Failover consumer depend on these very
-// numbers, so they must agree with Java's: a key then lands in the same place whoever publishes it.
+// Key hashes for partition routing, Key_Shared and Failover. They must match the Java client, so that every client
+// routes a key the same way.
 import type { MessageKey } from './message.js';
 
 const encoder = new TextEncoder();
-/** Keys are short: one buffer for all of them saves an allocation per message. Used within one call only. */
+/** Reused for short keys to avoid an allocation per message. Valid within one call only. */
 const scratch = new Uint8Array(1024);
 
-/** Bytes travel as base64, and that text is what producers hash for the partition. */
+/** Binary keys are sent as base64, and producers hash that string to choose the partition. */
 export function keyText(key: MessageKey): string {
   return typeof key === 'string' ? key : Buffer.from(key.buffer, key.byteOffset, key.length).toString('base64');
 }
 
-/** Java's String.hashCode over UTF-16 units, without its sign: the partition of a key unless a producer says otherwise. */
+/** Java's String.hashCode with the sign bit cleared. The default hash for partition routing. */
 export function javaStringHash(text: string): number {
   let hash = 0;
   for (let i = 0; i < text.length; i++) hash = (Math.imul(hash, 31) + text.charCodeAt(i)) | 0;

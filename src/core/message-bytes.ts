@@ -1,11 +1,10 @@
-// What a message takes of the room that a broker has for one: reckoned with what telemetry and the protocol add on the way, so that
-// one that fits here is not refused there.
+// Estimates message size, including telemetry and protocol overhead, so that the broker accepts any message that fits.
 import type { EncodedMessage, MessageKey } from './message.js';
 import { utf8Length } from './text.js';
 
-/** What the frame needs beyond payload, key and properties: names, times, the protocol's own fields, and a trace context. */
+/** Allowance for names, timestamps, protocol fields and a trace context. */
 const ENVELOPE_BYTES = 512;
-/** What the protocol adds to each property. */
+/** Protocol overhead per property. */
 const PROPERTY_BYTES = 8;
 
 type Sized = Pick<EncodedMessage, 'payload' | 'key' | 'orderingKey' | 'properties'>;

@@ -1,13 +1,10 @@
-// What is wrong with a message that is to be published: all of it at once, before it is counted, copied or written. The
-// compiler says the same; this is for callers without one, whose mistake must not stop the publishers of a whole client.
+// Validates outgoing messages before they are counted, copied or written. A mistake in untyped code must not stop the
+// client's other publishers.
 import { ConfigurationError, describeValue } from './errors.js';
 import { areProperties, propertyProblems } from './properties.js';
 import { sequenceIdProblem } from './sequence-id.js';
 
-/**
- * What every publisher refuses; undefined when there is nothing wrong. Quick for the usual message: it is asked for each
- * one.
- */
+/** Returns an error for an invalid message or sequence id. Runs on every publish, so the valid case is fast. */
 export function publishProblem(message: unknown, sequenceId: unknown): ConfigurationError | undefined {
   const wrongId = sequenceIdProblem(sequenceId);
   if (wrongId === undefined && isMessage(message)) return undefined;
@@ -16,7 +13,7 @@ export function publishProblem(message: unknown, sequenceId: unknown): Configura
   return new ConfigurationError(problems);
 }
 
-/** The same of what has no sequence id, or is one of a batch. */
+/** Like `publishProblem`, for a message without its own sequence id. */
 export function messageProblem(message: unknown): ConfigurationError | undefined {
   return isMessage(message) ? undefined : new ConfigurationError(problemsOf(message));
 }
@@ -47,11 +44,11 @@ function fieldProblems(message: object): string[] {
   if (payload !== null && !isBytes(payload)) {
     problems.push(`"payload" must be bytes (Uint8Array) or null, got ${kindOf(payload)}`);
   }
-  if (!isKey(key)) problems.push(`"key" must be a text or bytes (Uint8Array), got ${describeValue(key)}`);
+  if (!isKey(key)) problems.push(`"key" must be a string or a Uint8Array, got ${describeValue(key)}`);
   if (orderingKey !== undefined && !isBytes(orderingKey)) {
     problems.push(`"orderingKey" must be bytes (Uint8Array), got ${kindOf(orderingKey)}`);
   }
-  if (properties === undefined) problems.push('"properties" must be an object of texts, got undefined');
+  if (properties === undefined) problems.push('"properties" must be an object with string values, got undefined');
   problems.push(...propertyProblems(properties));
   for (const [name, value] of Object.entries({ eventTimeMs, deliverAtMs })) {
     if (!isTime(value)) problems.push(`"${name}" must be a number of milliseconds, got ${describeValue(value)}`);
@@ -67,12 +64,12 @@ function isKey(key: unknown): boolean {
   return key === undefined || typeof key === 'string' || isBytes(key);
 }
 
-/** Any number: a time before 1970 is one, and brokers take what lies beyond all clocks. */
+/** Brokers accept any time, including before 1970 and in the far future. */
 function isTime(time: unknown): boolean {
   return time === undefined || (typeof time === 'number' && !Number.isNaN(time));
 }
 
-/** Payloads do not belong into errors and logs. */
+/** Keeps payload contents out of errors and logs. */
 function kindOf(value: unknown): string {
-  return typeof value === 'string' ? 'a text' : describeValue(value);
+  return typeof value === 'string' ? 'a string' : describeValue(value);
 }

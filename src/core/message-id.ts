@@ -1,42 +1,41 @@
-// The identity of a message on a broker: one text form, one equality, one order (S-46: all four numbers count).
+// Formats, parses and compares message ids. Ledger, entry, partition and batch index all count (S-46).
 import { PulseworkError, describeValue } from './errors.js';
 
-/** Where a message is kept. Numbers are whole, up to 2^53-1; larger ones are refused by name. */
+/** Identifies a stored message. Numeric fields are integers up to 2^53-1; larger values are rejected. */
 export interface MessageId {
   readonly ledgerId: number;
   readonly entryId: number;
   /** The partition of a partitioned topic, -1 when the topic has none. */
   readonly partition: number;
-  /** The place inside a producer batch, -1 when the entry is not a batch. */
+  /** The index within a producer batch, or -1 if the entry is not a batch. */
   readonly batchIndex: number;
   /** How many messages the entry holds, 0 when it is not a batch. */
   readonly batchSize: number;
   /** Full name of the topic the message came from, with `-partition-N` where it has one; '' when unknown. */
   readonly topic: string;
   /**
-   * Of a message that its producer cut into chunks, which the other fields name by its last one: the entry of the first.
-   * Not part of the text form, of equality or of order, as in Java: the last chunk alone tells messages apart. Absent for
-   * a message that lies in one entry.
+   * The first entry of a chunked message; the other fields identify the last chunk. As in Java, it does not affect
+   * formatting, equality or order. Absent if the message is not chunked.
    */
   readonly firstChunk?: EntryPosition | undefined;
 }
 
-/** The entry of a message: what brokers redeliver. Messages of one producer batch share it. */
+/** Identifies an entry, the unit of redelivery. Messages in a producer batch share one entry. */
 export interface EntryPosition {
   readonly ledgerId: number;
   readonly entryId: number;
   readonly partition: number;
 }
 
-/** Java's text form: `ledger:entry:partition`, with `:batchIndex` for a message of a batch. */
+/** Formats an id like the Java client: `ledger:entry:partition`, plus `:batchIndex` for a batched message. */
 export function formatMessageId(id: MessageId): string {
   const entry = `${id.ledgerId}:${id.entryId}:${id.partition}`;
   return id.batchIndex < 0 ? entry : `${entry}:${id.batchIndex}`;
 }
 
 /**
- * Reads the text form. The batch size and the topic are not part of it.
- * @throws PulseworkError MESSAGE_ID_INVALID on another form or a number above 2^53-1.
+ * Parses the output of `formatMessageId`, which omits the batch size and the topic.
+ * @throws PulseworkError MESSAGE_ID_INVALID if the format is wrong or a number exceeds 2^53-1.
  */
 export function parseMessageId(text: string, topic = ''): MessageId {
   const match = /^(-?\d+):(-?\d+):(-?\d+)(?::(-?\d+))?$/.exec(text);
@@ -60,30 +59,27 @@ export function checkMessageId(id: MessageId): void {
   if (typeof id !== 'object' || (id as unknown) === null)
     throw new PulseworkError('MESSAGE_ID_INVALID', `message id must be an object, got ${describeValue(id)}`);
   const { ledgerId, entryId, partition, batchIndex, batchSize, firstChunk } = id;
-  // One by one in the good case: it is asked of each acknowledgement.
+  // Runs on every acknowledgement, so avoid allocations for a valid id.
   const isWhole = Number.isSafeInteger;
   if (!isWhole(ledgerId) || !isWhole(entryId) || !isWhole(partition) || !isWhole(batchIndex) || !isWhole(batchSize)) {
     const fields = Object.entries({ ledgerId, entryId, partition, batchIndex, batchSize });
     const [field, value] = fields.find(([, number]) => !isWhole(number)) ?? [];
-    const rule = `message id field ${field} must be a whole number up to 2^53-1`;
+    const rule = `message id field ${field} must be an integer up to 2^53-1`;
     throw new PulseworkError('MESSAGE_ID_INVALID', `${rule}, got ${describeValue(value)}`);
   }
   if (firstChunk === undefined) return;
   if (Number.isSafeInteger(firstChunk.ledgerId) && Number.isSafeInteger(firstChunk.entryId)) return;
-  const rule = 'message id field firstChunk must name an entry by whole numbers up to 2^53-1';
+  const rule = 'message id field firstChunk must have a ledgerId and an entryId that are integers up to 2^53-1';
   throw new PulseworkError('MESSAGE_ID_INVALID', `${rule}, got ${describeValue(firstChunk)}`);
 }
 
-/** @throws PulseworkError MESSAGE_ID_INVALID for what is no list; its items are for `checkMessageId`. */
+/** Does not check the elements. @throws PulseworkError MESSAGE_ID_INVALID if `ids` is not an array. */
 export function checkMessageIdList(ids: readonly MessageId[]): void {
   if (Array.isArray(ids)) return;
-  throw new PulseworkError('MESSAGE_ID_INVALID', `message ids must be a list, got ${describeValue(ids)}`);
+  throw new PulseworkError('MESSAGE_ID_INVALID', `message ids must be an array, got ${describeValue(ids)}`);
 }
 
-/**
- * The place of a message on its topic (partitions each for itself) as text of one length, which sorts as the topic is
- * ordered: ledger, entry, place in a batch.
- */
+/** Formats ledger, entry and batch index as a fixed-width string that sorts in order within a partition. */
 export function positionText({ ledgerId, entryId, batchIndex }: MessageId): string {
   return `${digits(ledgerId, 16)}-${digits(entryId, 16)}-${digits(batchIndex + 1, 8)}`;
 }

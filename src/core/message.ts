@@ -1,35 +1,38 @@
-// A message as it is published (OutgoingMessage by a user, EncodedMessage for a broker) and as it arrives.
+// Types for outgoing, encoded and received messages.
 import type { MessageId } from './message-id.js';
 import type { MessageProperties } from './properties.js';
 import type { Topic } from './topic.js';
 
-/** A key decides order and partition; bytes where the producer wrote bytes. */
+/** A string or binary key. It determines ordering and the partition. */
 export type MessageKey = string | Uint8Array;
 
 export interface MessageOptions {
-  /** Same key: same partition, and one consumer at a time on Key_Shared. @default none */
+  /** Messages with the same key go to the same partition, and to one consumer at a time on Key_Shared. @default none */
   readonly key?: MessageKey | undefined;
   /** Overrides the key for order on Key_Shared, not for the partition. @default none */
   readonly orderingKey?: Uint8Array | undefined;
   readonly properties?: Readonly<Record<string, string>> | undefined;
-  /** When what the message tells of happened. @default none */
+  /** When the event occurred. @default none */
   readonly eventTime?: Date | undefined;
-  /** Not delivered before; honoured by brokers on Shared and Key_Shared only (Y-02). @default at once */
+  /** The earliest delivery time. Brokers honour it only on Shared and Key_Shared (Y-02). @default no delay */
   readonly deliverAt?: Date | undefined;
-  /** The same, from the moment of publishing, in milliseconds. @default at once */
+  /** Like `deliverAt`, in milliseconds after publishing. @default no delay */
   readonly deliverAfterMs?: number | undefined;
-  /** Carried through every message that follows. @default the correlation id of the handled delivery, else none */
+  /**
+   * Propagated to every message published as a result of this one.
+   * @default the correlation id of the handled delivery, else none
+   */
   readonly correlationId?: string | undefined;
 }
 
-/** What a user wants published: made by `topic(...).message(payload, options)`. */
+/** A message to publish, created by `topic(...).message(payload, options)`. */
 export interface OutgoingMessage {
   readonly topic: Topic<never>;
   readonly payload: unknown;
   readonly options: MessageOptions;
   /**
-   * Full name of where it goes, as who waits for it has said: the `topics` function of a runtime is not asked. Where `publishes` lists
-   * `topic`, this may be the topic of that name in any namespace, else it must be listed itself.
+   * Full name of the reply topic chosen by the requester. Bypasses the runtime's `topics` function. If `publishes`
+   * lists `topic`, a topic with that name in any namespace is allowed. Otherwise the reply topic must be listed.
    */
   readonly replyTo?: string | undefined;
 }
@@ -45,10 +48,10 @@ export interface EncodedMessage {
   readonly deliverAtMs?: number | undefined;
 }
 
-/** One arrival, before it is decoded. */
+/** A received message, before decoding. */
 export interface ReceivedMessage extends EncodedMessage {
   readonly id: MessageId;
-  /** When the broker or its producer took the message, epoch milliseconds. */
+  /** The publish time set by the producer or broker, in epoch milliseconds. */
   readonly publishTimeMs: number;
   /** The broker's count: redelivery requests it saw for the entry (A-16 to A-19). 0 on the first delivery. */
   readonly redeliveryCount: number;
@@ -58,6 +61,6 @@ export interface ReceivedMessage extends EncodedMessage {
    * the handler. @default all of it was read
    */
   readonly unreadable?: string | undefined;
-  /** The generation of the connection it came over: it grows with each reconnect of the subscription. */
+  /** The generation of the connection that delivered the message. Increases on each reconnect. */
   readonly connection: number;
 }

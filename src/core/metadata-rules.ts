@@ -1,24 +1,22 @@
-// What all metadata stores answer alike: what is a path, which of two names comes first, the path of the n-th entry of a
-// sequence, which arguments are refused, and what is said when a version is not the expected one.
+// Rules shared by all metadata stores: path syntax, sort order, sequences, validation and version conflicts.
 import { ConfigurationError, PulseworkError, describeValue } from './errors.js';
 
-/** Given as an expected version: there must be no such entry. */
+/** The expected version of an entry that must not exist. */
 export const NO_ENTRY = -1;
 
-/** Under which key an entry is found in which index. */
+/** An entry's key in a secondary index. */
 interface IndexKey {
   readonly index: string;
   readonly key: string;
 }
 
-/** Numbers of a sequence have so many digits: as texts they stand in the order in which they were given. */
+/** Sequence numbers are zero-padded so that they sort as strings. */
 const SEQUENCE_DIGITS = 20;
-/** Of a path, an index or a key, in UTF-16 units: what is longer is content, not a name. */
+/** Maximum length of a path, index name or key, in UTF-16 units. */
 const MAX_NAME_LENGTH = 4_096;
 
 /**
- * Components of at least one character, each after a `/`; any characters but NUL. What stands between `/` may hold names
- * of others only where these are encoded.
+ * Each component follows a `/`, is non-empty and has no NUL. Encode external names before using them.
  * @throws ConfigurationError
  */
 export function checkMetadataPath(path: string): void {
@@ -26,15 +24,15 @@ export function checkMetadataPath(path: string): void {
     throw new ConfigurationError([`a metadata path must look like "/folder/name", got ${describeValue(path)}`]);
 }
 
-/** A bound of a range, the name of an index or a key in one: any text without NUL. @throws ConfigurationError */
+/** Validates a range bound, index name or index key. @throws ConfigurationError */
 export function checkMetadataName(what: string, name: string): void {
   if (!isName(name))
     throw new ConfigurationError([
-      `${what} must be a text of at most ${MAX_NAME_LENGTH} characters without NUL, got ${describeValue(name)}`,
+      `${what} must be a string of at most ${MAX_NAME_LENGTH} characters without NUL, got ${describeValue(name)}`,
     ]);
 }
 
-/** Half a surrogate pair has no bytes: two such names would be one in a store that keeps bytes. */
+/** Lone surrogates have no UTF-8 encoding, so distinct names could collide in storage. */
 function isName(name: unknown): name is string {
   return typeof name === 'string' && name.length <= MAX_NAME_LENGTH && !name.includes('\0') && !hasLoneSurrogate(name);
 }
@@ -43,13 +41,13 @@ function hasLoneSurrogate(text: string): boolean {
   return /\p{Surrogate}/u.test(text);
 }
 
-/** From here on the order of UTF-16 units is not that of code points: surrogates stand for those above all others. */
+/** The range in which UTF-16 order differs from code point order. */
 const HIGH_UNIT = /[\ud800-\uffff]/;
 
 /** Below 0 when `a` comes first: by code point, which is the order of UTF-8 bytes. */
 export function compareMetadataNames(a: string, b: string): number {
   if (a === b) return 0;
-  // Only two such names can be out of order; all others the engine compares many times faster.
+  // Native comparison is much faster, and correct unless both names contain high units.
   if (!HIGH_UNIT.test(a) || !HIGH_UNIT.test(b)) return a < b ? -1 : 1;
   const length = Math.min(a.length, b.length);
   for (let at = 0; at < length; at++) {
@@ -68,7 +66,7 @@ export function sequencePath(prefix: string, number: number): string {
   return `${prefix}-${String(number).padStart(SEQUENCE_DIGITS, '0')}`;
 }
 
-/** What a write is given. @throws ConfigurationError */
+/** Validates the arguments of a write. @throws ConfigurationError */
 export function checkMetadataWrite(path: string, value: Uint8Array, indexes: readonly IndexKey[] = []): void {
   checkMetadataPath(path);
   if (!(value instanceof Uint8Array))
@@ -79,17 +77,17 @@ export function checkMetadataWrite(path: string, value: Uint8Array, indexes: rea
   }
 }
 
-/** Bounds by their names, and `limit`. @throws ConfigurationError */
+/** Validates the bounds and limit of a range. @throws ConfigurationError */
 export function checkMetadataRange({ limit, ...names }: Readonly<Record<string, unknown>>): void {
   for (const [name, value] of Object.entries(names))
     if (value !== undefined) checkMetadataName(JSON.stringify(name), value as string);
   if (names['key'] !== undefined && (names['from'] ?? names['to']) !== undefined)
-    throw new ConfigurationError(['a range has either "key" or "from" and "to", not both']);
+    throw new ConfigurationError(['a range must have either "key" or "from" and "to", not both']);
   if (limit !== undefined && !(Number.isSafeInteger(limit) && (limit as number) >= 1))
     throw new ConfigurationError([`"limit" must be a positive integer, got ${describeValue(limit)}`]);
 }
 
-/** Of one entry each pair once, however often it is given. */
+/** Removes duplicate pairs of index and key. */
 export function distinctIndexKeys(indexes: readonly IndexKey[] = []): readonly IndexKey[] {
   return indexes.filter(
     ({ index, key }, at) => indexes.findIndex((other) => other.index === index && other.key === key) === at,
@@ -100,14 +98,14 @@ export function distinctIndexKeys(indexes: readonly IndexKey[] = []): readonly I
 export function checkExpectedVersion(path: string, expected: number | undefined, found: number | undefined): void {
   if (expected === undefined || expected === (found ?? NO_ENTRY)) return;
   const wanted = expected === NO_ENTRY ? 'no entry' : `version ${expected}`;
-  const is = found === undefined ? 'there is none' : `it has version ${found}`;
+  const is = found === undefined ? 'no entry' : `version ${found}`;
   throw new PulseworkError(
     'STORE_VERSION_CONFLICT',
-    `metadata entry ${JSON.stringify(path)}: ${wanted} was expected, ${is}; read it again`,
+    `metadata entry ${JSON.stringify(path)}: expected ${wanted}, found ${is}; read the entry again and retry`,
   );
 }
 
-/** The name in `path` that stands directly below `above`, which ends in a slash. */
+/** Returns the path component that follows the prefix `above`, which must end in a slash. */
 export function nameBelow(above: string, path: string): string {
   const end = path.indexOf('/', above.length);
   return path.slice(above.length, end === -1 ? undefined : end);

@@ -1,8 +1,8 @@
-// Option checking: every problem is collected, so that one ConfigurationError can report all of them.
-// An option set to `undefined` is absent. An unknown option is a problem with a suggestion, never ignored.
+// Validates options and reports all problems in one ConfigurationError. `undefined` means unset. Unknown options are
+// reported with a suggestion.
 import { ConfigurationError, describeValue } from './errors.js';
 
-/** The longest delay accepted anywhere: 100 years. Above it date arithmetic is a mistake, not a wish. */
+/** The longest accepted duration: 100 years. */
 export const MAX_DURATION_MS = 100 * 365 * 24 * 3_600_000;
 
 export const seconds = (n: number): number => n * 1_000;
@@ -10,7 +10,7 @@ export const minutes = (n: number): number => n * 60_000;
 export const hours = (n: number): number => n * 3_600_000;
 export const days = (n: number): number => n * 86_400_000;
 
-/** Milliseconds, 0 or more, that are still exact when they are added to a time. */
+/** Whether `value` is a non-negative duration that can be added to a timestamp without losing precision. */
 export function isDurationMs(value: unknown): value is number {
   return typeof value === 'number' && value >= 0 && value <= MAX_DURATION_MS;
 }
@@ -33,7 +33,7 @@ export class OptionChecker {
     if (this.problems.length > 0) throw new ConfigurationError(this.problems);
   }
 
-  /** False (and a problem) unless `value` is a plain options object. @param hint what to write, e.g. `{ fallbackTopic }`. */
+  /** Reports a problem and returns false unless `value` is an object. @param hint an example value. */
   object(name: string, value: unknown, hint?: string): value is Record<string, unknown> {
     if (typeof value === 'object' && value !== null && !Array.isArray(value)) return true;
     this.problem(`${JSON.stringify(name)} must be an object${suffix(hint)}, got ${describeValue(value)}`);
@@ -41,18 +41,15 @@ export class OptionChecker {
   }
 
   /**
-   * The options of a call: an object, with no others than `known`.
-   * @throws ConfigurationError, with what was found before, for what is no object: no further check could read it.
+   * Checks that `options` is an object with only `known` keys.
+   * @throws ConfigurationError with all problems so far if it is not an object, because no further check can run.
    */
   options(options: object, known: readonly string[]): void {
     if (this.object('options', options)) this.unknownOptions(options, known);
     else this.throwIfAny();
   }
 
-  /**
-   * Fields that must be there, each with what it must be, e.g. `{ handle: 'a function' }`. Their values are for the other
-   * checks, which say nothing of what is absent.
-   */
+  /** Reports missing fields, which other checks skip. `fields` describes each, e.g. `{ handle: 'a function' }`. */
   required(options: object, fields: Readonly<Record<string, string>>, prefix = ''): void {
     for (const [name, rule] of Object.entries(fields)) {
       if ((options as Readonly<Record<string, unknown>>)[name] !== undefined) continue;
@@ -61,8 +58,8 @@ export class OptionChecker {
   }
 
   /**
-   * @param prefix where the options stand, e.g. `redelivery.`.
-   * @param named what is listed and suggested, where that is more than what may stand here.
+   * @param prefix the path of nested options, e.g. `redelivery.`.
+   * @param named the names to list and suggest, if they differ from `known`.
    */
   unknownOptions(options: object, known: readonly string[], prefix = '', named: readonly string[] = known): void {
     for (const key of Object.keys(options)) {
@@ -136,7 +133,7 @@ function hasMethod(value: unknown, name: string): boolean {
       typeof value === 'object' && value !== null && typeof (value as Record<string, unknown>)[name] === 'function'
     );
   } catch {
-    // A getter that throws gives no method.
+    // Treat a throwing getter as a missing method.
     return false;
   }
 }
@@ -172,7 +169,7 @@ function editDistance(a: string, b: string): number {
 
 type Present<T> = { readonly [K in keyof T]: Exclude<T[K], undefined> };
 
-/** An option set to `undefined` is absent: it must not hide a default. */
+/** Drops `undefined` values so that they do not override defaults. */
 export function withoutAbsent<T extends object>(options: T): Partial<Present<T>> {
   return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as Partial<Present<T>>;
 }

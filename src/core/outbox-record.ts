@@ -1,5 +1,4 @@
-// A message in the form in which it waits in a table of the user's database: its bytes as they are, the rest as text that
-// any database keeps unchanged. Pure.
+// The stored form of an outbox message: raw payload bytes, and strings that any database preserves.
 import { describeValue, PulseworkError } from './errors.js';
 import { murmur3 } from './key-hash.js';
 import type { EncodedMessage } from './message.js';
@@ -7,24 +6,24 @@ import type { RecordedMessage } from './recorded-outcome.js';
 import { PreparedMessage, preparedMessage, recordedMessage } from './recorded-outcome.js';
 
 export interface OutboxRecord {
-  /** As it was named in code, short or full: the runtime that relays it completes the name, unless `headers` says that it is whole. */
+  /** Short or full topic name. The relaying runtime resolves it unless `headers` marks it as a full name. */
   readonly topic: string;
-  /** Of messages of one topic with the same text the order is kept; undefined for a message without key and ordering key. */
+  /** Messages with the same topic and value stay in order. Undefined without a key or ordering key. */
   readonly orderedBy: string | undefined;
   /** null is Pulsar's null value. */
   readonly payload: Uint8Array | null;
-  /** Everything else of the message, as JSON. */
+  /** The remaining message fields, as JSON. */
   readonly headers: string;
 }
 
 /**
- * How many messages of one topic are on their way at once. Each lane has a producer of its own and sends one message after
- * the other, so that a message that failed never lies behind a later one: a broker that deduplicates would drop it.
- * Never to be changed: a message that was sent by one producer would be repeated by another, which its broker knows nothing of.
+ * Concurrent publishes per topic. Each lane has its own producer and sends one message at a time, because a
+ * deduplicating broker would drop a failed message that had been overtaken. Never change this number: a message could
+ * be resent by a different producer and escape deduplication.
  */
 export const OUTBOX_LANES = 16;
 
-/** As many waiting rows are counted, once a second: what is more is an alarm all the same, and costs no more. */
+/** Caps the cost of counting waiting rows, which happens once a second. */
 export const MAX_WAITING_COUNTED = 100_000;
 
 type Headers = Omit<RecordedMessage, 'topic' | 'payload'> & {
@@ -32,10 +31,10 @@ type Headers = Omit<RecordedMessage, 'topic' | 'payload'> & {
   readonly hasFullName?: boolean | undefined;
 };
 
-/** Version of `headers`: changes when a reader of this one could not read it. */
+/** Format version of `headers`. Increase it for incompatible changes. */
 const VERSION = 1;
 
-/** @param replyTo full name of where it goes, as who waits for it has said */
+/** @param replyTo full name of the reply topic chosen by the requester. */
 export function outboxRecord(topic: string, message: EncodedMessage, replyTo?: string): OutboxRecord {
   const {
     topic: _topic,
@@ -46,7 +45,7 @@ export function outboxRecord(topic: string, message: EncodedMessage, replyTo?: s
   const order = key ?? (orderingKey === undefined ? undefined : { ordering: orderingKey });
   return {
     topic: replyTo ?? topic,
-    // JSON keeps a text and bytes apart, and writes what databases do not take.
+    // JSON distinguishes string keys from binary keys, and escapes characters that databases reject.
     orderedBy: order === undefined ? undefined : JSON.stringify(order),
     payload: message.payload,
     headers: JSON.stringify({ version: VERSION, ...(replyTo !== undefined && { hasFullName: true }), ...rest }),
@@ -55,11 +54,11 @@ export function outboxRecord(topic: string, message: EncodedMessage, replyTo?: s
 
 export interface OutboxMessage {
   readonly message: EncodedMessage;
-  /** Whether `topic` of the row is a full name, of which no runtime makes another one. */
+  /** Whether the row's `topic` is a full name that the runtime must not remap. */
   readonly hasFullName: boolean;
 }
 
-/** @throws PulseworkError STORE_FORMAT_UNKNOWN when a newer version wrote it, or it is no record at all. */
+/** @throws PulseworkError STORE_FORMAT_UNKNOWN if the format version is unsupported. */
 export function messageOfOutbox({
   topic,
   payload,
@@ -69,21 +68,20 @@ export function messageOfOutbox({
   if (version !== VERSION)
     throw new PulseworkError(
       'STORE_FORMAT_UNKNOWN',
-      `a message in the outbox has version ${describeValue(version)}, which this program does not know`,
+      `an outbox message has unsupported format version ${describeValue(version)}; upgrade Pulsework`,
     );
   const message = { ...preparedMessage({ ...rest, topic, payload: null }).message, payload };
   return { message, hasFullName: hasFullName === true };
 }
 
-/** The lane of a row: the same for all messages of a key, and for each repeat of one without. */
+/** Chooses a stable lane by key, or by row id for a message without a key. */
 export function outboxLane({ id, orderedBy }: { readonly id: number; readonly orderedBy: string | undefined }): number {
   return orderedBy === undefined ? id % OUTBOX_LANES : murmur3(orderedBy) % OUTBOX_LANES;
 }
 
 /**
- * The first of `count` numbers for rows that are to be sent now. Larger than all before, and it follows the clock
- * (microseconds): a database that was restored from a backup must not give numbers again that the broker has seen, or
- * their messages would be dropped as repeats.
+ * Returns the next sequence id. It follows the clock in microseconds, so that a database restored from a backup does
+ * not reuse ids that the broker would drop as duplicates.
  */
 export function nextOutboxNumber(last: number, nowMs: number): number {
   return Math.max(last + 1, Math.floor(nowMs) * 1_000);

@@ -1,5 +1,5 @@
-// What a handler says about a delivery. The runtime decides what follows (settlement.ts); nothing here acts.
-// The union is closed and branded: an object that only looks like an Outcome is refused by compiler and runtime.
+// The outcomes that handlers return. They are data; settlement.ts decides the action. The union is branded, so both the
+// compiler and the runtime reject look-alike objects.
 import type { Backoff } from './backoff.js';
 import type { DeadLetterCause } from './dead-letter.js';
 import { describeValue, isErrorClass, toError } from './errors.js';
@@ -10,7 +10,7 @@ import { backoffHint } from './redelivery-policy.js';
 import { isTopic } from './topic.js';
 
 const BRAND: unique symbol = Symbol.for('pulsework.outcome') as never;
-/** What was wrong with the call that made an outcome. The call itself never throws: it may stand in a `catch`. */
+/** Records invalid arguments. Outcome functions never throw, because they are often called in a `catch`. */
 const PROBLEM: unique symbol = Symbol.for('pulsework.outcome-problem') as never;
 
 interface Branded {
@@ -18,53 +18,53 @@ interface Branded {
   readonly [PROBLEM]?: string;
 }
 
-/** Why something did not succeed, for people: one line, and the error it came from where there was one. */
+/** A one-line reason for a failure, and the underlying error if there is one. */
 export interface Failure {
   readonly reason: string;
   readonly error?: Error | undefined;
 }
 
-/** Done; `messages` follow from it and are published and confirmed before the acknowledgement. */
+/** The message was handled. `messages` are published and confirmed before it is acknowledged. */
 export interface Success extends Branded {
   readonly kind: 'success';
   readonly messages: readonly OutgoingMessage[];
-  /** What was asked for is not done, and may be asked for again: `idempotent` does not keep it. */
+  /** The requested work is unfinished and may be requested again, so `idempotent` does not record the outcome. */
   readonly askedAgain?: boolean | undefined;
 }
-/** Not for this handler: acknowledged, counted and logged apart. */
+/** The message is irrelevant to this handler. It is acknowledged, but counted and logged separately. */
 export interface Skip extends Branded {
   readonly kind: 'skip';
   readonly failure: Failure;
 }
-/** Failed, may work later: the policy decides when. Spends an attempt. */
+/** A transient failure, retried according to the redelivery policy. Counts as an attempt. */
 export interface Retry extends Branded {
   readonly kind: 'retry';
   readonly failure: Failure;
-  /** The dead letter's cause should this be the last attempt; `redeliveries-exhausted` unless the runtime knows better. */
+  /** The dead letter cause if this is the last attempt, usually `redeliveries-exhausted`. */
   readonly cause: DeadLetterCause;
-  /** In place of the policy's, for this failure. */
+  /** Overrides the policy's backoff for this failure. */
   readonly backoff: Backoff | undefined;
 }
-/** Failed, and known when to try again: `delayMs` is a floor. Spends an attempt. */
+/** A transient failure, retried after at least `delayMs`. Counts as an attempt. */
 export interface RetryAfter extends Branded {
   readonly kind: 'retry-after';
   readonly delayMs: number;
   readonly failure: Failure;
 }
-/** Too early; nothing failed. Kept and run again in place, no attempt spent. */
+/** The message is postponed. Does not count as an attempt. */
 export interface Defer extends Branded {
   readonly kind: 'defer';
   /** Milliseconds from the end of the run, or a point in time. */
   readonly until: number | Date;
   readonly failure: Failure;
 }
-/** Will never work: dead letter now. */
+/** A permanent failure. The message is dead-lettered without retries. */
 export interface Poison extends Branded {
   readonly kind: 'poison';
   readonly failure: Failure;
   readonly cause: DeadLetterCause;
 }
-/** Something this handler needs is down; not the message's fault. Kept as the probe, the subscription pauses. */
+/** A dependency is down. The subscription pauses and retries this message to detect recovery. */
 export interface DependencyDown extends Branded {
   readonly kind: 'dependency-down';
   readonly dependency: string;
@@ -84,25 +84,38 @@ export type OutcomeKind = Outcome['kind'];
 
 const DONE: Success = { [BRAND]: true, kind: 'success', messages: [] };
 
-/** Done. Messages made by `topic.message(...)` are published, their receipts awaited, then the delivery is acknowledged. */
+/**
+ * Publishes `messages`, waits for the broker to confirm them, then acknowledges the delivery.
+ * @example
+ * return success(invoices.message({ orderId: payload.id }));
+ */
 export function success(...messages: OutgoingMessage[]): Success {
   return messages.length === 0 ? DONE : { [BRAND]: true, kind: 'success', messages };
 }
 
-/** Nothing to do for this handler: acknowledged without a follow-up. */
+/**
+ * Acknowledges a message that is irrelevant to this handler.
+ * @example
+ * if (payload.isTest) return skip('test order');
+ */
 export function skip(reason: string): Skip {
   return { [BRAND]: true, kind: 'skip', failure: failureOf(reason) };
 }
 
 export interface RetryOptions {
   /**
-   * In place of the redelivery policy's: with `onError: [on(GatewayBusy, (error) => retry(error, { backoff }))]` a class of
-   * errors has a backoff of its own. @default the policy's
+   * Overrides the redelivery policy's backoff. To give an error class its own backoff, use `onError: [on(GatewayBusy,
+   * (error) => retry(error, { backoff }))]`.
+   * @default the policy's
    */
   readonly backoff?: Backoff | undefined;
 }
 
-/** Failed, may work later. The handler's redelivery policy decides when; after `maxDeliveries` it is a dead letter. */
+/**
+ * Retries the message according to the redelivery policy. After `maxDeliveries` it is dead-lettered.
+ * @example
+ * if (!response.ok) return retry('payment gateway error');
+ */
 export function retry(reason?: string | Error, options?: RetryOptions): Retry {
   const made = retryWith(failureOf(reason ?? 'retry requested'), 'redeliveries-exhausted', options?.backoff);
   return withProblem(made, optionsProblem('retry()', options, ['backoff']));
@@ -112,34 +125,50 @@ function retryWith(failure: Failure, cause: DeadLetterCause, backoff?: Backoff):
   return { [BRAND]: true, kind: 'retry', failure, cause, backoff };
 }
 
-/** Failed, and the handler knows when it may work. @param delayMs milliseconds, 0 or more. */
+/**
+ * Retries the message after `delayMs` milliseconds (0 or more). Counts as an attempt.
+ * @example
+ * if (response.status === 429) return retryAfter(seconds(30), 'rate limited');
+ */
 export function retryAfter(delayMs: number, reason?: string | Error): RetryAfter {
   return { [BRAND]: true, kind: 'retry-after', delayMs, failure: failureOf(reason ?? 'retry requested') };
 }
 
-/** Too early: run again after `until` (milliseconds, or a Date). Spends no attempt. */
+/**
+ * Postpones the message by a number of milliseconds or until a Date. Does not count as an attempt.
+ * @example
+ * if (!shop.isOpen) return defer(minutes(5), 'shop is closed');
+ */
 export function defer(until: number | Date, reason?: string | Error): Defer {
   return { [BRAND]: true, kind: 'defer', until, failure: failureOf(reason ?? 'deferred') };
 }
 
-/** Will never work, however often it is tried: a dead letter, now. */
+/**
+ * Dead-letters the message without retrying it.
+ * @example
+ * if (payload.amount < 0) return poison('negative amount');
+ */
 export function poison(reason: string | Error): Poison {
   return { [BRAND]: true, kind: 'poison', failure: failureOf(reason), cause: 'poison' };
 }
 
 export interface DependencyDownOptions {
-  /** Milliseconds until it is tried first; then doubling up to a minute. @default 1 second */
+  /** Delay before the first recovery probe, in milliseconds. Doubles up to a minute. @default 1 second */
   readonly retryAfterMs?: number | undefined;
-  /** @default that it is down */
+  /** @default `<dependency> is down` */
   readonly reason?: string | Error | undefined;
   /**
-   * `key`: the dependency is down for this key alone (one customer's endpoint): only its lane waits. Needs `ordering`.
+   * `key` pauses only this message's key, for example when one customer's endpoint is down. Requires `ordering`.
    * @default 'subscription'
    */
   readonly scope?: 'subscription' | 'key' | undefined;
 }
 
-/** `dependency` cannot be reached. The subscription pauses and this delivery is tried again until it can. */
+/**
+ * Pauses the subscription and retries this message until the dependency recovers. Does not count as an attempt.
+ * @example
+ * if (response.status === 503) return dependencyDown('payments');
+ */
 export function dependencyDown(dependency: string, options?: DependencyDownOptions): DependencyDown {
   const { retryAfterMs, scope = 'subscription', reason = `${dependency} is down` } = options ?? {};
   const failure = failureOf(reason);
@@ -158,25 +187,25 @@ function withProblem<O extends Branded>(made: O, problem: string | undefined): O
   return problem === undefined ? made : { ...made, [PROBLEM]: problem };
 }
 
-/** Stop everything: the runtime drains, `runtime.closed` rejects with this reason. The delivery stays in the subscription. */
+/** Shuts down the runtime and rejects `runtime.closed` with this reason. The message stays unacknowledged. */
 export function fatal(reason: string | Error): Fatal {
   return { [BRAND]: true, kind: 'fatal', failure: failureOf(reason) };
 }
 
 const NO_REASON: Failure = { reason: 'no reason given' };
 
-/** A payload that cannot be read: never acknowledged away, always a dead letter. @internal */
+/** Dead-letters a message whose payload cannot be decoded. @internal */
 export function undecodable(error: Error): Poison {
   return { [BRAND]: true, kind: 'poison', failure: failureOf(error), cause: 'undecodable' };
 }
 
-/** A message that ended its process each time it ran alone. @internal */
+/** Dead-letters a message that crashed the process when run in isolation. @internal */
 export function processDied(attempts: number, deaths: number): Poison {
-  const reason = `the process died in ${deaths} of its ${attempts} deliveries, while nothing else ran`;
+  const reason = `the process crashed in ${deaths} of ${attempts} deliveries while handling only this message`;
   return { [BRAND]: true, kind: 'poison', failure: failureOf(reason), cause: 'process-died' };
 }
 
-/** A run whose follow-up message was refused for good: a failed run with its own cause. @internal */
+/** Fails a run whose outgoing message was permanently rejected. @internal */
 export function publishRefused(error: Error): Retry {
   return retryWith(failureOf(error), 'publish-refused');
 }
@@ -186,7 +215,7 @@ export function isOutcome(value: unknown): value is Outcome {
   return typeof value === 'object' && value !== null && (value as Partial<Branded>)[BRAND] === true;
 }
 
-/** What is wrong with an outcome's own values, or undefined. A handler in plain JavaScript can get them wrong. */
+/** Describes an invalid outcome, which untyped handlers can return. Undefined if it is valid. */
 export function outcomeProblem(outcome: Outcome): string | undefined {
   const { messages, failure } = outcome as { messages?: unknown; failure?: unknown };
   const whole = outcome.kind === 'success' ? Array.isArray(messages) : typeof failure === 'object' && failure !== null;
@@ -198,21 +227,21 @@ function valueProblem(outcome: Outcome): string | undefined {
     case 'success':
       return outcome.messages.every(isMessage)
         ? undefined
-        : 'success() takes messages made by topic.message(...), one by one, not as a list';
+        : 'success() expects messages created by topic.message(...) as separate arguments, not as an array';
     case 'retry-after':
       return isDelay(outcome.delayMs)
         ? undefined
-        : `retryAfter() takes milliseconds of 0 or more, such as seconds(30), got ${describeValue(outcome.delayMs)}`;
+        : `retryAfter() expects a delay of 0 ms or more, such as seconds(30), got ${describeValue(outcome.delayMs)}`;
     case 'defer':
       return isDue(outcome.until)
         ? undefined
-        : `defer() takes milliseconds of 0 or more or a valid Date, got ${describeValue(outcome.until)}`;
+        : `defer() expects a valid Date or a delay of 0 ms or more, got ${describeValue(outcome.until)}`;
     case 'dependency-down':
       return dependencyDownProblem(outcome);
     case 'retry':
       return outcome.backoff === undefined || typeof outcome.backoff === 'function'
         ? undefined
-        : `retry() takes a "backoff" such as ${backoffHint(outcome.backoff)}, got ${describeValue(outcome.backoff)}`;
+        : `retry() expects a "backoff" function such as ${backoffHint(outcome.backoff)}, got ${describeValue(outcome.backoff)}`;
     case 'skip':
     case 'poison':
     case 'fatal':
@@ -224,15 +253,15 @@ function valueProblem(outcome: Outcome): string | undefined {
 
 function dependencyDownProblem({ dependency, retryAfterMs = 0, scope }: DependencyDown): string | undefined {
   if (typeof (dependency as unknown) !== 'string' || dependency.trim() === '')
-    return `dependencyDown() takes the name of what is down, got ${describeValue(dependency)}`;
+    return `dependencyDown() expects the name of the dependency, got ${describeValue(dependency)}`;
   if (!isDelay(retryAfterMs))
-    return `dependencyDown() takes "retryAfterMs" of 0 or more, got ${describeValue(retryAfterMs)}`;
+    return `dependencyDown() expects "retryAfterMs" to be 0 or more, got ${describeValue(retryAfterMs)}`;
   if (['subscription', 'key'].includes(scope)) return undefined;
-  return `dependencyDown() takes "scope" of subscription or key, got ${describeValue(scope)}`;
+  return `dependencyDown() expects "scope" to be "subscription" or "key", got ${describeValue(scope)}`;
 }
 
 function madeWrong({ kind }: { readonly kind?: unknown }): string {
-  return `an outcome is made by success(), retry() and the like, got one of kind ${describeValue(kind)}`;
+  return `an outcome must be created by a function such as success() or retry(), got an object of kind ${describeValue(kind)}`;
 }
 
 function isMessage(value: unknown): boolean {
@@ -247,7 +276,7 @@ function isDelay(value: unknown): boolean {
   return typeof value === 'number' && value >= 0 && value <= MAX_DURATION_MS;
 }
 
-/** A reason and, where an error was given, the error. Nothing, or an empty text, is a reason that was not given. */
+/** Converts a string or an error to a Failure. A missing or empty reason becomes "no reason given". */
 export function failureOf(reason: string | Error): Failure {
   if ((reason as unknown) === undefined || (reason as unknown) === null || reason === '') return NO_REASON;
   if (typeof reason === 'string') return { reason };
@@ -255,15 +284,17 @@ export function failureOf(reason: string | Error): Failure {
   return { reason: errorMessage(error) || errorName(error), error };
 }
 
-/** What `on()` returns: a rule of a handler's `onError` list. */
+/** A rule for a handler's `onError` option, created by `on()`. */
 export interface ErrorRule {
   readonly errorClass: abstract new (...args: never[]) => Error;
   readonly outcome: (error: never) => Outcome;
 }
 
 /**
- * Errors of `errorClass` (subclasses included) become the outcome that `outcome` gives. The first matching rule wins.
- * @throws ConfigurationError when the first is no error class or the second no function.
+ * Maps errors of `errorClass` and its subclasses to an outcome. The first matching rule wins.
+ * @throws ConfigurationError unless the arguments are an error class and a function.
+ * @example
+ * const onError = [on(CardDeclined, poison), on(RateLimited, (error) => retryAfter(seconds(30), error))];
  */
 export function on<E extends Error>(
   errorClass: abstract new (...args: never[]) => E,
@@ -271,12 +302,12 @@ export function on<E extends Error>(
 ): ErrorRule {
   const check = new OptionChecker('on()');
   if (!isErrorClass(errorClass)) {
-    check.problem(`it takes an error class first, got ${describeValue(errorClass)}`);
+    check.problem(`the first argument must be an error class, got ${describeValue(errorClass)}`);
   }
   const isRule = typeof (outcome as unknown) === 'function' && !isErrorClass(outcome);
   if (!isRule)
     check.problem(
-      `it takes a function from the error to an outcome second, such as poison, got ${describeValue(outcome)}`,
+      `the second argument must be a function that maps the error to an outcome, such as poison, got ${describeValue(outcome)}`,
     );
   check.throwIfAny();
   return { errorClass, outcome };

@@ -1,10 +1,10 @@
-// Messages that arrived and wait for `receive`, first in first out, and the one `receive` that waits for a message.
+// A FIFO queue of received messages, with at most one pending `receive` call.
 import { PulseworkError, describeValue } from './errors.js';
 import type { ReceivedMessage } from './message.js';
 
 export class ReceiveQueue {
   #items: ReceivedMessage[] = [];
-  /** Items before it were taken: cutting them off in one go keeps taking O(1). */
+  /** Index of the next item. Earlier items are removed in bulk to keep `take` O(1). */
   #head = 0;
   #waiter: ((message: ReceivedMessage | undefined) => void) | undefined;
 
@@ -34,7 +34,10 @@ export class ReceiveQueue {
   /** @throws PulseworkError ILLEGAL_STATE when another call waits already. */
   wait(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
     if (this.#waiter !== undefined) {
-      throw new PulseworkError('ILLEGAL_STATE', 'receive() is called while another receive() waits');
+      throw new PulseworkError(
+        'ILLEGAL_STATE',
+        'receive() was called while another receive() is pending; await each call first',
+      );
     }
     return new Promise((resolve) => {
       const aborted = (): void => this.answer(undefined);
@@ -53,12 +56,12 @@ export class ReceiveQueue {
     waiter?.(message);
   }
 
-  /** What of it `wanted` picks, in order. It stays. */
+  /** Returns the matching messages in order, without removing them. */
   pick(wanted: (message: ReceivedMessage) => boolean): ReceivedMessage[] {
     return this.#items.filter((message, at) => at >= this.#head && wanted(message));
   }
 
-  /** Drops what `drop` says and returns it. */
+  /** Removes and returns the matching messages. */
   remove(drop: (message: ReceivedMessage) => boolean): ReceivedMessage[] {
     const dropped: ReceivedMessage[] = [];
     const kept: ReceivedMessage[] = [];
@@ -72,7 +75,7 @@ export class ReceiveQueue {
   }
 }
 
-/** What is wrong with the signal of a `receive`. Any that does what an AbortSignal does will do. */
+/** Validates the signal passed to `receive`. Accepts any AbortSignal-like object. */
 export function signalProblem(signal: unknown): PulseworkError | undefined {
   if (typeof signal === 'object' && signal !== null && 'aborted' in signal) return undefined;
   return new PulseworkError('CONFIGURATION_INVALID', `receive needs an AbortSignal, got ${describeValue(signal)}`);

@@ -1,5 +1,5 @@
-// An outcome in the form in which a store keeps it: plain data that survives JSON, its messages encoded as they were or will be
-// published, ids included, so that a repeat publishes the very same. Pure.
+// Converts outcomes to and from JSON-safe data. Outgoing messages are stored encoded, with their ids, so that a
+// duplicate delivery publishes identical messages.
 import { bytesCodec } from './codec.js';
 import type { DeadLetterCause } from './dead-letter.js';
 import { PulseworkError, describeValue, isError } from './errors.js';
@@ -11,10 +11,10 @@ import { copyProperties } from './properties.js';
 import type { Topic } from './topic.js';
 import { topic } from './topic.js';
 
-/** The outcomes that end a message's life; the others say that nothing was done. */
+/** Outcomes after which the message is not retried. */
 export type FinalOutcome = Success | Skip | Poison;
 
-/** Bytes are base64 text. `version` changes when a reader of this one could not read it. */
+/** A stored outcome. Bytes are base64-encoded. `version` increases on incompatible changes. */
 export type RecordedOutcome =
   | { readonly version: 1; readonly kind: 'success'; readonly messages: readonly RecordedMessage[] }
   | { readonly version: 1; readonly kind: 'skip'; readonly reason: string }
@@ -38,7 +38,7 @@ export interface RecordedMessage {
   readonly deliverAtMs?: number | undefined;
 }
 
-/** What a dead letter says of an error; the stack of the outermost one only. */
+/** Error details for a dead letter. Only the outermost error has a stack. */
 export interface RecordedError {
   readonly name: string;
   readonly message: string;
@@ -46,10 +46,10 @@ export interface RecordedError {
   readonly cause?: RecordedError | undefined;
 }
 
-/** As deep as dead letters tell of. */
+/** Matches the depth of the cause chain in dead letters. */
 const MAX_CAUSES = 10;
 
-/** A message that is encoded already: it is published as it is. Its payload shows as bytes. */
+/** An already encoded message, published unchanged. */
 export class PreparedMessage implements OutgoingMessage {
   readonly topic: Topic<never>;
   readonly payload: Uint8Array | null;
@@ -57,7 +57,7 @@ export class PreparedMessage implements OutgoingMessage {
   readonly message: EncodedMessage;
   readonly replyTo: string | undefined;
 
-  /** @param topicName full, but where somebody asks for its full name. */
+  /** @param topicName a full name, unless the caller resolves it later. */
   constructor(topicName: string, message: EncodedMessage, replyTo?: string) {
     this.replyTo = replyTo;
     this.topic = { ...topic(topicName), codec: bytesCodec };
@@ -72,7 +72,7 @@ export function isFinal(outcome: Outcome): outcome is FinalOutcome {
   return outcome.kind === 'skip' || outcome.kind === 'poison';
 }
 
-/** @param messages those of the outcome, encoded. */
+/** @param messages the outcome's encoded messages. */
 export function recordedOutcome(outcome: FinalOutcome, messages: readonly PreparedMessage[]): RecordedOutcome {
   switch (outcome.kind) {
     case 'success':
@@ -86,7 +86,7 @@ export function recordedOutcome(outcome: FinalOutcome, messages: readonly Prepar
   }
 }
 
-/** @throws PulseworkError STORE_FORMAT_UNKNOWN when a newer version wrote it, or it is no recorded outcome at all. */
+/** @throws PulseworkError STORE_FORMAT_UNKNOWN if the version or kind is unsupported. */
 export function outcomeOf(recorded: RecordedOutcome): FinalOutcome {
   const { version, kind } = recorded as { version?: unknown; kind?: unknown };
   if (version !== 1) throw unknownFormat(`version ${describeValue(version)}`);
@@ -106,10 +106,9 @@ export function outcomeOf(recorded: RecordedOutcome): FinalOutcome {
 }
 
 function unknownFormat(what: string): PulseworkError {
-  return new PulseworkError('STORE_FORMAT_UNKNOWN', `a recorded outcome of ${what} is not known to this version`);
+  return new PulseworkError('STORE_FORMAT_UNKNOWN', `a stored outcome has unsupported ${what}; upgrade Pulsework`);
 }
 
-/** As plain data. */
 export function recordedMessage({ topic: { name }, message }: PreparedMessage): RecordedMessage {
   const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = message;
   return {
@@ -117,14 +116,14 @@ export function recordedMessage({ topic: { name }, message }: PreparedMessage): 
     payload: payload === null ? null : base64(payload),
     ...(key === undefined ? {} : { key: typeof key === 'string' ? key : { base64: base64(key) } }),
     ...(orderingKey === undefined ? {} : { orderingKey: base64(orderingKey) }),
-    // Pairs set one by one: a property may be called `__proto__`.
+    // Copy key by key, because a property may be named `__proto__`.
     properties: copyProperties(properties),
     ...(eventTimeMs === undefined ? {} : { eventTimeMs }),
     ...(deliverAtMs === undefined ? {} : { deliverAtMs }),
   };
 }
 
-/** As it was. */
+/** The inverse of `recordedMessage`. */
 export function preparedMessage(recorded: RecordedMessage): PreparedMessage {
   const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = recorded;
   return new PreparedMessage(recorded.topic, {

@@ -1,11 +1,11 @@
-// How often and how fast a failed delivery comes back to its handler before it becomes a dead letter.
+// Retry limits and delays for failed deliveries.
 import type { Backoff } from './backoff.js';
 import { MAX_BACKOFF_MS, exponentialBackoff } from './backoff.js';
 import { PulseworkError, containRejection, describeValue } from './errors.js';
 import type { OptionChecker } from './options.js';
 
 export interface RedeliveryPolicyOptions {
-  /** Deliveries to the handler, the first included; the dead letter follows the last failed one at once. @default 10 */
+  /** Maximum attempts, including the first. The message is dead-lettered as soon as the last one fails. @default 10 */
   readonly maxDeliveries?: number | undefined;
   /** @default exponentialBackoff(): 1 s to 10 min, doubling, no jitter */
   readonly backoff?: Backoff | undefined;
@@ -34,15 +34,15 @@ export function checkRedeliveryPolicy(options: unknown, check: OptionChecker): v
   check.function('redelivery.backoff', backoff, backoffHint(backoff));
 }
 
-/** What a backoff that is no function most likely meant. */
+/** Suggests the backoff that a non-function value probably meant. */
 export function backoffHint(backoff: unknown): string {
   if (typeof backoff === 'number') return `fixedBackoff(${backoff})`;
   return Array.isArray(backoff) ? `steppedBackoff([${backoff.join(', ')}])` : 'exponentialBackoff()';
 }
 
 /**
- * The wait before the delivery that follows a failed `attempt` (1 for the first).
- * @throws PulseworkError POLICY_FAILED when the backoff throws or gives something that is not a delay.
+ * Returns the delay after a failed `attempt` (1 for the first).
+ * @throws PulseworkError POLICY_FAILED if the backoff throws or returns an invalid delay.
  */
 export function redeliveryDelayMs(policy: RedeliveryPolicy, attempt: number, random: () => number): number {
   let delayMs: unknown;
@@ -53,6 +53,6 @@ export function redeliveryDelayMs(policy: RedeliveryPolicy, attempt: number, ran
   }
   if (typeof delayMs === 'number' && delayMs >= 0) return Math.min(Math.trunc(delayMs), MAX_BACKOFF_MS);
   containRejection(delayMs);
-  const message = `a backoff must give milliseconds of 0 or more, got ${describeValue(delayMs)} on redelivery ${attempt - 1}`;
+  const message = `a backoff must return a delay of 0 ms or more, got ${describeValue(delayMs)} on redelivery ${attempt - 1}`;
   throw new PulseworkError('POLICY_FAILED', message);
 }

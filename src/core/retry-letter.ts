@@ -1,24 +1,24 @@
-// What a retry letter carries: the original message whole, how often it was delivered already and when it is due.
-// Java's names where Java has them (D-21), so that its tooling reads ours and we go on with its letters. Pure.
+// Builds and reads retry letters: the original message, its attempt count and its due time. Property names match the
+// Java client (D-21), so each can read the other's letters.
 import type { EncodedMessage, ReceivedMessage } from './message.js';
 import { formatMessageId } from './message-id.js';
 import { copyProperties } from './properties.js';
 import type { MessageProperties } from './properties.js';
 import { fullTopicName, withoutPartition } from './topic-name.js';
 
-/** What a message brought along when it came as a retry letter. */
+/** Metadata read from a retry letter. */
 export interface RetryLetter {
-  /** The id of the message as it came first, in Java's form. The same on every attempt. */
+  /** The original message id, in the Java client's format. */
   readonly originId: string;
-  /** Full name of the topic it came from first, without a partition; undefined where the letter does not say. */
+  /** Full name of the original topic, without a partition, if recorded. */
   readonly originTopic: string | undefined;
   /** Deliveries to a handler that failed so far. */
   readonly attempts: number;
-  /** How often it was published again. */
+  /** Number of times the message was republished. */
   readonly republished: number;
-  /** Not to run before, epoch milliseconds; 0 where the letter says nothing. */
+  /** Earliest time of the next run, in epoch milliseconds; 0 if not recorded. */
   readonly dueMs: number;
-  /** Epoch milliseconds of the first failure; undefined where the letter does not say. */
+  /** Time of the first failure, in epoch milliseconds, if recorded. */
   readonly firstFailureMs: number | undefined;
 }
 
@@ -31,7 +31,7 @@ export interface RetryFacts {
   readonly firstFailureMs: number | undefined;
 }
 
-/** Written on each letter, and taken off again before a handler sees the properties. */
+/** Added to each letter and removed before the handler sees it. */
 const LETTER_PROPERTIES = [
   'REAL_TOPIC',
   'ORIGIN_MESSAGE_ID',
@@ -46,10 +46,10 @@ const LETTER_PROPERTIES = [
   'pulsework-deliver-at',
 ] as const;
 
-/** Where the original had a property of one of those names (a dead letter that is handled again has), it travels so. */
+/** Prefix that preserves original properties with conflicting names, as on a replayed dead letter. */
 const SET_ASIDE = 'pulsework-original.';
 
-/** The message to publish to the retry letter topic. @param letter what it came with, where it was one before. */
+/** Builds the message for the retry topic. @param letter its metadata, if it arrived as a retry letter. */
 export function retryLetterMessage(
   message: ReceivedMessage,
   letter: RetryLetter | undefined,
@@ -77,7 +77,7 @@ export function retryLetterMessage(
   return { payload, key, orderingKey, eventTimeMs, properties, deliverAtMs: dueMs };
 }
 
-/** What `message` says as a retry letter, and the properties of the original. Anything may be missing or wrong in it. */
+/** Reads retry metadata and restores the original properties. Tolerates missing and invalid values. */
 export function readRetryLetter(message: ReceivedMessage): {
   readonly letter: RetryLetter;
   readonly properties: MessageProperties;
@@ -88,7 +88,7 @@ export function readRetryLetter(message: ReceivedMessage): {
   const letter = {
     originId: written['ORIGIN_MESSAGE_ID'] ?? formatMessageId(message.id),
     originTopic: topicOf(written['REAL_TOPIC']),
-    // Java counts its own republishing and leaves our properties as they were. Not every letter of ours was a failure.
+    // Add the retries made by Java clients, which update only RECONSUMETIMES. Our own letters may be deferrals.
     attempts: count(written['pulsework-attempt']) + Math.max(0, republished - count(written['pulsework-republished'])),
     republished,
     dueMs: count(written['pulsework-not-before']),
@@ -97,7 +97,7 @@ export function readRetryLetter(message: ReceivedMessage): {
   return { letter, properties: originalProperties(written) };
 }
 
-/** Undefined for what is no topic name: dead letters and further letters go to topics named after it. */
+/** Ignores an invalid name, because retry and dead letter topic names are derived from it. */
 function topicOf(name: string | undefined): string | undefined {
   try {
     return name === undefined ? undefined : withoutPartition(fullTopicName(name));
@@ -121,7 +121,7 @@ function originalProperties(written: MessageProperties): MessageProperties {
   return properties;
 }
 
-/** A whole number of 0 or more as text; anything else is 0. */
+/** Parses a non-negative integer. Returns 0 for anything else. */
 function count(text: string | undefined): number {
   return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : 0;
 }

@@ -1,10 +1,10 @@
-// The sequence id of a message that is published: the same rule for every publisher.
+// Sequence id validation, shared by all publishers.
 import { PulseworkError, describeValue } from './errors.js';
 
-/** Undefined where nothing is wrong. One by one and without an object: it is asked of each message. */
+/** Returns undefined for a valid id. Runs on every publish, so the valid case does not allocate. */
 export function sequenceIdProblem(sequenceId: unknown): string | undefined {
   if (Number.isSafeInteger(sequenceId) && (sequenceId as number) >= 0) return undefined;
-  return `sequence id must be a whole number of 0 or more, got ${describeValue(sequenceId)}`;
+  return `sequence id must be a non-negative integer, got ${describeValue(sequenceId)}`;
 }
 
 /** @throws PulseworkError CONFIGURATION_INVALID */

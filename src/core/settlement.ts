@@ -1,5 +1,5 @@
-// settlementFor: from what a handler said and what is known, the one settlement that follows. Pure and total.
-// The Settler performs it; docs/settlement.md holds the same table and a test compares the two.
+// A pure mapping from a handler's outcome to the settlement that the Settler performs. A test compares it with the
+// table in docs/reference/settlement.md.
 import type { DeadLetterCause } from './dead-letter.js';
 import { MAX_DURATION_MS, minutes, seconds } from './options.js';
 import type { OutgoingMessage } from './message.js';
@@ -10,9 +10,10 @@ import type { Ordering, SubscriptionType } from './subscription-spec.js';
 import { redeliversSingly } from './subscription-spec.js';
 
 /**
- * How a delivery waits. `hold`: only its id waits, unacknowledged, then the broker is asked for redelivery.
- * `local`: it is kept, payload included, and run again in place. `republish`: it is published to the retry letter topic
- * and acknowledged.
+ * How a message waits for its retry.
+ * - `hold`: a delayed nack. Only the id is kept, and the broker redelivers the message.
+ * - `local`: the message is kept and retried in memory.
+ * - `republish`: the message is published to the retry topic and acknowledged.
  */
 export type RedeliveryStrategy = 'hold' | 'local' | 'republish';
 
@@ -33,7 +34,7 @@ export interface Redeliver {
   readonly delayMs: number;
   readonly spendsAttempt: boolean;
   readonly failure: Failure;
-  /** What is down: the subscription, or the key, pauses until this delivery has succeeded as its probe. */
+  /** If set, the subscription or key pauses until a retry of this delivery succeeds. */
   readonly outage: Outage | undefined;
 }
 /** Publish the dead letter, await its receipt, then acknowledge. */
@@ -43,8 +44,8 @@ export interface DeadLetterSettlement {
   readonly failure: Failure;
 }
 /**
- * What is given up without a dead letter, because the handler's options say so. `skip`: acknowledge. `block`: keep it
- * until a person decides, with `onDeadLetter: 'block-key'` its key behind it.
+ * A permanent failure without a dead letter. `skip` acknowledges the message. `block` keeps it until an operator
+ * intervenes, and with `onDeadLetter: 'block-key'` also blocks its key.
  */
 export interface GiveUp {
   readonly kind: 'skip' | 'block';
@@ -59,7 +60,7 @@ export interface Leave {
 
 export type Settlement = Acknowledge | Redeliver | DeadLetterSettlement | GiveUp | Leave;
 
-/** What becomes of a message that is given up. */
+/** The action for a message that failed permanently. */
 export type DeadLetterChoice = 'publish' | 'block' | 'skip';
 export const DEAD_LETTER_CHOICES: readonly DeadLetterChoice[] = ['publish', 'block', 'skip'];
 
@@ -69,16 +70,16 @@ export interface SettlementFacts {
   readonly policy: RedeliveryPolicy;
   readonly type: SubscriptionType;
   readonly ordering: Ordering;
-  /** Whether the broker sends it again when asked: not what came on a topic that is not persistent. */
+  /** Whether the broker can redeliver the message. False on non-persistent topics. */
   readonly comesAgain: boolean;
-  /** Under `ordering: 'key'`: whether the broker sends nothing later of the key until it is acknowledged (PIP-493). */
+  /** With `ordering: 'key'`, whether the broker withholds the key's later messages until the ack (PIP-493). */
   readonly brokerKeepsOrder: boolean;
   readonly deadLetter: DeadLetterChoice;
-  /** Whether what is given up waits for a person first (`onDeadLetter: 'block-key'`). */
+  /** Whether a permanent failure blocks the key (`onDeadLetter: 'block-key'`). */
   readonly keyBlocks: boolean;
   /** Whether there is a retry letter topic to publish to. */
   readonly republishes: boolean;
-  /** As many deliveries wait here as may. */
+  /** Whether the limit on waiting deliveries is reached. */
   readonly heldFull: boolean;
   /** Epoch milliseconds. */
   readonly now: number;
@@ -89,7 +90,7 @@ export interface SettlementFacts {
 const PROBE_MIN_MS = 1_000;
 const PROBE_MAX_MS = 60_000;
 
-/** Longer waits are published again where that is allowed: what is held pins the subscription's backlog. */
+/** Longer delays use the retry topic, if any, because an unacknowledged message pins the backlog. */
 const MAX_HOLD_MS = minutes(10);
 /** On Key_Shared a held message keeps its hash with this consumer when others join. */
 const MAX_KEY_SHARED_HOLD_MS = seconds(60);
@@ -115,7 +116,7 @@ export function settlementFor(outcome: Outcome, facts: SettlementFacts): Settlem
   }
 }
 
-/** The wait of the n-th probe in a row (0 for the first) of a dependency that is down; at least 1 ms, or it would spin. */
+/** Delay before a recovery probe (`probes` is 0 for the first). At least 1 ms, to avoid a busy loop. */
 export function probeDelayMs(delayMs: number, probes: number): number {
   const first = Math.max(delayMs, 1);
   return Math.max(first, Math.min(first * 2 ** Math.min(probes, 30), PROBE_MAX_MS));
@@ -145,7 +146,7 @@ function givenUp(cause: DeadLetterCause, failure: Failure, facts: SettlementFact
     : settlementOfGivenUp({ cause, failure }, facts.deadLetter);
 }
 
-/** What becomes of a message that is given up, and of one that a person gives up after it was blocked. */
+/** The settlement for a permanent failure, or for a blocked message that an operator skips. */
 export function settlementOfGivenUp(
   { cause, failure }: Pick<GiveUp, 'cause' | 'failure'>,
   deadLetter: DeadLetterChoice,
@@ -153,15 +154,14 @@ export function settlementOfGivenUp(
   return deadLetter === 'publish' ? { kind: 'dead-letter', cause, failure } : { kind: deadLetter, cause, failure };
 }
 
-/** What `redeliveryStrategy` goes by. */
 export type StrategyFacts = Pick<
   SettlementFacts,
   'type' | 'ordering' | 'comesAgain' | 'brokerKeepsOrder' | 'republishes' | 'heldFull'
 >;
 
 /**
- * Asking the broker back counts there and lets later messages of a key pass, so single consumers wait in place, and so does
- * order where the broker does not keep it.
+ * Broker redelivery raises the redelivery count and lets later messages overtake. Exclusive and Failover therefore
+ * retry in memory, as do ordered handlers unless the broker preserves order.
  */
 export function redeliveryStrategy(delayMs: number, facts: StrategyFacts): RedeliveryStrategy {
   if (isPublishedAgain(delayMs, facts)) return 'republish';
@@ -173,12 +173,12 @@ function isPublishedAgain(delayMs: number, { type, republishes, heldFull }: Stra
   return republishes && (heldFull || delayMs > longestHoldMs(type));
 }
 
-/** Milliseconds. Longer waits are published again where there is a retry letter topic. */
+/** Longer delays use the retry topic, if there is one. */
 export function longestHoldMs(type: SubscriptionType): number {
   return type === 'key-shared' ? MAX_KEY_SHARED_HOLD_MS : MAX_HOLD_MS;
 }
 
-/** Nothing failed, so the broker must not count it: kept here, or published again when that takes long. */
+/** A deferral must not raise the broker's redelivery count, so it waits in memory or on the retry topic. */
 function deferred({ until, failure }: Defer, facts: SettlementFacts): Redeliver {
   const kept = keep(failure, deferMs(until, facts.now));
   return isPublishedAgain(kept.delayMs, facts) ? { ...kept, strategy: 'republish' } : kept;

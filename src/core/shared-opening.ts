@@ -1,13 +1,11 @@
-// Something that several users of one process share: opened for the first of them, and let go after the last. Openings and closings
-// never overlap.
+// Reference counting for a shared resource: the first user opens it and the last closes it. Calls are serialized.
 import { PulseworkError } from './errors.js';
 
 export class SharedOpening {
   readonly #subject: string;
   #state: 'new' | 'open' | 'closed' = 'new';
-  /** Those that opened it and have not closed it. */
   #users = 0;
-  /** The last opening or closing. */
+  /** The most recently queued open or close. */
   #turn: Promise<unknown> = Promise.resolve();
 
   /** @param subject for errors, e.g. `attempt store "file attempts.log"` */
@@ -15,7 +13,7 @@ export class SharedOpening {
     this.#subject = subject;
   }
 
-  /** @param first when nobody has it open. @param opened what the caller is told then. @throws what `first` throws. */
+  /** Runs `first` if the resource is not open yet, then returns `opened()`. @throws any error from `first`. */
   open<T>(first: () => Promise<void>, opened: () => T): Promise<T> {
     return this.#inTurn(async () => {
       if (this.#users === 0) await first();
@@ -25,7 +23,7 @@ export class SharedOpening {
     });
   }
 
-  /** More calls than one are allowed. @param last when nobody else has it open; it counts as closed from then on. */
+  /** Runs `last` when the last user closes the resource. Extra calls are ignored. */
   close(last: () => Promise<void>): Promise<void> {
     return this.#inTurn(async () => {
       if (this.#users === 0) return;
@@ -44,11 +42,11 @@ export class SharedOpening {
       case 'closed':
         return new PulseworkError('ALREADY_CLOSED', `${this.#subject} was closed before the call`);
       case 'new':
-        return new PulseworkError('ILLEGAL_STATE', `${this.#subject} is not open yet; open() it first`);
+        return new PulseworkError('ILLEGAL_STATE', `${this.#subject} is not open yet; call open() first`);
     }
   }
 
-  /** Also when the one before failed. */
+  /** Runs `act` after the previous operation, even if that failed. */
   #inTurn<T>(act: () => Promise<T>): Promise<T> {
     const done = this.#turn.then(act, act);
     this.#turn = done.catch(() => undefined);

@@ -1,10 +1,10 @@
-// Who listens to the states of a subscription: the same for every transport. Until somebody does, nobody is told.
+// Holds a subscription's state listener. Shared by all transports.
 import { PulseworkError, describeValue } from './errors.js';
 
 export class StateListener<State> {
   #report: (state: State) => void = () => undefined;
 
-  /** Takes the place of the one before, and is told what the states are now. @throws PulseworkError CONFIGURATION_INVALID */
+  /** Replaces the listener and reports the current states to it. @throws PulseworkError CONFIGURATION_INVALID */
   listen(report: (state: State) => void, states: Iterable<State>): void {
     if (typeof (report as unknown) !== 'function') {
       throw new PulseworkError('CONFIGURATION_INVALID', `onState needs a function, got ${describeValue(report)}`);
@@ -13,7 +13,7 @@ export class StateListener<State> {
     for (const state of states) report(state);
   }
 
-  /** What the listener throws is not the connection's fault: it surfaces as an uncaught error, and the connection goes on. */
+  /** A listener error is rethrown as an uncaught exception, so that it does not affect the connection. */
   tell(state: State): void {
     try {
       this.#report(state);

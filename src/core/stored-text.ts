@@ -1,9 +1,9 @@
-// Texts as any database keeps them and compares them. Pure.
+// Escapes strings so that any database stores and compares them correctly.
 
-/** NUL, which some cut a text at, and halves of surrogate pairs, which UTF-8 has no bytes for. */
+/** Some databases truncate at NUL, and UTF-8 cannot encode lone surrogates. */
 const NOT_KEPT = /\0|[\ud800-\udfff]/u;
 
-/** The text itself, but for one that would not come back as it is, or is written as these are. Two never become one. */
+/** JSON-quotes unsafe strings and strings that start with a quote. Distinct inputs stay distinct. */
 export function storedText(text: string): string {
   return NOT_KEPT.test(text) || text.startsWith('"') ? JSON.stringify(text) : text;
 }

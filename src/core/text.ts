@@ -1,4 +1,4 @@
-// Text measured and cut in UTF-8 bytes, as brokers count it.
+// Measures and truncates strings in UTF-8 bytes, the unit of broker limits.
 
 const encoder = new TextEncoder();
 
@@ -6,7 +6,7 @@ export function utf8Length(text: string): number {
   return encoder.encode(text).length;
 }
 
-/** `text`, or as much of it as fits into `maxBytes` with a mark of the cut; never half a character. */
+/** Truncates to `maxBytes`, including a marker, without splitting a character. */
 export function cutToBytes(text: string, maxBytes: number): string {
   if (text.length * 3 <= maxBytes || utf8Length(text) <= maxBytes) return text;
   const mark = ' [cut]';

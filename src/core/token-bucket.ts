@@ -1,12 +1,11 @@
-// How many may start now where so many may per second: tokens that come with time, up to a limit. Who calls it owns the
-// time, and the waiting.
+// A token bucket. The caller supplies the time and does the waiting.
 
-/** Fractions of tokens are kept; a sum of them may miss the whole by this much. */
+/** Tolerance for floating-point error in fractional tokens. */
 const ROUNDING = 1e-9;
 
 export interface TokenRate {
   readonly perSecond: number;
-  /** Tokens after a quiet time, at most; 1 or more. */
+  /** Bucket capacity, at least 1. */
   readonly burst: number;
 }
 
@@ -22,7 +21,7 @@ export class TokenBucket {
     this.#filledMs = nowMs;
   }
 
-  /** Whole tokens there are. */
+  /** Returns the number of whole tokens. */
   available(nowMs: number): number {
     this.#fill(nowMs);
     return Math.floor(this.#tokens + ROUNDING);
@@ -33,13 +32,13 @@ export class TokenBucket {
     return this.#tokens >= this.#rate.burst - ROUNDING;
   }
 
-  /** Without one it is owed nothing: the bucket is empty then. */
+  /** Removes a token. The balance never goes below 0. */
   take(nowMs: number): void {
     this.#fill(nowMs);
     this.#tokens = Math.max(0, this.#tokens - 1);
   }
 
-  /** Milliseconds until there is one, at least 1. */
+  /** Milliseconds until the next token, at least 1. */
   untilNextMs(nowMs: number): number {
     this.#fill(nowMs);
     return Math.max(1, Math.ceil(((1 - this.#tokens) / this.#rate.perSecond) * 1_000 - ROUNDING));

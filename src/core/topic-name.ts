@@ -22,7 +22,7 @@ export function fullTopicName(name: string, namespace: string = DEFAULT_NAMESPAC
   throw invalidName(name, 'use "topic", "tenant/namespace/topic" or "persistent://tenant/namespace/topic"');
 }
 
-/** What is wrong with a namespace, or undefined: it must be `tenant/namespace`. */
+/** Returns a problem unless the namespace has the form `tenant/namespace`. */
 export function namespaceProblem(namespace: unknown): string | undefined {
   if (typeof namespace === 'string' && /^[^/\s]+\/[^/\s]+$/.test(namespace)) return undefined;
   return `"namespace" must be "tenant/namespace", got ${describeValue(namespace)}`;
@@ -43,20 +43,20 @@ export function partitionName(topic: string, index: number): string {
   return PARTITION_SUFFIX.test(topic) ? topic : `${topic}-partition-${index}`;
 }
 
-/** The last part of a topic name, e.g. `orders`: what people call it. */
+/** The last part of a topic name, e.g. `orders`. */
 export function localName(topic: string): string {
   return topic.slice(topic.lastIndexOf('/') + 1);
 }
 
 /**
- * `<topic>-<subscription>-DLQ` with the full topic name and without a partition, as Java names it (D-08).
- * @param topic a name or a `topic()`; of a short one the result is short too.
+ * Returns `<topic>-<subscription>-DLQ` without a partition suffix, like the Java client (D-08).
+ * @param topic a name or a `topic()`. A short name produces a short result.
  */
 export function deadLetterTopicName(topic: string | Topic<never>, subscription: string): string {
   return `${letterPrefix(topic)}-${subscription}-DLQ`;
 }
 
-/** `<topic>-<subscription>-RETRY`, named alike (D-08). @param topic a name or a `topic()`. */
+/** Returns `<topic>-<subscription>-RETRY`, like the Java client (D-08). @param topic a name or a `topic()`. */
 export function retryTopicName(topic: string | Topic<never>, subscription: string): string {
   return `${letterPrefix(topic)}-${subscription}-RETRY`;
 }
@@ -68,7 +68,7 @@ function letterPrefix(topic: string | Topic<never>): string {
 }
 
 function splitDomain(name: string): [domain: string, path: string] {
-  if (typeof (name as unknown) !== 'string') throw invalidName(name, 'it must be a text');
+  if (typeof (name as unknown) !== 'string') throw invalidName(name, 'it must be a string');
   const at = name.indexOf('://');
   if (at < 0) return ['persistent', name];
   const domain = name.slice(0, at);

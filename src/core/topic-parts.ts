@@ -1,10 +1,9 @@
-// A subscription on several topics has a part for each, partitions one by one: which parts a call is about, the same for
-// every transport.
+// Routes calls on a multi-topic subscription to its parts, one per topic or partition. Shared by all transports.
 import { PulseworkError, describeValue } from './errors.js';
 import type { MessageId } from './message-id.js';
 import { checkMessageId, checkMessageIdList } from './message-id.js';
 
-/** By full topic name; a Map is one. */
+/** Parts by full topic name. A Map satisfies this interface. */
 export interface TopicParts<P> {
   readonly size: number;
   get(topic: string): P | undefined;
@@ -14,7 +13,7 @@ export interface TopicParts<P> {
 export type SeekTarget = MessageId | Date | 'earliest' | 'latest';
 
 /**
- * The part that a message came from; of an id without a topic the only one. Undefined where there is none.
+ * Finds the part that delivered a message. An id without a topic matches if there is only one part.
  * @throws PulseworkError MESSAGE_ID_INVALID
  */
 export function partOf<P>(parts: TopicParts<P>, id: MessageId): P | undefined {
@@ -25,13 +24,13 @@ export function partOf<P>(parts: TopicParts<P>, id: MessageId): P | undefined {
   return only;
 }
 
-/** What is wrong with an id whose topic has no part. */
+/** The error for an id from a topic outside the subscription. */
 export function notOfSubscription(subscription: string, id: MessageId): PulseworkError {
-  const rule = `subscription "${subscription}" has no topic ${describeValue(id.topic)} that this message id names`;
+  const rule = `subscription "${subscription}" does not consume topic ${describeValue(id.topic)}, which this message id belongs to`;
   return new PulseworkError('MESSAGE_ID_INVALID', rule);
 }
 
-/** Each part with its ids, in their order. @throws PulseworkError MESSAGE_ID_INVALID for what is no list */
+/** Groups ids by part, preserving order. @throws PulseworkError MESSAGE_ID_INVALID if `ids` is not an array. */
 export function groupedByPart<P>(ids: readonly MessageId[], partFor: (id: MessageId) => P): Map<P, MessageId[]> {
   checkMessageIdList(ids);
   const byPart = new Map<P, MessageId[]>();
@@ -45,13 +44,13 @@ export function groupedByPart<P>(ids: readonly MessageId[], partFor: (id: Messag
 }
 
 /**
- * Whether a seek moves the one part that a message came from; false: it moves all of them.
- * @throws PulseworkError MESSAGE_ID_INVALID for what is no target
+ * Whether the target is a message id, which moves only its own part. Other targets move all parts.
+ * @throws PulseworkError MESSAGE_ID_INVALID for an invalid target.
  */
 export function seeksMessage(to: SeekTarget): to is MessageId {
   if (to === 'earliest' || to === 'latest') return false;
   if (to instanceof Date && !Number.isNaN(to.getTime())) return false;
   if (typeof to === 'object' && (to as unknown) !== null && !(to instanceof Date)) return true;
-  const rule = `seek takes a message id, a valid Date, "earliest" or "latest", got ${describeValue(to)}`;
+  const rule = `seek expects a message id, a valid Date, "earliest" or "latest", got ${describeValue(to)}`;
   throw new PulseworkError('MESSAGE_ID_INVALID', rule);
 }

@@ -1,9 +1,9 @@
-// Which topics of a namespace a pattern means: the regular expression, the namespace before it, and what is never meant.
+// Parses topic patterns and matches them against the topics of a namespace.
 import { DEFAULT_NAMESPACE, withoutPartition } from './topic-name.js';
 import { toError } from './errors.js';
 import type { SubscriptionSpec } from './subscription-spec.js';
 
-/** Topics that are stored, topics that are not, or both. */
+/** Whether a pattern matches persistent topics, non-persistent topics or both. */
 export type PatternDomain = 'persistent' | 'non-persistent' | 'all';
 export const PATTERN_DOMAINS: readonly PatternDomain[] = ['persistent', 'non-persistent', 'all'];
 
@@ -13,7 +13,7 @@ export interface TopicPattern {
   /** `tenant/namespace`. */
   readonly namespace: string;
   readonly domain: PatternDomain;
-  /** What a broker may be asked with, the narrowest first: each has all that `matches` has, or more. */
+  /** Patterns to send to the broker, narrowest first. Each selects a superset of `matches`. */
   readonly forBroker: readonly string[];
   /** @param topic full name, with or without its partition. */
   matches(topic: string): boolean;
@@ -21,18 +21,15 @@ export interface TopicPattern {
 
 const FORM = /^(?:(persistent|non-persistent):\/\/)?(?:([-=:.\w]+)\/([-=:.\w]+)\/)?(.+)$/s;
 /**
- * What JavaScript, Java and RE2 read alike. A pattern with anything else (look-ahead, flags, a `/`) is asked for as the
- * whole namespace and applied here alone: a broker that cannot read a pattern closes the connection.
+ * Syntax that means the same in JavaScript, Java and RE2. For other patterns (lookahead, flags, `/`), the client lists
+ * the whole namespace and filters it, because a broker disconnects on a pattern that it cannot parse.
  */
 const READ_ALIKE =
   /^(?:[-\w =~!@#%&,;'"<>]|\\[dDwW]|\\[-.*+?()[\]{}|$^\\]|\.|[*+?]|\{\d{1,3}(?:,\d{0,3})?\}|\((?:\?:|(?!\?))|\)|\||\[\^?(?:[-\w.=]|\\[-dDwW.])+\])+$/;
-/** Local names of topics that brokers keep for themselves. */
+/** Local names of the broker's system topics. */
 const INTERNAL = /^__|__transaction_pending_ack$|^transaction_coordinator_assign$/;
 
-/**
- * The pattern, or the sentence that says what is wrong with it. @param subscription whose retry and dead letter topics are
- * left out.
- */
+/** Returns the parsed pattern or a problem message. Excludes the retry and dead letter topics of `subscription`. */
 export function topicPattern(
   pattern: string | RegExp,
   subscription: string,
@@ -62,7 +59,7 @@ interface PatternParts {
   readonly flags: string;
 }
 
-/** Compiled once for each subscription: who asks asks often. */
+/** Caches each subscription's compiled pattern. */
 const PATTERNS = new WeakMap<SubscriptionSpec, TopicPattern | string>();
 
 /** Whether a subscription has this topic, by its name or by its pattern. @param topic full name, without its partition. */
@@ -74,7 +71,7 @@ export function takesFrom(spec: SubscriptionSpec, topic: string): boolean {
   return typeof parsed !== 'string' && parsed.matches(topic);
 }
 
-/** The same pattern, which names its namespace where it did not; one that is wrong stays as it is. */
+/** Adds the namespace to a pattern that lacks one. Invalid patterns are returned unchanged. */
 export function qualifiedPattern(pattern: RegExp, namespace: string): RegExp {
   const parts = partsOf(pattern, namespace);
   if (typeof parts === 'string') return pattern;
@@ -86,7 +83,7 @@ function partsOf(pattern: string | RegExp, ownNamespace: string): PatternParts |
   const [source, flags] = typeof pattern === 'string' ? [pattern, ''] : [plainSource(pattern), pattern.flags];
   const [, domain, tenant, space, regex = ''] = FORM.exec(withoutAnchors(source)) ?? [];
   const namesSpace = tenant !== undefined && space !== undefined;
-  // Without a namespace there is no place for a domain, and a slash would begin a form that is not known.
+  // A domain or a slash is valid only together with a namespace.
   if (regex === '' || (!namesSpace && (domain !== undefined || regex.includes('/')))) {
     return 'must be like "orders-.*", "tenant/namespace/orders-.*" or "persistent://tenant/namespace/orders-.*"';
   }
@@ -94,7 +91,7 @@ function partsOf(pattern: string | RegExp, ownNamespace: string): PatternParts |
     domain: domain as PatternDomain | undefined,
     namespace: namesSpace ? `${tenant}/${space}` : ownNamespace,
     regex,
-    // The others are about where to look in a longer text.
+    // These flags are irrelevant when matching a whole name.
     flags: flags.replaceAll(/[gym]/g, ''),
   };
 }
@@ -131,7 +128,7 @@ function brokerPatterns(namespace: string, regex: string | undefined): readonly 
   return [`${prefix}${regex.includes('|') ? `(?:${regex})` : regex}`, all];
 }
 
-/** The whole name has to match, with or without them. */
+/** Anchors are redundant, because the whole name must match. */
 function withoutAnchors(source: string): string {
   return source.replace(/^\^/, '').replace(/(?<!\\)((?:\\\\)*)\$$/, '$1');
 }
@@ -140,6 +137,6 @@ function compiled(regex: string, flags: string): RegExp | string {
   try {
     return new RegExp(`^(?:${regex})$`, flags);
   } catch (error) {
-    return `is no regular expression: ${toError(error).message}`;
+    return `is not a valid regular expression: ${toError(error).message}`;
   }
 }

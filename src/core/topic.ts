@@ -1,4 +1,4 @@
-// `topic()`: a name, the shape of its payloads and how they are written. Shared by publishers and handlers.
+// Topic declarations: a name, a payload schema and a codec. Shared by publishers and handlers.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Codec } from './codec.js';
 import { jsonCodec } from './codec.js';
@@ -13,22 +13,24 @@ export interface TopicOptions<S extends StandardSchemaV1 = StandardSchemaV1> {
   readonly codec?: Codec | undefined;
 }
 
-/** `In` is what publishers give; `Out` is what handlers get (they differ where the schema transforms). */
+/** A declared topic. Publishers pass `In` and handlers receive `Out`; they differ if the schema transforms. */
 export interface Topic<In, Out = unknown> {
   readonly kind: 'topic';
-  /** Short or full; a short one belongs to the runtime's namespace. */
+  /** A short or full name. Short names resolve in the runtime's namespace. */
   readonly name: string;
   readonly schema: StandardSchemaV1<unknown, Out> | undefined;
   readonly codec: Codec;
-  /** A message for this topic; nothing is sent until an outcome or a publisher carries it. */
+  /** Creates a message for this topic without sending it. Pass it to `success()` to publish it. */
   message(payload: In, options?: MessageOptions): OutgoingMessage;
 }
 
 /**
- * Declares a topic. The payload's type follows from the schema, or without one from the codec: `Uint8Array` with
- * `bytesCodec`, `string` with `textCodec`, else `unknown`.
- * @param name `orders`, `tenant/namespace/orders` or `persistent://tenant/namespace/orders`. Checked when the runtime starts.
- * @throws ConfigurationError on an unknown option or a payload that is no Standard Schema.
+ * Declares a topic. The payload type is inferred from the schema, or else from the codec: `Uint8Array` for
+ * `bytesCodec`, `string` for `textCodec`, otherwise `unknown`.
+ * @param name `orders`, `tenant/namespace/orders` or `persistent://tenant/namespace/orders`. Validated at startup.
+ * @throws ConfigurationError if an option is unknown or `payload` is not a Standard Schema.
+ * @example
+ * const orders = topic('orders', { payload: z.object({ id: z.string() }) });
  */
 export function topic<T = unknown>(
   name: string,
@@ -50,11 +52,11 @@ export function topic(name: string, options: TopicOptions = {}): Topic<unknown> 
   return made;
 }
 
-/** A misspelt option would be a topic without a schema. The name itself is checked at start, where its namespace is known. */
+/** A misspelled option would silently disable the schema. The name is validated at startup, with its namespace. */
 function checkTopicOptions(name: string, options: TopicOptions): void {
   const check = new OptionChecker(typeof (name as unknown) === 'string' ? `topic ${JSON.stringify(name)}` : 'topic');
-  if (typeof (name as unknown) !== 'string') check.problem(`its name must be a text, got ${describeValue(name)}`);
-  if (isSchema(options)) check.problem('a schema goes into the options: topic(name, { payload: schema })');
+  if (typeof (name as unknown) !== 'string') check.problem(`the name must be a string, got ${describeValue(name)}`);
+  if (isSchema(options)) check.problem('pass the schema as an option: topic(name, { payload: schema })');
   else if (check.object('options', options, '{ payload: schema }')) {
     const { payload: schema, codec } = options as { payload?: unknown; codec?: unknown };
     check.unknownOptions(options, ['payload', 'codec']);
@@ -70,7 +72,7 @@ function isSchema(value: unknown): boolean {
   return (typeof value === 'function' || typeof value === 'object') && value !== null && '~standard' in value;
 }
 
-/** Whether a value is what `topic()` returns. */
+/** Whether the value was created by `topic()`. */
 export function isTopic(value: unknown): value is Topic<never> {
   return typeof value === 'object' && value !== null && (value as { kind?: unknown }).kind === 'topic';
 }

@@ -1,14 +1,14 @@
-// The name of a transaction: which coordinator gave it, and its number there.
+// Transaction ids and their string formats.
 
-/** 64 bits each, as in Pulsar's protocol (T-06: the number of the coordinator and a number that it counts). */
+/** A transaction id: two 64-bit integers, as in Pulsar's protocol (T-06). */
 export interface TransactionId {
-  /** The number of the coordinator. */
+  /** The coordinator id. */
   readonly mostBits: bigint;
-  /** What it counted. */
+  /** The coordinator's sequence number. */
   readonly leastBits: bigint;
 }
 
-/** `<most>_<least>`, unsigned: how records and participants name it (T-32). Two ids are the same when their keys are. */
+/** `<most>_<least>`, unsigned, as used in records and by participants (T-32). Equal ids have equal keys. */
 export function transactionKey({ mostBits, leastBits }: TransactionId): string {
   return `${BigInt.asUintN(64, mostBits)}_${BigInt.asUintN(64, leastBits)}`;
 }

@@ -1,24 +1,25 @@
-// The option `transactional` of a handler: what follows from a message and its acknowledgement in one transaction.
+// The `transactional` handler option, which publishes and acknowledges in one transaction.
 import { describeValue } from './errors.js';
 import { seconds } from './options.js';
 import type { OptionChecker } from './options.js';
 
 export interface TransactionalOptions {
   /**
-   * Milliseconds from the beginning of a transaction until the broker aborts it. Should the process die, readers of the
-   * topics it published to wait for that long, and so does its message. @default 10 seconds
+   * Milliseconds until the broker aborts an open transaction. After a crash, the input message and readers of the
+   * output topics wait this long.
+   * @default 10 seconds
    */
   readonly timeoutMs?: number | undefined;
 }
 
-/** What a handler's transactions go by, all of it. */
+/** Transaction options with defaults applied. */
 export interface TransactionalPlan {
   readonly timeoutMs: number;
 }
 
 export const DEFAULT_TRANSACTIONAL: TransactionalPlan = { timeoutMs: seconds(10) };
 
-/** Undefined: without transactions. */
+/** Returns undefined if transactions are disabled. */
 export function resolveTransactional(
   option: boolean | TransactionalOptions | undefined,
 ): TransactionalPlan | undefined {

@@ -1,11 +1,10 @@
-// What a workflow writes down of itself, as plain data that survives JSON. A journal is only ever added to: replaying the
-// method over it brings the workflow back to where it stood.
+// The workflow journal: append-only, JSON-safe entries. Replaying the workflow method against it restores the state.
 import { cutStack, errorMessage, errorName, errorStack } from './failure-report.js';
 import { isError } from './errors.js';
 
 /**
- * `ended` ones are final. `blocked`: the code does not fit the journal; it goes on after a corrected deploy. `stuck`: a
- * compensation gave up; it goes on after `resume`.
+ * End statuses are final. `blocked` means that the code does not match the journal; deploy a fix to continue. `stuck`
+ * means that a compensation failed permanently; call `resume` to continue.
  */
 export type WorkflowStatus = 'running' | 'blocked' | 'stuck' | WorkflowEndStatus;
 export type WorkflowEndStatus = 'completed' | 'failed' | 'cancelled' | 'terminated';
@@ -24,10 +23,10 @@ export function hasEnded(status: WorkflowStatus): status is WorkflowEndStatus {
   return status !== 'running' && status !== 'blocked' && status !== 'stuck';
 }
 
-/** What the method can ask for that is written down. `compensate` is asked for by the machine, after the method has failed. */
+/** The recorded operations of a workflow. The engine issues `compensate` after the workflow method fails. */
 export type CommandKind = 'step' | 'compensate' | 'sleep' | 'signal' | 'child' | 'publish' | 'patched';
 
-/** An error as a journal keeps it. */
+/** An error as stored in a journal. */
 export interface JournalError {
   readonly name: string;
   readonly message: string;
@@ -35,23 +34,23 @@ export interface JournalError {
   readonly stack?: string | undefined;
 }
 
-/** Times are epoch milliseconds; `at` is the number of the command, in the order in which the method asked. */
+/** One event in a workflow's history. Times are epoch milliseconds. `at` numbers the commands in call order. */
 export type JournalEntry =
-  /** The method asked for something. */
+  /** The workflow issued a command. */
   | {
       readonly kind: 'command';
       readonly at: number;
       readonly command: CommandKind;
       readonly name: string;
       readonly atMs: number;
-      /** When a sleep is over, or a signal is waited for no longer. */
+      /** When the sleep ends or the signal wait times out. */
       readonly dueMs?: number | undefined;
       /** The id of a child. */
       readonly child?: string | undefined;
     }
   /**
-   * A step is about to run. Without an entry of the step behind it, how it ended is unknown: it is in doubt. `sent`: it runs
-   * elsewhere, and its work is sent with this entry.
+   * A step attempt is starting. Its result is unknown until a later entry records it. `sent` marks a remote step, whose
+   * request is sent with this entry.
    */
   | {
       readonly kind: 'attempt';
@@ -60,7 +59,7 @@ export type JournalEntry =
       readonly atMs: number;
       readonly sent?: true | undefined;
     }
-  /** It failed and is tried again. `spent`: it counts against `maxDeliveries`. */
+  /** An attempt failed and will be retried. If `spent`, it counts towards `maxDeliveries`. */
   | {
       readonly kind: 'attempt-failed';
       readonly at: number;
@@ -70,7 +69,7 @@ export type JournalEntry =
       readonly nextMs: number;
       readonly error: JournalError;
     }
-  /** A command has its result; absent where that is `undefined`. `timedOut`: a signal did not come. */
+  /** A command completed. An undefined `value` is omitted. `timedOut` means that the signal did not arrive. */
   | {
       readonly kind: 'completed';
       readonly at: number;
@@ -78,13 +77,13 @@ export type JournalEntry =
       readonly value?: unknown;
       readonly timedOut?: true | undefined;
     }
-  /** A command failed for good. */
+  /** A command failed permanently. */
   | { readonly kind: 'failed'; readonly at: number; readonly atMs: number; readonly error: JournalError }
   /** A cancellation reached the method. */
   | { readonly kind: 'cancelled'; readonly atMs: number }
-  /** A compensation gave up: the workflow is stuck. */
+  /** A compensation failed permanently, so the workflow is stuck. */
   | { readonly kind: 'stuck'; readonly at: number; readonly atMs: number; readonly error: JournalError }
-  /** A person has repaired what kept it stuck: the compensation has all its attempts again. */
+  /** An operator resumed the stuck workflow, which resets the compensation's attempts. */
   | { readonly kind: 'resumed'; readonly atMs: number }
   | {
       readonly kind: 'ended';
@@ -96,16 +95,16 @@ export type JournalEntry =
 
 export type CommandEntry = Extract<JournalEntry, { kind: 'command' }>;
 
-/** Something that a person may look at: what the workflow waits for now. */
+/** A command that the workflow is waiting for. */
 export interface WorkflowWait {
   readonly command: CommandKind;
   readonly name: string;
-  /** When the wait is over by itself; absent where it has no end. */
+  /** When the wait expires. Absent if it has no deadline. */
   readonly untilMs?: number | undefined;
 }
 
 export function journalError(error: unknown): JournalError {
-  if (!isError(error)) return { name: 'Error', message: `a value that is no Error was thrown: ${String(error)}` };
+  if (!isError(error)) return { name: 'Error', message: `a value that is not an Error was thrown: ${String(error)}` };
   const { code } = error as { readonly code?: unknown };
   return {
     name: errorName(error),

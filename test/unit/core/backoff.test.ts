@@ -212,8 +212,8 @@ describe('the stepped backoff', () => {
   });
 
   it.each<[unknown, string]>([
-    [[], '"delaysMs" must be a list of at least one delay, got an array of 0'],
-    [5, '"delaysMs" must be a list of at least one delay, got 5'],
+    [[], '"delaysMs" must be a non-empty array of delays, got an array of 0'],
+    [5, '"delaysMs" must be a non-empty array of delays, got 5'],
     [[1, -1], '"delaysMs[1]" must be a duration of 0 ms or more (in milliseconds), got -1'],
     [[NaN, 1], '"delaysMs[0]" must be a duration of 0 ms or more (in milliseconds), got NaN'],
     // oxlint-disable-next-line no-sparse-arrays -- a hole in the list is a delay that is missing

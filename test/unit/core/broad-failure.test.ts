@@ -228,7 +228,7 @@ it('all problems of the option are named at once', () => {
     '"deliveryPause.failureRatio" must be above 0 and at most 1, got 0',
     '"deliveryPause.multiplier" must be a number of 1 or more, got 0.5',
     '"deliveryPause.maxDelayMs" must not be below "deliveryPause.initialDelayMs", got 50 and 100',
-    '"deliveryPause" must be an object such as {}, which takes the defaults, got true',
+    '"deliveryPause" must be an object such as {} (all defaults), got true',
     '"deliveryPause.failureRatio" must be above 0 and at most 1, got 1.1',
     '"deliveryPause.multiplier" must be a number of 1 or more, got Infinity',
     '"deliveryPause.initialDelayMs" must be a duration of at least 1 ms (in milliseconds), got 0',

@@ -16,7 +16,7 @@ describe('the JSON codec', () => {
   });
 
   it.each([undefined, () => 1, Symbol('s')])('refuses %s, which has no JSON form', (value) => {
-    expect(() => jsonCodec.encode(value)).toThrow(/without a JSON form/);
+    expect(() => jsonCodec.encode(value)).toThrow(/cannot be encoded as JSON/);
   });
 
   it('refuses a value that contains itself', () => {
@@ -59,7 +59,7 @@ describe('the text codec', () => {
   });
 
   it('refuses what is no text', () => {
-    expect(() => textCodec.encode(5 as never)).toThrow('the text codec takes a string, got number');
+    expect(() => textCodec.encode(5 as never)).toThrow('the text codec expects a string, got number');
   });
 
   it('cannot decode bytes that are not UTF-8, instead of replacing them', () => {
@@ -73,6 +73,6 @@ describe('the bytes codec', () => {
   });
 
   it('refuses what is no bytes', () => {
-    expect(() => bytesCodec.encode('a' as never)).toThrow('the bytes codec takes a Uint8Array, got string');
+    expect(() => bytesCodec.encode('a' as never)).toThrow('the bytes codec expects a Uint8Array, got string');
   });
 });

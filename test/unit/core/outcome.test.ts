@@ -144,13 +144,16 @@ it.each([
   [
     [poison, Error],
     [
-      'on(): it takes an error class first, got function poison',
-      'on(): it takes a function from the error to an outcome second, such as poison, got function Error',
+      'on(): the first argument must be an error class, got function poison',
+      'on(): the second argument must be a function that maps the error to an outcome, such as poison, got function Error',
     ],
   ],
-  [[Error, 'poison'], ['on(): it takes a function from the error to an outcome second, such as poison, got "poison"']],
-  [['CardDeclined', poison], ['on(): it takes an error class first, got "CardDeclined"']],
-  [[Date, poison], ['on(): it takes an error class first, got function Date']],
+  [
+    [Error, 'poison'],
+    ['on(): the second argument must be a function that maps the error to an outcome, such as poison, got "poison"'],
+  ],
+  [['CardDeclined', poison], ['on(): the first argument must be an error class, got "CardDeclined"']],
+  [[Date, poison], ['on(): the first argument must be an error class, got function Date']],
 ])('on() refuses %o at once, where the mistake is', (args, problems) => {
   const call = on as (...given: readonly unknown[]) => unknown;
   expect(() => call(...args)).toThrow(new ConfigurationError(problems));

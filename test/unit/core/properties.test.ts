@@ -55,7 +55,7 @@ describe('propertyProblems', () => {
     'refuses %o as a whole',
     (properties) => {
       expect(propertyProblems(properties)).toEqual([
-        expect.stringMatching(/^"properties" must be an object of texts, got /),
+        expect.stringMatching(/^"properties" must be an object with string values, got /),
       ]);
       expect(areProperties(properties)).toBe(false);
     },
@@ -63,8 +63,8 @@ describe('propertyProblems', () => {
 
   it('names each property that is no text', () => {
     expect(propertyProblems({ a: 1, b: 'fine', c: null })).toEqual([
-      'property "a" must be a text, got 1',
-      'property "c" must be a text, got null',
+      'property "a" must be a string, got 1',
+      'property "c" must be a string, got null',
     ]);
   });
 });

@@ -59,6 +59,6 @@ describe('checkRedact', () => {
   it.each([['a'], [['a']], [/a/], [{}], [null]])('refuses %s', (redact) => {
     const check = new OptionChecker();
     checkRedact(redact, check);
-    expect(check.problems[0]).toMatch(/^"redact" must be a list of regular expressions or a function, got /);
+    expect(check.problems[0]).toMatch(/^"redact" must be an array of regular expressions or a function, got /);
   });
 });

@@ -132,7 +132,7 @@ describe('a retry with a backoff of its own', () => {
   });
 
   it('that gives no delay is a policy that failed', () => {
-    expect(() => settlementFor(retry('busy', { backoff: () => -1 }), facts())).toThrow(/a backoff must give/);
+    expect(() => settlementFor(retry('busy', { backoff: () => -1 }), facts())).toThrow(/a backoff must return/);
   });
 });
 
@@ -193,29 +193,29 @@ describe('what is wrong with an outcome', () => {
   });
 
   it.each([
-    ['a negative delay', retryAfter(-1), 'retryAfter() takes milliseconds of 0 or more, such as seconds(30), got -1'],
+    ['a negative delay', retryAfter(-1), 'retryAfter() expects a delay of 0 ms or more, such as seconds(30), got -1'],
     [
       'a delay that is not a number',
       retryAfter(NaN),
-      'retryAfter() takes milliseconds of 0 or more, such as seconds(30), got NaN',
+      'retryAfter() expects a delay of 0 ms or more, such as seconds(30), got NaN',
     ],
     [
       'a delay that is a text',
       retryAfter('5' as never),
-      'retryAfter() takes milliseconds of 0 or more, such as seconds(30), got "5"',
+      'retryAfter() expects a delay of 0 ms or more, such as seconds(30), got "5"',
     ],
-    ['a negative deferral', defer(-1), 'defer() takes milliseconds of 0 or more or a valid Date, got -1'],
+    ['a negative deferral', defer(-1), 'defer() expects a valid Date or a delay of 0 ms or more, got -1'],
     [
       'an invalid Date',
       defer(new Date(NaN)),
-      'defer() takes milliseconds of 0 or more or a valid Date, got an invalid Date',
+      'defer() expects a valid Date or a delay of 0 ms or more, got an invalid Date',
     ],
     [
       'a negative outage',
       dependencyDown('db', { retryAfterMs: -1 }),
-      'dependencyDown() takes "retryAfterMs" of 0 or more, got -1',
+      'dependencyDown() expects "retryAfterMs" to be 0 or more, got -1',
     ],
-    ['a dependency without a name', dependencyDown(''), 'dependencyDown() takes the name of what is down, got ""'],
+    ['a dependency without a name', dependencyDown(''), 'dependencyDown() expects the name of the dependency, got ""'],
     [
       'a misspelt option of an outage',
       dependencyDown('db', { retryAfter: 5 } as never),
@@ -235,7 +235,7 @@ describe('what is wrong with an outcome', () => {
     [
       'a backoff that is a number',
       retry('x', { backoff: 5 as never }),
-      'retry() takes a "backoff" such as fixedBackoff(5), got 5',
+      'retry() expects a "backoff" function such as fixedBackoff(5), got 5',
     ],
   ])('%s is named', (_, outcome, problem) => {
     expect(outcomeProblem(outcome)).toMatch(problem);

@@ -23,7 +23,7 @@ it('opens for the first and lets go after the last, whatever is asked for at onc
 
   expect(opening.problem()).toMatchObject({
     code: 'ILLEGAL_STATE',
-    message: 'store "s" is not open yet; open() it first',
+    message: 'store "s" is not open yet; call open() first',
   });
   expect(await Promise.all([open(), open(), close(), close(), close(), open()])).toEqual([
     ...['opened', 'opened', undefined, undefined, undefined, 'opened'],

@@ -52,7 +52,7 @@ describe('full names', () => {
   });
 
   it('refuses what is no text', () => {
-    expect(() => fullTopicName(undefined as never)).toThrow(/topic name undefined is not valid: it must be a text/);
+    expect(() => fullTopicName(undefined as never)).toThrow(/topic name undefined is not valid: it must be a string/);
   });
 });
 
