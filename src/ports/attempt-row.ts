@@ -1,4 +1,4 @@
-// An attempt record as the tables of databases keep it: one form for all of them.
+// Converts a database row to an attempt record. Shared by the SQL stores.
 import type { AttemptRecord } from './attempt-store.js';
 
 /** @param row with the columns `state`, `attempts`, `deaths` and `not_before_ms`. */

@@ -1,69 +1,71 @@
-// The seam to a place where attempts are written down that survives this process: without one, `attempt` is a lower
-// bound after a crash, and a message that kills its process is delivered again without end.
+// Durable storage for attempt counts. Without it, `attempt` is only a lower bound after a crash, and a message that
+// crashes the worker is redelivered forever.
 //
-// The life of a record: `begin` before each run, `end` when the run has ended, `delete` once the message is acknowledged or
-// a dead letter. What a process leaves open when it dies is judged when the next one opens the store:
-// - It ran beside others: it is a suspect and has spent nothing, because a neighbour may have been the killer. What was
-//   known before its run stays: after a death in attempt 3, two attempts are spent.
-// - It ran alone: it is a suspect, that attempt is spent, and `deaths` counts one more. When a suspect with `deaths` above
-//   0 has spent all its deliveries it is a dead letter with cause `process-died`, without another run.
-// A suspect is to run alone (nothing else of the process runs meanwhile). Once it has ended by itself, however it ended, it
-// is no suspect any more. A process that ends by will closes the store and so leaves nothing open.
+// The runtime calls `begin` before each run, `end` after it, and `delete` once the message is acknowledged or
+// dead-lettered. After a crash, the next process to open the store marks the open records as suspects:
+// - A concurrent run does not count as an attempt, because another message may have caused the crash. After a crash in
+//   attempt 3, two attempts are used.
+// - An isolated run counts as an attempt and increments `deaths`. A suspect with `deaths` above 0 and no attempts left
+//   is dead-lettered with cause `process-died`, without another run.
+//
+// A suspect runs in isolation, and is cleared once a run finishes with any outcome. A clean shutdown closes the store
+// and leaves no open records.
 import type { AttemptEnd, AttemptStart } from '../core/attempt-records.js';
 
-/** What earlier runs of a message left. */
+/** The recorded history of a message's earlier runs. */
 export interface AttemptRecord {
-  /** Attempts spent: the `recorded` of `attempt = max(carried, counted, recorded, seen) + 1`. */
+  /** Attempts used: `recorded` in `attempt = max(carried, counted, recorded, seen) + 1`. */
   readonly attempts: number;
-  /** Not to run before, epoch milliseconds; undefined when it may run now. */
+  /** Earliest time of the next run, in epoch milliseconds. Undefined if it may run now. */
   readonly notBeforeMs: number | undefined;
-  /** An earlier process died while it ran: it is to run alone. */
+  /** A process crashed while handling the message, so it must run in isolation. */
   readonly suspect: boolean;
-  /** Such deaths while it ran alone, since a run of it last ended by itself. They are among `attempts`. */
+  /** Crashes during isolated runs since the last finished run. Included in `attempts`. */
   readonly deaths: number;
 }
 
-/** What a store holds when it is opened. */
+/** Record counts at the time the store was opened. */
 export interface AttemptStoreSummary {
   readonly records: number;
   readonly suspects: number;
 }
 
 /**
- * All methods may be called from many handlers at once. Steps of one key take effect in the order of the calls. A step that
- * rejects has changed nothing and may be repeated: after a `begin` that rejects the handler must not run.
+ * Stores attempt counts across crashes. Methods may be called concurrently; calls for one key take effect in call
+ * order. A rejected call changes nothing and may be retried. If `begin` rejects, the handler must not run.
  */
 export interface AttemptStore {
   /** For logs and errors, e.g. `file /var/lib/billing/attempts.log`. */
   readonly name: string;
-  /** Records given up since it was opened, because there were more than the store keeps: their counts are lower bounds. */
+  /** Records evicted since opening because the store was full. Their attempt counts are now lower bounds. */
   readonly forgotten: number;
   /**
-   * Takes the records over from a process that died, and judges what it left open. Runtimes of one process that share
-   * a store each open it; only the first does the work.
-   * @throws PulseworkError STORE_LOCKED while another live process has it; STORE_FORMAT_UNKNOWN when what is there was
-   *   not written by a version this one can read; STORE_NOT_WRITABLE, STORE_FULL, STORE_FAILED.
+   * Loads the records and marks runs interrupted by a crash as suspects. Each runtime that shares the store calls this,
+   * but only the first call does the work.
+   * @throws PulseworkError STORE_LOCKED if another live process holds the store; STORE_FORMAT_UNKNOWN if this version
+   *   cannot read the data; STORE_NOT_WRITABLE, STORE_FULL, STORE_FAILED.
    */
   open(): Promise<AttemptStoreSummary>;
   /**
-   * What is known of `key`; undefined when nothing is. A promise only where the store has to ask for it. What runs in this
-   * process now is no suspect. A store that several processes share must not call suspect what runs in a live one.
+   * Returns the record, if any. Return a promise only if the lookup needs I/O. A message that is running in this or
+   * another live process must not be reported as a suspect.
    * @throws PulseworkError as `begin`.
    */
   find(key: string): AttemptRecord | undefined | Promise<AttemptRecord | undefined>;
   /**
-   * A run is about to start. Resolves when the record would survive the death of this process; the machine's is not
-   * covered. @throws PulseworkError ILLEGAL_STATE before `open`, ALREADY_CLOSED after `close`, STORE_FULL,
-   *   STORE_NOT_WRITABLE, STORE_FAILED.
+   * Records the start of a run. Resolves once the record would survive a process crash; it need not survive a machine
+   * crash.
+   * @throws PulseworkError ILLEGAL_STATE before `open`, ALREADY_CLOSED after `close`, STORE_FULL, STORE_NOT_WRITABLE,
+   *   STORE_FAILED.
    */
   begin(key: string, start: AttemptStart): Promise<void>;
-  /** The run ended and the message is not settled: it waits, goes back to the broker, or stops the runtime. @throws as `begin`. */
+  /** Records the end of a run that leaves the message unacknowledged. @throws as `begin`. */
   end(key: string, end: AttemptEnd): Promise<void>;
-  /** The message was acknowledged or is a dead letter. An unknown key is no error. @throws as `begin`. */
+  /** Deletes the record of an acknowledged or dead-lettered message. Ignores unknown keys. @throws as `begin`. */
   delete(key: string): Promise<void>;
   /**
-   * Closes once for each `open`; the last one writes down what is under way, closes what is still open as it stood before
-   * its run, and lets go. More calls than that are allowed.
+   * Call once per `open`; extra calls are allowed. The last call flushes pending writes, closes open records without
+   * counting an attempt, and releases the store.
    */
   close(): Promise<void>;
 }

@@ -1,20 +1,20 @@
-// The seam behind which the embedded broker's topics are kept. Everything also stays in memory: a store says when a receipt
-// may be given, and one that is durable gives everything back to the broker of the next process.
+// Storage for the embedded broker. The broker also keeps everything in memory. The store determines when a receipt can
+// be sent, and a durable store restores the state after a restart.
 import type { ChunkOrigin } from '../core/chunk-origin.js';
 import type { EncodedMessage } from '../core/message.js';
 import type { MetadataStore } from './metadata-store.js';
 
-/** Undefined when it is stored already, else a promise of it. Saves a promise per message where storing is immediate. */
+/** Undefined if the write is already complete, which saves a promise per message. */
 export type Stored = Promise<void> | undefined;
 
-/** One message, a producer batch, or a chunk of a message. It does not change. */
+/** An immutable entry: one message, a producer batch or a chunk. */
 export interface StoredEntry {
   readonly publishTimeMs: number;
   readonly producerName: string;
   readonly sequenceId: number;
-  /** Payload, properties and keys. */
+  /** Total size of payload, properties and keys. */
   readonly bytes: number;
-  /** How many messages the batch has; 0: it is none. */
+  /** Number of messages in the batch, or 0 if the entry is not a batch. */
   readonly batchSize: number;
   /** At least one. */
   readonly messages: readonly EncodedMessage[];
@@ -26,7 +26,7 @@ export interface StoredEntry {
 export interface EntryAddress {
   /** Full topic name, with its partition. */
   readonly topic: string;
-  /** Never given twice by a broker; of one topic they rise. */
+  /** Unique within the broker, and increasing within a topic. */
   readonly ledgerId: number;
   /** From 0 in each ledger. */
   readonly entryId: number;
@@ -36,17 +36,19 @@ export interface AcknowledgementRecord extends EntryAddress {
   readonly subscription: string;
   /** One message of a batch; -1 for the whole entry. */
   readonly batchIndex: number;
-  /** Everything up to and including this. */
+  /** Whether all earlier messages are acknowledged too. */
   readonly cumulative: boolean;
 }
 
-/** What changes besides entries and acknowledgements. Names of topics are full, with their partition. */
+/** A state change other than an entry or an acknowledgement. Topic names are full and include the partition. */
 export type BrokerChange =
-  /** What was before under this name is gone. */
+  /** Creating or deleting a topic discards earlier data under that name. */
   | { readonly kind: 'topic-created' | 'topic-deleted' | 'topic-terminated'; readonly topic: string }
-  /** @param partitions 0: it is none of those with partitions any more. */
+  /** `partitions: 0` means that the topic is no longer partitioned. */
   | { readonly kind: 'partitions'; readonly topic: string; readonly partitions: number }
-  /** The subscription is there: everything up to and including this entry is acknowledged, and nothing beyond. -1 stands before the first. */
+  /**
+   * Creates or resets a subscription: exactly the entries up to this one are acknowledged. -1 precedes the first entry.
+   */
   | ({ readonly kind: 'cursor'; readonly subscription: string } & EntryAddress)
   | { readonly kind: 'subscription-deleted'; readonly topic: string; readonly subscription: string }
   /** Ledgers before this one are not needed. */
@@ -56,39 +58,39 @@ export type BrokerChange =
 
 export interface BrokerStore {
   /**
-   * Appends of one topic complete in the order of the calls. A rejection fails that publish, which is then not there.
-   * @param highestSequenceId of the producer, to be known again; undefined: it need not be.
+   * Appends to one topic complete in call order. A rejection fails the publish, and the entry must not be stored.
+   * @param highestSequenceId the producer's highest sequence id, or undefined if it need not be persisted.
    */
   append(address: EntryAddress, entry: StoredEntry, highestSequenceId: number | undefined): Stored;
-  /** What it rejected is asked for again, and what is stored already is as well. */
+  /** Must be idempotent: both rejected and already stored acknowledgements may be repeated. */
   acknowledge(record: AcknowledgementRecord): Stored;
-  /** A message, or a batch, went over a topic that is not persistent: it is told, and not to be kept for anybody. */
+  /** Reports an entry on a non-persistent topic. It must not be retained for delivery. */
   passed?(topic: string, entry: StoredEntry): void;
-  /** Stored no later than the next entry or acknowledgement, and never lost to a failure: it is stored then with what comes after it. */
+  /** Persist the change no later than the next entry or acknowledgement. On failure, retry it with the next write. */
   changed?(change: BrokerChange): void;
 }
 
-/** What is stored is there for the next broker, however this process ends. One broker at a time has it. */
+/** A store that survives crashes and restarts. Only one broker can use it at a time. */
 export interface DurableBrokerStore extends BrokerStore {
   /** For logs and errors. */
   readonly name: string;
-  /** For what else must survive with the broker: opened with it, and closed with it. */
+  /** Holds the broker's other durable state. Opened and closed with this store. */
   readonly metadata: MetadataStore;
   changed(change: BrokerChange): void;
   /**
-   * Comes first; everything else is refused before, and after `close`. More calls than one are allowed after one that failed.
-   * @throws PulseworkError STORE_LOCKED while another process has it; STORE_FORMAT_UNKNOWN, STORE_NOT_WRITABLE, STORE_FULL,
-   *   STORE_FAILED; PEER_NOT_INSTALLED, PEER_NOT_LOADABLE.
+   * Loads the stored state. Other calls are rejected before `open` and after `close`. A failed call may be retried.
+   * @throws PulseworkError STORE_LOCKED while another process has it; STORE_FORMAT_UNKNOWN, STORE_NOT_WRITABLE,
+   *   STORE_FULL, STORE_FAILED; PEER_NOT_INSTALLED, PEER_NOT_LOADABLE.
    */
   open(): Promise<StoredBroker>;
-  /** Once everything so far is stored; rejects where a part of it could not be. */
+  /** Resolves when all writes so far are stored. Rejects if any of them failed. */
   written(): Stored;
-  /** After what is being stored. More calls than one are allowed. */
+  /** Waits for pending writes, then closes. Idempotent. */
   close(): Promise<void>;
 }
 
 export interface StoredBroker {
-  /** The highest that was ever used; 0 for none. */
+  /** The highest ledger id ever used, or 0. */
   readonly lastLedgerId: number;
   /** How many partitions a topic has, by its full name. */
   readonly partitions: ReadonlyMap<string, number>;
@@ -98,7 +100,7 @@ export interface StoredBroker {
 export interface StoredTopic {
   readonly name: string;
   readonly isTerminated: boolean;
-  /** By rising ids; none is empty. */
+  /** Non-empty ledgers in ascending id order. */
   readonly ledgers: readonly StoredLedger[];
   readonly subscriptions: readonly StoredSubscription[];
   /** Highest sequence ids by producer name. */
@@ -116,7 +118,7 @@ export interface StoredSubscription {
   /** Everything up to and including this is acknowledged. Its ledger may be gone. */
   readonly ledgerId: number;
   readonly entryId: number;
-  /** Acknowledged one by one. Some may be before the place above, or gone. */
+  /** Individually acknowledged entries. They may precede the cursor or be deleted already. */
   readonly acknowledged: Iterable<{ readonly ledgerId: number; readonly entryId: number }>;
   /** Batches of which some messages are acknowledged. */
   readonly parts: Iterable<{

@@ -1,23 +1,23 @@
-// Time as a value that is passed in: the only source of it, so that tests own it.
+// The only source of time. It is injected so that tests can control it.
 
 export interface Clock {
-  /** Epoch milliseconds: when something is, for others too. Never goes back, but may jump on as the machine's clock is set. */
+  /** Epoch milliseconds. Never decreases, but may jump forward when the system clock is adjusted. */
   now(): number;
-  /** Milliseconds since some moment, for how long something takes: no clock that is set moves it, as it moves no timer. */
+  /** Monotonic milliseconds for measuring durations. Like timers, unaffected by system clock adjustments. */
   elapsedMs(): number;
   /**
-   * Calls `run` once, `delayMs` milliseconds from now or later, never earlier and never inside this call. Any delay up to
-   * 2^53 ms is taken. What `run` throws is the caller's fault and surfaces as an uncaught error.
+   * Calls `run` once, asynchronously, after at least `delayMs` milliseconds (up to 2^53). An error from `run` becomes
+   * an uncaught exception.
    */
   setTimer(delayMs: number, run: () => void): Timer;
-  /** Calls `run` after input and timers that wait now have had their turn: for work that never waits by itself. */
+  /** Calls `run` after pending I/O and timers, so that busy work yields to the event loop. */
   nextTurn(run: () => void): void;
 }
 
-/** What a clock that is passed in must have. */
+/** The methods required of a user-supplied clock. */
 export const CLOCK_METHODS: readonly (keyof Clock)[] = ['now', 'elapsedMs', 'setTimer', 'nextTurn'];
 
 export interface Timer {
-  /** After this `run` is not called. May be called at any time, any number of times. */
+  /** Prevents the callback from running. Safe to call at any time, and more than once. */
   cancel(): void;
 }

@@ -1,9 +1,9 @@
-// Tells who calls globals that give something else each time: what has to come out the same in each replay must not.
+// Detects the use of nondeterministic globals in code that is replayed.
 
 export interface GlobalUse {
   /** E.g. `Date.now()`. */
   readonly what: string;
-  /** What to use in its place, e.g. `flow.now()`. */
+  /** The deterministic replacement, e.g. `flow.now()`. */
   readonly instead: string;
   /** File and line of the caller, where it is known: `order.ts:12`. */
   readonly place: string | undefined;
@@ -11,14 +11,13 @@ export interface GlobalUse {
 
 export interface GlobalGuard {
   /**
-   * Puts watching functions in the place of the globals; they do what the globals do. @returns what takes them out again, the
-   * last one of those who have put them there; calling it again does nothing
+   * Wraps the globals without changing their behaviour.
+   * @returns an idempotent uninstall function. The globals are restored when the last user calls it.
    */
   install(): () => void;
   /**
-   * Calls `run`, and returns what it returns. While they are installed, uses of the globals in all that `run` starts are
-   * reported, then done. Not reported: what installed packages and Node itself do of their own, such as a logger that looks at
-   * the time; random values are, also where a package takes them.
+   * Returns `run()`. While the guard is installed, each use of a global in that async context is reported and then
+   * performed. Uses inside Node and installed packages are ignored, except for cryptographic random values.
    */
   within<T>(report: (use: GlobalUse) => void, run: () => T): T;
 }

@@ -1,13 +1,13 @@
-// One HTTP request and its answer: what fetching an access token needs, and no more.
+// A minimal HTTP interface for fetching access tokens.
 
 export interface HttpRequest {
   readonly method: 'GET' | 'POST';
   readonly url: string;
   readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly body?: string | undefined;
-  /** Ends the request when it aborts, also while the answer is being read. */
+  /** Aborts the request, including while the response is being read. */
   readonly signal: AbortSignal;
-  /** An answer with a longer body fails: it is not what was asked for, and must not fill the memory. */
+  /** Maximum response body size. A larger response fails the request. */
   readonly maxBytes: number;
 }
 
@@ -17,7 +17,7 @@ export interface HttpAnswer {
 }
 
 /**
- * Resolves with the answer, whatever its status. Redirects are not followed: what a request carries is for the server it
- * names. @throws what there is to say when no answer came or `signal` aborted.
+ * Resolves with the response for any status. Does not follow redirects, which could leak credentials.
+ * @throws if no response arrives or `signal` aborts.
  */
 export type HttpFetch = (request: HttpRequest) => Promise<HttpAnswer>;

@@ -1,31 +1,31 @@
-// The seam to a place where it is known which keys are being worked on and how those that are done ended, so that a message
-// that comes twice is answered twice and worked on once.
+// Storage for idempotency keys and outcomes, so that a duplicate message gets the same outcome without running again.
 //
-// A key is free, claimed (by one owner, until its lease ends) or recorded (until its time to live ends). Owners are texts that are
-// used for one claim and never again: whatever comes from an owner that has lost its claim changes nothing.
-// Each call is atomic: of two claims of a free key one gets it. A call that rejects may have happened; the caller then takes
-// it as not done, and may repeat it.
-// Durations, not points in time: processes that share a store need not agree on what time it is. `nowMs` is the caller's
-// clock, for stores that have none; one that several processes share goes by its own.
+// A key is free, claimed (by one owner until its lease expires) or recorded (until its TTL expires). An owner is a
+// string used for a single claim. Calls from an owner that lost its claim change nothing. Each call is atomic, so only
+// one of two competing claims succeeds. A rejected call may have taken effect; the caller treats it as failed and may
+// retry.
+//
+// Expiry uses durations, so process clocks need not agree. `nowMs` is for stores without a clock. A store shared by
+// several processes uses its own clock.
 import type { RecordedOutcome } from '../core/recorded-outcome.js';
 
 export type ClaimAnswer =
   | { readonly kind: 'claimed' }
-  /** How it ended, for whoever comes again. */
+  /** The key was already processed with this outcome. */
   | { readonly kind: 'recorded'; readonly outcome: RecordedOutcome }
-  /** Claimed by somebody else, whose lease ends in so many milliseconds unless it is renewed. */
+  /** Another owner holds the key. Its lease expires in `remainingMs` unless renewed. */
   | { readonly kind: 'busy'; readonly remainingMs: number };
 
 export interface LeaseTimes {
   /** Epoch milliseconds by the caller's clock. */
   readonly nowMs: number;
-  /** How long the claim holds from now on. */
+  /** Lease duration, starting now. */
   readonly leaseMs: number;
 }
 
 export interface RecordTimes {
   readonly nowMs: number;
-  /** How long the outcome is kept at least, unless the store has a limit that makes it forget earlier and says so. */
+  /** Minimum time to retain the outcome, unless the store reports evicting it at a size limit. */
   readonly ttlMs: number;
 }
 
@@ -33,20 +33,17 @@ export interface IdempotencyStore {
   /** For logs and errors, e.g. `memory`. */
   readonly name: string;
   /**
-   * Takes a key that is free, whose lease has ended, or whose outcome's time is over. `busy` also when `owner` itself has it.
-   * @throws whatever kept it from answering; STORE_FULL where there is no room for another key.
+   * Claims a key that is free or whose lease or outcome has expired. Returns `busy` even if `owner` holds it.
+   * @throws the underlying error, or STORE_FULL if there is no space for another key.
    */
   claim(key: string, owner: string, times: LeaseTimes): Promise<ClaimAnswer>;
-  /**
-   * Extends the lease, also one that has ended while nobody else took the key. False when the claim is not the owner's any
-   * more: then nothing has changed.
-   */
+  /** Extends the lease, even an expired one. Returns false and changes nothing if the owner has lost the claim. */
   renew(key: string, owner: string, times: LeaseTimes): Promise<boolean>;
   /**
-   * Keeps the outcome and ends the claim, also when its lease has ended while nobody else took the key. False when the
-   * claim is not the owner's any more: then nothing has changed. True again when the same owner repeats it.
+   * Stores the outcome and ends the claim, even if the lease has expired. Returns false and changes nothing if the
+   * owner has lost the claim. A repeated call by the same owner returns true.
    */
   record(key: string, owner: string, outcome: RecordedOutcome, times: RecordTimes): Promise<boolean>;
-  /** Frees the key at once. Nothing happens when the claim is not the owner's any more or an outcome is recorded. */
+  /** Frees the key. Does nothing if the owner has lost the claim or an outcome is recorded. */
   release(key: string, owner: string): Promise<void>;
 }

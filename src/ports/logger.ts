@@ -1,12 +1,12 @@
-// Where log lines go. A logger must not throw; what it does throw is swallowed by the runtime.
+// The logging interface. A logger must not throw; the runtime ignores any error from it.
 
 export type LogFields = Readonly<Record<string, unknown>>;
 
-/** Of a line. */
+/** The severity of a log line. */
 export type LineLevel = 'debug' | 'info' | 'warn' | 'error';
 
 export interface Logger {
-  /** Whether lines of this level go anywhere; without it all do. Spares the work for lines that nobody reads. */
+  /** Lets callers skip building lines for disabled levels. If omitted, all levels are enabled. */
   isEnabled?(level: LineLevel): boolean;
   debug(message: string, fields?: LogFields): void;
   info(message: string, fields?: LogFields): void;

@@ -1,11 +1,11 @@
-// Signals that the process gets from its system: for what must end in an orderly way when the process is told to.
+// Operating system signals, for graceful shutdown.
 
 export interface ProcessSignals {
-  /** Names of the signals that can be listened for here, e.g. `SIGTERM`. */
+  /** The signals that this process can handle, e.g. `SIGTERM`. */
   readonly names: readonly string[];
   /**
-   * Calls `run` each time the signal arrives, until the returned function is called, which may be called any number of
-   * times. As long as anybody listens, the signal does not end the process. Listening keeps no process alive.
+   * Calls `run` on each signal and returns an idempotent unsubscribe function. While a listener is registered, the
+   * signal does not terminate the process. A listener does not keep the process alive.
    */
   on(signal: string, run: () => void): () => void;
 }

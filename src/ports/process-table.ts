@@ -1,9 +1,9 @@
-// Which processes live on this machine: for locks that must not outlive who took them.
+// Checks whether local processes are running, to detect stale locks.
 
 export interface ProcessTable {
   /** The name of this machine or container. */
   readonly host: string;
   readonly processId: number;
-  /** Whether a process of that id lives on this host, whoever it belongs to. */
+  /** Whether a process with this id is running on this host, under any user. */
   isAlive(processId: number): boolean;
 }

@@ -1,4 +1,4 @@
-// What plugins and telemetry may see of a running runtime, and what plugins may ask of it.
+// The runtime state and controls available to plugins and telemetry.
 import type { DeadLetterCause } from '../core/dead-letter.js';
 import type { MessageKey } from '../core/message.js';
 import type { Clock } from './clock.js';
@@ -6,74 +6,78 @@ import type { Logger } from './logger.js';
 import type { Stall } from './transport.js';
 
 /**
- * Why a subscription takes no new messages. `operator`: asked for. `outage`: a dependency is down. `held-full`: as many
- * deliveries wait as may. `lane-full`: one key has as many waiting as may. `abandoned-runs`: more handlers than
- * `concurrency` did not end in time. `broad-failure`: nearly everything failed (`deliveryPause`).
+ * Why a subscription is paused.
+ * - `operator`: it was paused explicitly.
+ * - `outage`: a dependency is down.
+ * - `held-full`: the limit on waiting deliveries is reached.
+ * - `lane-full`: one key's queue is full.
+ * - `abandoned-runs`: more than `concurrency` timed-out runs are still running.
+ * - `broad-failure`: the circuit breaker (`deliveryPause`) is open.
  */
 export type PauseReason = 'operator' | 'outage' | 'held-full' | 'lane-full' | 'abandoned-runs' | 'broad-failure';
 
-/** Of a handler with the option `deliveryPause`. */
+/** The state of a handler's circuit breaker (`deliveryPause`). */
 export interface DeliveryPauseHealth {
-  /** `closed`: messages are taken. `open`: none is. `half-open`: some are, to try. */
+  /** `closed`: normal delivery. `open`: paused. `half-open`: trial messages only. */
   readonly state: 'closed' | 'open' | 'half-open';
   /** How often it has opened since the start. */
   readonly opened: number;
-  /** Milliseconds of the pause going on, or last, when half-open; 0 when closed. */
+  /** Length of the current pause, or of the last one when half-open. 0 when closed. */
   readonly delayMs: number;
 }
 
-/** A key, or with `ordering: 'partition'` a partition, whose message was given up and waits for a person. */
+/** A key (or partition, with `ordering: 'partition'`) whose failed message needs manual intervention. */
 export interface BlockedKey {
-  /** As it was published; of a partition, the topic's full name. */
+  /** The key as published, or the full name of the partition. */
   readonly key: MessageKey;
   /** Full name, with its partition. */
   readonly topic: string;
   readonly messageId: string;
   readonly cause: DeadLetterCause;
   readonly reason: string;
-  /** Messages of the key that are here and wait behind it. */
+  /** Messages queued in this process behind the failed message. */
   readonly waiting: number;
 }
 
 export interface SubscriptionHealth {
   readonly handler: string;
   readonly subscription: string;
-  /** Full names; of a pattern, the topics that it is connected to now. */
+  /** Full topic names. For a pattern, the currently connected topics. */
   readonly topics: readonly string[];
   /** `degraded`: it is stalled or needs manual intervention; see `reason` and `pausedBy`. */
   readonly state: 'running' | 'paused' | 'degraded' | 'draining';
-  /** Why it is `degraded`; or why nothing comes any more, although nothing is wrong. */
+  /** Why the subscription is `degraded`, or why a healthy subscription receives no more messages. */
   readonly reason: string | undefined;
   readonly pausedBy: readonly PauseReason[];
-  /** Dependencies of the handler that are down, whichever subscription found out. */
+  /** The handler's dependencies that any subscription has reported as down. */
   readonly dependenciesDown: readonly string[];
-  /** Runs of the handler going on now. */
+  /** Handler runs in progress. */
   readonly running: number;
-  /** Milliseconds since the oldest of them started; undefined when none runs. */
+  /** Age of the oldest run in progress, in milliseconds. Undefined if there is none. */
   readonly oldestRunMs: number | undefined;
   /** When the last run started, epoch milliseconds; undefined before the first. */
   readonly lastDeliveryMs: number | undefined;
-  /** Entries whose id waits, unacknowledged, for a due time. */
+  /** Unacknowledged entries waiting for a delayed redelivery. */
   readonly held: number;
-  /** Milliseconds since the first failure of the message that has been failing longest here; undefined when none does. */
+  /** Milliseconds since the longest-failing message first failed in this process. Undefined if there is none. */
   readonly oldestFailureMs: number | undefined;
-  /** Deliveries kept with their payload: to run again in place, or to be settled again. */
+  /** Deliveries kept in memory to retry the handler or the settlement. */
   readonly kept: number;
-  /** Deliveries given up that wait for a person (`deadLetter: 'block'`, `onDeadLetter: 'block-key'`). */
+  /** Failed deliveries that need manual intervention (`deadLetter: 'block'`, `onDeadLetter: 'block-key'`). */
   readonly blocked: number;
   /** Keys with messages waiting behind one that is not settled, with `ordering`. */
   readonly waitingKeys: number;
-  /** The key with as many messages waiting as may, which keeps new ones of all keys away; undefined when there is none. */
+  /** The key whose full queue is pausing the whole subscription, if any. */
   readonly fullKey: string | undefined;
-  /** Deliveries that wait because their key has its share of runs, with `fairness`. */
+  /** Deliveries waiting because their `fairness` quota is used up. */
   readonly throttled: number;
   /** Undefined without the option `deliveryPause`. */
   readonly deliveryPause: DeliveryPauseHealth | undefined;
-  /** Messages of the subscription that are not acknowledged; undefined where the transport does not know. */
+  /** The subscription's unacknowledged messages, if the transport reports them. */
   readonly backlog: number | undefined;
 }
 
-/** Of a runtime with the option `outbox`. */
+/** The state of a runtime's outbox relay. */
 export interface OutboxHealth {
   /** The store's name. */
   readonly store: string;
@@ -85,13 +89,13 @@ export interface OutboxHealth {
   readonly relayed: number;
   /** Messages in this process that are not published yet. */
   readonly claimed: number;
-  /** Messages that are neither published nor refused, at most a second ago, counted up to 100,000; 0 where this process does not lead. */
+  /** Messages waiting to be published, capped at 100,000. Updated every second; 0 unless this process leads. */
   readonly waiting: number;
-  /** Messages that wait for a person; 0 where this process does not lead. */
+  /** Rejected messages that need manual intervention. 0 unless this process leads. */
   readonly refused: number;
   /**
-   * Milliseconds since the oldest message was added that is neither published nor refused, at most a second ago; undefined
-   * when there is none, or where this process does not lead.
+   * Age of the oldest waiting message, in milliseconds. Updated every second. Undefined if there is none or this
+   * process is not the leader.
    */
   readonly oldestMs: number | undefined;
 }
@@ -124,10 +128,10 @@ export interface RuntimeView {
   stalls?(): readonly StallHealth[];
 }
 
-/** What a plugin gets at start. */
+/** Passed to a plugin's `onStart`. */
 export interface RuntimeControl extends RuntimeView {
-  /** `Runtime.drain`; must not be awaited inside a hook, which it waits for. */
+  /** See `Runtime.drain`. Do not await it inside a hook, because it waits for the hook. */
   drain(): Promise<unknown>;
-  /** `Runtime.close`: the drain's deadline is now, also of one that is under way. */
+  /** See `Runtime.close`. Also ends a graceful shutdown that is in progress. */
   close(): Promise<unknown>;
 }

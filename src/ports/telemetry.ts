@@ -1,5 +1,4 @@
-// What an observer is told of the journey of messages, and where it may put its context on them. A binding to a tracing
-// or metrics system implements it; the runtime contains whatever it throws.
+// Hooks for tracing and metrics integrations to observe messages and attach context to them.
 import type { DeadLetterCause } from '../core/dead-letter.js';
 import type { EncodedMessage, MessageKey } from '../core/message.js';
 import type { MessageId } from '../core/message-id.js';
@@ -11,35 +10,35 @@ import type { RuntimeView } from './runtime-view.js';
 import type { WorkflowHooks } from './workflow-telemetry.js';
 
 /**
- * Each method is optional. None may throw (what it throws is logged and changes nothing), none is awaited, and none is
- * called before `onStart` or after `onClose`.
+ * Optional telemetry hooks. They must not throw; errors are logged and ignored. Hooks are not awaited, and are only
+ * called between `onStart` and `onClose`.
  */
 export interface Telemetry extends WorkflowHooks {
-  /** Before the first delivery: the place to make instruments. */
+  /** Called before the first delivery. Create instruments here. */
   onStart?(runtime: RuntimeView): void;
-  /** A handler gets a delivery: one run is one attempt. Undefined where nobody wants to know what becomes of it. */
+  /** Called at the start of each handler attempt. Return undefined to ignore the run. */
   startRun?(start: RunStart): RunObserver | undefined;
-  /** A batch handler gets its deliveries; called in place of `startRun` for each. */
+  /** Called once per batch, instead of `startRun`. */
   startBatch?(start: BatchStart): BatchObserver | undefined;
-  /** A message leaves for the broker; once for each try. */
+  /** Called at the start of each publish attempt. */
   startPublish?(start: PublishStart): PublishObserver | undefined;
-  /** Each settlement, also those without a run. */
+  /** Called for every settlement, even if the handler did not run. */
   onSettled?(report: SettlementReport): void;
-  /** The runtime takes no more. */
+  /** Called when graceful shutdown starts. */
   onDrain?(): void;
-  /** Everything is closed. */
+  /** Called after everything is closed. */
   onClose?(): void;
 }
 
-/** Which delivery to which handler. */
+/** Identifies a delivery and its handler. */
 export interface DeliveryFacts {
   readonly handler: string;
   readonly subscription: string;
-  /** Full name of the topic the message came from first, without a partition. */
+  /** Full name of the original topic, without a partition. */
   readonly topic: string;
-  /** What stands for the topics of a handler that takes them by pattern; absent where it names them. */
+  /** The topic pattern, if the handler subscribes by pattern. */
   readonly topicTemplate?: string | undefined;
-  /** Where this copy arrived: the topic with its partition, which may be a retry letter topic. */
+  /** The id of this copy. Its topic includes the partition and may be a retry topic. */
   readonly id: MessageId;
   readonly key: MessageKey | undefined;
   readonly properties: MessageProperties;
@@ -52,28 +51,28 @@ export interface RunStart extends DeliveryFacts {
   readonly payloadBytes: number;
 }
 
-/** Exactly one of `settled` and `dropped` ends it; `settlementFailed` may come before, any number of times. */
+/** Observes one run. It ends with exactly one of `settled` and `dropped`, after any `settlementFailed` calls. */
 export interface RunObserver {
   /** Fields for each log line about the run, such as a trace id. */
   readonly logFields?: LogFields | undefined;
-  /** Calls `run` so that what it starts belongs to this run, and returns what it returns. */
+  /** Calls `run` in the context of this handler run and returns its result. */
   within<T>(run: () => T): T;
-  /** The acknowledgement leaves for the broker. */
+  /** Called when the acknowledgement is sent. */
   startAcknowledge?(): CallObserver | undefined;
-  /** A call to the coordinator of the transaction that the settlement is made in leaves for the broker. */
+  /** Called when a request is sent to the transaction coordinator. */
   startTransaction?(call: TransactionCall): CallObserver | undefined;
-  /** The delivery is settled, or put aside to wait. */
+  /** The delivery was settled or scheduled for a retry. */
   settled(report: SettlementReport): void;
-  /** A call of the settlement failed; it is made again later. @param report as it would be settled */
+  /** A settlement call failed and will be retried. @param report the intended settlement. */
   settlementFailed(call: string, error: Error, report: SettlementReport): void;
   /**
-   * It ended without a settlement: a drain cut it short, it may not start after all, its subscription is closed, or its
-   * transaction was not committed, or not known to be, and the delivery comes again.
+   * The run ended unsettled and the message will be redelivered: shutdown interrupted it, it was postponed, its
+   * subscription closed, or its transaction is not known to have committed.
    */
   dropped(): void;
 }
 
-/** What is asked of a transaction's coordinator. */
+/** A request to the transaction coordinator. */
 export type TransactionCall = 'begin' | 'commit' | 'abort';
 
 export interface BatchStart {
@@ -85,24 +84,24 @@ export interface BatchStart {
 export interface BatchObserver {
   /** One for each delivery, in their order. */
   readonly runs: readonly (RunObserver | undefined)[];
-  /** Calls `run` so that what it starts belongs to the batch, and returns what it returns. */
+  /** Calls `run` in the context of the batch and returns its result. */
   within<T>(run: () => T): T;
-  /** The batch handler has ended. @param error what it threw */
+  /** The batch handler finished. @param error the thrown error, if any. */
   ended(error: Error | undefined): void;
 }
 
-/** `message`: of a user, from an outcome or a publisher. The letters are copies of the message that was handled. */
+/** `message` comes from an outcome or a publisher. Dead letters and retry letters are copies of a handled message. */
 export type PublishKind = 'message' | 'dead-letter' | 'retry-letter';
 
 export interface PublishStart {
   readonly kind: PublishKind;
   /** Full name. */
   readonly topic: string;
-  /** As it would be published without an observer. A letter has the properties of the original. */
+  /** The message before telemetry changes it. Dead letters and retry letters carry the original properties. */
   readonly message: EncodedMessage;
-  /** The run it follows from; undefined for what is published outside handlers. */
+  /** The run that produced the message. Undefined outside handlers. */
   readonly run: RunObserver | undefined;
-  /** It was recorded earlier, to be sent now: what is active here has nothing to do with it. @default false */
+  /** The message was stored earlier, so the active context is unrelated to it. @default false */
   readonly isRelayed?: boolean | undefined;
 }
 
@@ -113,13 +112,13 @@ export interface CallObserver {
 }
 
 export interface PublishObserver {
-  /** What the message is published with: usually its own properties and a trace context. */
+  /** The properties to publish, usually the message's own plus a trace context. */
   readonly properties: MessageProperties;
   done(id: MessageId): void;
   failed(error: Error): void;
 }
 
-/** One delivery was settled, or put aside to wait. Telemetry and plugins get the same value. */
+/** Tells telemetry and plugins that a delivery was settled or scheduled for a retry. */
 export interface SettlementReport extends DeliveryFacts {
   readonly outcome: OutcomeKind;
   readonly settlement: Settlement['kind'];

@@ -1,5 +1,5 @@
-// The seam to a broker. Everything the runtime asks of one is here; the comments are the contract that
-// the conformance suite checks. All methods may be called from many handlers at once.
+// The runtime's interface to a broker. These comments are the contract that the conformance suite checks. Methods may
+// be called concurrently.
 import type { EncodedMessage, ReceivedMessage } from '../core/message.js';
 import type { MessageId } from '../core/message-id.js';
 import type { SubscriptionSpec } from '../core/subscription-spec.js';
@@ -7,9 +7,9 @@ import type { Clock } from './clock.js';
 import type { Logger } from './logger.js';
 import type { InTransaction, Transaction, TransactionOptions } from './transaction.js';
 
-/** What a transport can do beyond the minimum. The runtime checks handlers against it at start: no silent downgrade. */
+/** Optional transport features. Startup fails if a handler needs one that the transport lacks. */
 export type Capability =
-  /** `acknowledge` resolves when the broker has it, not when the client has queued it. */
+  /** `acknowledge` resolves on the broker's confirmation, not when the client queues the request. */
   | 'ack-receipts'
   | 'cumulative-ack'
   /** `redeliveryCount` is the broker's own. */
@@ -19,21 +19,21 @@ export type Capability =
   /** `pause()` stops the granting of permits. */
   | 'flow-pause'
   | 'pattern-subscriptions'
-  /** `newTransaction`; whether the broker has them is known once one was begun. */
+  /** `newTransaction` is implemented. Broker support is known only after the first call. */
   | 'transactions'
-  /** Key_Shared keeps the order of a key whose message failed, where the broker of the connection does (PIP-493). */
+  /** Key_Shared preserves key order after a failure, if the broker supports it (PIP-493). */
   | 'ordered-negative-ack';
 
 export interface Transport {
   /** For logs and errors, e.g. `embedded`. */
   readonly name: string;
   readonly capabilities: ReadonlySet<Capability>;
-  /** The clock it counts by, where it has one of its own: the runtime must count by the same. */
+  /** The transport's own clock, if any. The runtime must use the same clock. */
   readonly clock?: Clock | undefined;
-  /** What the broker takes for one message, payload and properties together, in bytes. */
+  /** The broker's size limit for payload and properties together, in bytes. */
   readonly maxMessageBytes: number;
   /**
-   * Opens a consumer. Resolves once the broker has confirmed it: what is published afterwards is kept for it.
+   * Opens a consumer. Resolves once the broker confirms it, after which published messages are retained for it.
    * @throws TransportError CONSUMER_BUSY (retriable) when the type or an exclusive consumer forbids it; NOT_SUPPORTED;
    *   TOPIC_NAME_INVALID; CONNECTION_LOST; ALREADY_CLOSED.
    */
@@ -41,9 +41,9 @@ export interface Transport {
   /** Opens a producer on a full topic name; a partitioned topic is routed by key. @throws TransportError as above. */
   publisher(topic: string, options?: PublisherRequest): Promise<Publisher>;
   /**
-   * Only with 'transactions'. Begins one, for `publish` and `acknowledge` of this transport.
-   * @throws ConfigurationError; TransportError TRANSACTIONS_UNAVAILABLE where the broker has none; CALL_TIMED_OUT or
-   *   BROKER_ERROR (retriable), also when the broker has too many; ALREADY_CLOSED.
+   * Begins a transaction for this transport's `publish` and `acknowledge`. Requires 'transactions'.
+   * @throws ConfigurationError; TransportError TRANSACTIONS_UNAVAILABLE if the broker does not support them;
+   *   CALL_TIMED_OUT or BROKER_ERROR (retriable), also if too many are open; ALREADY_CLOSED.
    */
   newTransaction?(options?: TransactionOptions): Promise<Transaction>;
   /**
@@ -93,15 +93,15 @@ export interface Stall {
 
 export interface PublisherRequest {
   /**
-   * A subscription that the topic has from its earliest message on before the publisher is confirmed, so that nothing
-   * published is dropped for want of one (D-19). One of that name that is there already stays as it is. A client that
-   * cannot name one opens and closes a consumer. @default none
+   * A subscription to create at the earliest position before the publisher opens, so that the broker retains the
+   * messages (D-19). An existing subscription is unchanged. A client without this feature opens and closes a consumer.
+   * @default none
    */
   readonly initialSubscription?: string | undefined;
   /**
-   * Unique on the topic among producers that are connected: another one of that name is refused with PRODUCER_BUSY
-   * (S-45). A broker that deduplicates drops what comes from this name with a sequence id at or below the last one it
-   * has of it (S-44), also after it was closed and opened anew. @default the broker makes one
+   * Must be unique among the topic's connected producers, or opening fails with PRODUCER_BUSY (S-45). A deduplicating
+   * broker drops sequence ids at or below the last one stored for this name, even after reopening (S-44).
+   * @default assigned by the broker
    */
   readonly producerName?: string | undefined;
   /** Splits messages above `maxMessageBytes` into chunks. A transport without chunking ignores this. @default false */
@@ -113,62 +113,63 @@ export interface Subscription {
   /** The next message; undefined once `close()` was called or `signal` aborted. One call at a time. */
   receive(signal: AbortSignal): Promise<ReceivedMessage | undefined>;
   /**
-   * Resolves when the broker has it where `capabilities` has 'ack-receipts', else when it is handed to the client. An id
-   * with a `batchIndex` acknowledges that message alone; the entry goes when all of its messages are. Acknowledging again
-   * is no error (A-15).
-   * @param options `{ transaction }`, with 'transactions': resolves when they are in it, all or none. They come no more while
-   *   it is open, are acknowledged once it is committed, and come again when it is aborted. The same message in two of them
-   *   is a conflict (T-10); one that is acknowledged outside meanwhile stays so whatever becomes of it (T-14).
+   * Resolves on the broker's confirmation with 'ack-receipts', otherwise once the client has the request. An id with a
+   * `batchIndex` acknowledges only that message; the entry is removed once all its messages are acknowledged. Repeating
+   * an acknowledgement is allowed (A-15).
+   * @param options `{ transaction }`, with 'transactions': adds all ids to the transaction, or none. The messages are
+   *   withheld while it is open, acknowledged on commit and redelivered on abort. Using a message in two transactions
+   *   is a conflict (T-10). An acknowledgement outside the transaction stands regardless of its result (T-14).
    * @throws TransportError CONNECTION_LOST (retriable), ALREADY_CLOSED; in a transaction also TRANSACTION_CONFLICT and
-   *   TRANSACTION_ENDED, and there `sent` is false where nothing of the call has reached the broker, and nothing will: the
-   *   messages are here still, and no abort brings them.
+   *   TRANSACTION_ENDED. In a transaction, `sent: false` means that no part of the call will reach the broker: the
+   *   consumer still holds the messages, and an abort does not redeliver them.
    */
   acknowledge(ids: readonly MessageId[], options?: InTransaction): Promise<void>;
   /** Exclusive and Failover only: everything up to and including `id`. @throws TransportError NOT_SUPPORTED elsewhere. */
   acknowledgeCumulative(id: MessageId): Promise<void>;
   /**
-   * Asks for redelivery without further delay, counted by the broker. Whole entries: a batch index is ignored. Ids that
-   * are not pending at this consumer are ignored (S-22). On Exclusive and Failover the WHOLE subscription is sent again.
-   * Resolves when the request was handed to the broker. @throws TransportError CONNECTION_LOST, ALREADY_CLOSED.
+   * Requests immediate redelivery of whole entries, which raises the broker's redelivery count. Ignores batch indexes
+   * and ids that are not pending at this consumer (S-22). Exclusive and Failover redeliver all unacknowledged messages.
+   * Resolves once the request is sent.
+   * @throws TransportError CONNECTION_LOST, ALREADY_CLOSED.
    */
   redeliver(ids: readonly MessageId[]): Promise<void>;
   /**
-   * Key_Shared with 'ordered-negative-ack' (PIP-493, K-21). Of `nacked` the broker learns that they failed: they stay
-   * pending here, and nothing later of their keys is sent to anybody until they are acknowledged; `redeliver` asks for
-   * them when their delay is over. `returned` go back uncounted, to be sent again in their place. No entry is in both.
-   * What was acknowledged before reaches the broker first (K-42). Ids that are not pending here are ignored, and over a
-   * connection that is gone nothing is asked: everything comes again anyway. No answer, no error but ALREADY_CLOSED.
+   * Requires Key_Shared and 'ordered-negative-ack' (PIP-493, K-21). Earlier acknowledgements reach the broker first
+   * (K-42). Ids that are not pending here are ignored. After a disconnect nothing is sent, because everything is
+   * redelivered anyway. There is no response, and the only error is ALREADY_CLOSED.
+   * @param nacked failed messages. They stay pending here, and the broker withholds later messages of their keys from
+   *   all consumers until they are acknowledged. Call `redeliver` when their delay ends.
+   * @param returned messages to resend in order without raising their redelivery count. No entry may be in both arrays.
    */
   negativeAcknowledgeOrdered?(nacked: readonly MessageId[], returned: readonly MessageId[]): void;
-  /** Stops and restarts the granting of permits; what was granted still arrives. */
+  /** Stops granting permits until `resume`. Messages for permits already granted still arrive. */
   pause(): void;
   resume(): void;
-  /** Messages of the subscription that are not acknowledged, everybody's; undefined where the transport cannot know at once. */
+  /** Unacknowledged messages across all consumers. Undefined if not known synchronously. */
   backlog?(): number | undefined;
-  /** Whether all topics are terminated and everything on them is acknowledged (G-13). Left out where it is not known. */
+  /** Whether all topics are terminated and fully acknowledged (G-13). Omit it if the transport cannot tell. */
   hasReachedEnd?(): boolean;
-  /** All consumers' unsettled messages are sent again from there (S-28). */
+  /** Moves the cursor. Delivery restarts from that position for all consumers (S-28). */
   seek(to: MessageId | Date | 'earliest' | 'latest'): Promise<void>;
-  /**
-   * `report` is called with the current state of each topic (partitions one by one) at once and on each change. One
-   * reporter per subscription.
-   */
+  /** Reports the state of each topic or partition immediately and on every change. One listener per subscription. */
   onState(report: (state: SubscriptionState) => void): void;
-  /** Gives unsettled deliveries back, uncounted; never unsubscribes. Calling it twice is allowed. */
+  /**
+   * Returns unsettled messages to the broker without raising their redelivery count. Never unsubscribes. Idempotent.
+   */
   close(): Promise<void>;
 }
 
 export interface SubscriptionState {
-  /** Full name, with its partition: each may be on a connection of its own. */
+  /** Full name, including the partition. Each partition may use a different connection. */
   readonly topic: string;
-  /** Grows with each reconnect of the topic; the same number is on each message that came over it. */
+  /** Increases on each reconnect. Messages carry the number of the connection that delivered them. */
   readonly connection: number;
   /**
-   * `active` and `standby`: Failover only. `suspended`: connected, but nothing is taken, because `orderedNegativeAck` is
-   * 'required' and this broker cannot (K-50).
+   * `active` and `standby` apply to Failover. `suspended` means connected but not consuming, because
+   * `orderedNegativeAck` is 'required' and the broker does not support it (K-50).
    */
   readonly state: 'connected' | 'lost' | 'active' | 'standby' | 'suspended';
-  /** Whether the broker of this connection keeps the order of a key whose message failed. @default false */
+  /** Whether this broker preserves key order after a failure. @default false */
   readonly orderedNegativeAck?: boolean | undefined;
 }
 
