@@ -89,6 +89,6 @@ export function checkRequestOptions(options: RequestOptions, check: OptionChecke
     check.function(name, options[name]);
   }
   if (options.backoff !== undefined && options.random === undefined) {
-    check.problem('"random" must be given with "backoff", e.g. Math.random');
+    check.problem('"random" is required with "backoff", e.g. Math.random');
   }
 }

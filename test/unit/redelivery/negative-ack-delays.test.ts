@@ -144,7 +144,7 @@ describe('options', () => {
 
   it('asks for a random source beside a backoff', () => {
     const make = () => new TrackerBench({ backoff: fixedBackoff(1) });
-    expect(problemsOf(make)).toEqual(['NegativeAckTracker: "random" must be given with "backoff", e.g. Math.random']);
+    expect(problemsOf(make)).toEqual(['NegativeAckTracker: "random" is required with "backoff", e.g. Math.random']);
   });
 
   it('takes `undefined` as absent', () => {
