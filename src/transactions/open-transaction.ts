@@ -227,7 +227,7 @@ export class OpenTransaction implements Transaction {
   #ended(): TransportError {
     const { clock, deadlineMs, timeoutMs } = this.#parts;
     const isLate = this.#state === 'timed-out' || (!this.#endSent && clock.now() >= deadlineMs);
-    return transactionEnded(this.id, isLate ? `its time of ${timeoutMs} ms was over` : `it is ${this.#state}`);
+    return transactionEnded(this.id, isLate ? `it timed out after ${timeoutMs} ms` : `its state is ${this.#state}`);
   }
 }
 
@@ -242,9 +242,9 @@ export function transactionOf(options: InTransaction | undefined, place?: object
   check.unknownOptions(options, ['transaction']);
   const { transaction } = options as InTransaction;
   if (transaction !== undefined && !(transaction instanceof OpenTransaction)) {
-    check.problem(`"transaction" must be one that newTransaction() made, got ${describeValue(transaction)}`);
+    check.problem(`"transaction" must be created by newTransaction(), got ${describeValue(transaction)}`);
   } else if (transaction !== undefined && place !== undefined && transaction.place !== place) {
-    check.problem('"transaction" is of another broker or client; begin one with newTransaction() of this transport');
+    check.problem('"transaction" belongs to another broker or client; call newTransaction() on this transport');
   }
   check.throwIfAny();
   return transaction as OpenTransaction | undefined;

@@ -8,12 +8,12 @@ export function transactionEnded(id: TransactionId, why: string): TransportError
 }
 
 export function transactionAborted(id: TransactionId, cause: Error): TransportError {
-  const text = `transaction ${transactionText(id)} was aborted, not committed, because something in it failed: ${cause.message}`;
+  const text = `transaction ${transactionText(id)} was aborted, not committed, because a publish or acknowledgement in it failed: ${cause.message}`;
   return final('TRANSACTION_ABORTED', text, cause);
 }
 
 export function outcomeUnknown(id: TransactionId, cause: unknown): TransportError {
-  const text = `transaction ${transactionText(id)}: the broker was asked to commit it and gave no clear answer`;
+  const text = `transaction ${transactionText(id)}: the broker did not confirm the commit`;
   return final('TRANSACTION_OUTCOME_UNKNOWN', `${text}; whether it is committed or aborted is unknown`, cause);
 }
 
