@@ -18,7 +18,7 @@ interface Watched {
   readonly always?: true | undefined;
 }
 
-const STEP = 'flow.step() for what is to be done outside';
+const STEP = 'flow.step() for external calls';
 const CHANCE = 'flow.random() or flow.uuid()';
 
 const WATCHED: readonly Watched[] = [

@@ -108,7 +108,7 @@ export class LimitedLogger implements Logger {
     if (repeats.notWritten === 0) return;
     const { logger, fields } = this.#options;
     const { notWritten } = repeats;
-    logger.warn('lines like one above were not written', { ...fields, line: kind.trim(), notWritten });
+    logger.warn('suppressed repeated log lines', { ...fields, line: kind.trim(), notWritten });
   }
 }
 

@@ -20,7 +20,7 @@ export interface PinoLike {
 export function pinoLogger(pino: PinoLike): Logger {
   const given: unknown = pino;
   if (!isPinoLike(given))
-    throw new ConfigurationError([`pinoLogger takes a pino logger such as pino(), got ${describeValue(given)}`]);
+    throw new ConfigurationError([`pinoLogger expects a pino logger such as pino(), got ${describeValue(given)}`]);
   const at = (level: LineLevel) => (message: string, fields?: LogFields) => pino[level](withErr(fields), message);
   return {
     isEnabled: (level) => pino.isLevelEnabled?.(level) ?? true,

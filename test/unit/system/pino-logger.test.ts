@@ -67,7 +67,7 @@ describe('pinoLogger', () => {
   });
 
   it('refuses what has not its methods', () => {
-    expect(() => pinoLogger(undefined as never)).toThrow(/pinoLogger takes a pino logger/);
-    expect(() => pinoLogger({ info: () => undefined } as never)).toThrow(/pinoLogger takes a pino logger/);
+    expect(() => pinoLogger(undefined as never)).toThrow(/pinoLogger expects a pino logger/);
+    expect(() => pinoLogger({ info: () => undefined } as never)).toThrow(/pinoLogger expects a pino logger/);
   });
 });
