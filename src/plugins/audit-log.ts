@@ -95,7 +95,9 @@ class QueuedAuditLog implements AuditLog {
   readonly #flushMs: number;
   readonly #redact: Redact | undefined;
   readonly #failures = new CountedComplaint('audit records could not be written');
-  readonly #losses = new CountedComplaint('audit records are lost: the writer is too slow');
+  readonly #losses = new CountedComplaint(
+    'audit records were dropped because the writer is too slow; speed it up or raise maxQueued',
+  );
   #queue: AuditRecord[] = [];
   /** What stands before it in the queue is written: taking the first of an array moves all others. */
   #first = 0;

@@ -65,14 +65,14 @@ class DrainOnSignals implements Plugin {
     const { clock, logger } = runtime;
     if (this.#first === undefined) {
       this.#first = { signal, atMs: clock.now() };
-      logger.info('signal received; the runtime drains, a second signal closes it at once', { signal });
+      logger.info('signal received; shutting down gracefully (send it again to close immediately)', { signal });
       this.#end('drain', runtime);
       return;
     }
     if (signal === this.#first.signal && clock.now() - this.#first.atMs < PASSED_ON_MS) return;
     // From here on a signal has the effect it has without this plugin: whoever asks a third time does not want to wait.
     this.#stopListen();
-    logger.warn('second signal received; the runtime closes without waiting for its handlers', { signal });
+    logger.warn('second signal received; closing without waiting for running handlers', { signal });
     this.#end('close', runtime);
   }
 
@@ -91,7 +91,7 @@ class DrainOnSignals implements Plugin {
   #notEnded(how: 'drain' | 'close', runtime: RuntimeControl, error: Error): void {
     if (error instanceof PulseworkError && error.code === 'ILLEGAL_STATE')
       this.#tryAgain = runtime.clock.setTimer(TRY_AGAIN_MS, () => this.#end(how, runtime));
-    else runtime.logger.error(`the runtime does not ${how}`, { plugin: this.name, error });
+    else runtime.logger.error(`the runtime failed to ${how}`, { plugin: this.name, error });
   }
 }
 
@@ -101,7 +101,7 @@ function checkOptions(options: DrainOnSignalsOptions, ofSystem: ProcessSignals):
     check.unknownOptions(options, ['signals', 'processSignals']);
     const { signals, processSignals = ofSystem }: DrainOnSignalsOptions = options;
     const before = check.problems.length;
-    check.methods('processSignals', processSignals, ['on'], 'see the port ProcessSignals');
+    check.methods('processSignals', processSignals, ['on'], 'see the ProcessSignals interface');
     if (check.problems.length === before) checkSignals(signals, processSignals.names, check);
   }
   check.throwIfAny();
@@ -110,12 +110,12 @@ function checkOptions(options: DrainOnSignalsOptions, ofSystem: ProcessSignals):
 function checkSignals(signals: unknown, names: readonly string[], check: OptionChecker): void {
   if (signals === undefined) return;
   if (!Array.isArray(signals) || signals.length === 0) {
-    check.problem(`"signals" must be a list of at least one signal, got ${describeValue(signals)}`);
+    check.problem(`"signals" must be a non-empty array of signal names, got ${describeValue(signals)}`);
     return;
   }
   for (const signal of signals as readonly unknown[]) {
     if (names.includes(signal as string)) continue;
-    const rule = `must be signals that can be listened for here, such as ${DEFAULT_DRAIN_SIGNALS.join(' and ')}`;
+    const rule = `must contain only signals that this process can handle, such as ${DEFAULT_DRAIN_SIGNALS.join(' and ')}`;
     check.problem(`"signals" ${rule}; got ${describeValue(signal)}`);
   }
 }

@@ -87,7 +87,10 @@ class HttpHealthEndpoint implements HealthEndpoint {
 
   async onStart(runtime: RuntimeControl): Promise<void> {
     if (this.#runtime !== undefined)
-      throw new PulseworkError('START_FAILED', 'this health endpoint is used by another runtime; make one for each');
+      throw new PulseworkError(
+        'START_FAILED',
+        'this health endpoint is used by another runtime; create one per runtime',
+      );
     this.#runtime = runtime;
     this.#draining = false;
     const server = newServer((request, response) => void this.#serve(request, response));
@@ -101,8 +104,8 @@ class HttpHealthEndpoint implements HealthEndpoint {
     server.on('drop', () => this.#countRefused(runtime));
     // By itself it is no reason for a process to go on.
     server.unref();
-    server.on('error', (error) => runtime.logger.warn('the health endpoint has trouble', { error }));
-    runtime.logger.info('health endpoint listens', this.address);
+    server.on('error', (error) => runtime.logger.warn('health endpoint server error', { error }));
+    runtime.logger.info('health endpoint listening', this.address);
   }
 
   onDrain(): void {
@@ -127,7 +130,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
     this.#refused += 1;
     if (clock.now() - this.#refusalsSaidMs < LOG_EVERY_MS) return;
     const facts = { open: MAX_CONNECTIONS, refused: this.#refused };
-    logger.warn('the health endpoint refuses connections: too many are open; probes may fail', facts);
+    logger.warn('the health endpoint is rejecting connections because too many are open; probes may fail', facts);
     this.#refused = 0;
     this.#refusalsSaidMs = clock.now();
   }
@@ -136,7 +139,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
     const [host, port] = [this.#host, this.#port];
     return new Promise((resolve, reject) => {
       const failed = (error: NodeJS.ErrnoException): void => {
-        const why = error.code === 'EADDRINUSE' ? 'the port is taken' : error.message;
+        const why = error.code === 'EADDRINUSE' ? 'the port is already in use' : error.message;
         const message = `the health endpoint cannot listen on ${host}, port ${port}: ${why}`;
         reject(new PulseworkError('START_FAILED', message, { cause: error }));
       };
@@ -154,7 +157,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
       answer = await this.#answer(request);
     } catch (error) {
       if (request.socket.destroyed) return;
-      this.#runtime?.logger.error('the health endpoint could not answer', { path: request.url, error: toError(error) });
+      this.#runtime?.logger.error('health endpoint request failed', { path: request.url, error: toError(error) });
       answer = json(500, { status: 'error' });
     }
     // A body is not read: whoever sends one gets no second request on the connection.
@@ -187,7 +190,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
     // Whoever is told of it first: this plugin, or the subscriptions.
     const drains = this.#draining || subscriptions.some(({ state }) => state === 'draining');
     const reasons = [
-      ...(drains ? ['the runtime drains'] : []),
+      ...(drains ? ['the runtime is shutting down'] : []),
       ...subscriptions.flatMap((subscription) => unreadyBecause(subscription) ?? []),
       ...otherCauses,
     ];
@@ -198,7 +201,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
   async #metricsText(): Promise<Answer> {
     if (this.#waits.size >= MAX_METRICS_AT_ONCE) return json(503, { status: 'busy' });
     const body: unknown = await this.#inTime(this.#metrics?.());
-    if (typeof body !== 'string') throw new Error(`"metrics" must give a text, got ${describeValue(body)}`);
+    if (typeof body !== 'string') throw new Error(`"metrics" must return a string, got ${describeValue(body)}`);
     return { status: 200, body, headers: { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' } };
   }
 
@@ -207,7 +210,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
     let timer: Timer | undefined;
     let end: () => void = () => undefined;
     const tooLate = new Promise<never>((_, reject) => {
-      end = () => reject(new Error(`"metrics" gave nothing within ${METRICS_LIMIT_MS} ms`));
+      end = () => reject(new Error(`"metrics" timed out after ${METRICS_LIMIT_MS} ms`));
       timer = this.#runtime?.clock.setTimer(METRICS_LIMIT_MS, end);
     });
     this.#waits.add(end);
@@ -248,5 +251,5 @@ function json(status: number, body: unknown): Answer {
 function checkPort(port: unknown, check: OptionChecker): void {
   if (port === undefined) return;
   if (typeof port === 'number' && Number.isInteger(port) && port >= 0 && port <= 65_535) return;
-  check.problem(`"port" must be a whole number from 0 to 65535, got ${describeValue(port)}`);
+  check.problem(`"port" must be an integer from 0 to 65535, got ${describeValue(port)}`);
 }

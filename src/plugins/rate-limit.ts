@@ -68,7 +68,7 @@ class RateLimit implements Plugin {
     if (missing.length === 0) return;
     const check = new OptionChecker('rateLimit');
     check.problem(
-      `no handler is named ${missing.map((m) => JSON.stringify(m)).join(', ')}; there are ${known.join(', ')}`,
+      `no handler is named ${missing.map((m) => JSON.stringify(m)).join(', ')}; the handlers are ${known.join(', ')}`,
     );
     check.throwIfAny();
   }
@@ -88,7 +88,7 @@ class RateLimit implements Plugin {
   #gaveUp({ handler }: Delivery): (reason: unknown, waitedMs: number) => Error {
     return (reason, waitedMs) => {
       if (!(reason instanceof PulseworkError) || reason.code !== 'HANDLER_TIMED_OUT') return toError(reason);
-      const waited = `the run waited ${waitedMs} ms for the rate limit ${JSON.stringify(this.name)}, until its time limit`;
+      const waited = `it timed out after waiting ${waitedMs} ms for the rate limit ${JSON.stringify(this.name)}; raise "timeoutMs" or lower "concurrency"`;
       return new PulseworkError('HANDLER_TIMED_OUT', `handler ${JSON.stringify(handler)} was not called: ${waited}`);
     };
   }
@@ -157,7 +157,7 @@ class TokenQueue {
   close(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
-    const reason = new PulseworkError('ALREADY_CLOSED', 'the rate limit was closed while a run waited');
+    const reason = new PulseworkError('ALREADY_CLOSED', 'the rate limit was closed while a message was waiting for it');
     for (const { giveUp } of this.#waiting) giveUp(reason);
   }
 
@@ -197,7 +197,7 @@ function checkOptions(options: RateLimitOptions): void {
     check.nonEmptyString('name', options.name);
     const { handlers } = options as { readonly handlers?: unknown };
     if (handlers !== undefined && !isListOfNames(handlers))
-      check.problem(`"handlers" must be a list of at least one handler name, got ${describeValue(handlers)}`);
+      check.problem(`"handlers" must be a non-empty array of handler names, got ${describeValue(handlers)}`);
   }
   check.throwIfAny();
 }

@@ -109,7 +109,7 @@ class SlowHandlerWarning implements Plugin {
         this.#append(run);
       }
       warned += 1;
-      const warn = (): void => logger.warn('handler is slow: the run goes on', fieldsOf(run, now));
+      const warn = (): void => logger.warn('handler is slow and still running', fieldsOf(run, now));
       if (warned <= MAX_LINES) run.context.runInAsyncScope(warn);
     }
     if (warned > MAX_LINES) logger.warn('more handlers are slow', { runs: warned - MAX_LINES });

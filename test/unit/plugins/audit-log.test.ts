@@ -109,7 +109,10 @@ describe('a writer that is too slow', () => {
     for (let attempt = 1; attempt <= 5; attempt += 1) plugin.onSettled?.(report({ attempt }));
     expect(plugin.counts).toEqual({ written: 0, failed: 0, lost: 2, queued: 3 });
     expect(control.linesAt('error')).toMatchObject([
-      { message: 'audit records are lost: the writer is too slow', fields: { records: 1 } },
+      {
+        message: 'audit records were dropped because the writer is too slow; speed it up or raise maxQueued',
+        fields: { records: 1 },
+      },
     ]);
     await control.clock.advanceBy(100);
     plugin.onSettled?.(report({ attempt: 6 }));
@@ -169,7 +172,7 @@ describe('options', () => {
       'auditLog: "write" must be a function, got "file"',
       'auditLog: "maxQueued" must be a positive integer, got 0',
       'auditLog: "flushMs" must be a duration of 0 ms or more (in milliseconds), got -1',
-      'auditLog: "redact" must be a list of regular expressions or a function, got "secret"',
+      'auditLog: "redact" must be an array of regular expressions or a function, got "secret"',
     ]);
   });
 

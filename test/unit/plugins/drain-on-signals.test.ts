@@ -124,7 +124,8 @@ it('gets the signals of this process, and gives back their usual effect', async 
 describe('options', () => {
   it('are checked all at once', () => {
     const options = { signals: ['SIGKILL', 'SIGTREM'], signal: 1 };
-    const rule = 'drainOnSignals: "signals" must be signals that can be listened for here, such as SIGTERM and SIGINT';
+    const rule =
+      'drainOnSignals: "signals" must contain only signals that this process can handle, such as SIGTERM and SIGINT';
     expect(problemsOf(() => drainOnSignals(options))).toEqual([
       'drainOnSignals: unknown option "signal", did you mean "signals"?',
       `${rule}; got "SIGKILL"`,
@@ -133,8 +134,8 @@ describe('options', () => {
   });
 
   it.each([
-    [{ signals: [] }, '"signals" must be a list of at least one signal'],
-    [{ signals: 'SIGTERM' as never }, '"signals" must be a list of at least one signal'],
+    [{ signals: [] }, '"signals" must be a non-empty array of signal names'],
+    [{ signals: 'SIGTERM' as never }, '"signals" must be a non-empty array of signal names'],
     [{ processSignals: null as never }, '"processSignals" must have the methods on'],
     [null as never, '"options" must be an object'],
   ])('%j are refused', (options, problem) => {

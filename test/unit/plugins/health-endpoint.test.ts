@@ -50,7 +50,7 @@ describe('many connections', () => {
       await new Promise((resolve) => socket.once('connect', resolve));
       held.push(socket);
     }
-    const complaint = 'the health endpoint refuses connections: too many are open; probes may fail';
+    const complaint = 'the health endpoint is rejecting connections because too many are open; probes may fail';
     for (let i = 0; i < 3; i += 1) await refused();
     expect(control.linesAt('warn')).toEqual([
       expect.objectContaining({ message: complaint, fields: { open: 32, refused: 1 } }),
@@ -78,7 +78,7 @@ it('serves one runtime at a time, and the next one after a close or a start that
   const first = await start();
   await expect(control.start(first)).rejects.toThrow('used by another runtime');
   const taken = healthEndpoint({ port: first.address?.port ?? 0 });
-  for (let i = 0; i < 2; i += 1) await expect(control.start(taken)).rejects.toThrow('the port is taken');
+  for (let i = 0; i < 2; i += 1) await expect(control.start(taken)).rejects.toThrow('the port is already in use');
   await first.onClose?.();
   expect((await control.start(first)).address).toBeDefined();
 });
@@ -113,13 +113,13 @@ describe('/readyz', () => {
   it('says 503 from the moment the runtime drains', async () => {
     await start();
     await endpoint?.onDrain?.();
-    expect(await get('/readyz')).toMatchObject({ status: 503, body: { reasons: ['the runtime drains'] } });
+    expect(await get('/readyz')).toMatchObject({ status: 503, body: { reasons: ['the runtime is shutting down'] } });
   });
 
   it('says so once when the subscriptions drain, also before the plugin is told', async () => {
     control.subscriptions = [health({ state: 'draining' }), health({ state: 'draining', handler: 'mail' })];
     await start();
-    expect(await get('/readyz')).toMatchObject({ status: 503, body: { reasons: ['the runtime drains'] } });
+    expect(await get('/readyz')).toMatchObject({ status: 503, body: { reasons: ['the runtime is shutting down'] } });
   });
 
   it('says 500, and logs it, when the health cannot be told', async () => {
@@ -237,7 +237,7 @@ describe('the server', () => {
     const { port } = other.address() as AddressInfo;
     await expect(control.start(healthEndpoint({ port }))).rejects.toMatchObject({
       code: 'START_FAILED',
-      message: `the health endpoint cannot listen on 127.0.0.1, port ${port}: the port is taken`,
+      message: `the health endpoint cannot listen on 127.0.0.1, port ${port}: the port is already in use`,
       cause: { code: 'EADDRINUSE' },
     });
     await new Promise((resolve) => other.close(resolve));
@@ -279,7 +279,7 @@ describe('options', () => {
   it('are checked all at once', () => {
     expect(problemsOf(() => healthEndpoint({ port: 70_000, host: '', metrics: 'x', hots: 1 } as never))).toEqual([
       'healthEndpoint: unknown option "hots", did you mean "host"?',
-      'healthEndpoint: "port" must be a whole number from 0 to 65535, got 70000',
+      'healthEndpoint: "port" must be an integer from 0 to 65535, got 70000',
       'healthEndpoint: "host" must be a non-empty string, got ""',
       'healthEndpoint: "metrics" must be a function, got "x"',
     ]);

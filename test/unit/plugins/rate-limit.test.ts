@@ -183,7 +183,7 @@ describe('options', () => {
       'rateLimit: "burst" must be a finite number of 1 or more, got 0.5',
       'rateLimit: "by" must be one of runtime, handler, got "topic"',
       'rateLimit: "name" must be a non-empty string, got ""',
-      'rateLimit: "handlers" must be a list of at least one handler name, got an array of 0',
+      'rateLimit: "handlers" must be a non-empty array of handler names, got an array of 0',
     ]);
   });
 

@@ -22,7 +22,7 @@ it('warns once of a run that goes on, while it goes on, and names it', async () 
   expect(control.linesAt('warn')).toEqual([
     {
       level: 'warn',
-      message: 'handler is slow: the run goes on',
+      message: 'handler is slow and still running',
       fields: {
         handler: 'billing',
         topic: 'persistent://public/default/orders',
