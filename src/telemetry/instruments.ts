@@ -10,81 +10,97 @@ interface Description {
 
 /** Counted in plain numbers and read when metrics are collected. */
 export const COUNTERS = {
-  sent: described('messaging.client.sent.messages', '{message}', 'Messages that a publish was tried of.'),
-  consumed: described('messaging.client.consumed.messages', '{message}', 'Messages given to a handler.'),
-  attempts: described(
-    'pulsework.attempts',
-    '{attempt}',
-    'Runs of a handler, by number of the attempt (5+: 5 or more).',
+  sent: described('messaging.client.sent.messages', '{message}', 'Publish attempts.'),
+  consumed: described('messaging.client.consumed.messages', '{message}', 'Messages delivered to a handler.'),
+  attempts: described('pulsework.attempts', '{attempt}', 'Handler runs, by attempt number (5+ means 5 or more).'),
+  outcomes: described('pulsework.outcomes', '{outcome}', 'Outcomes returned by handlers.'),
+  settlements: described(
+    'pulsework.settlements',
+    '{settlement}',
+    'Deliveries by action taken, such as acknowledge or redeliver.',
   ),
-  outcomes: described('pulsework.outcomes', '{outcome}', 'What handlers said of deliveries.'),
-  settlements: described('pulsework.settlements', '{settlement}', 'What became of deliveries.'),
   settlementFailures: described(
     'pulsework.settlement.failures',
     '{failure}',
-    'Calls of a settlement that failed and are made again.',
+    'Calls that failed while settling a message and will be retried.',
   ),
   transactionCalls: described(
     'pulsework.transaction.calls',
     '{call}',
-    'What was asked of coordinators for transactional handlers: begin, commit, abort.',
+    'Begin, commit and abort requests for transactional handlers.',
   ),
   deadLetters: described('pulsework.dead_letters', '{message}', 'Dead letters, by cause.'),
   dropped: described(
     'pulsework.dropped_runs',
     '{run}',
-    'Runs that ended without an outcome, such as those that a drain cut short.',
+    'Handler runs that ended without an outcome, for example at the shutdown deadline.',
   ),
 } as const;
 
 /** What a subscription or an outbox has now, from `runtime.health()` and `outboxHealth()`. Counts add up over processes, ages and states do not. */
 export const GAUGES = {
-  running: described('pulsework.deliveries.running', '{delivery}', 'Runs of the handler going on.'),
+  running: described('pulsework.deliveries.running', '{delivery}', 'Handler runs in progress.'),
   held: described(
     'pulsework.deliveries.held',
     '{delivery}',
-    'Deliveries whose id waits, unacknowledged, for its time.',
+    'Unacknowledged messages waiting for a delayed redelivery.',
   ),
-  kept: described('pulsework.deliveries.kept', '{delivery}', 'Deliveries kept with their payload to run in place.'),
-  blocked: described('pulsework.deliveries.blocked', '{delivery}', 'Deliveries given up that wait for a person.'),
-  waitingKeys: described('pulsework.keys.waiting', '{key}', 'Keys with messages behind one that is not settled.'),
+  kept: described('pulsework.deliveries.kept', '{delivery}', 'Messages waiting in memory for a retry.'),
+  blocked: described('pulsework.deliveries.blocked', '{delivery}', 'Failed messages that need manual intervention.'),
+  waitingKeys: described('pulsework.keys.waiting', '{key}', 'Keys with messages queued behind an unfinished message.'),
   dependenciesDown: described(
     'pulsework.dependencies.down',
     '{dependency}',
     'Dependencies of the handler that are down.',
   ),
-  backlog: described('pulsework.subscription.backlog', '{message}', 'Messages not acknowledged, where it is known.'),
+  backlog: described(
+    'pulsework.subscription.backlog',
+    '{message}',
+    'Unacknowledged messages, if the transport reports them.',
+  ),
   paused: described('pulsework.subscription.paused', '{subscription}', '1 while paused, by reason.'),
-  degraded: described('pulsework.subscription.degraded', '{subscription}', '1 while something needs a person.'),
-  oldestRun: described('pulsework.run.oldest_age', 's', 'Since the oldest run that goes on started; 0 without one.'),
+  degraded: described(
+    'pulsework.subscription.degraded',
+    '{subscription}',
+    '1 while the subscription is stalled or needs manual intervention.',
+  ),
+  oldestRun: described(
+    'pulsework.run.oldest_age',
+    's',
+    'Age of the oldest handler run in progress; 0 if there is none.',
+  ),
   oldestFailure: described(
     'pulsework.failure.oldest_age',
     's',
-    'Since the first failure of the message that has been failing longest; 0 without one.',
+    'Time since the longest-failing message first failed; 0 if there is none.',
   ),
   stalls: described('pulsework.stalls', '{stall}', 'Conditions that currently stop progress, by kind.'),
-  outboxLeading: described('pulsework.outbox.leading', '{relay}', '1 where this process relays the outbox.'),
+  outboxLeading: described('pulsework.outbox.leading', '{relay}', '1 if this process relays the outbox.'),
   outboxWaiting: described(
     'pulsework.outbox.waiting',
     '{message}',
-    'Messages of the outbox that are neither published nor refused, up to 100,000; of the process that relays it.',
+    'Outbox messages waiting to be published, capped at 100,000. Reported by the relaying process.',
   ),
   outboxRefused: described(
     'pulsework.outbox.refused',
     '{message}',
-    'Messages of the outbox that wait for a person; of the process that relays it.',
+    'Rejected outbox messages that need manual intervention. Reported by the relaying process.',
   ),
   outboxOldest: described(
     'pulsework.outbox.oldest_age',
     's',
-    'Since the oldest message that waits in the outbox was added; 0 without one, and where another process relays it.',
+    'Age of the oldest waiting outbox message; 0 if there is none or another process is the relay.',
   ),
 } as const;
 
 export const HISTOGRAMS = {
-  process: described('messaging.process.duration', 's', 'From the start of a run to the end of its settlement.'),
-  operation: described('messaging.client.operation.duration', 's', 'Publishes, and acknowledgements where asked for.'),
-  drain: described('pulsework.drain.duration', 's', 'From the begin of a drain until everything is closed.'),
+  process: described('messaging.process.duration', 's', 'Time to handle and settle a message.'),
+  operation: described(
+    'messaging.client.operation.duration',
+    's',
+    'Duration of publishes and, if enabled, acknowledgements.',
+  ),
+  drain: described('pulsework.drain.duration', 's', 'Duration of a graceful shutdown.'),
 } as const;
 
 export type CounterName = keyof typeof COUNTERS;

@@ -91,10 +91,20 @@ function checkValues(options: OpenTelemetryOptions, check: OptionChecker): void 
   check.nonEmptyString('serverAddress', options.serverAddress);
   checkServerPort(options.serverPort, check);
   if (options.serverPort !== undefined && options.serverAddress === undefined)
-    check.problem('"serverPort" says nothing without "serverAddress"');
+    check.problem('"serverPort" requires "serverAddress"');
   checkRedact(options.redact, check);
-  check.methods('tracerProvider', options.tracerProvider, ['getTracer'], 'new TracerProvider(...) of an SDK');
-  check.methods('meterProvider', options.meterProvider, ['getMeter'], 'new MeterProvider(...) of an SDK');
+  check.methods(
+    'tracerProvider',
+    options.tracerProvider,
+    ['getTracer'],
+    'new TracerProvider(...) from an OpenTelemetry SDK',
+  );
+  check.methods(
+    'meterProvider',
+    options.meterProvider,
+    ['getMeter'],
+    'new MeterProvider(...) from an OpenTelemetry SDK',
+  );
   const propagator = ['inject', 'extract', 'fields'];
   check.methods('propagator', options.propagator, propagator, 'new W3CTraceContextPropagator()');
 }
@@ -102,5 +112,5 @@ function checkValues(options: OpenTelemetryOptions, check: OptionChecker): void 
 function checkServerPort(port: unknown, check: OptionChecker): void {
   if (port === undefined) return;
   if (typeof port === 'number' && Number.isInteger(port) && port >= 1 && port <= 65_535) return;
-  check.problem(`"serverPort" must be a whole number from 1 to 65535, got ${describeValue(port)}`);
+  check.problem(`"serverPort" must be an integer from 1 to 65535, got ${describeValue(port)}`);
 }

@@ -67,7 +67,7 @@ class OpenTelemetry implements Telemetry {
     this.#open += 1;
     if (this.#open > 1) {
       runtime.logger.error(
-        'one openTelemetry() was given to two runtimes; give each its own, or gauges show one of them',
+        'one openTelemetry() instance is shared by two runtimes, so gauges show only the first; create one per runtime',
       );
       return;
     }
@@ -78,7 +78,7 @@ class OpenTelemetry implements Telemetry {
     this.#metering = this.#newMetering(runtime);
     this.#tracing = this.#newTracing(runtime);
     if (this.#tracing === undefined && this.#metering === undefined) {
-      const rule = 'register an SDK before Runtime.start, and see that "npm ls @opentelemetry/api" shows one version';
+      const rule = 'register an SDK before Runtime.start, and check that "npm ls @opentelemetry/api" shows one version';
       runtime.logger.warn(`no OpenTelemetry SDK is registered, so nothing is traced or measured; ${rule}`);
     }
   }
@@ -175,14 +175,16 @@ class OpenTelemetry implements Telemetry {
       fields: () => propagation.fields(),
     };
     if (used.fields().length === 0) {
-      const rule = 'propagation.setGlobalPropagator(new W3CTraceContextPropagator()), or the option "propagator"';
+      const rule = 'call propagation.setGlobalPropagator(new W3CTraceContextPropagator()) or set "propagator"';
       logger.warn(
         `no OpenTelemetry propagator is registered, so each trace ends where a message is published; ${rule}`,
       );
     }
     if (!carriesContext()) {
       const rule = 'context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())';
-      logger.warn(`no OpenTelemetry context manager is registered, so spans made in handlers stand apart; ${rule}`);
+      logger.warn(
+        `no OpenTelemetry context manager is registered, so spans created in handlers have no parent; call ${rule}`,
+      );
     }
     return new Tracing(tracer, new MessageCarrier(used, this.#failed), this.#options);
   }

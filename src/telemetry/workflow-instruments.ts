@@ -8,22 +8,18 @@ interface Description {
 }
 
 export const WORKFLOW_METRICS = {
-  started: described('pulsework.workflows.started', '{workflow}', 'Workflows that began.'),
-  ended: described('pulsework.workflows.ended', '{workflow}', 'Workflows that ended, by how.'),
-  active: described('pulsework.workflows.active', '{workflow}', 'Workflows that this process works on now.'),
+  started: described('pulsework.workflows.started', '{workflow}', 'Workflows started.'),
+  ended: described('pulsework.workflows.ended', '{workflow}', 'Workflows ended, by status.'),
+  active: described('pulsework.workflows.active', '{workflow}', 'Workflows executing in this process.'),
   open: described(
     'pulsework.workflows.open',
     '{workflow}',
-    'Workflows in the store that have not ended, by how they stand; each process tells of all.',
+    'Unfinished workflows in the store, by status. Every process reports the total.',
   ),
-  attempts: described('pulsework.step.attempts', '{attempt}', 'Attempts of steps that ended, by how.'),
-  duration: described('pulsework.workflow.duration', 's', 'From the begin of a workflow to its end.'),
-  stepDuration: described('pulsework.step.duration', 's', 'From the start of an attempt of a step to its end.'),
-  lateness: described(
-    'pulsework.workflow.timer.lateness',
-    's',
-    'How long after its time a sleep or a time limit of a workflow was seen to be over.',
-  ),
+  attempts: described('pulsework.step.attempts', '{attempt}', 'Finished step attempts, by outcome.'),
+  duration: described('pulsework.workflow.duration', 's', 'Duration of a workflow from start to end.'),
+  stepDuration: described('pulsework.step.duration', 's', 'Duration of a step attempt.'),
+  lateness: described('pulsework.workflow.timer.lateness', 's', 'How late a workflow sleep or timeout fired.'),
 } as const;
 
 /** Steps are calls to other services. */
