@@ -68,10 +68,10 @@ describe.each([
     const refused = publisher.publish({ payload: 'a', key: 1, properties: { b: 2 } } as never, -1);
     await expect(refused).rejects.toMatchObject({
       problems: [
-        '"payload" must be bytes (Uint8Array) or null, got a text',
-        '"key" must be a text or bytes (Uint8Array), got 1',
-        'property "b" must be a text, got 2',
-        'sequence id must be a whole number of 0 or more, got -1',
+        '"payload" must be bytes (Uint8Array) or null, got a string',
+        '"key" must be a string or a Uint8Array, got 1',
+        'property "b" must be a string, got 2',
+        'sequence id must be a non-negative integer, got -1',
       ],
     });
   });

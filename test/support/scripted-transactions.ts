@@ -159,7 +159,7 @@ class PlayedTransaction implements Transaction {
 
   checkOpen(): void {
     if (this.#state !== 'open')
-      throw new TransportError('TRANSACTION_ENDED', `it is ${this.#state}`, { retriable: false });
+      throw new TransportError('TRANSACTION_ENDED', `its state is ${this.#state}`, { retriable: false });
   }
 
   commit(): Promise<void> {

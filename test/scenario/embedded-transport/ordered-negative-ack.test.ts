@@ -143,7 +143,7 @@ describe('the call has no answer', () => {
 
   it('it fails only when the subscription is closed, or for what is no id', async () => {
     const subscription = await subscribed(new TestTransport());
-    expect(() => subscription.negativeAcknowledgeOrdered(5 as never, [])).toThrow('message ids must be a list');
+    expect(() => subscription.negativeAcknowledgeOrdered(5 as never, [])).toThrow('message ids must be an array');
     expect(() => subscription.negativeAcknowledgeOrdered([], [5 as never])).toThrow('message id must be an object');
     await subscription.close();
     expect(() => subscription.negativeAcknowledgeOrdered([], [])).toThrow('is closed');

@@ -183,7 +183,9 @@ describe('S-42: a subscription by pattern', () => {
   it('is checked', async () => {
     const test = new Topics();
     await expect(test.open({ topics: [], pattern: /a\/b/ })).rejects.toThrow(ConfigurationError);
-    await expect(test.open({ pattern: /orders/ })).rejects.toThrow('"topics" must be an empty list beside "pattern"');
+    await expect(test.open({ pattern: /orders/ })).rejects.toThrow(
+      '"topics" must be an empty array when "pattern" is set',
+    );
   });
 });
 

@@ -65,7 +65,7 @@ describe('a plugin that hangs', () => {
     const { port = 0 } = health.address ?? {};
     const draining = runtime.drain();
     const answer = await fetch(`http://127.0.0.1:${port}/readyz`);
-    expect([answer.status, await answer.json()]).toMatchObject([503, { reasons: ['the runtime drains'] }]);
+    expect([answer.status, await answer.json()]).toMatchObject([503, { reasons: ['the runtime is shutting down'] }]);
     await world.clock.advanceUntil(() => runtime.state === 'closed');
     expect(await draining).toMatchObject({ complete: true });
   });
@@ -124,7 +124,7 @@ describe('rateLimit', () => {
         {
           code: 'HANDLER_TIMED_OUT',
           message:
-            'handler "h" was not called: the run waited 2000 ms for the rate limit "rate-limit", until its time limit',
+            'handler "h" was not called: it timed out after waiting 2000 ms for the rate limit "rate-limit"; raise "timeoutMs" or lower "concurrency"',
         },
       ],
     ]);
@@ -136,7 +136,7 @@ it('slowHandlerWarning names the handler that hangs while it hangs', async () =>
   await publish(1);
   await world.clock.advanceBy(seconds(10));
   expect(world.log.filter(({ level }) => level === 'warn')).toMatchObject([
-    { message: 'handler is slow: the run goes on', fields: { handler: 'h', attempt: 1, elapsedMs: seconds(10) } },
+    { message: 'handler is slow and still running', fields: { handler: 'h', attempt: 1, elapsedMs: seconds(10) } },
   ]);
 });
 
@@ -171,7 +171,7 @@ it('healthEndpoint follows the runtime from ready to draining to gone', async ()
   };
   expect(await statusAndReasons()).toEqual([200, []]);
   const draining = runtime.drain();
-  expect(await statusAndReasons()).toEqual([503, ['the runtime drains']]);
+  expect(await statusAndReasons()).toEqual([503, ['the runtime is shutting down']]);
   await world.clock.advanceBy(seconds(6));
   await draining;
   await expect(fetch(url)).rejects.toThrow();

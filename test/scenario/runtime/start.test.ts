@@ -189,7 +189,7 @@ describe('what is wrong with the options', () => {
       ],
     });
     expect(problems).toEqual([
-      'handler "a": "batch" must be an object such as {}, which takes the defaults, got true',
+      'handler "a": "batch" must be an object such as {} (all defaults), got true',
       'handler "a": "redelivery" must be an object such as { maxDeliveries, backoff }, got 5',
       'handler "b": its list of topics takes results of topic(), item 1 is "receipts"',
       'handler "b": "redelivery.backoff" must be a function such as fixedBackoff(500), got 500',

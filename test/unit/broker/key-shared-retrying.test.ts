@@ -93,8 +93,8 @@ describe('K-22: no entry is negatively acknowledged and returned', () => {
   });
 
   it.each([
-    ['message ids must be a list', 5, []],
-    ['message ids must be a list', [], null],
+    ['message ids must be an array', 5, []],
+    ['message ids must be an array', [], null],
     ['message id must be an object', [], ['1:2:3']],
   ])('%s', async (rule, nacked, returned) => {
     const test = new TestBroker();

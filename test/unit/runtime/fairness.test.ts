@@ -234,7 +234,7 @@ it('all problems of the option are named at once', () => {
     '"fairness.by" must be a function such as ({ properties }) => properties.tenant, got "tenant"',
     '"fairness.maxConcurrent" must be a positive integer, got 0',
     '"fairness.ratePerSecond" must be a finite number above 0, got -1',
-    '"fairness" limits nothing; give "maxConcurrent", "ratePerSecond" or both',
+    '"fairness" has no limit; set "maxConcurrent", "ratePerSecond" or both',
     '"fairness" must be an object such as { maxConcurrent: 4 }, got 4',
   ]);
 });

@@ -32,7 +32,7 @@ describe('lines that repeat', () => {
     await clock.advanceBy(seconds(10));
     expect(lines[3]).toEqual({
       level: 'warn',
-      message: 'lines like one above were not written',
+      message: 'suppressed repeated log lines',
       fields: { handler: 'h', line: 'warn receiving failed', notWritten: 7 },
     });
     log.warn('receiving failed');
@@ -56,7 +56,7 @@ describe('lines that repeat', () => {
     for (let i = 0; i < 3; i++) log.warn('a');
     log.close();
     for (let i = 0; i < 3; i++) log.warn('a');
-    expect(lines.map(({ message }) => message)).toEqual(['a', 'lines like one above were not written', 'a', 'a', 'a']);
+    expect(lines.map(({ message }) => message)).toEqual(['a', 'suppressed repeated log lines', 'a', 'a', 'a']);
     expect(clock.pendingTimers).toEqual([]);
   });
 
@@ -83,7 +83,7 @@ describe('lines that repeat', () => {
     log.error('first');
     log.error('first');
     for (let i = 0; i < 1_000; i++) log.error(`kind ${i}`);
-    expect(lines.filter(({ message }) => message.startsWith('lines like'))).toHaveLength(1);
+    expect(lines.filter(({ message }) => message.startsWith('suppressed repeated'))).toHaveLength(1);
   });
 });
 

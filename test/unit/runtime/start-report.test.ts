@@ -34,7 +34,7 @@ describe('the start-up report', () => {
       [
         'info',
         'failing',
-        'held by id (1 s); the default where the policy fails: a backoff must give milliseconds of 0 or more, got NaN on redelivery 0',
+        'held by id (1 s); the default where the policy fails: a backoff must return a delay of 0 ms or more, got NaN on redelivery 0',
       ],
     ]);
     expect(lines[3]?.fields).toMatchInlineSnapshot(`

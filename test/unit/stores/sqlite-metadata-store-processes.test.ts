@@ -221,7 +221,10 @@ describe('where writing ends', () => {
     const full = await run(onSmallDisk('"$@" first && "$@" second'), undefined, 'fill', store);
     const [first, keptFirst, second, keptAgain] = lines(full);
 
-    expect(first).toMatchObject({ code: 'STORE_FULL', message: expect.stringContaining('make room') as string });
+    expect(first).toMatchObject({
+      code: 'STORE_FULL',
+      message: expect.stringContaining('free up disk space') as string,
+    });
     expect(first?.['confirmed']).toBeGreaterThan(5);
     expect(keptFirst).toEqual({ kept: first?.['confirmed'] });
     expect(second).toMatchObject({ code: 'STORE_FULL' });

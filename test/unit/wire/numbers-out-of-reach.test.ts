@@ -70,7 +70,7 @@ describe('a message whose id is out of reach', () => {
 
     await expect(subscription.lastMessageIds()).rejects.toMatchObject({
       code: 'MESSAGE_ID_INVALID',
-      message: expect.stringMatching(/message id field ledgerId must be a whole number up to 2\^53-1/) as unknown,
+      message: expect.stringMatching(/message id field ledgerId must be an integer up to 2\^53-1/) as unknown,
     });
   });
 

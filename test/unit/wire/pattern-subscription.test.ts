@@ -296,7 +296,7 @@ it('topics and a pattern at once, a bad pattern, a bad interval: all are told at
   ).rejects.toMatchObject({
     problems: [
       expect.stringContaining('not both'),
-      expect.stringContaining('is no regular expression'),
+      expect.stringContaining('is not a valid regular expression'),
       expect.stringContaining('"patternUpdateMs"'),
       expect.stringContaining('"properties" values must be strings'),
     ],

@@ -15,7 +15,7 @@ it('a broker that goes away under a hundred subscriptions writes ten lines of ea
   const topics = Array.from({ length: 100 }, (_, i) => `topic-${i}`);
   for (const topic of topics) await client.subscribe({ topics: [topic], subscription: `s-${topic}` });
   await server.close();
-  const counts = (): typeof lines => lines.filter(({ message }) => message.startsWith('lines like one above'));
+  const counts = (): typeof lines => lines.filter(({ message }) => message.startsWith('suppressed repeated log lines'));
   await clock.advanceUntil(() => counts().length >= 2);
 
   const again = lines.filter(({ message }) => message.endsWith('reconnect failed'));

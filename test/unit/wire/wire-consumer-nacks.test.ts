@@ -111,8 +111,10 @@ describe('the delay of a negative acknowledgement', () => {
     const message = await next(1);
     const foreign = { ...message, id: { ...message.id, topic: 'persistent://public/default/other' } };
 
-    expect(() => subscription.negativeAcknowledge(foreign)).toThrow(/has no topic "persistent:.*other" that this/);
-    expect(() => subscription.negativeAcknowledgeId(foreign.id)).toThrow(/has no topic/);
+    expect(() => subscription.negativeAcknowledge(foreign)).toThrow(
+      /does not consume topic "persistent:.*other", which this/,
+    );
+    expect(() => subscription.negativeAcknowledgeId(foreign.id)).toThrow(/does not consume topic/);
   });
 });
 

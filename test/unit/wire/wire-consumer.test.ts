@@ -108,7 +108,7 @@ describe('options', () => {
     await expect(opened.subscribe(options as never)).rejects.toMatchObject({
       problems: [
         'subscribe: unknown option "negativeAckBackof", did you mean "negativeAckBackoff"?',
-        'subscribe: "topics" must be a list of at least one topic name, got an array of 0',
+        'subscribe: "topics" must be a non-empty array of topic names, got an array of 0',
         'subscribe: "negativeAckRedeliveryDelayMs" must be a duration of 0 ms or more (in milliseconds), got -1',
         'subscribe: "ackTimeoutMs" must be a duration of at least 1000 ms (in milliseconds), got 999',
         'subscribe: "ackTimeoutBackoff" must be a function, got 3',
