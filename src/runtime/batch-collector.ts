@@ -1,6 +1,5 @@
-// Makes batches of deliveries that run side by side: towards the Dispatcher an ordinary handler, towards the user's
-// function a batch handler. Each delivery gets its own outcome; nothing is settled here, and nothing else of a
-// delivery's journey is shared.
+// Groups concurrent deliveries into calls of a batch handler. To the Dispatcher it looks like an ordinary handler. Each
+// delivery gets its own outcome and is settled separately.
 import type { BatchHandlerFunction, BatchLimits } from '../core/batch-handler.js';
 import type { Delivery } from '../core/delivery.js';
 import { PulseworkError, containRejection, describeValue } from '../core/errors.js';
@@ -15,9 +14,9 @@ export interface BatchCollectorOptions {
   readonly name: string;
   readonly handle: BatchHandlerFunction<never>;
   readonly limits: BatchLimits;
-  /** Batches that run at a time, at most. */
+  /** Maximum number of concurrent batches. */
   readonly concurrency: number;
-  /** False once the connection of a delivery is gone, or its subscription stands still. */
+  /** False if the delivery's connection is lost or its subscription is paused. */
   readonly mayStart: (delivery: Delivery) => boolean;
   /** Calls the batch handler for these deliveries. */
   readonly around: (deliveries: readonly Delivery[], run: () => Promise<unknown>) => Promise<unknown>;
@@ -42,7 +41,7 @@ interface WaitingMember extends BatchMember {
 
 export class BatchCollector {
   readonly #options: BatchCollectorOptions;
-  /** In the order in which they joined. */
+  /** Oldest first. */
   readonly #waiting: WaitingMember[] = [];
   #waitingBytes = 0;
   #running = 0;
@@ -53,7 +52,7 @@ export class BatchCollector {
     this.#options = options;
   }
 
-  /** Resolves with the delivery's own outcome; rejects with what the batch handler threw, or why it did not start. */
+  /** Resolves with the delivery's outcome. Rejects if the batch handler throws or does not start. */
   join(member: BatchMember): Promise<Outcome> {
     const { run } = member;
     if (run.interruption !== undefined) return Promise.reject(run.interruption);
@@ -65,13 +64,13 @@ export class BatchCollector {
     });
   }
 
-  /** Nothing more is to come: what waits starts now, and so does all that still joins. */
+  /** Stops waiting for full batches, now and for later deliveries. */
   flush(): void {
     this.#flushing = true;
     this.#startDue();
   }
 
-  /** What has not started never will: it is rejected with `reason`. */
+  /** Rejects every delivery that has not started. */
   interrupt(reason: Error): void {
     this.#waitingBytes = 0;
     for (const { reject } of this.#waiting.splice(0)) reject(reason);
@@ -95,7 +94,7 @@ export class BatchCollector {
     return full || first.due || this.#flushing;
   }
 
-  /** As many of the longest waiting as fit; a message larger than a batch may be is one by itself. */
+  /** Removes the oldest deliveries that fit. An oversized message forms its own batch. */
   #take(): readonly WaitingMember[] {
     const { maxMessages, maxBytes } = this.#options.limits;
     let count = 0;
@@ -109,7 +108,7 @@ export class BatchCollector {
     return this.#waiting.splice(0, count);
   }
 
-  /** One timer, for the longest waiting; it may find another one in its place. */
+  /** One timer tracks the oldest delivery, which may have changed by the time it fires. */
   #setTimer(): void {
     const [first] = this.#waiting;
     if (first === undefined || first.due || this.#timer !== undefined) return;
@@ -132,7 +131,7 @@ export class BatchCollector {
   }
 
   async #start(taken: readonly WaitingMember[]): Promise<void> {
-    // A plugin that gave an outcome without waiting for the handler's has ended its run.
+    // A plugin can end a run early by returning an outcome without awaiting the handler.
     const collecting = taken.filter(({ run }) => run.collecting);
     const members = collecting.filter((member) => this.#mayStart(member));
     if (members.length === 0) return;
@@ -150,7 +149,7 @@ export class BatchCollector {
     batch.end();
   }
 
-  /** What has happened since it joined may keep it from running. */
+  /** A pause or disconnect may have occurred since the delivery joined. */
   #mayStart({ delivery, run, reject }: WaitingMember): boolean {
     if (this.#options.mayStart(delivery)) return true;
     reject(run.putOff());
@@ -172,8 +171,8 @@ export class BatchCollector {
   }
 
   /**
-   * Each by its own. Those without one are retried; the others keep theirs, because their work may be done. Where there are
-   * too many nobody knows whose they are, so all are retried.
+   * Deliveries without an outcome are retried. The others keep theirs, because their work may be done. If there are too
+   * many outcomes, none can be matched, so all deliveries are retried.
    */
   #answerEach(members: readonly WaitingMember[], outcomes: readonly unknown[]): void {
     const deliveries = members.length;
@@ -186,10 +185,11 @@ export class BatchCollector {
     }
     for (const outcome of outcomes) containRejection(outcome);
     const returned = `it returned ${outcomes.length} outcomes for ${deliveries} deliveries`;
-    const rule = 'return one for all or one each';
+    const rule = 'return a single outcome or one per delivery';
     for (const [i, { resolve }] of members.entries()) {
       const outcome = outcomes[i];
-      if (outcomes.length > deliveries) resolve(this.#failed(`${returned}, and which are whose is unknown; ${rule}`));
+      if (outcomes.length > deliveries)
+        resolve(this.#failed(`${returned}, so they cannot be matched to messages; ${rule}`));
       else if (i >= outcomes.length) resolve(this.#failed(`${returned} and none for this one; ${rule}`));
       else resolve(isOutcome(outcome) ? outcome : this.#failed(notAnOutcome(outcome)));
     }
@@ -201,7 +201,7 @@ export class BatchCollector {
   }
 }
 
-/** A call of the batch handler. Its slot is free when it ends, or earlier where its deliveries are given up. */
+/** One call of the batch handler. Frees its slot when it ends or is abandoned. */
 class RunningBatch implements BatchRun {
   readonly #free: () => void;
   #state: 'running' | 'given up' | 'ended' = 'running';
@@ -228,10 +228,10 @@ class RunningBatch implements BatchRun {
 
 function problemForAll(result: unknown): string | undefined {
   if (!isOutcome(result)) {
-    return `a batch handler must return an outcome for all deliveries or a list with one for each, got ${describeValue(result)}`;
+    return `a batch handler must return a single outcome or an array with one per delivery, got ${describeValue(result)}`;
   }
   if (result.kind !== 'success' || !Array.isArray(result.messages) || result.messages.length === 0) return undefined;
-  return 'success(message) for all deliveries would publish the message once for each; return one outcome each and put the message on one of them';
+  return 'a single success(message) would publish the message once per delivery; return one outcome per delivery and add the message to one of them';
 }
 
 function notAnOutcome(value: unknown): string {

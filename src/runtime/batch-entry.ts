@@ -1,24 +1,23 @@
-// One producer batch while any of its messages is known here. Brokers redeliver whole entries, so what its messages
-// do is tracked together: which are done, which are here, and which wait for a due time.
+// Tracks the messages of a producer batch together, because brokers redeliver whole entries.
 import type { DeliveryRecord } from './delivery-record.js';
 import type { MessageId } from '../core/message-id.js';
 
 export class BatchEntry {
   readonly id: MessageId;
-  /** Batch indexes that were acknowledged: a redelivery repeats them where the broker forgot. */
+  /** Acknowledged batch indexes. The broker may redeliver them with the entry. */
   readonly done = new Set<number>();
   /** Messages that are in this process with their payload, by batch index. */
   readonly records = new Map<number, DeliveryRecord>();
-  /** When messages whose payload was let go are due, epoch milliseconds by batch index. */
+  /** Due times of delayed nacks by batch index, in epoch milliseconds. */
   readonly holds = new Map<number, number>();
-  /** Due to be asked back, which waits until no message of it waits or runs here. */
+  /** Redelivery is due, and will be requested once no message of the entry is queued or running. */
   askWhenQuiet = false;
 
   constructor(id: MessageId) {
     this.id = id;
   }
 
-  /** No message of it waits for a slot or runs: asking the entry back repeats no work in progress. */
+  /** Whether no message is queued or running, so a redelivery would not duplicate work in progress. */
   get quiet(): boolean {
     for (const record of this.records.values()) {
       if (record.state === 'waiting' || record.state === 'running') return false;
@@ -26,7 +25,6 @@ export class BatchEntry {
     return true;
   }
 
-  /** Whether this message of it was here before. */
   hasSeen(index: number): boolean {
     return this.done.has(index) || this.records.has(index) || this.holds.has(index);
   }

@@ -1,5 +1,4 @@
-// Keys (or partitions) whose message was given up and waits for a person, with `onDeadLetter: 'block-key'`: which they
-// are, and which message a person means by a key.
+// Looks up the keys or partitions that `onDeadLetter: 'block-key'` has blocked.
 import { ConfigurationError, describeValue } from '../core/errors.js';
 import type { MessageKey } from '../core/message.js';
 import { formatMessageId } from '../core/message-id.js';
@@ -29,17 +28,17 @@ export class BlockedKeys {
     });
   }
 
-  /** Takes out the message that blocks `key`; undefined when none does. @throws ConfigurationError for what is no key */
+  /** Removes and returns the message that blocks `key`, if any. @throws ConfigurationError for an invalid key. */
   take(key: MessageKey): DeliveryRecord | undefined {
     if (typeof key !== 'string' && !((key as unknown) instanceof Uint8Array))
-      throw new ConfigurationError([`"key" must be a text or bytes (Uint8Array), got ${describeValue(key)}`]);
+      throw new ConfigurationError([`"key" must be a string or a Uint8Array, got ${describeValue(key)}`]);
     const wanted = this.#lanes.byPartition ? key : orderKeyOf({ key });
     const record = this.#blocked().find((blocked) => this.#lanes.keyOf(blocked) === wanted);
     if (record !== undefined) this.#kept.take((other) => other === record);
     return record;
   }
 
-  /** What has no key blocks none. */
+  /** A message without a key never blocks a key. */
   #blocked(): readonly DeliveryRecord[] {
     return this.#kept.givenUp.filter((record) => this.#lanes.keyOf(record) !== undefined);
   }

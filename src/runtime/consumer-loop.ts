@@ -1,5 +1,5 @@
-// Takes messages from one subscription and runs them, never more than `maxInFlight` at a time. What waits to run
-// again in place, or to be settled again, waits here outside its slot; what is due runs before anything new.
+// Receives messages from one subscription and runs up to `maxInFlight` at a time. Messages that wait for a handler or
+// settlement retry hold no slot. Due retries run before new messages.
 import type { MessageKey, ReceivedMessage } from '../core/message.js';
 import { redeliversSingly } from '../core/subscription-spec.js';
 import type { Clock } from '../ports/clock.js';
@@ -29,9 +29,9 @@ import { NOT_NOW } from './settler.js';
 import { TopicConnections } from './topic-connections.js';
 import type { StallCause } from './topic-stalls.js';
 
-/** In a drain, a wait that ends sooner is not worth a message: it starts again when the subscription is open again. */
+/** During shutdown, shorter delays are not worth publishing to the retry topic. */
 const PUT_OFF_MS = 10_000;
-/** How long the copy of what was in a transaction is awaited, once the broker must have ended that by itself. */
+/** How long to wait for a redelivery after the message's transaction has timed out. */
 const RETURN_MS = 30_000;
 
 export interface ConsumerLoopOptions {
@@ -57,23 +57,20 @@ export class ConsumerLoop {
   readonly #lanes: Lanes;
   readonly #ready: ReadyDeliveries;
   readonly #kept: KeptDeliveries;
-  /** How much may wait here, and does. */
   readonly limits: HoldingLimits;
-  /** Keys that wait for a person. */
   readonly blockedKeys: BlockedKeys;
   #running = 0;
-  /** Settlements being made again, outside any slot. */
+  /** Settlement retries in progress. They hold no slot. */
   #resuming = 0;
   readonly #intake: MessageIntake;
-  /** Where its topics are connected. */
   readonly connections = new TopicConnections();
   readonly #placeless: PlacelessMessages;
-  /** Only where order per key is asked for. */
+  /** Set only with `ordering: 'key'`. */
   readonly #mixedEntries: MixedEntries | undefined;
   #hasWarnedOfBatches = false;
   #draining = false;
-  /** What is still being settled goes back. */
-  #over = false;
+  /** Once set, unfinished settlements are left for redelivery. */
+  #closed = false;
   #onQuiet: (() => void) | undefined;
 
   constructor(options: ConsumerLoopOptions) {
@@ -96,32 +93,32 @@ export class ConsumerLoop {
     this.blockedKeys = new BlockedKeys(this.#lanes, this.#kept);
   }
 
-  /** Runs of the handler going on now. */
+  /** Number of handler runs in progress. */
   get running(): number {
     return this.#running;
   }
 
-  /** Whether the transport ended the subscription by itself: nothing is received any more. */
+  /** Whether the transport closed the subscription unexpectedly. */
   get ended(): boolean {
     return this.#intake.ended;
   }
 
-  /** Deliveries kept in place with their payload. */
+  /** Number of deliveries that wait in memory with their payload. */
   get kept(): number {
     return this.#kept.size;
   }
 
-  /** Keys (or partitions) with messages behind one that is not settled. */
+  /** Number of keys or partitions with messages queued behind an unsettled message. */
   get waitingKeys(): number {
     return this.#lanes.blocked;
   }
 
-  /** Deliveries that were given up and wait for a person. */
+  /** Number of deliveries that need manual intervention. */
   get blocked(): number {
     return this.#kept.givenUp.length;
   }
 
-  /** Takes out what waits behind `record` on its key and topic: it goes back, and nothing more is done for it here. */
+  /** Removes the messages queued behind `record` on its key and topic, leaving them for redelivery. */
   takeBehind(record: DeliveryRecord): readonly DeliveryRecord[] {
     const behind = this.#lanes.takeBehind(record);
     for (const waiting of behind) this.#options.registry.giveBack(waiting);
@@ -133,7 +130,7 @@ export class ConsumerLoop {
     return !this.#draining && this.mayJoinBatch(record);
   }
 
-  /** Whether a delivery may be in the batch that starts now; in a drain batches start with what they have. */
+  /** Unlike `mayStart`, this allows partial batches to start during shutdown. */
   mayJoinBatch(record: DeliveryRecord): boolean {
     const { pauses, outage } = this.#options;
     const waitsForProbe = outage.open && !outage.isProbe(record);
@@ -143,14 +140,14 @@ export class ConsumerLoop {
   start(): void {
     this.#options.subscription.onState(({ topic, connection, state, orderedNegativeAck }) => {
       this.#options.onState({ topic, connection, state });
-      // To a standby nothing is delivered: what it holds is sent to the consumer that is active now.
+      // The broker sends the messages of a standby consumer to the new active consumer.
       if (state === 'lost' || state === 'standby') this.#connectionLost(topic);
       else this.connections.set({ topic, connection, state, orderedNegativeAck });
     });
     this.pump();
   }
 
-  /** Starts what may start: due records first, then new messages. Called whenever something changed. */
+  /** Starts due records, then receives new messages. Call after every state change. */
   pump(): void {
     const { outage, pauses, settler } = this.#options;
     outage.setOutputStalled(settler.stalled.mustPause);
@@ -164,8 +161,8 @@ export class ConsumerLoop {
   }
 
   /**
-   * Takes no more and gives back what has not started. Resolves when every run has ended and every settlement in
-   * progress is made; `end()` no longer waits for those.
+   * Stops receiving and releases deliveries that have not started. Resolves when all runs and settlements have
+   * finished. `end()` does not wait for them.
    */
   drain(): Promise<void> {
     this.#draining = true;
@@ -173,12 +170,12 @@ export class ConsumerLoop {
     const quiet = new Promise<void>((resolve) => (this.#onQuiet = resolve));
     for (const record of [...this.#ready.remove(() => true), ...this.#lanes.removeWaiting(() => true)])
       this.#options.registry.giveBack(record);
-    for (const record of this.#kept.take(({ pending }) => pending === undefined)) void this.#putOff(record);
+    for (const record of this.#kept.take(({ pending }) => pending === undefined)) void this.#handOffDelay(record);
     this.pump();
     return quiet;
   }
 
-  /** Runs the message that blocks `key` again, with fresh attempts. @returns false when none does */
+  /** Retries the message that blocks `key` with a reset attempt count. @returns false if the key is not blocked. */
   release(key: MessageKey): boolean {
     const record = this.blockedKeys.take(key);
     if (record === undefined) return false;
@@ -189,7 +186,7 @@ export class ConsumerLoop {
     return true;
   }
 
-  /** Gives the message that blocks `key` up, as `deadLetter` says. @returns false when none does */
+  /** Applies `deadLetter` to the message that blocks `key`. @returns false if the key is not blocked. */
   skip(key: MessageKey): boolean {
     const record = this.blockedKeys.take(key);
     if (record?.givenUp === undefined) return false;
@@ -198,9 +195,9 @@ export class ConsumerLoop {
     return true;
   }
 
-  /** Gives back what is still kept. Nothing runs or settles after this. */
+  /** Leaves all waiting deliveries for redelivery. Nothing runs or settles afterwards. */
   end(): void {
-    this.#over = true;
+    this.#closed = true;
     for (const record of this.#kept.take(() => true)) this.#giveBack(record);
   }
 
@@ -210,16 +207,16 @@ export class ConsumerLoop {
     this.#options.registry.giveBack(record);
   }
 
-  /** It may be somebody else's by now: nothing is done for it before its copy has come. */
-  #sleep(record: DeliveryRecord): void {
+  /** After a disconnect another consumer may own the message. Wait for its redelivery. */
+  #suspend(record: DeliveryRecord): void {
     this.#options.runner.letGo(record);
     this.#options.registry.sleep(record);
     this.#options.outage.end(record);
     this.#leaveLane(record);
   }
 
-  /** Its wait goes on at the broker where it is long enough and allowed; else it goes back, and comes again at once. */
-  async #putOff(record: DeliveryRecord): Promise<void> {
+  /** Moves a long delay to the retry topic, if there is one. Otherwise the message is redelivered at once. */
+  async #handOffDelay(record: DeliveryRecord): Promise<void> {
     const { settler, registry, plan, clock } = this.#options;
     const waitsMs = record.dueMs - clock.now();
     if (record.state === 'returning' || plan.retry === undefined || waitsMs <= PUT_OFF_MS || waitsMs === Infinity) {
@@ -244,7 +241,7 @@ export class ConsumerLoop {
 
   #arrived(message: ReceivedMessage): void {
     const { registry, settler, orderedNegativeAcks } = this.#options;
-    if (this.#draining) return; // it came too late to be taken: it goes back when the subscription closes
+    if (this.#draining) return; // The broker redelivers the message after the subscription closes.
     if (this.connections.isOutdated(message)) return;
     this.#mixedEntries?.arrived(message);
     if (this.#options.plan.transactional !== undefined && message.id.batchSize > 1) this.#warnOfBatches(message);
@@ -258,8 +255,8 @@ export class ConsumerLoop {
   }
 
   /**
-   * A message that is not to be delivered yet, where the broker does not see to that (Y-20): only its id waits where it can
-   * be asked back alone, elsewhere it is kept in place.
+   * Delays a message that arrived before its delivery time (Y-20). Uses a delayed nack if the message can be
+   * redelivered individually, and keeps it in memory otherwise.
    */
   #isTooEarly(record: DeliveryRecord): boolean {
     const { plan, registry, clock } = this.#options;
@@ -273,7 +270,7 @@ export class ConsumerLoop {
     }
     const dueMs = deliverAtMsOf(record.message);
     if (dueMs <= clock.now()) {
-      // Another process may have asked it back when it was due: of the counts that could be right the smaller is taken.
+      // Another worker may have nacked the message only to delay it. Assume the lower attempt count.
       if (dueMs > 0 && record.history.uncounted === 0) record.history = withUncounted(record.history);
       return false;
     }
@@ -298,9 +295,9 @@ export class ConsumerLoop {
     if (this.#lanes.enter(record)) this.#proceed(record);
   }
 
-  /** Its lane is its own: it runs, or goes on waiting where it slept through a lost connection. */
+  /** The record is first in its lane. Run it, or resume a delay that began before a disconnect. */
   #proceed(record: DeliveryRecord): void {
-    // A broker that it came from anew does not know yet that its key waits.
+    // After a reconnect the broker does not know that the key is blocked.
     if (record.givenUp !== undefined) this.#options.orderedNegativeAcks.failed(record);
     if (record.pending !== undefined) this.#keep(record, 'unsettled');
     else if (record.dueMs > this.#options.clock.now()) this.#keep(record, 'kept');
@@ -333,7 +330,7 @@ export class ConsumerLoop {
         return this.#leaveLane(record);
       case 'left':
         this.#options.settler.stalled.delete(record);
-        // Its lane stays blocked: nothing later of its key may pass a message that was not settled.
+        // Keep the lane blocked, so that later messages cannot overtake the unsettled one.
         if (disposition.fatal !== undefined) this.#options.onFatal(disposition.fatal);
         return;
       case 'keep':
@@ -356,11 +353,11 @@ export class ConsumerLoop {
     if (next !== undefined) this.#proceed(next);
   }
 
-  /** Until its `dueMs`; in a drain what is to run again goes back instead. */
+  /** Keeps the record until `dueMs`. During shutdown, only settlement retries are kept. */
   #keep(record: DeliveryRecord, state: KeptState, stalledBy: StallCause | undefined = record.pending?.stalledBy): void {
     record.state = state;
-    if (this.#over || (this.#draining && state !== 'unsettled')) return this.#giveBack(record);
-    if (!record.outlivesConnection && !this.connections.has(record.message)) return this.#sleep(record);
+    if (this.#closed || (this.#draining && state !== 'unsettled')) return this.#giveBack(record);
+    if (!record.outlivesConnection && !this.connections.has(record.message)) return this.#suspend(record);
     this.#kept.add(record, state);
     if (stalledBy === undefined) this.#options.settler.stalled.delete(record);
     else this.#options.settler.stalled.set(record, stalledBy);
@@ -375,7 +372,7 @@ export class ConsumerLoop {
     this.pump();
   }
 
-  /** The copy is here that was awaited. */
+  /** Handles the awaited redelivery. */
   #returned(record: DeliveryRecord): void {
     this.#kept.take((other) => other === record);
     this.#startAgain(record);
@@ -386,7 +383,7 @@ export class ConsumerLoop {
     this.#ready.add(record);
   }
 
-  /** What is done about a record outside any slot. */
+  /** Runs `work` without occupying a slot. */
   async #resolve(record: DeliveryRecord, work: () => Promise<Disposition>): Promise<void> {
     this.#resuming++;
     const disposition = await work();
@@ -396,8 +393,8 @@ export class ConsumerLoop {
   }
 
   /**
-   * Everything unsettled of the topic comes again, here or elsewhere. What runs may finish; what waits must not start,
-   * and what is kept sleeps until its copy comes.
+   * The broker redelivers all unacknowledged messages of the topic, possibly to another worker. Running handlers may
+   * finish. Queued messages must not start, and retries are suspended until their redelivery.
    */
   #connectionLost(topic: string): void {
     if (!this.connections.lose(topic)) return;
@@ -406,12 +403,12 @@ export class ConsumerLoop {
     const isOfTopic = ({ message }: DeliveryRecord): boolean => message.id.topic === topic;
     this.#lanes.removeWaiting(isOfTopic);
     for (const record of this.#ready.remove(isOfTopic)) {
-      // What waits behind it may have come over another connection.
+      // The next message in the lane may belong to another connection.
       this.#leaveLane(record);
       outage.end(record);
     }
     const sleeps = (record: DeliveryRecord): boolean => isOfTopic(record) && !record.outlivesConnection;
-    for (const record of this.#kept.take(sleeps)) this.#sleep(record);
+    for (const record of this.#kept.take(sleeps)) this.#suspend(record);
     registry.connectionLost(topic);
     this.pump();
   }

@@ -1,5 +1,5 @@
-// Copies of messages that were acknowledged: the broker missed it, so it is told again, as often as that takes. Over a connection
-// that stays it does not send them once more, and what it still waits for keeps the key from every other process (K-10).
+// Acknowledges duplicates of acknowledged messages, retrying until it succeeds. The broker does not resend them on the
+// same connection, and an unacknowledged message keeps its key from other consumers (K-10).
 import { exponentialBackoff } from '../core/backoff.js';
 import { isClosed, toError } from '../core/errors.js';
 import type { MessageId } from '../core/message-id.js';
@@ -10,7 +10,7 @@ import type { DeliveryRegistry } from './delivery-registry.js';
 import type { PortCalls } from './port-calls.js';
 import type { SettlementReporter } from './settlement-reporter.js';
 
-/** As between the repeats of other settlements. */
+/** The same backoff as for other settlement retries. */
 const REPEAT_BACKOFF = exponentialBackoff({ minMs: 1_000, maxMs: 60_000 });
 
 export interface CopyAcknowledgementsOptions {
@@ -24,7 +24,7 @@ export interface CopyAcknowledgementsOptions {
 
 export class CopyAcknowledgements {
   readonly #options: CopyAcknowledgementsOptions;
-  /** By message: the newest copy's. */
+  /** The retry timer of each message's latest duplicate. */
   readonly #repeats = new Map<string, Timer>();
   #closed = false;
 
@@ -46,9 +46,9 @@ export class CopyAcknowledgements {
   async #acknowledge(id: MessageId, failures: number): Promise<void> {
     const { calls, subscription, reporter } = this.#options;
     try {
-      await calls.run('acknowledging a copy', () => subscription.acknowledge([id]));
+      await calls.run('acknowledging a duplicate', () => subscription.acknowledge([id]));
     } catch (error) {
-      reporter.callFailed('acknowledging a copy', id, toError(error), undefined);
+      reporter.callFailed('acknowledging a duplicate', id, toError(error), undefined);
       if (!this.#closed && !isClosed(error)) this.#repeat(id, failures);
     }
   }
@@ -57,7 +57,7 @@ export class CopyAcknowledgements {
     const { clock, random, registry } = this.#options;
     const repeat = clock.setTimer(REPEAT_BACKOFF(failures, random), () => {
       this.#repeats.delete(keyOf(id));
-      // Somebody sought back: it is to run again, and may fail.
+      // After a seek the message may be running again, and may fail.
       if (!registry.isUnsettled(id)) void this.#acknowledge(id, failures + 1);
     });
     this.#repeats.set(keyOf(id), repeat);

@@ -1,5 +1,5 @@
-// What the death of the process does to a message, by the moment it comes: the order of the Settler's calls, told from
-// the other side. Of persistent topics nothing is ever lost; what differs is what runs again, how soon, and which attempt it is.
+// Describes the effect of a crash at each stage of the Settler's work. Persistent messages are never lost. The stages
+// differ in which work is repeated, how soon, and with which attempt number.
 import { durationText } from '../core/duration-text.js';
 import { redeliversSingly } from '../core/subscription-spec.js';
 import type { CrashConsequence, ExplanationFacts, WaitExplanation } from './explanation.js';
@@ -14,59 +14,61 @@ export function crashConsequences(
   const placeless = placelessOf(plan.spec);
   if (placeless === 'all') return [GONE];
   const waiting = recordsAttempts
-    ? 'the broker delivers it again at once; the record says when it is due, and it goes on waiting'
-    : 'the broker delivers it again at once: the rest of the wait is lost';
-  const uncounted = recordsAttempts ? '' : ', and the broker has not counted the failure before it';
+    ? 'the message is redelivered at once and waits until the retry time in the attempt store'
+    : 'the message is redelivered at once, skipping the remaining delay';
+  const uncounted = recordsAttempts ? '' : ', and the broker has not counted the last failure';
   const holds = waits.some(({ strategies }) => strategies.includes('hold'));
   return [
-    { stage: 'before the run', consequence: 'the broker delivers it again, no attempt spent' },
-    { stage: 'during the run', consequence: duringRun(recordsAttempts) },
+    { stage: 'before the handler runs', consequence: 'the message is redelivered without using an attempt' },
+    { stage: 'while the handler runs', consequence: duringRun(recordsAttempts) },
     followUps(plan),
-    ...(holds ? [{ stage: 'while held by id', consequence: waiting + uncounted }] : []),
-    { stage: 'while kept in place', consequence: waiting },
+    ...(holds ? [{ stage: 'during a delayed nack', consequence: waiting + uncounted }] : []),
+    { stage: 'while waiting in memory', consequence: waiting },
     ...(plan.retry === undefined ? [] : republished()),
     givenUp(plan),
-    { stage: 'which attempt it is then', consequence: attemptsKnown(plan, recordsAttempts) },
+    { stage: 'attempt number after the crash', consequence: attemptsKnown(plan, recordsAttempts) },
     ...(placeless === 'some' ? [GONE] : []),
   ];
 }
 
-/** Whatever is on record of it. */
+/** Applies even with an attempt store. */
 const GONE: CrashConsequence = {
-  stage: 'at any moment, with a message of a topic that is not persistent',
-  consequence: 'it is gone: no broker has kept it',
+  stage: 'at any time, on a non-persistent topic',
+  consequence: 'the message is lost because the broker does not store it',
 };
 
-/** Where the failures of earlier deliveries can be read after this process has died. */
+/** Describes the source of the attempt count after a crash. */
 function attemptsKnown({ spec, ordering, retry, brokerMayKeepOrder }: HandlerPlan, recordsAttempts: boolean): string {
-  if (recordsAttempts) return 'the next one: attempts are on record';
-  const letters = retry === undefined ? '' : 'a retry letter carries its attempts; otherwise ';
+  if (recordsAttempts) return 'continues from the attempt store';
+  const letters = retry === undefined ? '' : 'read from the message if it came from the retry topic; otherwise ';
   if (brokerMayKeepOrder)
-    return "by the broker's count where it keeps the order of a key and another consumer is connected; else attempt 1 again";
-  if (!redeliversSingly(spec.type) || ordering !== 'none') return 'attempt 1 again: failures were counted here only';
-  return `${letters}by the broker's count while another consumer is connected, outside producer batches; else attempt 1 again`;
+    return 'taken from the redelivery count if the broker supports ordered nacks and another consumer is connected, or else reset to 1';
+  if (!redeliversSingly(spec.type) || ordering !== 'none')
+    return 'reset to 1, because failures were only counted in memory';
+  return `${letters}taken from the redelivery count if another consumer is connected and the message is not batched, or else reset to 1`;
 }
 
 function duringRun(recordsAttempts: boolean): string {
   return recordsAttempts
-    ? 'it runs again, alone in its process; only a death while it runs alone spends an attempt, in the end it is given up as process-died'
-    : 'it runs again, and the run that died is not counted: a message that kills its process does so again and again';
+    ? 'the message is retried alone; only a crash while it runs alone counts as an attempt, and the last one fails it with cause process-died'
+    : 'the message is retried without counting the crash, so a message that crashes the worker causes a crash loop';
 }
 
 function followUps({ publishes, transactional }: HandlerPlan): CrashConsequence {
   if (transactional !== undefined) {
-    const stage = 'in the middle of its transaction';
+    const stage = 'during the transaction';
     const limit = durationText(transactional.timeoutMs);
     return {
       stage,
-      consequence: `all of it counts or nothing; where nothing, it runs again once the broker has ended the transaction, after ${limit}`,
+      consequence: `the transaction is atomic; if it did not commit, the message is retried when the transaction times out, after ${limit}`,
     };
   }
-  const stage = 'after a follow-up was published, before the acknowledgement';
-  if (publishes?.size === 0) return { stage, consequence: 'cannot be: it declares that it publishes nothing' };
+  const stage = 'after an outgoing message was published, before the acknowledgement';
+  if (publishes?.size === 0) return { stage, consequence: 'not applicable: the handler publishes nothing' };
   return {
     stage,
-    consequence: 'it runs again and its follow-ups are published again, each with the same pulsework-message-id',
+    consequence:
+      'the handler runs again and republishes its outgoing messages, each with the same pulsework-message-id',
   };
 }
 
@@ -74,27 +76,34 @@ function republished(): readonly CrashConsequence[] {
   return [
     {
       stage: 'after its retry letter was published, before the acknowledgement',
-      consequence: 'both live on: the letter runs when it is due, and the message is delivered again at once',
+      consequence:
+        'the message is duplicated: the original is redelivered at once, and the retry letter runs when it is due',
     },
     {
       stage: 'while it waits in the retry letter topic',
-      consequence: 'nothing: the wait and the attempts are with the broker',
+      consequence: 'no effect: the broker stores the delay and the attempt count',
     },
   ];
 }
 
 function givenUp({ deadLetter, keyBlocks }: HandlerPlan): CrashConsequence {
   if (keyBlocks)
-    return { stage: 'while its key is blocked', consequence: 'it is delivered again, and its key after it' };
+    return {
+      stage: 'while its key is blocked',
+      consequence: 'the message is redelivered, followed by later messages with its key',
+    };
   switch (deadLetter) {
     case 'publish':
       return {
         stage: 'after its dead letter was published, before the acknowledgement',
-        consequence: 'it is delivered again; a second dead letter would have the same ORIGIN_MESSAGE_ID',
+        consequence: 'the message is redelivered; a second dead letter would have the same ORIGIN_MESSAGE_ID',
       };
     case 'skip':
-      return { stage: 'after it was given up, before the acknowledgement', consequence: 'it is delivered again' };
+      return {
+        stage: 'after the final failure, before the acknowledgement',
+        consequence: 'the message is redelivered',
+      };
     case 'block':
-      return { stage: 'while it is blocked', consequence: 'it is delivered again' };
+      return { stage: 'while it is blocked', consequence: 'the message is redelivered' };
   }
 }

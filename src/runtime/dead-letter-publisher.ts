@@ -1,5 +1,5 @@
-// Publishes dead letters and waits for their receipts: only then may the Settler acknowledge the original. A dead
-// letter that cannot be published is said loudly, and its message stays, unless the handler decided otherwise.
+// Publishes dead letters. The Settler acknowledges the original only after the receipt. A failure is logged and the
+// original stays unacknowledged, unless `onDeadLetterRefused` decides otherwise.
 import { deadLetterMessage } from '../core/dead-letter.js';
 import { isClosed, toError } from '../core/errors.js';
 import type { EncodedMessage } from '../core/message.js';
@@ -36,7 +36,7 @@ export class DeadLetterPublisher {
     this.#options = options;
   }
 
-  /** Why the last dead letter could not be published; undefined when it could. */
+  /** The reason, if the last dead letter could not be published. */
   get degraded(): string | undefined {
     return this.#failing;
   }
@@ -58,12 +58,12 @@ export class DeadLetterPublisher {
     if (!isClosed(failure.error)) this.#logFailure(record, settlement, pending, topic, failure);
     if (failure.kind === 'passing') return failure;
     const left = await this.#refused(record, settlement, pending, failure);
-    // Dealt with as the handler decided: nothing is kept for it.
+    // `onDeadLetterRefused` resolved the failure.
     if (left === undefined) this.#failing = undefined;
     return left;
   }
 
-  /** What the handler wants done with a dead letter that can never be published as it is. */
+  /** Applies `onDeadLetterRefused`. */
   async #refused(
     record: DeliveryRecord,
     { cause }: DeadLetterSettlement,
@@ -85,18 +85,24 @@ export class DeadLetterPublisher {
       if (decision === 'acknowledge') {
         // A stale token or a missing topic is no reason to drop a message.
         if (!isPermanent(failure)) return failure;
-        logger.error('a refused dead letter is acknowledged, as "onDeadLetterRefused" decided', said);
+        logger.error('dead letter rejected; dropping the message as "onDeadLetterRefused" requested', said);
         return undefined;
       }
       const fallback = this.#publishTo(fullName(decision.fallbackTopic), message);
       const second = await publishers.publishPlain(fallback, pending.observer);
       if (second !== undefined) throw second.error;
-      // Should the acknowledgement fail, a repeat finds this one published.
+      // Prevents a second publish if the acknowledgement has to be retried.
       pending.publishes = [fallback];
-      logger.error('a refused dead letter went to the fallback topic', { ...said, fallbackTopic: fallback.topic });
+      logger.error('dead letter rejected; published to the fallback topic instead', {
+        ...said,
+        fallbackTopic: fallback.topic,
+      });
       return undefined;
     } catch (error) {
-      logger.error('"onDeadLetterRefused" did not help; the message is kept', { ...said, error: toError(error) });
+      logger.error('"onDeadLetterRefused" failed; the message stays unacknowledged', {
+        ...said,
+        error: toError(error),
+      });
       return failure;
     }
   }
@@ -115,7 +121,7 @@ export class DeadLetterPublisher {
   ): void {
     const tries = pending.failures + 1;
     const fields = { ...this.#lineFields(record, pending, topic), cause, tries, forGood: isPermanent(failure) };
-    this.#options.logger.error('dead letter not published; the message is kept and it is tried again', {
+    this.#options.logger.error('dead letter not published; keeping the message and retrying', {
       ...fields,
       error: failure.error,
     });
@@ -136,7 +142,7 @@ export class DeadLetterPublisher {
       failure,
       handler: plan.name,
       subscription: plan.spec.subscription,
-      // What killed its process is not run once more to be given up.
+      // The handler does not run for the final delivery of a message that crashed the worker.
       attempt: cause === 'process-died' ? record.attempt - 1 : record.attempt,
       firstFailureMs: record.history.firstFailureMs ?? now,
       lastFailureMs: now,

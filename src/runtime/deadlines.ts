@@ -1,9 +1,8 @@
-// Time limits that all have the same length: the first added is the first to expire, so one timer and a linked list
-// serve any number of them. A limit that is removed in time costs no timer of its own.
+// Timeouts of equal length expire in insertion order, so one timer serves any number of them.
 import type { Clock, Timer } from '../ports/clock.js';
 
 export interface Deadline {
-  /** The limit is no longer needed. May be called at any time, any number of times. */
+  /** Cancels the timeout. Safe to call at any time and more than once. */
   remove(): void;
 }
 
@@ -14,7 +13,6 @@ export class Deadlines {
   readonly #pending = new Set<PendingDeadline>();
   #timer: Timer | undefined;
 
-  /** @param durationMs how long each limit is, milliseconds. */
   constructor(clock: Clock, durationMs: number) {
     this.#clock = clock;
     this.#durationMs = durationMs;
@@ -28,14 +26,13 @@ export class Deadlines {
     return deadline;
   }
 
-  /** All limits expire now. */
   expireAll(): void {
     const pending = [...this.#pending];
     this.clear();
     for (const deadline of pending) deadline.onExpired();
   }
 
-  /** Forgets all limits; none of them expires any more. */
+  /** Cancels all timeouts. */
   clear(): void {
     this.#pending.clear();
     this.#timer?.cancel();

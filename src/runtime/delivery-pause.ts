@@ -1,5 +1,5 @@
-// Keeps new messages away while nearly everything fails (K-53): what is here already goes on, and after a delay some
-// messages come to try. A reason beside all others why a subscription is paused; off without the option `deliveryPause`.
+// Implements the `deliveryPause` circuit breaker (K-53). While most messages fail, it stops receiving but lets received
+// messages continue. After a delay it admits trial messages.
 import { BroadFailure, failedOf } from '../core/broad-failure.js';
 import type { Settlement } from '../core/settlement.js';
 import type { Clock, Timer } from '../ports/clock.js';
@@ -11,14 +11,14 @@ export interface DeliveryPauseParts {
   readonly plan: Pick<HandlerPlan, 'deliveryPause'>;
   readonly pauses: Pauses;
   readonly clock: Clock;
-  /** Messages may be taken again. */
+  /** Called when receiving may resume. */
   readonly onTaking: () => void;
 }
 
 export class DeliveryPause {
   readonly #parts: DeliveryPauseParts;
   readonly #failure: BroadFailure | undefined;
-  /** Of the delay while it is open; of the longest wait for results while it is half-open. */
+  /** Times the pause while open, and the wait for trial results while half-open. */
   #timer: Timer | undefined;
   #closed = false;
 
@@ -36,8 +36,8 @@ export class DeliveryPause {
   }
 
   /**
-   * Whether one more message may come, while `inProgress` are ready or running. Half-open, as many may be as results are
-   * missing: one that waits for something else (a time, its key) has no result soon and makes room for another.
+   * Whether another message may be received while `inProgress` are ready or running. Half-open, the limit is the number
+   * of missing results. Messages that wait for a delay or their key do not count.
    */
   mayTake(inProgress: number): boolean {
     const failure = this.#failure;
@@ -46,7 +46,7 @@ export class DeliveryPause {
     return false;
   }
 
-  /** A settlement was made of what a handler said. */
+  /** Records the result of a handler run. */
   settled(settlement: Settlement): void {
     if (this.#failure === undefined || this.#closed) return;
     const failed = failedOf(settlement);
@@ -79,10 +79,7 @@ export class DeliveryPause {
     pauses.set('broad-failure', state === 'open');
   }
 
-  /**
-   * All that may come to try has come. A run without an end must not keep everything else away: after the longest pause the
-   * results that there are decide.
-   */
+  /** A hanging trial must not block the subscription. After `maxDelayMs`, decide with the available results. */
   #waitForResults(): void {
     if (this.#timer !== undefined || this.#closed) return;
     const { plan, clock, onTaking } = this.#parts;

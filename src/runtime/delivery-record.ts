@@ -1,5 +1,4 @@
-// What the runtime knows of one message while it is in this process with its payload: from arrival to settlement,
-// or until only its id is left waiting in the NegativeAckTracker.
+// The state of a message from its arrival until it is settled or handed to the NegativeAckTracker.
 import type { DeadLetterCause } from '../core/dead-letter.js';
 import { formatMessageId } from '../core/message-id.js';
 import type { Failure, Outcome } from '../core/outcome.js';
@@ -13,49 +12,51 @@ import type { ArrivedMessage } from './joined-subscription.js';
 import type { PendingSettlement } from './pending-settlement.js';
 
 /**
- * `waiting`: arrived, not started. `running`: its handler runs or its settlement is being made. `kept`: to be run again
- * in place when due. `unsettled`: its settlement failed and is made again when due. `returning`: acknowledged in a transaction
- * that may not have been committed; its copy is awaited. `gone`: settled or given back.
+ * - `waiting`: received but not started.
+ * - `running`: the handler or the settlement is in progress.
+ * - `kept`: waiting for an in-memory retry.
+ * - `unsettled`: waiting to retry a failed settlement.
+ * - `returning`: acknowledged in a transaction that may not have committed; waiting for redelivery.
+ * - `gone`: settled or left for redelivery.
  */
 export type RecordState = 'waiting' | 'running' | 'kept' | 'unsettled' | 'returning' | 'gone';
 
-/** Why a message was given up, while it waits for a person to decide. */
+/** The final failure of a message that needs manual intervention. */
 export interface GivenUp {
   readonly cause: DeadLetterCause;
   readonly failure: Failure;
   readonly outcome: Outcome;
-  /** Before the failure that was its last: what is done with it later is done on that attempt. */
+  /** The history before the final failure, so that a later dead letter reports that attempt. */
   readonly history: FailureHistory;
 }
 
 export class DeliveryRecord {
-  /** The newest copy: a message that arrives again while this record lives replaces it. */
+  /** A redelivery replaces this with the latest copy. */
   message: ArrivedMessage;
   state: RecordState = 'waiting';
   /** Failed runs of this message seen by this process, and when the first was. */
   history: FailureHistory;
   /** Probes in a row that found the dependency down. */
   probes = 0;
-  /** What is left of a settlement whose call failed; undefined when the handler is what comes next. */
+  /** The progress of a failed settlement. Undefined if the next step is to run the handler. */
   pending: PendingSettlement | undefined;
-  /** Why it was given up and waits for a person; undefined for all others. */
+  /** Set while the message needs manual intervention. */
   givenUp: GivenUp | undefined;
-  /** Runs when a `kept` or `unsettled` one is due; undefined when nothing is waited for. */
+  /** Fires when a `kept` or `unsettled` record is due. */
   timer: Timer | undefined;
-  /** The broker refused its retry letter for good: from now on it waits here. */
+  /** The broker rejected the retry letter, so further retries wait in this worker. */
   republishRefused = false;
-  /** When what goes on with it now, or went on last, started: a run or a settlement; epoch milliseconds. */
+  /** Start of the current or latest run or settlement, in epoch milliseconds. */
   startedMs = 0;
-  /** The broker is to be asked for its copy: one that comes before is no answer, and may be of a message that is done. */
+  /** Redelivery is yet to be requested. A copy that arrives earlier may belong to an acknowledged message. */
   toBeAskedFor = false;
-  /** Who observes that run, if anybody does. */
   observer: RunObserver | undefined;
-  /** When a kept one is due, epoch milliseconds. */
+  /** When the retry is due, in epoch milliseconds. */
   dueMs = 0;
 
   readonly #brokerCounts: boolean;
 
-  /** @param brokerCounts whether the broker's count tells of failures only. */
+  /** @param brokerCounts whether the broker's redelivery count includes only failures. */
   constructor(message: ArrivedMessage, history: FailureHistory, brokerCounts = true) {
     this.#brokerCounts = brokerCounts;
     this.message = message;
@@ -67,19 +68,19 @@ export class DeliveryRecord {
     this.dueMs = letter.dueMs;
   }
 
-  /** The id of the message as it came first: the same on every attempt, retry letters included. */
+  /** The id of the original message. Stable across attempts and retry topics. */
   get originId(): string {
     return this.message.letter?.originId ?? formatMessageId(this.message.id);
   }
 
-  /** Full name of the topic it came from first, without a partition. */
+  /** Full name of the original topic, without the partition suffix. */
   get originTopic(): string {
     return this.message.letter?.originTopic ?? withoutPartition(this.message.id.topic);
   }
 
   /**
-   * 1 on the first delivery; never lower than what this process has seen, never counting what was not a failure. The
-   * broker counts per entry, so in a producer batch its number may be a neighbour's failures: the smaller is assumed.
+   * Starts at 1 and counts only failures, including all that this process has seen. The broker counts per entry, so its
+   * count is ignored for a producer batch, where it may reflect other messages.
    */
   get attempt(): number {
     const { id, redeliveryCount } = this.message;
@@ -92,18 +93,18 @@ export class DeliveryRecord {
     return this.message.payload?.length ?? 0;
   }
 
-  /** It was acknowledged in a transaction: until the end of that is known, no other connection brings it. */
+  /** A message acknowledged in an open transaction is not redelivered after a reconnect. */
   get outlivesConnection(): boolean {
     return this.state === 'returning' || this.pending?.transaction !== undefined;
   }
 
-  /** What each log line about it says. */
+  /** Fields for every log line about the message. */
   lineFields(handler: string): LogFields {
     const { message, originTopic: topic, attempt } = this;
     return { handler, topic, messageId: formatMessageId(message.id), attempt };
   }
 
-  /** Its handler runs, or its settlement is made, from now on. */
+  /** Marks the start of a run or settlement. */
   begin(nowMs: number): void {
     this.state = 'running';
     this.startedMs = nowMs;

@@ -1,5 +1,5 @@
-// Which messages of one subscription are here and in what state: waiting, running, held or just acknowledged.
-// It recognises copies of a message, so that each is settled once, and decides when an entry may be asked back.
+// Tracks the queued, running, nacked and recently acknowledged messages of a subscription. Detects duplicates so that
+// each message is settled once, and decides when to request redelivery of an entry.
 import { EntryMap } from '../core/entry-map.js';
 import type { MessageId } from '../core/message-id.js';
 import type { Clock } from '../ports/clock.js';
@@ -14,8 +14,10 @@ import type { Sleeper } from './sleepers.js';
 import { Sleepers } from './sleepers.js';
 
 /**
- * What an arrival is: a record to run, or a copy. `acknowledged`: acknowledge it again. `held`: its id waits here.
- * `alive`: the record took over the copy; where it was asleep, it can go on now.
+ * A new record to run, or a duplicate:
+ * - `acknowledged`: acknowledge it again.
+ * - `held`: a delayed nack is pending.
+ * - `alive`: an existing record adopted the copy, and can continue if it was waiting for it.
  */
 export type Arrival =
   | DeliveryRecord
@@ -25,7 +27,7 @@ export type Arrival =
 const COPY_OF_ACKNOWLEDGED = { copyOf: 'acknowledged' } as const;
 const COPY_OF_HELD = { copyOf: 'held' } as const;
 
-/** Partly done batch entries with nothing here are kept to recognise repeats; beyond this the oldest are forgotten. */
+/** Maximum number of idle, partly acknowledged batches kept for duplicate detection. The oldest is evicted. */
 const MAX_QUIET_BATCHES = 10_000;
 
 export interface DeliveryRegistryOptions {
@@ -34,18 +36,18 @@ export interface DeliveryRegistryOptions {
   readonly duplicateWindowMs: number;
   /** Asks the broker for redelivery of these entries. */
   readonly redeliver: (ids: readonly MessageId[]) => Promise<void>;
-  /** Whether the connection that a message came over is still there. @default it always is */
+  /** Whether the message's connection is still open. @default always true */
   readonly isConnected?: ((message: ArrivedMessage) => boolean) | undefined;
-  /** False where other processes may ask back what has not failed (ack timeout, transactions): brokers count that too. @default true */
+  /** False if ack timeouts or transactions can raise the redelivery count without a failure. @default true */
   readonly brokerCounts?: boolean | undefined;
   /**
-   * A message that waited as an id when its connection was lost has come again: whether it may go on waiting so. Else it
-   * waits with its payload. @default it may
+   * Whether a delayed nack may resume after a reconnect. Otherwise the message waits in memory.
+   * @default always true
    */
   readonly holdsAgain?: ((message: ArrivedMessage) => boolean) | undefined;
-  /** Fewer ids are held than before: there may be room again. */
+  /** Called when the number of delayed nacks drops. */
   readonly onReleased: () => void;
-  /** A request for redelivery failed; it is made again. */
+  /** Called when a redelivery request fails. The request is retried. */
   readonly onRequestFailed: (error: Error, ids: readonly MessageId[]) => void;
 }
 
@@ -57,9 +59,9 @@ export class DeliveryRegistry {
   readonly #holdsAgain: (message: ArrivedMessage) => boolean;
   readonly #acknowledged: RecentlyAcknowledged;
   readonly #tracker: NegativeAckTracker;
-  /** Singles by their record, batches by their entry. */
+  /** A record for each unbatched message and an entry for each batch. */
   readonly #live = new EntryMap<DeliveryRecord | BatchEntry>();
-  /** Batch entries none of whose messages is here; the oldest first. */
+  /** Batches without live records, oldest first. */
   readonly #quietBatches = new Set<BatchEntry>();
   readonly #sleepers = new Sleepers();
   readonly #lateCopies = new LateCopies();
@@ -82,12 +84,12 @@ export class DeliveryRegistry {
     });
   }
 
-  /** Entries whose id waits here to be asked back. */
+  /** Number of entries with a delayed nack. */
   get heldCount(): number {
     return this.#tracker.size;
   }
 
-  /** When the oldest run going on now started, epoch milliseconds; undefined when none does. */
+  /** Start of the oldest run in progress, in epoch milliseconds. */
   get oldestRunMs(): number | undefined {
     let oldestMs = Infinity;
     for (const record of this.#records())
@@ -96,8 +98,8 @@ export class DeliveryRegistry {
   }
 
   /**
-   * Of what is here or waits here to be asked back: when the message that has been failing longest failed first, or its
-   * run started where only its settlement fails. Epoch milliseconds; undefined when none does.
+   * The earliest first failure among unsettled messages, in epoch milliseconds. If only the settlement fails, the start
+   * of the run is used.
    */
   get oldestFailureMs(): number | undefined {
     let oldestMs = Infinity;
@@ -115,14 +117,14 @@ export class DeliveryRegistry {
     return adopt(known, message);
   }
 
-  /** Whether the message is here, or waits here to be asked back: it is not done with. */
+  /** Whether the message has a live record or a delayed nack. */
   isUnsettled(id: MessageId): boolean {
     const known = this.#live.get(id);
     if (known instanceof BatchEntry) return known.records.has(id.batchIndex) || known.holds.has(id.batchIndex);
     return known !== undefined || this.#tracker.isPending(id);
   }
 
-  /** The message is acknowledged: a copy of it is recognised for a while. */
+  /** Marks the message as acknowledged and remembers it for duplicate detection. */
   settled(record: DeliveryRecord): void {
     const { id } = record.message;
     record.state = 'gone';
@@ -140,10 +142,10 @@ export class DeliveryRegistry {
     this.#lateCopies.ended(id);
   }
 
-  /** Lets the payload go; only the id waits until `dueMs`, then the broker is asked for it. */
+  /** Drops the payload and schedules a nack for `dueMs`. */
   hold(record: DeliveryRecord, dueMs: number): void {
     const { id } = record.message;
-    // What was pending in a transaction when its connection was lost did not come over the next one.
+    // A reconnect does not redeliver a message that is pending in a transaction.
     const isAsked = record.state === 'returning' || this.#isConnected(record.message);
     record.state = 'gone';
     this.histories.remember(id, record.history);
@@ -154,42 +156,42 @@ export class DeliveryRegistry {
     } else {
       this.#live.delete(id);
     }
-    // Over a connection that is gone nothing can be asked: the broker sends it again, and that copy waits on.
+    // A lost connection needs no nack. The broker redelivers the message, and the delay then resumes.
     if (isAsked) this.#tracker.add(id, dueMs);
     else if (!(known instanceof BatchEntry)) this.#sleepers.add(id, { dueMs, kept: undefined });
     if (known instanceof BatchEntry) this.#afterRun(known);
   }
 
-  /** The broker is asked for what runs here although nothing failed: it counts that, the attempt must not. */
+  /** An ack timeout raises the broker's redelivery count but must not use up an attempt. */
   askedBack(id: MessageId): void {
     const known = this.#live.get(id);
     this.#lateCopies.expect(id, known === undefined && this.#acknowledged.has(id, this.#clock.now()));
-    if (known instanceof BatchEntry) return; // Of a batch the broker's count is not used.
+    if (known instanceof BatchEntry) return; // The redelivery count is ignored for batches.
     if (known !== undefined) known.history = withUncounted(known.history);
   }
 
   /**
-   * The broker is asked for what stays here until its copy has come, over whatever connection there is: what was pending
-   * there when a new one was opened did not come over it.
+   * Requests redelivery on the current connection and keeps the record. A reconnect alone does not redeliver a message
+   * that was pending in a transaction.
    */
   askFor(record: DeliveryRecord): void {
     record.toBeAskedFor = true;
     this.#tracker.add(record.message.id, this.#clock.now());
   }
 
-  /** Nothing failed, it is only too early: its id waits, and the redelivery that follows does not count (Y-22). */
+  /** Schedules a nack for a message that arrived early. The redelivery is not an attempt (Y-22). */
   defer(record: DeliveryRecord, dueMs: number): void {
     record.history = withUncounted(record.history);
     this.hold(record, dueMs);
   }
 
-  /** The record stays here, but nothing of it runs now: a batch that is due may be asked back. */
+  /** Call when a record becomes idle, so that a due redelivery of its batch can be requested. */
   resting(record: DeliveryRecord): void {
     const known = this.#live.get(record.message.id);
     if (known instanceof BatchEntry) this.#afterRun(known);
   }
 
-  /** Nothing more is done for the record here; the broker delivers the message again when the subscription closes. */
+  /** Drops the record. The broker redelivers the message when the subscription closes. */
   giveBack(record: DeliveryRecord): void {
     const { id } = record.message;
     record.state = 'gone';
@@ -203,7 +205,7 @@ export class DeliveryRegistry {
     }
   }
 
-  /** The broker sends everything unsettled of `topic` again: what has not started is dropped, held ids sleep. */
+  /** Drops queued messages of `topic` and suspends its delayed nacks, because the broker redelivers them all. */
   connectionLost(topic: string): void {
     for (const known of this.#live.values())
       if (known instanceof BatchEntry) known.askWhenQuiet &&= known.id.topic !== topic;
@@ -214,12 +216,12 @@ export class DeliveryRegistry {
     }
     this.#lateCopies.connectionLost(topic);
     for (const { id, dueMs } of this.#tracker.takeAll(topic)) {
-      // Of a batch entry the due times stay in the BatchEntry.
+      // A BatchEntry keeps its own due times.
       if (id.batchSize <= 1) this.#sleepers.add(id, { dueMs, kept: undefined });
     }
   }
 
-  /** Kept in place until its connection was lost: the payload goes, what is due for it stays. */
+  /** Drops the payload after a disconnect, but remembers the retry state. */
   sleep(record: DeliveryRecord): void {
     const { history, probes, pending, givenUp, dueMs } = record;
     this.giveBack(record);
@@ -236,14 +238,13 @@ export class DeliveryRegistry {
     this.histories.clear();
   }
 
-  /** Everything that is here with its payload. */
   *#records(): Generator<DeliveryRecord> {
     for (const known of this.#live.values())
       if (known instanceof BatchEntry) yield* known.records.values();
       else yield known;
   }
 
-  /** What waits to be asked back; once it was, it may be anybody's. */
+  /** Excludes nacks that were already sent, because another worker may own those messages. */
   *#heldMessages(): Generator<MessageId> {
     for (const { id } of this.#tracker.pending()) {
       const known = this.#live.get(id);
@@ -273,7 +274,7 @@ export class DeliveryRegistry {
     return record;
   }
 
-  /** A copy that comes while its redelivery is being asked for is the answer: there is nothing more to ask. */
+  /** A copy that arrives during a redelivery request completes that request. */
   #answered(id: MessageId): void {
     if (this.#tracker.size === 0) return;
     const entry = { ...id, batchIndex: -1 };
@@ -282,7 +283,7 @@ export class DeliveryRegistry {
 
   #admitToBatch(batch: BatchEntry, message: ArrivedMessage): Arrival {
     const index = message.id.batchIndex;
-    // One that was never here may have lain in the client all the time: it answers nothing.
+    // A message seen for the first time may have been in the receiver queue, so it is not a redelivery.
     if (batch.hasSeen(index)) this.#answered(message.id);
     if (batch.done.has(index)) return COPY_OF_ACKNOWLEDGED;
     const record = batch.records.get(index);
@@ -316,7 +317,7 @@ export class DeliveryRegistry {
     return false;
   }
 
-  /** What comes from now on may be the answer. */
+  /** Copies that arrive from now on may result from the request. */
   #isAskedFor(id: MessageId): void {
     const known = this.#live.get(id);
     if (known instanceof BatchEntry) for (const record of known.records.values()) record.toBeAskedFor = false;
@@ -338,7 +339,7 @@ export class DeliveryRegistry {
   }
 }
 
-/** A copy replaces the one that is here: an acknowledgement must go over the connection that the broker knows. */
+/** Keeps the latest copy, because the acknowledgement must use the current connection. */
 function adopt(record: DeliveryRecord, copy: ArrivedMessage): Arrival {
   record.message = copy;
   return { copyOf: 'alive', record };

@@ -1,5 +1,4 @@
-// Takes one delivery from its run to its disposition: the run is written down where there is an AttemptStore, it is
-// watched by the ack timeout, the handler runs, and the Settler settles what it said. It never rejects.
+// Records the attempt, tracks the ack timeout, runs the handler and settles its outcome. Never rejects.
 import { toError } from '../core/errors.js';
 import type { Outcome } from '../core/outcome.js';
 import type { Clock } from '../ports/clock.js';
@@ -15,7 +14,7 @@ import type { Disposition, Settler } from './settler.js';
 import { NOT_NOW } from './settler.js';
 import type { TelemetryHost } from './telemetry-host.js';
 
-/** After an error that no rule foresees: the message stays, and the log is not flooded. */
+/** Retry delay after an internal error. Long enough to avoid flooding the log. */
 const AFTER_FAULT_MS = 60_000;
 
 export interface DeliveryRunnerOptions {
@@ -23,14 +22,14 @@ export interface DeliveryRunnerOptions {
   readonly registry: DeliveryRegistry;
   readonly dispatcher: Dispatcher;
   readonly settler: Settler;
-  /** Asks back what runs for too long; undefined without `ackTimeoutMs`. */
+  /** Undefined without `ackTimeoutMs`. */
   readonly ackTimeouts: AckTimeoutTracker | undefined;
-  /** Writes attempts down; undefined without an AttemptStore. */
+  /** Undefined without an AttemptStore. */
   readonly recordedRuns: RecordedRuns | undefined;
   readonly telemetry: TelemetryHost;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Called with what the handler said, before it is settled. */
+  /** Called with the handler's outcome before it is settled. */
   readonly onOutcome: (record: DeliveryRecord, outcome: Outcome) => void;
 }
 
@@ -61,17 +60,17 @@ export class DeliveryRunner {
     return ending.catch((error: unknown) => this.#fault(record, error));
   }
 
-  /** Goes on with a settlement whose call failed. */
+  /** Resumes a failed settlement. */
   resume(record: DeliveryRecord): Promise<Disposition> {
     return this.#settleNow(record, (settler) => settler.resume(record));
   }
 
-  /** A person gives up what waited for that decision. */
+  /** Settles a blocked message that an operator skipped. */
   giveUp(record: DeliveryRecord, givenUp: GivenUp): Promise<Disposition> {
     return this.#settleNow(record, (settler) => settler.giveUp(record, givenUp));
   }
 
-  /** What waited for a person begins anew: nothing of it has been tried yet. */
+  /** Resets the attempt count of a message that an operator released. */
   async forgetAttempts(record: DeliveryRecord): Promise<void> {
     record.givenUp = undefined;
     record.dueMs = 0;
@@ -79,7 +78,7 @@ export class DeliveryRunner {
     await this.#options.recordedRuns?.forgetAttempts(record);
   }
 
-  /** A settlement that was not made goes on elsewhere, or here with another copy: who observed its run learns no more. */
+  /** Detaches the observer from an unfinished settlement, which continues after a redelivery. */
   letGo(record: DeliveryRecord): void {
     const { pending } = record;
     if (pending === undefined) return;
@@ -87,7 +86,7 @@ export class DeliveryRunner {
     record.pending = { ...pending, observer: undefined };
   }
 
-  /** Outside a run; how it ends is written down all the same. */
+  /** Settles outside a run and records the result in the attempt store. */
   #settleNow(record: DeliveryRecord, settle: (settler: Settler) => Promise<Disposition>): Promise<Disposition> {
     const { settler, recordedRuns, clock } = this.#options;
     record.begin(clock.now());
@@ -102,7 +101,7 @@ export class DeliveryRunner {
     const watched = record.message;
     ackTimeouts?.add(watched);
     let observed = plan.batch === undefined;
-    // While it waits for its batch it does not run yet.
+    // Time spent waiting for a batch does not count as running.
     const onCollecting = (collecting: boolean): void => {
       record.startedMs = clock.now();
       observed = !collecting;
@@ -135,7 +134,7 @@ export class DeliveryRunner {
     return settler.settle(record, result);
   }
 
-  /** Nobody observes it: there is no run. */
+  /** Without a run there is no observer. */
   #settleWithoutRun(record: DeliveryRecord, outcome: Outcome): Promise<Disposition> {
     const { settler, onOutcome, clock } = this.#options;
     record.startedMs = clock.now();
@@ -144,10 +143,10 @@ export class DeliveryRunner {
     return settler.settle(record, outcome);
   }
 
-  /** No outcome, no attempt spent: another process takes it. */
+  /** Leaves the message for another worker without using an attempt. */
   #cutShort(record: DeliveryRecord): Disposition {
     const { registry, logger, plan, telemetry } = this.#options;
-    logger.info('delivery given back: the drain interrupted its run', {
+    logger.info('shutdown interrupted the handler; the message will be redelivered', {
       ...record.lineFields(plan.name),
       ...telemetry.logFields(record.observer),
     });
@@ -155,11 +154,11 @@ export class DeliveryRunner {
     return { kind: 'left', fatal: undefined };
   }
 
-  /** A bug of ours must cost time, not a message: it is kept and run again. */
+  /** An internal error must not lose the message, so it is retried. */
   #fault(record: DeliveryRecord, error: unknown): Disposition {
     const { logger, plan, telemetry } = this.#options;
     telemetry.dropped(record.pending?.observer ?? record.observer);
-    logger.error('settling failed in a way it must not; the message is kept', {
+    logger.error('internal error while settling; the message will be retried', {
       ...record.lineFields(plan.name),
       error: toError(error),
     });

@@ -1,7 +1,6 @@
-// What the handlers of a runtime need and which of it is down. One subscription finds it out and probes it; all that
-// name the same dependency wait, so that not each of them has to find out by failing.
+// Tracks which dependencies are down. The subscription that detects an outage probes it. Others with the same
+// dependency pause without having to fail first.
 
-/** A subscription that wants to know. */
 export interface DependencyWatcher {
   /** One of the dependencies it watches went down or came back. */
   dependenciesChanged(): void;
@@ -9,7 +8,7 @@ export interface DependencyWatcher {
 
 export class Dependencies {
   readonly #watchers = new Map<string, Set<DependencyWatcher>>();
-  /** By dependency that is down: the subscription whose kept delivery is the probe. */
+  /** The probing subscription of each dependency that is down. */
   readonly #probedBy = new Map<string, DependencyWatcher>();
 
   isDown(dependency: string): boolean {
@@ -22,7 +21,7 @@ export class Dependencies {
     else watchers.add(watcher);
   }
 
-  /** True for the first to find it down: a delivery of that subscription is the probe. */
+  /** Returns true for the first subscription to report the outage, which must then probe it. */
   wentDown(dependency: string, finder: DependencyWatcher): boolean {
     this.watch(dependency, finder);
     if (this.#probedBy.has(dependency)) return false;
@@ -31,7 +30,7 @@ export class Dependencies {
     return true;
   }
 
-  /** Its probe found it working, or is no longer here: the next delivery that finds it down makes a new one. */
+  /** Call when the probe succeeds or is removed. The next delivery that reports an outage becomes the new probe. */
   cameBack(dependency: string, finder: DependencyWatcher): void {
     if (this.#probedBy.get(dependency) !== finder) return;
     this.#probedBy.delete(dependency);

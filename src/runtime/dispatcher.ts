@@ -1,5 +1,5 @@
-// Runs a delivery: decode, plugins, handler, and whatever comes of it as one Outcome. It never rejects: a throw, a
-// time limit, a payload that cannot be read and a value that is no Outcome all have their outcome. It settles nothing.
+// Decodes a message and runs the plugins and the handler. Errors, timeouts, undecodable payloads and invalid return
+// values all become an Outcome. Never rejects and does not settle.
 import type { BatchHandlerFunction } from '../core/batch-handler.js';
 import type { ErrorCode } from '../core/errors.js';
 import { PulseworkError } from '../core/errors.js';
@@ -21,10 +21,7 @@ import { Undecodable, isPromiseLike, readPayload } from './payload.js';
 import type { PluginHost } from './plugin-host.js';
 import type { TelemetryHost } from './telemetry-host.js';
 
-/**
- * How a run ended. `cut-short`: a drain ended it before its work was done. `put-off`: it was not to start after all. Neither is a
- * failure, and neither has an outcome.
- */
+/** `cut-short`: interrupted by shutdown. `put-off`: postponed before it started. Neither is a failure. */
 export type RunResult = Outcome | 'cut-short' | 'put-off';
 
 type SingleHandler = (delivery: Delivery) => Outcome | Promise<Outcome>;
@@ -41,7 +38,7 @@ export interface DispatcherOptions {
   readonly idempotency: (record: DeliveryRecord) => IdempotencyContext;
   /** Whether a delivery that waited for its batch may start now. */
   readonly mayStart: (record: DeliveryRecord) => boolean;
-  /** A run was given up, or one given up before has ended: how many there are now. */
+  /** Called when the number of abandoned runs that are still executing changes. */
   readonly onAbandoned: (count: number) => void;
 }
 
@@ -79,13 +76,13 @@ export class Dispatcher {
   }
 
   /**
-   * A promise only where the schema, a plugin or the handler gave one.
-   * @param onCollecting called when the delivery waits for its batch, and when that starts.
+   * Returns a promise only if the schema, a plugin or the handler does.
+   * @param onCollecting called when the wait for a batch starts and ends.
    */
   run(record: DeliveryRecord, onCollecting?: (collecting: boolean) => void): RunResult | Promise<RunResult> {
     const run = new HandlerRun();
     if (onCollecting !== undefined) run.whenCollecting(onCollecting);
-    // One that waits for its batch is observed when that starts.
+    // A batched delivery gets its observer when the batch starts.
     const observer = this.#batches === undefined ? this.#telemetry.startRun(this.#plan, record) : undefined;
     record.observer = observer;
     let result: unknown;
@@ -98,12 +95,12 @@ export class Dispatcher {
     return this.#timeouts === undefined ? this.#finish(run, result) : this.#finishInTime(record, run, result);
   }
 
-  /** Batches start with what they have: nothing more is to come. */
+  /** Starts partial batches without waiting for more messages. */
   flush(): void {
     this.#batches?.flush();
   }
 
-  /** Tells every run to end, with `reason` on its signal. */
+  /** Aborts the signal of every running handler with `reason`. */
   interruptAll(reason: Error): void {
     for (const run of this.#running) run.interrupt(reason);
     this.#batches?.interrupt(reason);
@@ -115,7 +112,7 @@ export class Dispatcher {
     this.#abandonments?.clear();
   }
 
-  /** The handler's result, a promise of it, or an outcome where the payload cannot be read. Throws what they throw. */
+  /** Returns the handler's result, or an outcome for an undecodable payload. Errors propagate. */
   #readAndHandle(record: DeliveryRecord, run: HandlerRun): unknown {
     const { unreadable } = record.message;
     if (unreadable !== undefined) return undecodable(new Undecodable(unreadable).error);
@@ -125,7 +122,7 @@ export class Dispatcher {
     return this.#handle(record, payload, run);
   }
 
-  /** A handler may name one partition as its topic. A retry letter of unknown origin is read as the first topic's. */
+  /** The source may be a single partition. A retry letter of unknown origin uses the first topic's reader. */
   #readerFor({ message, originTopic }: DeliveryRecord): PayloadReader {
     const { readers, patternReader } = this.#plan;
     const [first] = message.letter === undefined ? [] : readers.values();
@@ -136,18 +133,18 @@ export class Dispatcher {
 
   #handle(record: DeliveryRecord, payload: unknown, run: HandlerRun): unknown {
     if (payload instanceof Undecodable) return undecodable(payload.error);
-    // It was told to end while its payload was being read: there is nothing to interrupt.
+    // The run was interrupted during decoding, so the handler must not start.
     if (run.interruption !== undefined) throw run.interruption;
     run.begin();
     const delivery = new RunDelivery(record, this.#plan, payload, run);
     const guard = this.#plan.idempotent ?? this.#plan.effects;
     if (guard === undefined) return this.#run(delivery);
-    // What the rules make of an error is recorded too.
+    // Outcomes from error rules are recorded too.
     const ruled = (error: Error): Outcome | undefined => this.#rules.ruled(error);
     return guard.around(delivery, () => this.#workOf(delivery, run), { ...this.#idempotency(record), run, ruled });
   }
 
-  /** What may be recorded: of a run that was told to end only what it has done. */
+  /** The outcome to record. Throws if the run was interrupted before it completed its work. */
   async #workOf(delivery: Delivery, run: HandlerRun): Promise<Outcome> {
     const outcome = await this.#outcomeOf(run, () => this.#run(delivery));
     if (run.interruption !== undefined && !isDone(run, outcome)) throw run.interruption;
@@ -169,8 +166,8 @@ export class Dispatcher {
   }
 
   /**
-   * At the limit the signal aborts and the run counts as failed, but its outcome is given only once it has ended or
-   * `abandonAfterMs` more have passed: a retry must not run beside it.
+   * On timeout the signal aborts and the run fails. The outcome is withheld until the run ends or `abandonAfterMs`
+   * passes, so that a retry does not overlap it.
    */
   #finishInTime(record: DeliveryRecord, run: HandlerRun, result: PromiseLike<unknown>): Promise<RunResult> {
     return new Promise((resolve) => {
@@ -187,7 +184,7 @@ export class Dispatcher {
         resolve(timedOut());
       };
       const expired = (): void => {
-        // A run that a drain has cut short is not late: it has no outcome at all.
+        // A run interrupted by shutdown does not time out.
         if (run.interruption !== undefined) return;
         run.interrupt(this.#timeoutError());
         deadline = this.#abandonments?.add(abandon) ?? deadline;
@@ -199,7 +196,7 @@ export class Dispatcher {
       if (run.limited) deadline = this.#timeouts?.add(expired);
       void this.#finish(run, result).then((outcome) => {
         deadline?.remove();
-        const late = hasCode(run.interruption, 'HANDLER_TIMED_OUT') && !saysWhatWasLate(outcome);
+        const late = hasCode(run.interruption, 'HANDLER_TIMED_OUT') && !hasOwnTimeoutError(outcome);
         if (!abandoned) resolve(late ? timedOut() : outcome);
         else if (counted) this.#countAbandoned(-1);
       });
@@ -212,18 +209,21 @@ export class Dispatcher {
   }
 
   #logAbandoned(record: DeliveryRecord): void {
-    this.#logger.error('a handler did not end after its time limit and was given up; its slot is free again', {
-      ...record.lineFields(this.#plan.name),
-      ...this.#telemetry.logFields(record.observer),
-      timeoutMs: this.#plan.timeoutMs,
-      abandoned: this.#abandoned,
-    });
+    this.#logger.error(
+      'abandoned a handler that kept running after its timeout; make it stop when delivery.signal aborts',
+      {
+        ...record.lineFields(this.#plan.name),
+        ...this.#telemetry.logFields(record.observer),
+        timeoutMs: this.#plan.timeoutMs,
+        abandoned: this.#abandoned,
+      },
+    );
   }
 
   #timeoutError(): PulseworkError {
     return new PulseworkError(
       'HANDLER_TIMED_OUT',
-      `handler ${JSON.stringify(this.#plan.name)} did not end within ${this.#plan.timeoutMs ?? 0} ms`,
+      `handler ${JSON.stringify(this.#plan.name)} timed out after ${this.#plan.timeoutMs ?? 0} ms`,
     );
   }
 }
@@ -242,7 +242,7 @@ function newCollector(options: DispatcherOptions): BatchCollector | undefined {
     around: (deliveries, run) => {
       const records = deliveries.map((delivery) => RunDelivery.partsOf(delivery).record);
       const runs = (): Promise<unknown> => telemetry.aroundBatch(plan, records, run);
-      // It belongs to many deliveries, not to the one whose arrival started it.
+      // A batch must not inherit the context of the delivery that triggered it.
       return options.currentDelivery ? withCurrentDelivery(undefined, runs) : runs();
     },
     clock,
@@ -250,7 +250,7 @@ function newCollector(options: DispatcherOptions): BatchCollector | undefined {
   });
 }
 
-/** The innermost step of a run: the handler itself, or its place in a batch. */
+/** The innermost step of a run: calls the handler or joins a batch. */
 function handlerOf(plan: HandlerPlan, batches: BatchCollector | undefined): SingleHandler {
   if (batches === undefined) return plan.handle as SingleHandler;
   return (delivery) => {
@@ -259,13 +259,13 @@ function handlerOf(plan: HandlerPlan, batches: BatchCollector | undefined): Sing
   };
 }
 
-/** Work that was done counts, however late; anything else of a run that was told to end was only cut short. */
+/** Completed work counts even if the run was interrupted. */
 function isDone(run: HandlerRun, { kind }: Outcome): boolean {
   return run.begun && (kind === 'success' || kind === 'skip');
 }
 
-/** A plugin knows better than this what the time was spent on, such as a wait before the handler's turn. */
-function saysWhatWasLate(result: RunResult): boolean {
+/** A plugin's timeout error is more specific. It may name a wait that preceded the handler. */
+function hasOwnTimeoutError(result: RunResult): boolean {
   return typeof result === 'object' && result.kind === 'retry' && hasCode(result.failure.error, 'HANDLER_TIMED_OUT');
 }
 

@@ -1,6 +1,5 @@
-// `effects()`: what a handler writes to a database, the messages that follow and the record that it was done are committed
-// together, in one transaction of that database. A repeat finds the record and is only acknowledged, so the effect is there
-// once, whatever fails in between.
+// The transactional inbox. Commits a handler's database writes, outbox messages and deduplication record in one
+// transaction. A duplicate finds the record and is only acknowledged.
 import { PulseworkError, describeValue, toError } from '../core/errors.js';
 import type { Delivery } from '../core/delivery.js';
 import type { PayloadOf } from '../core/handler-definition.js';
@@ -18,43 +17,51 @@ import { idempotencyKey } from './idempotency-key.js';
 import { enterOrigin, leaveOrigin } from './outbox/transaction-origins.js';
 
 export interface EffectsOptions<Tx extends object, P = unknown> {
-  /** `postgresEffects({ pool })` or `sqliteEffects({ database })`: where the handler writes. */
+  /** The handler's database: `postgresEffects({ pool })` or `sqliteEffects({ database })`. */
   readonly store: EffectStore<Tx>;
   /**
-   * How long it is remembered that a message was done, milliseconds: a repeat that comes later is done again. Longer than any
-   * message may wait, its dead letter sent back by hand included.
+   * How long a processed key is remembered, in milliseconds. A later duplicate is processed again, so this must exceed
+   * the longest delay, including manual replay of dead letters.
    */
   readonly ttlMs: number;
-  /** What makes two messages the same piece of work, 1 to 1,024 characters. @default the message itself, on every attempt */
+  /** Returns the idempotency key, 1 to 1,024 characters. @default the original topic and message id */
   readonly key?: ((delivery: Delivery<P>) => string) | undefined;
-  /** Keys of different scopes never meet. Set it before a handler is renamed, to its old name. @default subscription and handler */
+  /**
+   * The namespace of the keys. Before renaming a handler, set this to its current default to keep its records.
+   * @default `<subscription>/<handler>`
+   */
   readonly scope?: string | undefined;
 }
 
-/** What the runtime lends to each run. */
+/** Services that the runtime provides to each run. */
 export interface EffectsContext extends IdempotencyContext {
-  /** Its time limit is the handler's: it counts neither while the database begins nor while it commits. */
+  /** The handler timeout excludes the time to begin and commit the transaction. */
   readonly run: Pick<HandlerRun, 'interruption' | 'limit'>;
-  /** What the rules of the handler make of an error; undefined where none is for it. */
+  /** Applies the handler's error rules. Returns undefined if none matches. */
   readonly ruled: (error: Error) => Outcome | undefined;
 }
 
-/** Another run for the same key is usually over within it; afterwards the message waits without a connection. */
+/** How long to wait for another run with the same key. Afterwards the message waits without a connection. */
 const LOCK_WAIT_MS = seconds(5);
-/** Until it is asked what became of a commit without an answer. */
+/** Delay before checking the result of an unconfirmed commit. */
 const COMMIT_AGAIN_MS = seconds(1);
 
 type TopicSource = Topic<never> | readonly Topic<never>[];
 
 /**
- * For a handler of this topic, or of these topics: `key` gets deliveries of their payloads.
- * @throws ConfigurationError naming every problem.
+ * Creates a transactional inbox, which applies a handler's database writes once per message. Pass it as the handler's
+ * `effects` option. `source` sets the payload type for `key`.
+ * @throws ConfigurationError listing every invalid option.
+ * @example
+ * const inbox = effects(orders, { store: postgresEffects({ pool }), ttlMs: days(7) });
+ * // In a handler with `effects: inbox`:
+ * await inbox.transaction(delivery).query('INSERT INTO orders (id) VALUES ($1)', [delivery.payload.id]);
  */
 export function effects<const S extends TopicSource, Tx extends object>(
   source: S,
   options: EffectsOptions<Tx, PayloadOf<S>>,
 ): Effects<Tx, PayloadOf<S>>;
-/** For a handler of any source. */
+/** Creates a transactional inbox for a handler with any source. */
 export function effects<Tx extends object, P = unknown>(options: EffectsOptions<Tx, P>): Effects<Tx, P>;
 export function effects<Tx extends object, P>(
   first: TopicSource | EffectsOptions<Tx, P>,
@@ -81,9 +88,9 @@ function checkOptions(options: Record<string, unknown>, check: OptionChecker): v
   check.nonEmptyString('scope', scope);
 }
 
-/** Made by `effects()`, for one handler or several. */
+/** A transactional inbox created by `effects()`. Handlers can share it. */
 export class Effects<Tx extends object = object, P = unknown> {
-  /** Names of the topics that `key` was written for; undefined: any. */
+  /** The topics that `key` supports. Undefined means any topic. */
   readonly topics: readonly string[] | undefined;
   readonly #options: EffectsOptions<Tx, P>;
   readonly #running = new WeakMap<object, Tx>();
@@ -93,28 +100,29 @@ export class Effects<Tx extends object = object, P = unknown> {
     this.topics = topics;
   }
 
-  /** For the runtime, at its start. */
+  /** The runtime opens this store at startup. */
   get store(): Pick<EffectStore<Tx>, 'name' | 'open'> {
     return this.#options.store;
   }
 
   /**
-   * The transaction for the delivery that a handler is running for: write in it, `outbox.add(tx, ...)` in it, and neither
-   * commit nor roll it back. @throws PulseworkError ILLEGAL_STATE outside of the run.
+   * Returns the delivery's database transaction. Use it for writes and `outbox.add(tx, ...)`. Do not commit it or roll
+   * it back.
+   * @throws PulseworkError ILLEGAL_STATE outside the handler run.
    */
   transaction(delivery: Delivery<P>): Tx {
     const tx = this.#running.get(delivery);
     if (tx !== undefined) return tx;
     throw new PulseworkError(
       'ILLEGAL_STATE',
-      'effects: there is no transaction for this delivery; ask inside the handler that has these effects, with the delivery that it was given',
+      'effects: there is no transaction for this delivery; call transaction(delivery) inside the handler that uses these effects',
     );
   }
 
   /**
-   * Runs `next` in a transaction, or answers with what was recorded. Where the database cannot begin one, the handler's rules
-   * decide, or it is down: nothing has failed. A rejection is a failed run, of which nothing is done: what `next` threw,
-   * IDEMPOTENCY_KEY_INVALID, HANDLER_TIMED_OUT, STORE_*.
+   * Called by the runtime. Runs `next` in a transaction, or returns the recorded outcome. A failure to begin the
+   * transaction is an outage, unless an error rule matches.
+   * @throws the error from `next`, IDEMPOTENCY_KEY_INVALID, HANDLER_TIMED_OUT or STORE_*. Nothing is committed.
    */
   async around(
     delivery: Delivery<P>,
@@ -127,7 +135,10 @@ export class Effects<Tx extends object = object, P = unknown> {
     if (answer instanceof Error) return this.#notBegun(answer, context);
     if (answer.kind === 'recorded') return this.#recorded(answer.outcome, context);
     if (answer.kind === 'busy')
-      return defer(Math.max(1, answer.remainingMs), 'another run has its work in a transaction that is open');
+      return defer(
+        Math.max(1, answer.remainingMs),
+        'another handler run has an open transaction for the same idempotency key',
+      );
     const { transaction } = answer;
     context.run.limit(true);
     try {
@@ -148,7 +159,7 @@ export class Effects<Tx extends object = object, P = unknown> {
     try {
       return outcomeOf(outcome);
     } catch (error) {
-      // A newer version wrote it: the message is done, whatever it says.
+      // A newer version wrote the record. The message was processed and must not run again.
       return this.#notBegun(toError(error), context);
     }
   }
@@ -163,7 +174,7 @@ export class Effects<Tx extends object = object, P = unknown> {
     let late: Promise<EffectAnswer<Tx>> | undefined;
     const begin = (): Promise<EffectAnswer<Tx>> => (late = store.begin(key, { ttlMs, waitMs: LOCK_WAIT_MS }));
     return this.#call('beginning a transaction', begin, context).catch(async (error: unknown) => {
-      // One that begins after its time limit belongs to nobody.
+      // Roll back a transaction that begins after the timeout.
       void late?.then(rollBackLate).catch(() => undefined);
       throw error;
     });
@@ -179,7 +190,7 @@ export class Effects<Tx extends object = object, P = unknown> {
     enterOrigin(tx, { provenanceOf: (message) => context.provenanceOf(message, messages++) });
     this.#running.set(delivery, tx);
     try {
-      // It may have been told to end while it waited for the transaction.
+      // The run may have been interrupted while it waited for the transaction.
       delivery.signal.throwIfAborted();
       return await next();
     } finally {
@@ -188,9 +199,9 @@ export class Effects<Tx extends object = object, P = unknown> {
     }
   }
 
-  /** Success and skip are committed; of everything else nothing stays. */
+  /** Commits on success or skip, and rolls back otherwise. */
   async #end(transaction: EffectTransaction<Tx>, outcome: Outcome, context: EffectsContext): Promise<Outcome> {
-    // What is no outcome, or a wrong one, is the caller's to report.
+    // The caller reports invalid outcomes.
     const isRight = isOutcome(outcome) && outcomeProblem(outcome) === undefined;
     if (!isRight || (outcome.kind !== 'success' && outcome.kind !== 'skip')) {
       await this.#rollBack(transaction, context);
@@ -201,9 +212,9 @@ export class Effects<Tx extends object = object, P = unknown> {
       return retry(outcomeRefused());
     }
     const { run } = context;
-    // It counts as failed, so nothing of it may stay.
+    // A timed-out run has failed and must be rolled back.
     if (hasTimedOut(run.interruption)) throw run.interruption;
-    // From here on it is the database that takes its time.
+    // The commit does not count towards the handler timeout.
     run.limit(false);
     return this.#commit(transaction, outcome, context);
   }
@@ -222,7 +233,7 @@ export class Effects<Tx extends object = object, P = unknown> {
       await this.#rollBack(transaction, context);
       const { store } = this.#options;
       context.logger.warn(
-        'a run has ended, and whether its effects were committed is unknown; the message comes again',
+        'the database did not confirm the commit; the message will be retried, and skipped if it was committed',
         {
           store: store.name,
           againInMs: COMMIT_AGAIN_MS,
@@ -233,13 +244,13 @@ export class Effects<Tx extends object = object, P = unknown> {
     }
   }
 
-  /** Also where the runtime has closed meanwhile and lets no more calls through: connections are given back. */
+  /** Starts the rollback directly, so that the connection is released even after the runtime has closed. */
   async #rollBack(transaction: EffectTransaction<Tx>, { calls }: EffectsContext): Promise<void> {
     const ended = transaction.rollback();
-    await calls.run('rolling back the effects of a handler', () => ended).catch(() => undefined);
+    await calls.run('rolling back in the effect store', () => ended).catch(() => undefined);
   }
 
-  /** @throws PulseworkError STORE_*: a code of the store's own, or what no clear answer means for this call. */
+  /** @throws PulseworkError the store's STORE_* error, or else STORE_COMMIT_UNKNOWN or STORE_FAILED. */
   async #call<T>(
     doing: 'beginning a transaction' | 'committing',
     call: () => Promise<T>,
@@ -247,7 +258,7 @@ export class Effects<Tx extends object = object, P = unknown> {
   ): Promise<T> {
     const { store } = this.#options;
     try {
-      const answer = await calls.run(`${doing} for the effects of a handler`, call);
+      const answer = await calls.run(`${doing} in the effect store`, call);
       storeStalls?.clear(doing);
       return answer;
     } catch (error) {
@@ -256,7 +267,11 @@ export class Effects<Tx extends object = object, P = unknown> {
       if (cause instanceof PulseworkError && cause.code.startsWith('STORE_')) throw cause;
       const subject = `effect store ${describeValue(store.name)}: ${doing}`;
       throw doing === 'committing'
-        ? new PulseworkError('STORE_COMMIT_UNKNOWN', `${subject} gave no clear answer; the repeat finds out`, { cause })
+        ? new PulseworkError(
+            'STORE_COMMIT_UNKNOWN',
+            `${subject} was not confirmed; the retry checks whether it succeeded`,
+            { cause },
+          )
         : new PulseworkError('STORE_FAILED', `${subject} failed; the handler did not run`, { cause });
     }
   }

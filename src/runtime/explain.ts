@@ -1,4 +1,4 @@
-// explain(): what handlers will do, before or while they do it. Nothing is opened, started or called, but their backoffs.
+// Describes how handlers will behave, without starting them or connecting to a broker.
 import { ConfigurationError, describeValue } from '../core/errors.js';
 import type { HandlerClass, HandlerDefinition } from '../core/handler-definition.js';
 import { OptionChecker } from '../core/options.js';
@@ -23,22 +23,24 @@ export interface ExplainOptions {
   readonly topics?: ((name: string) => string) | undefined;
   /** As for `Runtime.start`. @default exponential 1 s to 10 min, 10 deliveries */
   readonly redelivery?: RedeliveryPolicyOptions | undefined;
-  /** As for `Runtime.start`: with one, crashes are counted. It is not opened. @default none */
+  /** As for `Runtime.start`. With a store, crashes count as attempts. The store is not opened. @default none */
   readonly attemptStore?: AttemptStore | undefined;
 }
 
 export interface Explanation {
-  /** In the order in which they were given; the handlers of a class in the order of its methods. */
+  /** In the order given. The handlers of a class are in method order. */
   readonly handlers: readonly HandlerExplanation[];
-  /** For people: `console.log(explain(runtime).text)`. */
+  /** A readable report on all handlers. */
   readonly text: string;
 }
 
 /**
- * Per handler: how often and when a failing message comes back and how it waits in between, how long it takes at most
- * until it is given up, which topics are touched, what is promised of order, and what a crash does at each stage.
- * Handlers need no runtime and no broker. Each backoff is asked for all its waits, so it must have no side effects.
- * @throws ConfigurationError with every problem of the handlers, as `Runtime.start` does.
+ * Describes each handler's retry schedule, time to final failure, topics, ordering guarantee and crash behaviour.
+ * Accepts a runtime or an array of handlers, and needs no broker. Backoff functions are called for every retry, so they
+ * must have no side effects.
+ * @throws ConfigurationError listing every problem with the handlers, as `Runtime.start` does.
+ * @example
+ * console.log(explain([chargeOrder]).text);
  */
 export function explain(runtime: Runtime): Explanation;
 export function explain(handlers: readonly (HandlerDefinition | HandlerClass)[], options?: ExplainOptions): Explanation;
@@ -51,7 +53,7 @@ export function explain(
   return { handlers, text: textOf(handlers) };
 }
 
-/** Handlers whose crashes end alike say so once. */
+/** Identical crash sections are printed only once. */
 function textOf(handlers: readonly HandlerExplanation[]): string {
   const told = new Map<string, string>();
   const texts = handlers.map((explained) => {
@@ -68,15 +70,15 @@ interface Explained {
   readonly facts: ExplanationFacts;
 }
 
-/** What runtimes run: known here, so that their plans need not be public. */
+/** Stored here so that runtimes need not expose their plans. */
 const explained = new WeakMap<object, Explained>();
 
-/** From now on `explain(runtime)` tells about these plans. */
+/** Registers the plans that `explain(runtime)` describes. */
 export function explainable(runtime: Runtime, plans: readonly HandlerPlan[], facts: ExplanationFacts): void {
   explained.set(runtime, { plans, facts });
 }
 
-/** Nothing is known of the broker, so nothing is refused for its sake. */
+/** The transport is unknown, so assume that it supports every handler option. */
 const ANY_TRANSPORT: HandlersContext['transport'] = {
   name: 'any',
   capabilities: new Set<Capability>([
@@ -106,7 +108,7 @@ function plansOf(handlers: unknown, options: ExplainOptions): Explained {
 function optionProblems(handlers: unknown, options: ExplainOptions): readonly string[] {
   const check = new OptionChecker('explain');
   if (!Array.isArray(handlers))
-    check.problem(`it takes a runtime or a list of handlers, got ${describeValue(handlers)}`);
+    check.problem(`expected a runtime or an array of handlers, got ${describeValue(handlers)}`);
   if (!check.object('options', options)) return check.problems;
   check.unknownOptions(options, ['namespace', 'topics', 'redelivery', 'attemptStore']);
   const { namespace, topics, redelivery } = options;

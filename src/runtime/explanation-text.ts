@@ -1,4 +1,4 @@
-// Explanations in words: the page that `explain` gives, and the line per handler that a runtime logs at start.
+// Formats the `explain` report and the log line for each handler at startup.
 import { durationText } from '../core/duration-text.js';
 import type { RedeliveryStrategy } from '../core/settlement.js';
 import { redeliversSingly } from '../core/subscription-spec.js';
@@ -8,14 +8,14 @@ import type { HandlerExplanation, WaitExplanation } from './explanation.js';
 type Explained = Omit<HandlerExplanation, 'text'>;
 
 const STRATEGY_WORDS: Readonly<Record<RedeliveryStrategy, string>> = {
-  hold: 'held by id',
-  local: 'kept in place',
-  republish: 'published again',
+  hold: 'delayed nack',
+  local: 'kept in memory',
+  republish: 'sent to the retry topic',
 };
 
 /**
- * Several lines: what it is about, then each side of it under a name of its own.
- * @param crashesAs the handler that was told about before with the same consequences of a crash: they are not told again.
+ * Formats one handler as labelled sections.
+ * @param crashesAs an earlier handler with the same crash section, to refer to instead of repeating it.
  */
 export function explanationText(explained: Explained, crashesAs?: string): string {
   const { handler, subscription, type } = explained;
@@ -30,7 +30,7 @@ export function explanationText(explained: Explained, crashesAs?: string): strin
     ['deferrals', [deferralsLine(explained)]],
     ['deliverAt', [delayLine(explained)]],
     ['limit', [limitLine(explained)]],
-    ['given up', [...givenUpLines(explained), worstCaseLine(explained)]],
+    ['last failure', [...givenUpLines(explained), worstCaseLine(explained)]],
   ];
   const width = Math.max(...sections.map(([name]) => name.length)) + 2;
   const body = sections.flatMap(([name, lines]) =>
@@ -47,14 +47,14 @@ function toLines({ to, transactionTimeoutMs }: Explained): readonly string[] {
 }
 
 function crashLines({ crashes }: Explained, crashesAs: string | undefined): readonly string[] {
-  if (crashesAs !== undefined) return [`  if the process dies: as ${crashesAs} above`];
+  if (crashesAs !== undefined) return [`  if the process crashes: same as ${crashesAs} above`];
   return [
-    '  if the process dies',
+    '  if the process crashes',
     ...crashes.flatMap(({ stage, consequence }) => [`    ${stage}:`, `      ${consequence}`]),
   ];
 }
 
-/** What the log says about a handler at start: how its delays wait, and what a person should know about them. */
+/** The fields of the `handler started` log line. */
 export function startReport(explained: HandlerExplanation): LogFields {
   const { handler, subscription, type, ordering, from, maxDeliveries, delayedDelivery } = explained;
   return {
@@ -78,26 +78,26 @@ function runsText({ concurrency, batch }: Explained): string {
 }
 
 function errorLines({ errorRules, outageRules }: Explained): readonly string[] {
-  if (errorRules.length + outageRules.length === 0) return ['every error is retry'];
+  if (errorRules.length + outageRules.length === 0) return ['every error is retried'];
   return [
     ...(errorRules.length > 0 ? [`onError has rules for ${errorRules.join(', ')}`] : []),
     ...outageRules.map(({ dependency, errors }) =>
       errors.length > 0
         ? `${dependency} is down: ${errors.join(', ')}`
-        : `waits along while another handler finds ${dependency} down`,
+        : `pauses while another handler reports that ${dependency} is down`,
     ),
-    'every other error is retry',
+    'every other error is retried',
   ];
 }
 
 function deliveriesLine({ maxDeliveries, timeoutMs, abandonAfterMs, ackTimeoutMs }: Explained): string {
   const most = `${maxDeliveries} at most`;
-  const asked = ackTimeoutMs === undefined ? '' : `; one that runs for ${durationText(ackTimeoutMs)} is asked back`;
-  if (timeoutMs === undefined) return `${most}, runs without a time limit${asked}`;
-  return `${most}, runs of at most ${durationText(timeoutMs)}, and ${durationText(abandonAfterMs)} more to end${asked}`;
+  const asked = ackTimeoutMs === undefined ? '' : `; redelivered after an ack timeout of ${durationText(ackTimeoutMs)}`;
+  if (timeoutMs === undefined) return `${most}, no handler timeout${asked}`;
+  return `${most}, handler timeout ${durationText(timeoutMs)}, abandoned after another ${durationText(abandonAfterMs)}${asked}`;
 }
 
-/** Waits that are alike in a row share a line. */
+/** Consecutive equal delays share a line. */
 function waitLines(explained: Explained): readonly string[] {
   if (explained.waits.length === 0) return ['none: a message is delivered once'];
   const lines: string[] = [];
@@ -133,15 +133,15 @@ function waitWords(wait: WaitExplanation, explained: Explained): string {
 function strategyWords(strategy: RedeliveryStrategy, { ordering, orderedNegativeAck }: Explained): string {
   const words = STRATEGY_WORDS[strategy];
   if (strategy !== 'hold' || ordering === 'none' || orderedNegativeAck === 'required') return words;
-  return `${words} where the broker keeps the order of its key, else kept in place`;
+  return `${words} if the broker supports ordered nacks, otherwise kept in memory`;
 }
 
-/** Whether a wait is held only because the handler has no retry letter topic. */
+/** Whether a long delay uses a delayed nack only because there is no retry topic. */
 function isLongHold({ maxMs }: WaitExplanation, { type, ordering, retryLetters, longestHoldMs }: Explained): boolean {
   return retryLetters.length === 0 && redeliversSingly(type) && ordering === 'none' && maxMs > longestHoldMs;
 }
 
-/** The waits of a policy by how they wait: `held by id (1 s to 8 min 32 s), published again (17 min 4 s)`. */
+/** Groups delays by strategy: `delayed nack (1 s to 8 min 32 s), sent to the retry topic (17 min 4 s)`. */
 function strategiesLine(explained: HandlerExplanation): string {
   const byWords = new Map<string, WaitExplanation[]>();
   for (const wait of explained.waits) {
@@ -155,38 +155,40 @@ function strategiesLine(explained: HandlerExplanation): string {
     return `${words} (${rangeText({ minMs, maxMs })})`;
   });
   const failure = explained.waits.find(failed)?.policyFailure;
-  return parts.join(', ') + (failure === undefined ? '' : `; the default where the policy fails: ${failure}`);
+  return parts.join(', ') + (failure === undefined ? '' : `; using the default because the policy failed: ${failure}`);
 }
 
 function deferralsLine({ retryLetters, longestHoldMs }: Explained): string {
-  if (retryLetters.length === 0) return 'kept in place';
-  return `kept in place; longer than ${durationText(longestHoldMs)}, published again to ${retryLetters.join(', ')}`;
+  if (retryLetters.length === 0) return 'kept in memory';
+  return `kept in memory; if longer than ${durationText(longestHoldMs)}, sent to ${retryLetters.join(', ')}`;
 }
 
 function delayLine({ delayedDelivery, type, ordering, keptByBroker }: Explained): string {
   const single = redeliversSingly(type);
   if (keptByBroker === 'none')
     return delayedDelivery === 'client'
-      ? 'kept in place until then'
-      : 'not waited for: brokers deliver at once what is not persistent';
+      ? 'kept in memory until due'
+      : 'ignored: brokers do not delay messages on non-persistent topics';
   if (delayedDelivery === 'client')
-    return single && ordering === 'none' ? 'held by id until then' : 'kept in place until then';
-  return single ? 'kept by the broker until then' : `not waited for: brokers deliver at once on ${type}`;
+    return single && ordering === 'none' ? 'delayed nack until due' : 'kept in memory until due';
+  return single
+    ? 'kept by the broker until due'
+    : `ignored: brokers do not delay messages on subscription type ${type}`;
 }
 
 function limitLine({ maxHeld, retryLetters, delayedDelivery }: Explained): string {
   const beyond =
     retryLetters.length === 0 || delayedDelivery === 'client'
       ? 'the subscription pauses'
-      : 'further waits are published again, however short';
-  return `${counted(maxHeld, 'message')} waiting here; then ${beyond}`;
+      : 'all further retries go to the retry topic';
+  return `${counted(maxHeld, 'message')} waiting in this worker; then ${beyond}`;
 }
 
 function givenUpLines(explained: Explained): string[] {
   const lines = deadLetterLines(explained);
   return explained.onDeadLetter === 'continue'
     ? lines
-    : ['kept unacknowledged, and its key waits, until a person releases it or skips it; then', ...lines];
+    : ['stays unacknowledged and blocks its key until you call release() or skip(); after skip():', ...lines];
 }
 
 function deadLetterLines({
@@ -195,28 +197,28 @@ function deadLetterLines({
   deadLetterSubscription,
   onDeadLetterRefused,
 }: Explained): string[] {
-  if (deadLetter === 'skip') return ['acknowledged without a dead letter: the message is gone'];
+  if (deadLetter === 'skip') return ['acknowledged without a dead letter: the message is dropped'];
   if (deadLetter === 'block') return ['kept unacknowledged until a restart, no dead letter'];
   const kept =
     deadLetterSubscription === undefined
-      ? 'kept only for subscriptions that others make'
+      ? 'no initial subscription is created'
       : `kept for subscription ${deadLetterSubscription}`;
   const rule =
     typeof onDeadLetterRefused === 'object'
       ? `goes to ${onDeadLetterRefused.fallbackTopic}`
-      : { hold: 'is tried again, and its message stays', function: 'is decided by its onDeadLetterRefused' }[
+      : { hold: 'is retried, and the original stays unacknowledged', function: 'is passed to onDeadLetterRefused' }[
           onDeadLetterRefused
         ];
-  return [`dead letter to ${deadLetters.join(', ')}, ${kept}`, `a dead letter that is refused for good ${rule}`];
+  return [`dead letter to ${deadLetters.join(', ')}, ${kept}`, `a permanently rejected dead letter ${rule}`];
 }
 
 function worstCaseLine({ worstCaseMs, timeoutMs, maxDeliveries, waits }: Explained): string {
-  if (worstCaseMs === undefined) return `no time is worked out for ${maxDeliveries} deliveries`;
+  if (worstCaseMs === undefined) return `the total time is not calculated for ${maxDeliveries} deliveries`;
   const parts = [
     ...(waits.length > 0 || worstCaseMs > 0 ? [durationText(worstCaseMs)] : []),
     ...(timeoutMs === undefined ? [`the time of ${counted(maxDeliveries, 'run')}`] : []),
   ];
-  return `at most ${parts.join(' and ')} after the first delivery began; deferrals, outages, pauses, waiting for a free slot, and delays that an outcome names itself come on top`;
+  return `at most ${parts.join(' and ')} after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome`;
 }
 
 function rangeText({ minMs, maxMs }: Pick<WaitExplanation, 'minMs' | 'maxMs'>): string {

@@ -1,5 +1,4 @@
-// What a handler's options mean in time and place, worked out before anything runs: when a message that always fails
-// comes back, how it waits, when it is given up and where it goes. Pure; explanation-text.ts puts it into words.
+// Computes the retry schedule and final destination of a message that always fails.
 import type { BatchLimits } from '../core/batch-handler.js';
 import { toError } from '../core/errors.js';
 import type { HandlerOptions, OnDeadLetter } from '../core/handler-definition.js';
@@ -16,93 +15,92 @@ import { orderingPromise } from './ordering-promise.js';
 import type { TopologyEntry } from './topology.js';
 import { topologyOf } from './topology.js';
 
-/** The wait between a failed delivery and the next one, by the handler's policy. */
+/** The delay between a failed delivery and its retry. */
 export interface WaitExplanation {
   /** The delivery that failed: 1 for the first. */
   readonly afterDelivery: number;
-  /** Milliseconds; the same as `maxMs` where the backoff has no jitter. */
+  /** The shortest delay in milliseconds. Equals `maxMs` if the backoff has no jitter. */
   readonly minMs: number;
   readonly maxMs: number;
-  /** How it waits. Two where the jitter decides which, or whether the topic is persistent. */
+  /** How the retry is scheduled. Has two entries if that depends on jitter or topic persistence. */
   readonly strategies: readonly RedeliveryStrategy[];
-  /** Why the default backoff stands in for the handler's own here; undefined where its own works. */
+  /** The error message, if the handler's backoff failed and the default is used. */
   readonly policyFailure: string | undefined;
 }
 
-/** What becomes of a message when the process dies at one moment of its life. */
+/** What happens to a message if the process crashes at a given stage. */
 export interface CrashConsequence {
   readonly stage: string;
   readonly consequence: string;
 }
 
-/** One handler, explained. Topic names are full. */
+/** The effective behaviour of one handler. Topic names are fully qualified. */
 export interface HandlerExplanation extends TopologyEntry {
-  /** Runs at a time; of a batch handler, batches. */
+  /** Maximum number of concurrent runs, or of batches for a batch handler. */
   readonly concurrency: number;
-  /** Limits of a batch; undefined: the handler takes one delivery. */
+  /** Undefined unless this is a batch handler. */
   readonly batch: BatchLimits | undefined;
   readonly ordering: Ordering;
-  /** What may be expected of the order of messages, in one sentence. */
+  /** The ordering guarantee, in one sentence. */
   readonly orderingPromise: string;
-  /** Milliseconds that a transaction of messages and acknowledgement may take; undefined: there is none. */
+  /** The Pulsar transaction timeout in milliseconds. Undefined without `transactional`. */
   readonly transactionTimeoutMs: number | undefined;
   /** Names of the error classes that have a rule in `onError`, in order. */
   readonly errorRules: readonly string[];
-  /** Errors without such a rule that mean that something is down; every other error is `retry`. */
+  /** Errors that indicate an outage if no `onError` rule matches. All other errors are retried. */
   readonly outageRules: readonly { readonly dependency: string; readonly errors: readonly string[] }[];
-  /** Deliveries to the handler, the first included. */
+  /** Maximum number of attempts, including the first. */
   readonly maxDeliveries: number;
-  /** Milliseconds a run may take; undefined: no limit. */
+  /** The handler timeout in milliseconds, if any. */
   readonly timeoutMs: number | undefined;
-  /** Milliseconds a timed-out run may go on before it is given up. */
+  /** Milliseconds that a timed-out run may continue before it is abandoned. */
   readonly abandonAfterMs: number;
-  /** Milliseconds after which the broker is asked for a message that still runs; undefined: never. */
+  /** Milliseconds after which a running message is redelivered. Undefined if disabled. */
   readonly ackTimeoutMs: number | undefined;
-  /** Who keeps a message until its `deliverAt`. */
+  /** Whether the client or the broker delays a message until its `deliverAt`. */
   readonly delayedDelivery: 'client' | 'broker';
-  /** Of which of its topics brokers keep messages until they are acknowledged: `none` where no topic is persistent. */
+  /** How many of the source topics are persistent. */
   readonly keptByBroker: 'all' | 'some' | 'none';
-  /** One per failed delivery but the last; the first 1,000. */
+  /** The delay before each retry, up to the first 1,000. */
   readonly waits: readonly WaitExplanation[];
-  /** The longest that a wait is held, milliseconds; longer ones are published again where there is a retry letter topic. */
+  /** Delays above this many milliseconds use the retry topic, if there is one. */
   readonly longestHoldMs: number;
-  /** Deliveries that may wait at a time, in this process. */
+  /** Maximum number of deliveries that wait for a retry in this process. */
   readonly maxHeld: number;
   /**
-   * From the start of the first delivery to the end of a message that always fails, milliseconds at most: the longest
-   * waits, for each run `timeoutMs` and `abandonAfterMs`, and for each batch `maxWaitMs`; without a time limit the runs
-   * are not in it. What is in nobody's hand is not in it either: deferrals, outages, pauses, delays that an outcome names itself, waiting for a
-   * free slot. Undefined where `maxDeliveries` is above 1,001.
+   * Maximum milliseconds from the first delivery to the final failure. Includes the longest retry delays, `maxWaitMs`
+   * per batch and, if a timeout is set, `timeoutMs` and `abandonAfterMs` per run. Excludes deferrals, outages, pauses,
+   * queueing and delays set by an outcome. Undefined if `maxDeliveries` exceeds 1,001.
    */
   readonly worstCaseMs: number | undefined;
-  /** What becomes of a message that is given up. */
+  /** What happens to a message that fails permanently. */
   readonly deadLetter: DeadLetterChoice;
-  /** Whether its key goes on then, or waits for a person. */
+  /** Whether a permanent failure blocks the key until an operator intervenes. */
   readonly onDeadLetter: OnDeadLetter;
-  /** Whether a broker that can keeps the order of a key that failed. */
+  /** Whether ordered nacks (PIP-493) are used to preserve key order after a failure. */
   readonly orderedNegativeAck: OrderedNegativeAckMode;
-  /** The subscription that dead letters are kept for; undefined: none is made. */
+  /** The initial subscription on the dead letter topic, if any. */
   readonly deadLetterSubscription: string | undefined;
-  /** What is done with a dead letter that the broker refuses for good. */
+  /** What happens when the broker permanently rejects a dead letter. */
   readonly onDeadLetterRefused: 'hold' | 'function' | { readonly fallbackTopic: string };
-  /** By the moment of the crash, in the order of a message's life. */
+  /** The effect of a crash at each processing stage, in order. */
   readonly crashes: readonly CrashConsequence[];
-  /** All of it for people, several lines. */
+  /** A readable, multi-line report on this handler. */
   readonly text: string;
 }
 
-/** What is known beyond the handler's own options. */
+/** Runtime settings that affect the explanation. */
 export interface ExplanationFacts {
-  /** Whether attempts are written down outside the process (AttemptStore). */
+  /** Whether an AttemptStore is configured. */
   readonly recordsAttempts: boolean;
 }
 
-/** More waits than this are not listed: a policy may allow more deliveries than could be counted. */
+/** Limits the listed delays, because `maxDeliveries` can be very large. */
 const MAX_WAITS = 1_000;
 const KEPT = { none: 'all', some: 'some', all: 'none' } as const;
-/** Whether a broker sends a message again when it is asked, for each kind of topic. */
+/** Whether the broker can redeliver, for each kind of topic. */
 const COMES_AGAIN = { none: [true], some: [true, false], all: [false] } as const;
-/** The ends of what a source of randomness gives. */
+/** The extremes of the random number range. */
 const LOWEST = (): number => 0;
 const HIGHEST = (): number => 1 - Number.EPSILON / 2;
 

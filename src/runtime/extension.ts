@@ -1,5 +1,4 @@
-// What a layer on top of the runtime adds to one that runs: handlers of its own, and a share in its end. Not for users: they
-// give their handlers to `Runtime.start`.
+// Lets an internal layer add handlers to a running runtime and take part in its shutdown.
 import type { GlobalGuard } from '../ports/global-guard.js';
 import type { RuntimeStall, StallReporter } from '../ports/stall-slot.js';
 import type { RuntimeOptions } from './runtime-options.js';
@@ -10,17 +9,17 @@ import type { TelemetryHost } from './telemetry-host.js';
 
 export interface RuntimeExtension {
   readonly handlers: RuntimeOptions['handlers'];
-  /** With the handlers of the runtime: it takes nothing new, and resolves when what runs has ended. */
+  /** Stops accepting work and resolves when running work ends. Runs concurrently with the handlers' drain. */
   drain(): Promise<void>;
-  /** Past the deadline of the drain: what runs is told to end. */
+  /** Interrupts running work after the shutdown deadline. */
   interrupt(reason: Error): void;
-  /** When nothing runs any more, before the publishers are closed. */
+  /** Called after the drain, before the publishers close. */
   close(): Promise<void>;
   /** At the very end: fails the calls that `close` still waits for, and leaves no timer. */
   destroy(): void;
 }
 
-/** What it gets of the runtime. */
+/** The runtime services available to an extension. */
 export interface ExtensionGround {
   readonly options: ResolvedRuntimeOptions;
   readonly publishers: Publishers;
@@ -34,12 +33,12 @@ type Extend = (extensionOf: (ground: ExtensionGround) => RuntimeExtension) => Pr
 
 const EXTENDERS = new WeakMap<object, Extend>();
 
-/** Told by a runtime about itself. */
+/** Each runtime registers itself here. */
 export function extensible(runtime: Runtime, extend: Extend): void {
   EXTENDERS.set(runtime, extend);
 }
 
-/** Undefined for what is no runtime of this copy of the package. */
+/** Returns undefined unless the value is a runtime from this copy of the package. */
 export function extenderOf(runtime: unknown): Extend | undefined {
   return typeof runtime === 'object' && runtime !== null ? EXTENDERS.get(runtime) : undefined;
 }

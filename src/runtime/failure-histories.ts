@@ -1,6 +1,5 @@
-// How often each message failed in this process: kept over redeliveries until the message is settled, because
-// brokers forget their own counts (unload, Exclusive, partly acknowledged batches). A message may be settled elsewhere
-// without a word to this process, so a history says nothing of now; bounded to the newest.
+// Counts failures per message across redeliveries, because brokers lose their counts (unload, Exclusive, partly
+// acknowledged batches). Another worker may have settled the message since. Only recent entries are kept.
 import { EntryMap } from '../core/entry-map.js';
 import type { EntryPosition, MessageId } from '../core/message-id.js';
 
@@ -8,17 +7,17 @@ export interface FailureHistory {
   readonly failures: number;
   /** Epoch milliseconds of the first failure; undefined before it. */
   readonly firstFailureMs: number | undefined;
-  /** Redeliveries that this process asked for although nothing had failed: the broker counted them all the same. */
+  /** Redeliveries requested without a failure. The broker's count includes them. */
   readonly uncounted: number;
 }
 
 export const NO_FAILURES: FailureHistory = { failures: 0, firstFailureMs: undefined, uncounted: 0 };
 
-/** Of 10,000 the older half is forgotten; the broker's count then speaks alone. */
+/** At 10,000 entries the older half is evicted. Those messages fall back to the broker's count. */
 const MAX_PER_GENERATION = 5_000;
 
 export class FailureHistories {
-  /** Two generations, so that forgetting needs no order of age. */
+  /** Two generations allow eviction without tracking age. */
   #current = new EntryMap<FailureHistory>();
   #previous = new EntryMap<FailureHistory>();
 
@@ -53,17 +52,17 @@ export class FailureHistories {
   }
 }
 
-/** The history once the broker was asked for the message although nothing had failed. */
+/** Records a redelivery that no failure caused. */
 export function withUncounted(history: FailureHistory): FailureHistory {
   return { ...history, uncounted: history.uncounted + 1 };
 }
 
-/** The history once delivery number `attempt` has failed too. */
+/** Records that delivery number `attempt` failed. */
 export function afterFailure(history: FailureHistory, attempt: number, nowMs: number): FailureHistory {
   return { ...history, failures: attempt, firstFailureMs: history.firstFailureMs ?? nowMs };
 }
 
-/** More messages than a batch, or partitions than a topic, can have. */
+/** Exceeds any batch size or partition count. */
 const MAX_BATCH = 2 ** 24;
 
 /** A position for each message of a batch. */

@@ -1,5 +1,5 @@
-// What one key or tenant may take of a handler: runs at a time, and runs started per second. What is beyond waits behind
-// its own key, and the others go on. Under `ordering` a delivery owns its lane before it comes here.
+// Limits concurrency and rate per key or tenant, without delaying other keys. With `ordering`, a delivery arrives here
+// only once it is first in its lane.
 import { containRejection, describeValue, toError } from '../core/errors.js';
 import type { FairnessMessage } from '../core/fairness.js';
 import { orderKeyOf, shownKey } from '../core/message-key.js';
@@ -9,38 +9,38 @@ import type { Logger } from '../ports/logger.js';
 import type { DeliveryRecord } from './delivery-record.js';
 import type { HandlerPlan } from './handler-plan.js';
 
-/** A key that had as many waiting as may is full until it has come to this share: else each message would pause and resume. */
+/** A queue counts as full until it drops below this fraction, to avoid pausing and resuming for each message. */
 const FULL_UNTIL = 0.9;
-/** Keys that are remembered before those that need not be are forgotten. */
+/** Minimum number of tracked keys before idle ones are evicted. */
 const MIN_SWEEP = 1_000;
 
 export interface FairnessParts {
   readonly plan: Pick<HandlerPlan, 'name' | 'fairness' | 'maxLaneMessages'>;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Its turn has come. */
+  /** Called when a delivery is admitted. */
   readonly onTurn: (record: DeliveryRecord) => void;
-  /** After turns that came by time. */
+  /** Called after the rate limit timer has admitted deliveries. */
   readonly onTime: () => void;
 }
 
-/** What is here of one key. */
+/** The quota state of one key. */
 interface Share {
   readonly key: string;
-  /** Had their turn, and wait for a slot. */
+  /** Number of admitted deliveries that wait for a slot. */
   admitted: number;
   running: number;
   waiting: DeliveryRecord[];
   full: boolean;
   readonly tokens: TokenBucket | undefined;
-  /** For its next token, only while a delivery waits for nothing else. */
+  /** Set while a delivery waits only for the next token. */
   timer: Timer | undefined;
 }
 
 export class Fairness {
   readonly #parts: FairnessParts;
   readonly #shares = new Map<string, Share>();
-  /** Of what had its turn, until its run has ended. */
+  /** Holds each record from admission until its run ends. */
   readonly #shareOf = new Map<DeliveryRecord, Share>();
   #sweepAt = MIN_SWEEP;
   #fullShares = 0;
@@ -51,29 +51,28 @@ export class Fairness {
     this.#parts = parts;
   }
 
-  /** Deliveries that wait because of their key's share. */
+  /** Number of deliveries that wait for their key's quota. */
   get waiting(): number {
     return this.#waiting;
   }
 
-  /** Payload bytes of them. */
   get waitingBytes(): number {
     return this.#waitingBytes;
   }
 
-  /** A key with as many waiting as may; undefined when there is none. */
+  /** A key whose quota queue is full, if any. */
   get fullKey(): string | undefined {
     if (this.#fullShares === 0) return undefined;
     for (const { key, full } of this.#shares.values()) if (full) return key;
     return undefined;
   }
 
-  /** Keys that are remembered. */
+  /** Number of tracked keys. */
   get size(): number {
     return this.#shares.size;
   }
 
-  /** Its turn comes now, or when its key has room. */
+  /** Admits the record as soon as its key's quota allows. */
   enter(record: DeliveryRecord): void {
     const key = this.#keyOf(record);
     if (key === undefined) return this.#parts.onTurn(record);
@@ -84,7 +83,7 @@ export class Fairness {
     this.#advance(share);
   }
 
-  /** The run of a record that had its turn starts. */
+  /** Call when an admitted record starts running. */
   started(record: DeliveryRecord): void {
     const share = this.#shareOf.get(record);
     if (share === undefined) return;
@@ -101,7 +100,7 @@ export class Fairness {
     this.#left(record, share);
   }
 
-  /** It had its turn, and will not start. */
+  /** Call when an admitted record will not run. */
   withdrawn(record: DeliveryRecord): void {
     const share = this.#shareOf.get(record);
     if (share === undefined) return;
@@ -109,7 +108,7 @@ export class Fairness {
     this.#left(record, share);
   }
 
-  /** Gives one that waits and matches its turn, whatever its key's share: what others wait for must not wait here. */
+  /** Admits a matching record regardless of its quota, because other deliveries depend on it. */
   takeWaiting(matches: (record: DeliveryRecord) => boolean): DeliveryRecord | undefined {
     for (const share of this.#shares.values()) {
       const at = share.waiting.findIndex(matches);
@@ -123,7 +122,6 @@ export class Fairness {
     return undefined;
   }
 
-  /** Takes out what waits and matches. */
   removeWaiting(matches: (record: DeliveryRecord) => boolean): readonly DeliveryRecord[] {
     const removed: DeliveryRecord[] = [];
     for (const share of this.#shares.values()) {
@@ -143,7 +141,7 @@ export class Fairness {
     if (isIdle(share) && share.tokens === undefined) this.#shares.delete(share.key);
   }
 
-  /** Gives turns while there is room; what still waits only for time gets a timer. */
+  /** Admits records up to the quota, then sets the rate limit timer if needed. */
   #advance(share: Share): void {
     while (share.waiting.length > 0 && this.#hasRoom(share)) {
       const record = share.waiting.shift() as DeliveryRecord;
@@ -151,11 +149,11 @@ export class Fairness {
       this.#admit(record, share);
       this.#parts.onTurn(record);
     }
-    this.#weigh(share);
+    this.#updateFull(share);
     this.#setTimer(share);
   }
 
-  /** Tokens are taken at the start: what has had its turn and not started yet will take one each. */
+  /** Tokens are consumed when a run starts, so one is reserved for each admitted record. */
   #hasRoom(share: Share): boolean {
     if (share.admitted + share.running >= this.#maxConcurrent) return false;
     return share.tokens === undefined || share.tokens.available(this.#parts.clock.now()) > share.admitted;
@@ -171,7 +169,7 @@ export class Fairness {
     this.#waitingBytes -= record.payloadBytes;
   }
 
-  #weigh(share: Share): void {
+  #updateFull(share: Share): void {
     const limit = this.#parts.plan.maxLaneMessages * (share.full ? FULL_UNTIL : 1);
     const full = share.waiting.length >= limit;
     if (full === share.full) return;
@@ -212,7 +210,7 @@ export class Fairness {
     return made;
   }
 
-  /** A key with nothing here is as good as new once its bucket is full. No timer sees to that: the next new keys do. */
+  /** Evicts idle keys whose bucket is full. New keys trigger this, so no timer is needed. */
   #forgetIdle(): void {
     if (this.#shares.size < this.#sweepAt) return;
     const nowMs = this.#parts.clock.now();
@@ -229,10 +227,10 @@ export class Fairness {
       const key: unknown = by(messageOf(record));
       if (key === undefined || typeof key === 'string') return key;
       containRejection(key);
-      throw new TypeError(`it must give a text or undefined, got ${describeValue(key)}`);
+      throw new TypeError(`"fairness.by" must return a string or undefined, got ${describeValue(key)}`);
     } catch (error) {
       const fields = { ...record.lineFields(plan.name), error: toError(error) };
-      logger.error('"fairness.by" failed; the message takes the share of its order key', fields);
+      logger.error('"fairness.by" failed; using the message\'s ordering key or key instead', fields);
       return orderKeyOf(record.message);
     }
   }

@@ -1,5 +1,5 @@
-// The messages that follow from an outcome: each gets an id that is the same on every repeat, the correlation id of
-// what it follows from, and leaves only for topics that the handler declared.
+// Prepares and publishes a handler's outgoing messages. Adds an id that is stable across retries and the correlation
+// id, and enforces `publishes`.
 import { PulseworkError, isRefusedForGood, toError } from '../core/errors.js';
 import type { OutgoingMessage } from '../core/message.js';
 import { PreparedMessage } from '../core/recorded-outcome.js';
@@ -38,7 +38,7 @@ export class FollowUps {
     this.#calls = parts.calls;
   }
 
-  /** Publishes `messages` and waits for every receipt. Progress stays in `pending`, so that a repeat goes on from it. */
+  /** Publishes `messages` and waits for every receipt. A retry resumes from the progress in `pending`. */
   async publish(
     record: DeliveryRecord,
     messages: readonly OutgoingMessage[],
@@ -48,7 +48,7 @@ export class FollowUps {
     return failure ?? this.#publishers.publishAll(pending.publishes ?? [], pending.observer);
   }
 
-  /** Publishes what `encode` has made, in a transaction. What an earlier one had of it counts no more (see `Publisher`). */
+  /** Publishes the encoded messages in a transaction. Receipts from an earlier transaction are discarded. */
   publishIn(
     transaction: Transaction,
     { publishes = [], observer }: PendingSettlement,
@@ -67,14 +67,14 @@ export class FollowUps {
     );
   }
 
-  /** Makes what is to be published, once. */
+  /** Encodes the messages, unless an earlier try already did. */
   async encode(
     record: DeliveryRecord,
     messages: readonly OutgoingMessage[],
     pending: PendingSettlement,
   ): Promise<PublishFailure | undefined> {
     try {
-      pending.publishes ??= await this.#calls.run('encoding follow-ups', () =>
+      pending.publishes ??= await this.#calls.run('encoding outgoing messages', () =>
         Promise.all(messages.map((message, index) => this.#pending(record, message, index))),
       );
     } catch (error) {
@@ -84,15 +84,15 @@ export class FollowUps {
     return undefined;
   }
 
-  /** One message as it will be published. @throws PulseworkError PUBLISH_REFUSED when it never can be. */
+  /** Encodes one message. @throws PulseworkError PUBLISH_REFUSED if it is invalid. */
   async prepare(record: DeliveryRecord, outgoing: OutgoingMessage, index: number): Promise<PreparedMessage> {
-    // One that was recorded is sent as it was, its id included.
+    // A recorded message is sent unchanged, with its original id.
     if (outgoing instanceof PreparedMessage) return outgoing;
     const topic = this.#topicOf(outgoing);
     return new PreparedMessage(topic, await encodeMessage(outgoing, this.#clock, this.#provenanceOf(record, index)));
   }
 
-  /** What ties one message to the delivery that it follows from. @throws PulseworkError PUBLISH_REFUSED */
+  /** Returns the ids that link an outgoing message to its delivery. @throws PulseworkError PUBLISH_REFUSED */
   provenanceOf(record: DeliveryRecord, outgoing: OutgoingMessage, index: number): Provenance {
     this.#topicOf(outgoing);
     return this.#provenanceOf(record, index);

@@ -1,5 +1,4 @@
-// What can be wrong with one handler definition: each rule gives a sentence that names the option, the value and
-// the remedy. Nothing throws: the sentences of all handlers are reported together.
+// Validates a handler definition. Problems are returned, so that those of all handlers can be reported together.
 import { checkBatchOptions } from '../core/batch-handler.js';
 import { checkDeliveryPause } from '../core/delivery-pause.js';
 import { describeValue, toError } from '../core/errors.js';
@@ -35,13 +34,13 @@ export interface HandlerCheckFacts {
   readonly transport: Pick<Transport, 'name' | 'capabilities'>;
 }
 
-/** What is named where an option is misspelt: all that stands in the same braces. */
+/** The option names to suggest for a misspelling. */
 const NAMES: Readonly<Record<HandlerPlace, readonly string[]>> = {
   function: ['name', 'source', 'subscription', 'handle', 'batch', 'payload', 'codec', ...HANDLER_OPTION_NAMES],
   method: ['subscription', 'batch', 'payload', 'codec', ...HANDLER_OPTION_NAMES],
 };
 
-const SOURCES = 'a topic(), a list of them, a topic name or { pattern }';
+const SOURCES = 'a topic(), an array of topics, a topic name or { pattern }';
 
 /** All problems of `definition`, as sentences that start with the handler's name. */
 export function handlerProblems(
@@ -75,11 +74,11 @@ function subjectOf(name: unknown): string {
 }
 
 function checkRequired(definition: HandlerDefinition, place: HandlerPlace, check: OptionChecker): void {
-  const own = { name: 'a text that is not empty', handle: 'a function', subscription: "the subscription's name" };
+  const own = { name: 'a non-empty string', handle: 'a function', subscription: "the subscription's name" };
   check.required(definition, place === 'method' ? { source: SOURCES } : { source: SOURCES, ...own });
   if (place === 'function') return check.nonEmptyString('subscription', definition.subscription);
   if (typeof definition.subscription !== 'string' || definition.subscription.trim() === '')
-    check.problem('it has no subscription name; give "subscription" to @Handler or @Subscribe');
+    check.problem('the subscription name is missing; set "subscription" in @Handler or @Subscribe');
 }
 
 function checkSource(
@@ -93,12 +92,12 @@ function checkSource(
   if (typeof source === 'string') return checkTopicName(source, fullName, check);
   if (isTopic(source) || Array.isArray(source)) {
     const topics: readonly unknown[] = isTopic(source) ? [source] : source;
-    if (topics.length === 0) check.problem('its list of topics is empty; name at least one');
+    if (topics.length === 0) check.problem('the array of source topics is empty; add at least one topic');
     if (hasPayload)
-      check.problem('"payload" and "codec" belong to topic(); they are for sources given by name or pattern');
+      check.problem('"payload" and "codec" only apply to a topic name or pattern; set them in topic() instead');
     for (const [at, topic] of topics.entries()) {
       if (isTopic(topic)) checkTopicName(topic.name, fullName, check);
-      else check.problem(`its list of topics takes results of topic(), item ${at} is ${describeValue(topic)}`);
+      else check.problem(`source topics must be created with topic(), item ${at} is ${describeValue(topic)}`);
     }
     return;
   }
@@ -111,7 +110,7 @@ function checkSource(
   check.problem(`its source must be ${SOURCES}, got ${describeValue(source)}`);
 }
 
-/** Letters of its own that a pattern means would go round for ever (G-19). */
+/** A pattern that matches its own retry or dead letter topic would loop forever (G-19). */
 function checkPattern(
   pattern: RegExp,
   { options, subscription }: HandlerDefinition,
@@ -123,13 +122,13 @@ function checkPattern(
   const wrong = topicPattern(pattern, subscription, undefined);
   if (typeof wrong === 'string') return check.problem(`its pattern ${wrong}, got ${describeValue(String(pattern))}`);
   const parsed = topicPattern(qualifiedPattern(pattern, namespace), subscription, undefined);
-  if (typeof parsed === 'string') return; // the namespace is wrong, which is said where it was given
+  if (typeof parsed === 'string') return; // The invalid namespace is reported elsewhere.
   const { retryTopic, deadLetterTopic } = (options as HandlerOptions | undefined) ?? {};
   if (retryTopic === true)
-    check.problem('"retryTopic: true" makes a topic for each one that is named; beside a pattern, give it a name');
+    check.problem('"retryTopic: true" cannot be used with a pattern; set "retryTopic" to a topic name');
   for (const [option, name] of Object.entries({ retryTopic, deadLetterTopic })) {
     if (typeof name !== 'string' || !isTopicName(name, fullName) || !parsed.matches(fullName(name))) continue;
-    check.problem(`"${option}" ${name} is one of the topics that its own pattern ${parsed.text} means`);
+    check.problem(`"${option}" ${name} matches the source pattern ${parsed.text}; choose a topic outside the pattern`);
   }
 }
 
@@ -151,7 +150,7 @@ function checkTopicName(name: string, fullName: (name: string) => string, check:
 }
 
 function checkOptions(options: HandlerOptions, place: HandlerPlace, check: OptionChecker): void {
-  // The last three have sentences of their own.
+  // The last three names get specific messages below.
   check.unknownOptions(options, [...HANDLER_OPTION_NAMES, 'batch', 'maxDeliveries', 'backoff'], '', NAMES[place]);
   for (const name of ['maxDeliveries', 'backoff'].filter((own) => own in options))
     check.problem(`${JSON.stringify(name)} belongs to "redelivery"; write redelivery: { ${name} }`);
@@ -185,30 +184,30 @@ function checkOptions(options: HandlerOptions, place: HandlerPlace, check: Optio
   checkOutageRules(options.outage, check);
 }
 
-/** What the broker or the runtime could not honour together: refused, never quietly weakened. */
+/** Rejects incompatible options instead of silently weakening them. */
 function checkCombinations(options: HandlerOptions, check: OptionChecker): void {
   const { type = 'shared', ordering = 'none', timeoutMs, abandonAfterMs, retryTopic = false } = options;
   if (retryTopic !== false && (!redeliversSingly(type) || ordering !== 'none')) {
     check.problem(
-      '"retryTopic" lets later messages pass, which exclusive and failover subscriptions and "ordering" forbid; leave it out, or use type "shared" without "ordering"',
+      '"retryTopic" reorders messages, so it cannot be used with "ordering" or with exclusive or failover subscriptions; remove it, or use type "shared" without "ordering"',
     );
   }
   checkAckTimeout(options, check);
   if (abandonAfterMs !== undefined && timeoutMs === undefined) {
-    check.problem('"abandonAfterMs" says what follows a time limit; set "timeoutMs" too');
+    check.problem('"abandonAfterMs" requires "timeoutMs"');
   }
 }
 
-/** It asks the broker back for what still runs, so it needs what `hold` needs, and must not come before the time limit. */
+/** An ack timeout needs individual redelivery and must exceed the handler timeout. */
 function checkAckTimeout(options: HandlerOptions, check: OptionChecker): void {
   const { type = 'shared', ordering = 'none', timeoutMs = 0, ackTimeoutMs, ackTimeoutBackoff } = options;
   if (ackTimeoutMs === undefined) {
-    if (ackTimeoutBackoff !== undefined) check.problem('"ackTimeoutBackoff" adds to "ackTimeoutMs"; set that too');
+    if (ackTimeoutBackoff !== undefined) check.problem('"ackTimeoutBackoff" requires "ackTimeoutMs"');
     return;
   }
   if (!redeliversSingly(type) || ordering !== 'none') {
     check.problem(
-      `"ackTimeoutMs" would send messages again that exclusive and failover subscriptions and "ordering" must keep in place; use "timeoutMs"`,
+      '"ackTimeoutMs" cannot be used with "ordering" or with exclusive or failover subscriptions; use "timeoutMs"',
     );
   }
   if (ackTimeoutMs <= timeoutMs)
@@ -223,9 +222,9 @@ function checkTopicOptions(options: HandlerOptions, fullName: (name: string) => 
   const publishes: unknown = options.publishes;
   if (publishes === undefined) return;
   if (!Array.isArray(publishes))
-    return check.problem(`"publishes" must be a list of topics, got ${describeValue(publishes)}`);
+    return check.problem(`"publishes" must be an array of topics, got ${describeValue(publishes)}`);
   for (const [at, topic] of (publishes as readonly unknown[]).entries()) {
     if (isTopic(topic)) checkTopicName(topic.name, fullName, check);
-    else check.problem(`"publishes" takes results of topic(), item ${at} is ${describeValue(topic)}`);
+    else check.problem(`"publishes" must contain topics created with topic(), item ${at} is ${describeValue(topic)}`);
   }
 }

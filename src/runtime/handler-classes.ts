@@ -1,4 +1,4 @@
-// From decorated classes to handler definitions: reads what decorators left, gets the instance, binds the methods.
+// Converts decorated classes to handler definitions and binds their methods to instances.
 import type {
   HandlerClass,
   HandlerClassDefinition,
@@ -11,11 +11,15 @@ import { PulseworkError, describeValue } from '../core/errors.js';
 import { withoutAbsent } from '../core/options.js';
 import { isTopic } from '../core/topic.js';
 
-/** A handler class as a resolver gets it, so that `new handlerClass(bank)` compiles. A container may bind an abstract one. */
-// oxlint-disable-next-line typescript/no-explicit-any -- nobody knows what the constructor takes but who calls it
+/** The class passed to a resolver, typed so that `new handlerClass(bank)` compiles. It may be abstract. */
+// oxlint-disable-next-line typescript/no-explicit-any -- only the resolver knows the constructor parameters
 export type ResolvableClass = new (...args: any[]) => object;
 
-/** Gives the instance of a handler class: a function, or an object that also wants to know about the end. */
+/**
+ * Creates instances of handler classes. Use the object form to clean up at shutdown.
+ * @example
+ * await Runtime.start({ transport, handlers: [Billing], resolve: (HandlerClass) => new HandlerClass(bank) });
+ */
 export type HandlerResolver =
   | ((handlerClass: ResolvableClass) => object | Promise<object>)
   | {
@@ -24,15 +28,15 @@ export type HandlerResolver =
       close?(): void | Promise<void>;
     };
 
-/** Handlers of one class whose instance is not there yet: `bind` needs it. */
+/** The handlers of one class. Call `bind` before running them. */
 export interface ClassHandlers {
   readonly handlerClass: HandlerClass;
   readonly definitions: readonly HandlerDefinition[];
-  /** From now on the handlers run on `instance`. @throws PulseworkError START_FAILED when it lacks one of the methods. */
+  /** Binds the handlers to `instance`. @throws PulseworkError START_FAILED if a method is missing. */
   bind(instance: object): void;
 }
 
-/** What a class's decorators left, or the problems that keep it from being used. @param at its place in the list of handlers. */
+/** Reads and validates the decorator metadata of a class. @param at its index in `handlers`. */
 export function readHandlerClass(
   handlerClass: unknown,
   hasResolver: boolean,
@@ -42,9 +46,9 @@ export function readHandlerClass(
   readonly problems: readonly string[];
 } {
   if (typeof handlerClass !== 'function') {
-    const hint = typeof handlerClass === 'object' ? '; pass the class and make its instance in "resolve"' : '';
+    const hint = typeof handlerClass === 'object' ? '; pass the class and create its instance in "resolve"' : '';
     return failed(
-      `"handlers" takes handler classes and results of defineHandler(), item ${at} is ${describeValue(handlerClass)}${hint}`,
+      `"handlers" must contain handler classes or results of defineHandler(), item ${at} is ${describeValue(handlerClass)}${hint}`,
     );
   }
   const name = handlerClass.name;
@@ -63,14 +67,15 @@ export function readHandlerClass(
     return failed(`class ${name}: the options of @Subscribe on ${String(odd.method)} must be an object`);
   if (handlerClass.length > 0 && !hasResolver) {
     return failed(
-      `class ${name}: its constructor takes ${argumentsText(handlerClass.length)}; make it in "resolve", e.g. (C) => new C(...) or inversifyResolver(container)`,
+      `class ${name}: its constructor takes ${argumentsText(handlerClass.length)}; create the instance with the "resolve" option, e.g. (C) => new C(...) or inversifyResolver(container)`,
     );
   }
-  if (left.methods.length === 0) return failed(`class ${name}: @Handler is there but no method has @Subscribe`);
+  if (left.methods.length === 0)
+    return failed(`class ${name}: no method has @Subscribe; add it to at least one method`);
   return { handlers: bindable(handlerClass as unknown as HandlerClass, left), problems: [] };
 }
 
-/** The resolver as one shape; without one, classes are made by `new`. */
+/** Normalises a resolver. The default calls `new`. */
 export function resolverOf(resolver: HandlerResolver | undefined): {
   resolve(handlerClass: HandlerClass): object | Promise<object>;
   close(): Promise<void>;
@@ -104,7 +109,7 @@ function bindable(handlerClass: HandlerClass, left: HandlerClassDefinition): Cla
       if (typeof (resolved as unknown) !== 'object' || (resolved as unknown) === null) {
         throw new PulseworkError(
           'START_FAILED',
-          `class ${handlerClass.name}: "resolve" gave ${describeValue(resolved)}, not an instance of it`,
+          `class ${handlerClass.name}: "resolve" must return an instance of the class, got ${describeValue(resolved)}`,
         );
       }
       instance = resolved as typeof instance;
@@ -113,7 +118,7 @@ function bindable(handlerClass: HandlerClass, left: HandlerClassDefinition): Cla
   };
 }
 
-/** `Class.method`; with the source where one method serves several. */
+/** `Class.method`, plus the source if the method has several subscriptions. */
 function nameOf(
   handlerClass: HandlerClass,
   { method, source }: HandlerMethod,
@@ -155,7 +160,7 @@ function methodDefinition(
   };
 }
 
-/** A method's fields win over its class's. What is no object goes on as it is, for the check of options to name. */
+/** Method options override class options. A non-object is passed through for validation to report. */
 function merged<T extends object>(shared: T | undefined, own: T | undefined): T | undefined {
   if (shared === undefined || own === undefined) return own ?? shared;
   if (typeof shared !== 'object' || typeof own !== 'object') return typeof own === 'object' ? shared : own;

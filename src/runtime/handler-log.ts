@@ -1,5 +1,4 @@
-// The log of one handler: secrets are redacted and texts cut as on its dead letters, and of lines that repeat without end
-// only the first are written, the others counted.
+// A handler's logger. Redacts and truncates text in the same way as dead letters, and suppresses repeated lines.
 import { cutText, shownError } from '../core/failure-report.js';
 import { isError } from '../core/errors.js';
 import type { Redact } from '../core/redaction.js';
@@ -20,7 +19,7 @@ export interface HandlerLogOptions {
 
 export class HandlerLog extends LimitedLogger {
   constructor({ logger, handler, redact, maxRepeats, clock }: HandlerLogOptions) {
-    // Inside of the limit, which knows lines by their errors as they are.
+    // Redact after rate limiting, which groups lines by their original errors.
     super({ logger: new ReadableLogger(logger, redact), clock, maxRepeats, fields: { handler } });
   }
 }
@@ -54,7 +53,7 @@ class ReadableLogger implements Logger {
     this.#logger.error(message, this.#readable(fields));
   }
 
-  /** Texts that come from users: reasons and errors. An error of which nothing is redacted stays one, for the logger. */
+  /** Cleans user-supplied reasons and errors. An error that needs no redaction stays an Error object. */
   #readable(fields: LogFields | undefined): LogFields | undefined {
     const redact = this.#redact;
     if (fields === undefined) return fields;

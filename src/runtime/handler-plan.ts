@@ -1,5 +1,4 @@
-// A handler as the machine runs it: names full, defaults filled in, everything checked. The checks of all handlers
-// are collected, so that one ConfigurationError at start names them all.
+// Resolves a validated handler definition into a plan with full topic names and defaults.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Backoff } from '../core/backoff.js';
 import type { BatchHandlerFunction, BatchLimits } from '../core/batch-handler.js';
@@ -41,22 +40,22 @@ export type PlannedOutage = OutageRule & { readonly errors: NonNullable<OutageRu
 export interface HandlerPlan {
   readonly name: string;
   readonly spec: SubscriptionSpec;
-  /** By full topic name; none where there is a pattern. */
+  /** By full topic name. Empty for a pattern source. */
   readonly readers: ReadonlyMap<string, PayloadReader>;
-  /** The pattern, for what must not tell its topics apart; undefined where topics are named. */
+  /** The source pattern, if any, for telemetry that groups its topics together. */
   readonly topicTemplate: string | undefined;
-  /** How payloads of the topics that a pattern means are read. */
+  /** Reads payloads from topics that match the pattern. */
   readonly patternReader: PayloadReader | undefined;
   /** A BatchHandlerFunction where there is a `batch`. */
   readonly handle: HandlerFunction<never> | BatchHandlerFunction<never>;
-  /** Runs at a time; of a batch handler, batches. */
+  /** Maximum number of concurrent runs, or of batches for a batch handler. */
   readonly concurrency: number;
-  /** Limits of a batch; undefined: the handler takes one delivery. */
+  /** Undefined unless this is a batch handler. */
   readonly batch: BatchLimits | undefined;
   /** Deliveries in the Dispatcher at a time, so that `concurrency` runs of full batches are possible. */
   readonly maxInFlight: number;
   readonly ordering: Ordering;
-  /** Whether a broker may be asked to keep the order of a key that failed (PIP-493). */
+  /** Whether ordered nacks (PIP-493) are used to preserve key order after a failure. */
   readonly brokerMayKeepOrder: boolean;
   readonly policy: RedeliveryPolicy;
   readonly timeoutMs: number | undefined;
@@ -64,38 +63,38 @@ export interface HandlerPlan {
   readonly onError: readonly ErrorRule[];
   readonly outage: readonly PlannedOutage[];
   readonly idempotent: Idempotency | undefined;
-  /** Not beside `idempotent`. */
+  /** Mutually exclusive with `idempotent`. */
   readonly effects: Effects | undefined;
-  /** How a success with messages is settled in one transaction; undefined: it is not. */
+  /** Set if outgoing messages and the acknowledgement share a transaction. */
   readonly transactional: TransactionalPlan | undefined;
   /** Full names of the topics this handler may send to; undefined: anywhere. */
   readonly publishes: ReadonlySet<string> | undefined;
   readonly deadLetter: DeadLetterChoice;
-  /** Whether what is given up keeps its key waiting for a person. */
+  /** Whether a permanent failure blocks the key until an operator intervenes. */
   readonly keyBlocks: boolean;
   readonly deadLetterSubscription: string | undefined;
   readonly onDeadLetterRefused: NonNullable<HandlerOptions['onDeadLetterRefused']>;
   /** Full name of the dead letter topic for messages of `topic`. */
   readonly deadLetterTopic: (topic: string) => string;
-  /** Where long waits are published to; undefined: they are held. */
+  /** Without a retry topic, long delays wait in this worker. */
   readonly retry: RetryPlan | undefined;
   readonly ackTimeoutMs: number | undefined;
   readonly ackTimeoutBackoff: Backoff | undefined;
-  /** Whether messages that are not to be delivered yet wait here. */
+  /** Whether the worker enforces `deliverAt` instead of the broker. */
   readonly delaysInClient: boolean;
   readonly maxHeld: number;
   readonly maxHeldBytes: number;
   readonly maxLaneMessages: number;
-  /** What one key may take; undefined: all. */
+  /** Per-key quotas, if any. */
   readonly fairness: FairnessOptions | undefined;
-  /** When nothing more is taken because nearly everything fails; undefined: never. */
+  /** The circuit breaker policy, if any. */
   readonly deliveryPause: DeliveryPausePolicy | undefined;
   readonly redact: Redact | undefined;
 }
 
-/** The retry letter topic of a handler, and the subscription that brings the letters back. */
+/** A handler's retry topic and its subscription. */
 export interface RetryPlan {
-  /** Always Shared: only there brokers keep a message until it is due (D-20, Y-02). */
+  /** Always Shared, so that the broker delays messages until they are due (D-20, Y-02). */
   readonly spec: SubscriptionSpec;
   /** Full name of the retry letter topic for messages of `topic`. */
   readonly topicFor: (topic: string) => string;
@@ -104,7 +103,7 @@ export interface RetryPlan {
 export interface PlanContext {
   /** From a name in code to a full topic name. @throws PulseworkError TOPIC_NAME_INVALID */
   readonly fullName: (name: string) => string;
-  /** Of a pattern that names none. */
+  /** Used for a pattern without a namespace. */
   readonly namespace: string;
   readonly redelivery: RedeliveryPolicyOptions | undefined;
   readonly capabilities: ReadonlySet<Capability>;
@@ -137,7 +136,7 @@ type PlannedSpecOptions = Required<
   >
 >;
 
-/** Only for definitions that `checkHandler` found nothing wrong with. */
+/** The definition must have passed `handlerProblems`. */
 export function planHandler(definition: HandlerDefinition, context: PlanContext): HandlerPlan {
   const { subscription, name } = definition;
   const { fullName } = context;
@@ -195,12 +194,10 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
   };
 }
 
-/** How what there is to do is shared out, among keys and over time. */
 function sharingOf({ fairness, deliveryPause }: HandlerOptions): Pick<HandlerPlan, 'fairness' | 'deliveryPause'> {
   return { fairness, deliveryPause: deliveryPause && resolveDeliveryPause(deliveryPause) };
 }
 
-/** Known by their classes. */
 function guardsOf({ idempotent, effects }: HandlerOptions): Pick<HandlerPlan, 'idempotent' | 'effects'> {
   return {
     idempotent: idempotent instanceof Idempotency ? idempotent : undefined,
@@ -282,7 +279,7 @@ function retryPlan(
   return { spec: { topics, subscription, prefetch, consumerName, ...shared }, topicFor };
 }
 
-/** The full name behind a name in code. */
+/** Returns a function that maps a topic name in code to its full name. */
 export function topicResolver(topics: (name: string) => string, namespace: string): (name: string) => string {
   return (name) => fullTopicName(topics(name), namespace);
 }

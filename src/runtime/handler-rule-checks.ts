@@ -1,5 +1,4 @@
-// What can be wrong with the rules of a handler: those for errors, outages and refused dead letters, what `idempotent` and `effects` are.
-// Each sentence names the item of a list that it is about.
+// Validates `onError`, `outage`, `onDeadLetterRefused`, `idempotent` and `effects`.
 import { describeValue, isErrorClass } from '../core/errors.js';
 import type { HandlerDefinition } from '../core/handler-definition.js';
 import type { OptionChecker } from '../core/options.js';
@@ -18,22 +17,22 @@ export function checkRefusalRule(rule: unknown, check: OptionChecker): void {
 export function checkErrorRules(rules: unknown, check: OptionChecker): void {
   if (rules === undefined) return;
   if (!Array.isArray(rules))
-    return check.problem(`"onError" must be a list of on(ErrorClass, outcome), got ${describeValue(rules)}`);
+    return check.problem(`"onError" must be an array of on(ErrorClass, outcome), got ${describeValue(rules)}`);
   for (const [at, rule] of (rules as readonly unknown[]).entries()) {
     const { errorClass, outcome } = (typeof rule === 'object' && rule !== null ? rule : {}) as Record<string, unknown>;
     if (isErrorClass(errorClass) && typeof outcome === 'function') continue;
-    check.problem(`"onError" takes results of on(ErrorClass, outcome), item ${at} is ${describeValue(rule)}`);
+    check.problem(`"onError" must contain results of on(ErrorClass, outcome), item ${at} is ${describeValue(rule)}`);
   }
 }
 
 export function checkOutageRules(rules: unknown, check: OptionChecker): void {
   if (rules === undefined) return;
   if (!Array.isArray(rules))
-    return check.problem(`"outage" must be a list of { dependency, errors }, got ${describeValue(rules)}`);
+    return check.problem(`"outage" must be an array of { dependency, errors }, got ${describeValue(rules)}`);
   for (const [at, rule] of (rules as readonly unknown[]).entries()) {
     const name = `outage[${at}]`;
     if (!check.object(name, rule, '{ dependency, errors }')) continue;
-    check.required(rule, { dependency: 'the name of what may be down' }, `${name}.`);
+    check.required(rule, { dependency: 'the name of the dependency' }, `${name}.`);
     check.unknownOptions(rule, ['dependency', 'errors', 'retryAfterMs'], `${name}.`);
     check.nonEmptyString(`${name}.dependency`, rule['dependency']);
     check.durationMs(`${name}.retryAfterMs`, rule['retryAfterMs']);
@@ -44,10 +43,10 @@ export function checkOutageRules(rules: unknown, check: OptionChecker): void {
 function checkErrorClasses(name: string, classes: unknown, check: OptionChecker): void {
   if (classes === undefined) return;
   if (!Array.isArray(classes))
-    return check.problem(`"${name}" must be a list of error classes, got ${describeValue(classes)}`);
+    return check.problem(`"${name}" must be an array of error classes, got ${describeValue(classes)}`);
   for (const [at, errorClass] of (classes as readonly unknown[]).entries()) {
     if (!isErrorClass(errorClass))
-      check.problem(`"${name}" takes error classes, item ${at} is ${describeValue(errorClass)}`);
+      check.problem(`"${name}" must contain error classes, item ${at} is ${describeValue(errorClass)}`);
   }
 }
 
@@ -55,7 +54,7 @@ export function checkIdempotency({ options, source }: HandlerDefinition, check: 
   const { idempotent } = options;
   if (idempotent === undefined) return;
   if (!(idempotent instanceof Idempotency))
-    return check.problem(`"idempotent" must be made by idempotent(), got ${describeValue(idempotent)}`);
+    return check.problem(`"idempotent" must be created with idempotent(), got ${describeValue(idempotent)}`);
   checkMadeFor('idempotent', idempotent.topics, source, check);
 }
 
@@ -63,17 +62,15 @@ export function checkEffects({ options, source, batch }: HandlerDefinition, chec
   const { effects, idempotent, transactional = false } = options;
   if (effects === undefined) return;
   if (!(effects instanceof Effects))
-    return check.problem(`"effects" must be made by effects(), got ${describeValue(effects)}`);
-  if (idempotent !== undefined) check.problem('"effects" recognises repeats itself; leave "idempotent" out');
+    return check.problem(`"effects" must be created with effects(), got ${describeValue(effects)}`);
+  if (idempotent !== undefined) check.problem('"effects" already detects duplicates; remove "idempotent"');
   if (transactional !== false)
-    check.problem(
-      '"effects" and "transactional" are two kinds of transactions; add messages to an outbox, or leave "effects" out',
-    );
-  if (batch !== undefined) check.problem('"effects" is a transaction for each message; leave "batch" out');
+    check.problem('"effects" and "transactional" cannot be combined; publish through an outbox, or remove "effects"');
+  if (batch !== undefined) check.problem('"effects" uses one transaction per message; remove "batch"');
   checkMadeFor('effects', effects.topics, source, check);
 }
 
-/** Its key is written for payloads of certain topics: another source would give it others. */
+/** The `key` function is typed for specific topics and must not receive other payloads. */
 function checkMadeFor(
   option: string,
   topics: readonly string[] | undefined,
@@ -83,7 +80,7 @@ function checkMadeFor(
   if (topics === undefined) return;
   const others = namesOf(source).filter((name) => !topics.includes(name));
   if (others.length === 0) return;
-  check.problem(`"${option}" was made for ${topics.join(', ')}, and the handler takes ${others.join(', ')} too`);
+  check.problem(`"${option}" was created for ${topics.join(', ')}, but the handler also consumes ${others.join(', ')}`);
 }
 
 function namesOf(source: unknown): readonly string[] {

@@ -1,5 +1,5 @@
-// One run of a handler: what can interrupt it, and the Delivery that user code sees. The AbortController is made only
-// when the handler reads `signal`, because most never do and it costs more than the rest of a run.
+// The state of one handler run and the Delivery passed to user code. The AbortController is created lazily, because few
+// handlers read `signal` and it costs more than the rest of a run.
 import type { Delivery } from '../core/delivery.js';
 import { PulseworkError } from '../core/errors.js';
 import type { MessageId } from '../core/message-id.js';
@@ -11,7 +11,7 @@ import type { HandlerPlan } from './handler-plan.js';
 
 /** The call that several runs share. */
 export interface BatchRun {
-  /** Its slot is free again. False when another run of the same call has been counted for it. */
+  /** Abandons the run and frees its slot. Returns false if its batch was already abandoned. */
   giveUp(): boolean;
 }
 
@@ -30,7 +30,7 @@ export class HandlerRun {
     return this.#controller.signal;
   }
 
-  /** Why the run was told to end early; undefined while it was not. */
+  /** The reason, if the run was interrupted. */
   get interruption(): Error | undefined {
     return this.#interruption;
   }
@@ -40,12 +40,12 @@ export class HandlerRun {
     return this.#phase === 'collecting';
   }
 
-  /** Whether its time limit counts: not while it waits for its batch, nor while a database begins or commits what it does. */
+  /** Whether the timeout applies. It does not during batch collection or a database begin or commit. */
   get limited(): boolean {
     return this.#limited;
   }
 
-  /** Whether the handler has it: before that, nothing can have been done for it. */
+  /** Whether the handler has started. No work can have been done before that. */
   get begun(): boolean {
     return this.#phase === 'running';
   }
@@ -60,20 +60,20 @@ export class HandlerRun {
     this.#onLimited = changed;
   }
 
-  /** From here on its time limit counts, anew, or does not. */
+  /** Restarts or suspends the timeout. */
   limit(counts: boolean): void {
     this.#limited = counts;
     this.#onLimited?.(counts);
   }
 
-  /** It waits for its batch. */
+  /** Marks the run as waiting for its batch. */
   collect(): void {
     this.#phase = 'collecting';
     this.limit(false);
     this.#onCollecting?.(true);
   }
 
-  /** The handler gets it now, alone or in a batch. */
+  /** Marks the start of the handler call. */
   begin(batch?: BatchRun): void {
     this.#phase = 'running';
     this.#batch = batch;
@@ -82,9 +82,12 @@ export class HandlerRun {
     this.#onCollecting?.(false);
   }
 
-  /** It may not start now. @returns what its plugins are told. */
+  /** Postpones the run. @returns the error that plugins receive. */
   putOff(): Error {
-    const reason = new PulseworkError('DELIVERY_PUT_OFF', 'the delivery may not start now; it runs later');
+    const reason = new PulseworkError(
+      'DELIVERY_PUT_OFF',
+      'the delivery was postponed because the subscription is paused or disconnected',
+    );
     this.interrupt(reason);
     return reason;
   }
@@ -93,12 +96,12 @@ export class HandlerRun {
     this.#phase = 'ended';
   }
 
-  /** Its slot is needed. False when another run of its batch has been counted for it. */
+  /** Abandons the run and frees its slot. Returns false if its batch was already abandoned. */
   giveUp(): boolean {
     return this.#batch?.giveUp() ?? true;
   }
 
-  /** Tells the handler to end. The first reason stays. */
+  /** Aborts the signal. Only the first reason is kept. */
   interrupt(reason: Error): void {
     if (this.#interruption !== undefined) return;
     this.#interruption = reason;
@@ -148,9 +151,10 @@ export class RunDelivery implements Delivery {
     this.#run = run;
   }
 
-  /** What the machine knows of a delivery that it made. */
+  /** Returns the internal state behind a delivery. */
   static partsOf(delivery: Delivery): { readonly record: DeliveryRecord; readonly run: HandlerRun } {
-    if (!(#record in delivery)) throw new Error('this delivery was not made by the runtime');
+    if (!(#record in delivery))
+      throw new Error('this delivery was not created by the runtime; pass the original delivery object');
     return { record: delivery.#record, run: delivery.#run };
   }
 

@@ -1,12 +1,12 @@
-// How much of a subscription may wait here unacknowledged: ids that wait to be asked back, deliveries kept in place, and
-// what stands in line behind a key or for its share. At the limit nothing new comes before something that waits has gone.
+// Limits the unacknowledged messages that wait in a worker: delayed nacks, in-memory retries and per-key queues. At the
+// limit, the subscription stops receiving.
 import type { DeliveryRegistry } from './delivery-registry.js';
 import type { HandlerPlan } from './handler-plan.js';
 import type { KeptDeliveries } from './kept-deliveries.js';
 import type { Lanes } from './lanes.js';
 import type { ReadyDeliveries } from './ready-deliveries.js';
 
-/** A subscription that was full goes on at this share of its limits, so that it does not pause at every message. */
+/** Resume below this fraction of the limits, to avoid pausing for each message. */
 const RESUME_AT = 0.9;
 
 export interface HoldingLimitsOptions {
@@ -24,28 +24,28 @@ export class HoldingLimits {
     this.#options = options;
   }
 
-  /** Whether as many deliveries wait here as may. */
+  /** Whether `maxHeld` is reached. */
   get full(): boolean {
     const { registry, kept, plan } = this.#options;
     return registry.heldCount + kept.size >= plan.maxHeld;
   }
 
-  /** The key with as many messages waiting as may, behind its head or for its share; undefined when there is none. */
+  /** A key whose ordering or quota queue is full, if any. */
   get fullKey(): string | undefined {
     const { lanes, ready } = this.#options;
     return lanes.fullKey ?? ready.fullKey;
   }
 
-  /** Deliveries that wait because of their key's share. */
+  /** Number of deliveries that wait for their key's quota. */
   get throttled(): number {
     return this.#options.ready.throttled;
   }
 
-  /** Whether nothing new may come. What can be published again does not wait here. @param waiting whether that is so already */
+  /** Whether receiving must pause. @param waiting whether it is already paused. */
   mustWait(waiting: boolean): boolean {
     const { plan, registry, kept, lanes, ready } = this.#options;
     const share = waiting ? RESUME_AT : 1;
-    // Held beyond the limit is what could not be published again.
+    // With a retry topic, nacks exceed the limit only if republishing failed.
     const published = plan.retry !== undefined && !plan.delaysInClient;
     const held = published ? Math.max(0, registry.heldCount - plan.maxHeld) : registry.heldCount;
     const bytes = kept.bytes + lanes.waitingBytes + ready.throttledBytes;

@@ -1,8 +1,8 @@
-// The key under which the work for a delivery is recorded, of `idempotent()` and of `effects()`.
+// Builds the storage key for `idempotent()` and `effects()`.
 import { PulseworkError, describeValue } from '../core/errors.js';
 import type { Delivery } from '../core/delivery.js';
 
-/** What databases take as a key column. */
+/** Fits a database key column. */
 const MAX_KEY_LENGTH = 1_024;
 
 export interface KeyOptions<P> {
@@ -10,7 +10,7 @@ export interface KeyOptions<P> {
   readonly scope?: string | undefined;
 }
 
-/** @param maker whose `key` it is, for errors. @throws PulseworkError IDEMPOTENCY_KEY_INVALID */
+/** @param maker the function to name in errors. @throws PulseworkError IDEMPOTENCY_KEY_INVALID */
 export function idempotencyKey<P>(maker: string, options: KeyOptions<P>, delivery: Delivery<P>): string {
   const { scope = `${delivery.subscription}/${delivery.handler}` } = options;
   let key: unknown;
@@ -19,9 +19,9 @@ export function idempotencyKey<P>(maker: string, options: KeyOptions<P>, deliver
   } catch (error) {
     throw invalidKey(maker, 'threw', error);
   }
-  if (typeof key !== 'string') throw invalidKey(maker, `must give a text, got ${describeValue(key)}`);
+  if (typeof key !== 'string') throw invalidKey(maker, `must return a string, got ${describeValue(key)}`);
   if (key === '' || key.length > MAX_KEY_LENGTH)
-    throw invalidKey(maker, `must give 1 to ${MAX_KEY_LENGTH} characters, got ${key.length}`);
+    throw invalidKey(maker, `must return 1 to ${MAX_KEY_LENGTH} characters, got ${key.length}`);
   return `${scope}\t${key}`;
 }
 

@@ -1,6 +1,5 @@
-// `idempotent()`: a message with a key that was worked on already gets the outcome of that work, its messages included. A key
-// is claimed before the run; what ends a message's life (success, skip, poison) is recorded before it is settled; any other
-// end frees the key. Nothing is a success that is not recorded.
+// Deduplicates handler runs by key. The key is claimed before the run. A final outcome (success, skip, poison) must be
+// recorded before settlement, and is replayed for duplicates. Any other outcome releases the key.
 import { PulseworkError, describeValue, isRefusedForGood, toError } from '../core/errors.js';
 import type { Delivery } from '../core/delivery.js';
 import type { OutgoingMessage } from '../core/message.js';
@@ -22,30 +21,34 @@ import type { PortCalls } from './port-calls.js';
 
 export interface IdempotentOptions<P = unknown> {
   /**
-   * What makes two messages the same piece of work, e.g. `({ payload }) => payload.id`. 1 to 1,024 characters. It need be
-   * unique only within `scope`.
+   * Returns the idempotency key, e.g. `({ payload }) => payload.id`. Must be 1 to 1,024 characters and unique within
+   * `scope`.
    */
   readonly key: (delivery: Delivery<P>) => string;
   /**
-   * Where claims and outcomes are kept: shared by all processes that may get the same key. `memoryIdempotencyStore()` is for
-   * one process, and forgets at its end.
+   * Stores claims and outcomes. All workers that may receive the same key must share it. `memoryIdempotencyStore()`
+   * covers one process and is lost on exit.
    */
   readonly store: IdempotencyStore;
-  /** How long an outcome is remembered, milliseconds: a repeat that comes later is worked on again. */
+  /** How long an outcome is remembered, in milliseconds. A later duplicate is processed again. */
   readonly ttlMs: number;
   /**
-   * How long a claim outlives its process, milliseconds: the wait of a repeat after a crash. Renewed at each third of it while
-   * the run goes on and its signal is not aborted. @default 30 s
+   * The lease of a claim in milliseconds, which is how long a retry may wait after a crash. It is renewed every third
+   * of this time until the run ends or its signal aborts.
+   * @default 30 s
    */
   readonly leaseMs?: number | undefined;
-  /** Keys of different scopes never meet. Set it before a handler is renamed, to its old name. @default subscription and handler */
+  /**
+   * The namespace of the keys. Before renaming a handler, set this to its current default to keep its records.
+   * @default `<subscription>/<handler>`
+   */
   readonly scope?: string | undefined;
 }
 
-/** What the runtime lends to each run. */
+/** Services that the runtime provides to each run. */
 export interface IdempotencyContext {
   readonly clock: Clock;
-  /** No call to the store hangs for ever. */
+  /** Applies a timeout to store calls. */
   readonly calls: Pick<PortCalls, 'run'>;
   readonly storeStalls?: Pick<OperationStalls, 'failed' | 'clear'> | undefined;
   readonly logger: Logger;
@@ -53,31 +56,34 @@ export interface IdempotencyContext {
   readonly processName: string;
   /** A number in [0, 1). */
   readonly random: () => number;
-  /** Encodes one message that follows, with its id, as it will be published. @throws PulseworkError PUBLISH_REFUSED */
+  /** Encodes an outgoing message and assigns its id. @throws PulseworkError PUBLISH_REFUSED */
   readonly prepare: (message: OutgoingMessage, index: number) => Promise<PreparedMessage>;
-  /** What ties such a message to the delivery that it follows from. @throws PulseworkError PUBLISH_REFUSED */
+  /** Returns the ids that link an outgoing message to its delivery. @throws PulseworkError PUBLISH_REFUSED */
   readonly provenanceOf: (message: OutgoingMessage, index: number) => Provenance;
 }
 
 const DEFAULT_LEASE_MS = seconds(30);
-/** A shorter one would be renewed all the time, and lost whenever the process pauses to collect garbage. */
+/** A shorter lease would need constant renewal and expire during garbage collection. */
 const MIN_LEASE_MS = 100;
 
-/** Claims of this process, so that no two have the same owner even where random numbers are played. */
+/** Keeps owner ids unique even with seeded randomness. */
 let claims = 0;
 
-/** What `idempotent()` takes first for the sake of the payload's type: the source of its handler. */
+/** The handler's source, used to infer the payload type. */
 type TopicSource = Topic<never> | readonly Topic<never>[];
 
 /**
- * For a handler of this topic, or of these topics: `key` gets deliveries of their payloads. The handler's source must be the same.
- * @throws ConfigurationError naming every problem.
+ * Deduplicates messages by key. A duplicate gets the recorded outcome, including its outgoing messages. Pass the result
+ * as the handler's `idempotent` option. `source` sets the payload type and must match the handler's source.
+ * @throws ConfigurationError listing every invalid option.
+ * @example
+ * const once = idempotent(orders, { key: ({ payload }) => payload.id, store, ttlMs: days(7) });
  */
 export function idempotent<const S extends TopicSource>(
   source: S,
   options: IdempotentOptions<PayloadOf<S>>,
 ): Idempotency<PayloadOf<S>>;
-/** For a handler of any source; the payload is `unknown` unless `P` or the parameter of `key` says what it is. */
+/** Deduplicates messages from any source. The payload is `unknown` unless `P` or the parameter of `key` is typed. */
 export function idempotent<P = unknown>(options: IdempotentOptions<P>): Idempotency<P>;
 export function idempotent<P>(
   first: TopicSource | IdempotentOptions<P>,
@@ -87,7 +93,7 @@ export function idempotent<P>(
   const options = (source === undefined ? first : second) as IdempotentOptions<P>;
   const check = new OptionChecker('idempotent');
   if (source === undefined && second !== undefined)
-    check.problem(`it takes a topic or a list of topics before the options, got ${describeValue(first)}`);
+    check.problem(`the first argument must be a topic or an array of topics, got ${describeValue(first)}`);
   else checkIdempotentOptions(options, check);
   check.throwIfAny();
   return new Idempotency(options, source);
@@ -97,7 +103,7 @@ function checkIdempotentOptions(options: unknown, check: OptionChecker): void {
   if (!check.object('options', options, '{ key, store, ttlMs }')) return;
   const { key, store, ttlMs, leaseMs, scope } = options;
   check.required(options, {
-    key: 'a function from a delivery to a text',
+    key: 'a function that returns a string for a delivery',
     store: 'an idempotency store such as memoryIdempotencyStore()',
     ttlMs: 'a duration in milliseconds',
   });
@@ -113,27 +119,28 @@ function isTopicSource(value: unknown): value is TopicSource {
   return isTopic(value) || (Array.isArray(value) && value.every(isTopic));
 }
 
-/** Made by `idempotent()`; what it does is the runtime's to call. */
+/** The result of `idempotent()`. Only the runtime calls its methods. */
 export class Idempotency<P = unknown> {
   readonly #options: IdempotentOptions<P>;
   readonly #source: TopicSource | undefined;
 
-  /** @param source what `key` was written for; undefined: any. */
+  /** @param source the topics that `key` supports. Omit for any topic. */
   constructor(options: IdempotentOptions<P>, source?: TopicSource) {
     this.#options = options;
     this.#source = source;
   }
 
-  /** Names of the topics that `key` was written for; undefined: any. */
+  /** The topics that `key` supports. Undefined means any topic. */
   get topics(): readonly string[] | undefined {
     if (this.#source === undefined) return undefined;
     return topicsOf(this.#source).map(({ name }) => name);
   }
 
   /**
-   * Runs `next` unless its work is done or being done elsewhere. A rejection is a failed run: what `next` threw, or
-   * IDEMPOTENCY_KEY_INVALID, STORE_FAILED, STORE_FULL, STORE_FORMAT_UNKNOWN, IDEMPOTENCY_LEASE_LOST.
-   * @param next the run with its error rules applied, so that what they decide is recorded too. Called at most once.
+   * Runs `next` unless the key is already recorded or claimed.
+   * @param next the handler with its error rules applied, so that their outcomes are recorded too. Called at most once.
+   * @throws the error from `next`, IDEMPOTENCY_KEY_INVALID, STORE_FAILED, STORE_FULL, STORE_FORMAT_UNKNOWN or
+   * IDEMPOTENCY_LEASE_LOST. The run then counts as failed.
    */
   async around(
     delivery: Delivery<P>,
@@ -149,10 +156,10 @@ export class Idempotency<P = unknown> {
     const answer = await claim.take();
     if (answer.kind !== 'claimed') return answerOf(answer);
     try {
-      // It may have been told to end while the key was claimed.
+      // The run may have been interrupted while claiming the key.
       delivery.signal.throwIfAborted();
       const outcome = await next();
-      // What is no outcome, or a wrong one, is the caller's to report.
+      // The caller reports invalid outcomes.
       if (!isOutcome(outcome) || outcomeProblem(outcome) !== undefined || !isFinal(outcome)) {
         await claim.release();
         return outcome;
@@ -172,7 +179,7 @@ function answerOf(answer: Exclude<ClaimAnswer, { readonly kind: 'claimed' }>): O
   return defer(Math.max(1, answer.remainingMs), 'another run has claimed its idempotency key');
 }
 
-/** The outcome once it is recorded; of a lost claim what the new owner has made of it. */
+/** Records and returns the outcome. If the claim was lost, the new owner's result applies. */
 async function recordIn(claim: ClaimedKey, outcome: FinalOutcome, { prepare }: IdempotencyContext): Promise<Outcome> {
   let messages: readonly PreparedMessage[] = [];
   try {
@@ -187,7 +194,7 @@ async function recordIn(claim: ClaimedKey, outcome: FinalOutcome, { prepare }: I
   if (await claim.record(recorded)) return done;
   const answer = await claim.take();
   if (answer.kind !== 'claimed') return answerOf(answer);
-  // Whoever had taken it gave it up: what was done here still counts.
+  // The other owner released the key, so this run's result can still be recorded.
   if (await claim.record(recorded)) return done;
   throw new PulseworkError(
     'IDEMPOTENCY_LEASE_LOST',
@@ -204,7 +211,7 @@ class ClaimedKey {
   #owner = '';
   #timer: Timer | undefined;
   #ended = false;
-  /** A run that was told to end and does not must not keep its key, nor the process, for long. One for all renewals. */
+  /** Stops renewal, so that a run that ignores its signal cannot hold the key or keep the process alive. */
   readonly #onAbort = (): void => this.#timer?.cancel();
 
   constructor(
@@ -219,7 +226,7 @@ class ClaimedKey {
     this.#context = context;
   }
 
-  /** Each time under a new owner: what an earlier one still sends changes nothing. */
+  /** Uses a new owner id each time, so that late calls from an earlier claim have no effect. */
   async take(): Promise<ClaimAnswer> {
     this.#owner = newOwner(this.#context);
     const answer = await this.#call('claiming', () => this.#options.store.claim(this.#key, this.#owner, this.#lease()));
@@ -228,7 +235,7 @@ class ClaimedKey {
   }
 
   record(outcome: Parameters<IdempotencyStore['record']>[2]): Promise<boolean> {
-    // A renewal that is under way has nothing to say about a claim that ends.
+    // Ignore the result of any renewal in flight.
     this.stopRenewing();
     const { store, ttlMs } = this.#options;
     const times = { nowMs: this.#context.clock.now(), ttlMs };
@@ -256,7 +263,7 @@ class ClaimedKey {
     this.#timer = this.#context.clock.setTimer(this.#lease().leaseMs / 3, () => void this.#renew());
   }
 
-  /** A run that was told to end and does not must not keep its key for ever. */
+  /** An interrupted run must not hold its key forever. */
   async #renew(): Promise<void> {
     if (this.#delivery.signal.aborted) return;
     const owner = this.#owner;
@@ -264,14 +271,18 @@ class ClaimedKey {
     const held = await this.#call('renewing', () => store.renew(this.#key, owner, this.#lease())).catch(() => true);
     if (this.#ended || owner !== this.#owner) return;
     if (held) this.#renewLater();
-    else this.#log('warn', 'an idempotency claim was lost to another run; this one goes on and asks again at its end');
+    else
+      this.#log(
+        'warn',
+        'another run took over the idempotency key, so the work may be done twice; consider raising leaseMs',
+      );
   }
 
   #lease(): { readonly nowMs: number; readonly leaseMs: number } {
     return { nowMs: this.#context.clock.now(), leaseMs: this.#options.leaseMs ?? DEFAULT_LEASE_MS };
   }
 
-  /** @throws PulseworkError STORE_FAILED, or what the store threw where that has a code of its own. */
+  /** @throws PulseworkError the store's STORE_* error, or else STORE_FAILED. */
   async #call<T>(doing: string, call: () => Promise<T>): Promise<T> {
     const { store } = this.#options;
     try {

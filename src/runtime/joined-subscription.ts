@@ -1,5 +1,5 @@
-// A handler's own subscription and the one on its retry letter topic, as one: what comes from the second is read as
-// a retry letter, so that a handler sees the original message. Which one a call belongs to follows from the topic.
+// Combines a handler's source and retry topic subscriptions. Retry letters are unwrapped, so the handler sees the
+// original message. Calls are routed by topic.
 import type { ReceivedMessage } from '../core/message.js';
 import type { MessageId } from '../core/message-id.js';
 import type { RetryLetter } from '../core/retry-letter.js';
@@ -35,8 +35,8 @@ export interface ArrivedMessage extends ReceivedMessage {
 }
 
 /**
- * Opens what a handler takes from. The retry letter topic comes first: nothing may be published there before its
- * subscription is confirmed, or it would be lost.
+ * Opens a handler's subscriptions. The retry topic comes first, because messages published before its subscription
+ * exists would be lost.
  */
 export async function openSubscription(plan: HandlerPlan, options: OpeningOptions): Promise<Subscription> {
   const { spec, retry } = plan;
@@ -54,7 +54,7 @@ export async function openSubscription(plan: HandlerPlan, options: OpeningOption
   }
 }
 
-/** One of the two: at most one `receive` is under way, and what it gave waits here for its turn. */
+/** One of the two subscriptions, with at most one `receive` in flight and one buffered message. */
 interface Side {
   readonly subscription: Subscription;
   readonly read: (message: ReceivedMessage) => ArrivedMessage;
@@ -68,9 +68,9 @@ export class JoinedSubscription implements Subscription {
   readonly #own: Side;
   readonly #letters: Side;
   readonly #letterTopics: ReadonlySet<string>;
-  /** The side to look at first, in turn, so that a busy one does not keep the other out. */
+  /** Alternates, so that a busy subscription cannot starve the other. */
   #lettersFirst = true;
-  /** Ends the wait of `receive`. No race of the two: on the side that is quiet it would leave something for each message. */
+  /** Wakes `receive`. Promise.race would leak a reaction per message on the idle subscription. */
   #changed: () => void = () => undefined;
 
   constructor(options: JoinedSubscriptionOptions) {
@@ -86,7 +86,7 @@ export class JoinedSubscription implements Subscription {
     this.#letterTopics = new Set(letterTopics);
   }
 
-  /** While one side fails the other goes on. Ends when either does. */
+  /** Keeps receiving from one subscription while the other fails. Ends when either ends. */
   async receive(signal: AbortSignal): Promise<ArrivedMessage | undefined> {
     for (;;) {
       const message = this.#take();
@@ -118,18 +118,18 @@ export class JoinedSubscription implements Subscription {
     for (const { subscription } of this.#sides()) subscription.resume();
   }
 
-  /** Of both: what was published again is not done. */
+  /** Includes the retry topic, whose messages are still unprocessed. */
   backlog(): number | undefined {
     const [own, letters] = [this.#own, this.#letters].map(({ subscription }) => subscription.backlog?.());
     return own === undefined || letters === undefined ? undefined : own + letters;
   }
 
-  /** Of the handler's own topics: others may publish retry letters again. */
+  /** Checks only the source topics, because other workers may still publish retry letters. */
   hasReachedEnd(): boolean {
     return this.#own.subscription.hasReachedEnd?.() === true;
   }
 
-  /** Of the handler's own topics: what was published again has left them. */
+  /** Seeks only the source topics. */
   seek(to: Parameters<Subscription['seek']>[0]): Promise<void> {
     return this.#own.subscription.seek(to);
   }
@@ -137,7 +137,7 @@ export class JoinedSubscription implements Subscription {
   onState(report: (state: SubscriptionState) => void): void {
     for (const side of this.#sides()) {
       side.subscription.onState((state) => {
-        // It comes again over the next connection; this copy belongs to nobody any more.
+        // Drop the stale copy. The broker redelivers it after the reconnect.
         if (state.state === 'lost' && side.arrived?.id.topic === state.topic) side.arrived = undefined;
         report(state);
       });
@@ -183,7 +183,10 @@ export class JoinedSubscription implements Subscription {
     side.ended = true;
     if (side !== this.#letters) return;
     const { handler, letterTopics, logger } = this.#options;
-    logger.error('the subscription on the retry letter topic ended by itself', { handler, topics: letterTopics });
+    logger.error('the transport closed the retry topic subscription unexpectedly; restart the worker', {
+      handler,
+      topics: letterTopics,
+    });
   }
 
   #sideOf(id: MessageId): Side {

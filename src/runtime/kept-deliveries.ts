@@ -1,4 +1,4 @@
-// Deliveries that wait here with their payload, outside any slot: to run again in place, to be settled again, or for a copy.
+// Deliveries that wait in memory, without a slot, for a handler retry, a settlement retry or a redelivery.
 import type { Clock } from '../ports/clock.js';
 import type { DeliveryRecord, RecordState } from './delivery-record.js';
 
@@ -10,7 +10,7 @@ export class KeptDeliveries {
   readonly #records = new Set<DeliveryRecord>();
   #bytes = 0;
 
-  /** @param onDue gets each record once, when it is due; it is no longer kept then. */
+  /** @param onDue called once per due record, after it is removed. */
   constructor(clock: Clock, onDue: (record: DeliveryRecord) => void) {
     this.#clock = clock;
     this.#onDue = onDue;
@@ -20,18 +20,17 @@ export class KeptDeliveries {
     return this.#records.size;
   }
 
-  /** Payload bytes of all of them. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Whether any of them has a settlement that may still be made; one refused for good is not waited for. */
+  /** Whether a settlement retry is pending, excluding those that the broker rejected. */
   get unsettled(): boolean {
     for (const { pending } of this.#records) if (pending?.refused === false) return true;
     return false;
   }
 
-  /** Those that were given up and wait for a person. */
+  /** The records that need manual intervention. */
   get givenUp(): readonly DeliveryRecord[] {
     return [...this.#records].filter(({ givenUp }) => givenUp !== undefined);
   }
@@ -41,7 +40,7 @@ export class KeptDeliveries {
     record.state = state;
     this.#records.add(record);
     this.#bytes += record.payloadBytes;
-    // One that waits for a person is never due.
+    // A blocked message has no due time.
     if (record.dueMs === Infinity) return;
     record.timer = this.#clock.setTimer(Math.max(0, record.dueMs - this.#clock.now()), () => {
       this.#remove(record);
@@ -49,7 +48,6 @@ export class KeptDeliveries {
     });
   }
 
-  /** Takes out those that match. */
   take(matches: (record: DeliveryRecord) => boolean): DeliveryRecord[] {
     const taken = [...this.#records].filter(matches);
     for (const record of taken) this.#remove(record);

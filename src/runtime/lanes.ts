@@ -1,5 +1,4 @@
-// One lane per key (or partition), where order is asked for: the head owns its lane until it is settled, and what
-// comes later on the same key waits behind it. Other keys go on.
+// A lane is the queue of one key or partition under `ordering`. Later messages wait until its head is settled.
 import { orderKeyOf } from '../core/message-key.js';
 import type { Ordering } from '../core/subscription-spec.js';
 import type { DeliveryRecord } from './delivery-record.js';
@@ -7,7 +6,7 @@ import type { DeliveryRecord } from './delivery-record.js';
 export class Lanes {
   readonly #ordering: Ordering;
   readonly #maxWaiting: number;
-  /** Who waits behind the head of each lane; the head itself is not among them. */
+  /** The waiting records of each lane, excluding its head. */
   readonly #lanes = new Map<string, DeliveryRecord[]>();
   #fullLanes = 0;
   #waitingBytes = 0;
@@ -30,7 +29,7 @@ export class Lanes {
     return this.#ordering === 'partition';
   }
 
-  /** Whose lane is full, undefined when none is. */
+  /** The key of a full lane, if any. */
   get fullKey(): string | undefined {
     if (this.#fullLanes === 0) return undefined;
     for (const [key, { length }] of this.#lanes) if (length >= this.#maxWaiting) return key;
@@ -62,7 +61,7 @@ export class Lanes {
     return false;
   }
 
-  /** The head is settled. Gives the record that owns the lane now, undefined when none waits. */
+  /** Removes the settled head and returns the new head, if any. */
   leave(record: DeliveryRecord): DeliveryRecord | undefined {
     const key = this.keyOf(record);
     const waiting = key === undefined ? undefined : this.#lanes.get(key);
@@ -74,14 +73,13 @@ export class Lanes {
     return next;
   }
 
-  /** Takes out what waits behind this head and came from its topic; what another topic sent waits on. */
+  /** Removes the records behind `head` that have the same topic. */
   takeBehind(head: DeliveryRecord): readonly DeliveryRecord[] {
     const { topic } = head.message.id;
     const key = this.keyOf(head);
     return key === undefined ? [] : this.#takeWaiting(key, ({ message }) => message.id.topic === topic);
   }
 
-  /** Takes out what waits behind a head and matches. */
   removeWaiting(matches: (record: DeliveryRecord) => boolean): readonly DeliveryRecord[] {
     return [...this.#lanes.keys()].flatMap((key) => this.#takeWaiting(key, matches));
   }

@@ -1,20 +1,20 @@
-// Entries that were asked back while they ran here. A copy of one may lie in the client behind others for as long as its
-// connection lasts, however long ago the message was acknowledged. Bounded to the newest.
+// Tracks entries whose redelivery was requested while they ran. The duplicate can stay in the receiver queue for the
+// life of the connection, long after the acknowledgement.
 import type { MessageId } from '../core/message-id.js';
 
-/** Beyond it the oldest are forgotten: a copy of one that comes later runs again. */
+/** Above this limit the oldest entry is evicted, and its duplicate would run again. */
 const MAX_ENTRIES = 10_000;
 
 interface Expected {
   readonly topic: string;
-  /** Acknowledged whole: whatever comes of it is a copy. */
+  /** The whole entry is acknowledged, so any further delivery is a duplicate. */
   readonly ended: boolean;
 }
 
 export class LateCopies {
   readonly #byEntry = new Map<string, Expected>();
 
-  /** A copy was asked for. @param ended whether the message has been acknowledged meanwhile. */
+  /** Records a redelivery request. @param ended whether the message is already acknowledged. */
   expect(id: MessageId, ended: boolean): void {
     this.#byEntry.set(keyOf(id), { topic: id.topic, ended });
     if (this.#byEntry.size <= MAX_ENTRIES) return;
@@ -31,7 +31,7 @@ export class LateCopies {
     return this.#byEntry.size > 0 && this.#byEntry.get(keyOf(id))?.ended === true;
   }
 
-  /** What lay in the client is gone; what comes now the broker has not been told of. */
+  /** The receiver queue was discarded. A later delivery means that the broker has no acknowledgement. */
   connectionLost(lost: string): void {
     for (const [key, { topic }] of this.#byEntry) if (topic === lost) this.#byEntry.delete(key);
   }

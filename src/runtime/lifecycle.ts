@@ -1,7 +1,7 @@
-// The life of a runtime as a table: which state may follow which. An illegal call names the current state.
+// The runtime's states and their allowed transitions.
 import { PulseworkError, toError } from '../core/errors.js';
 
-/** `failed`: a start that did not succeed, or a handler that asked to stop. `closed` and `failed` are final. */
+/** `failed` means that startup failed or a handler returned `fatal`. `closed` and `failed` are final. */
 export type RuntimeState = 'idle' | 'starting' | 'running' | 'draining' | 'closed' | 'failed';
 
 const NEXT: Readonly<Record<RuntimeState, readonly RuntimeState[]>> = {
@@ -31,11 +31,14 @@ export class Lifecycle {
   /** @throws PulseworkError ILLEGAL_STATE unless the current state is one of `needed`. */
   require(call: string, ...needed: readonly RuntimeState[]): void {
     if (needed.includes(this.#state)) return;
-    throw new PulseworkError('ILLEGAL_STATE', `runtime is ${this.#state}; ${call} needs ${needed.join(' or ')}`);
+    throw new PulseworkError(
+      'ILLEGAL_STATE',
+      `runtime is ${this.#state}; ${call} requires it to be ${needed.join(' or ')}`,
+    );
   }
 }
 
-/** An error that says what could not start already is passed on as it is. */
+/** Wraps an error as START_FAILED, unless it already has that code. */
 export function startFailed(what: string, error: unknown): PulseworkError {
   if (error instanceof PulseworkError && error.code === 'START_FAILED') return error;
   return new PulseworkError('START_FAILED', `${what}: ${toError(error).message}`, { cause: error });

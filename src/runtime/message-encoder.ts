@@ -1,5 +1,4 @@
-// From what a user wants published to a message for a broker: schema, codec, options, and the properties that tie it
-// to what it follows from. What cannot ever be published is refused here, before anything is sent.
+// Validates and encodes outgoing messages. Invalid messages are rejected before anything is sent.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { PulseworkError, describeValue, toError } from '../core/errors.js';
 import type { EncodedMessage, MessageOptions, OutgoingMessage } from '../core/message.js';
@@ -18,12 +17,12 @@ const OPTION_NAMES = [
   'correlationId',
 ] as const satisfies readonly (keyof MessageOptions)[];
 
-/** Properties that tie a message to the delivery it follows from. */
+/** Ids that link a message to the delivery that caused it. */
 export interface Provenance {
-  /** Of the message itself: the same on every repeat, so that receivers can recognise it. */
+  /** Stable across retries, so that consumers can detect duplicates. */
   readonly messageId?: string | undefined;
   readonly correlationId?: string | undefined;
-  /** The id of the message it follows from. */
+  /** The id of the message that caused this one. */
   readonly causationId?: string | undefined;
 }
 
@@ -36,7 +35,7 @@ export async function encodeMessage(
   return encodeMessageNow(outgoing, clock, provenance);
 }
 
-/** The same; a promise only where the schema gives one. Throws at once what is wrong at once. */
+/** Like `encodeMessage`, but returns and throws synchronously unless the schema is asynchronous. */
 export function encodeMessageNow(
   outgoing: OutgoingMessage,
   clock: Clock,
@@ -88,7 +87,7 @@ function bytesOf(
   try {
     return topic.codec.encode(payload);
   } catch (error) {
-    throw refused(topic.name, `payload cannot be written as ${topic.codec.name}: ${toError(error).message}`, error);
+    throw refused(topic.name, `payload cannot be encoded as ${topic.codec.name}: ${toError(error).message}`, error);
   }
 }
 
@@ -102,10 +101,10 @@ function optionProblems(options: MessageOptions): readonly string[] {
     typeof options.key !== 'string' &&
     !((options.key as unknown) instanceof Uint8Array)
   ) {
-    check.problem(`"key" must be a text or bytes, got ${describeValue(options.key)}`);
+    check.problem(`"key" must be a string or a Uint8Array, got ${describeValue(options.key)}`);
   }
   if (options.orderingKey !== undefined && !((options.orderingKey as unknown) instanceof Uint8Array)) {
-    check.problem(`"orderingKey" must be bytes, got ${describeValue(options.orderingKey)}`);
+    check.problem(`"orderingKey" must be a Uint8Array, got ${describeValue(options.orderingKey)}`);
   }
   for (const name of ['eventTime', 'deliverAt'] as const) {
     const date: unknown = options[name];
@@ -115,7 +114,7 @@ function optionProblems(options: MessageOptions): readonly string[] {
   }
   check.durationMs('deliverAfterMs', options.deliverAfterMs);
   if (options.deliverAt !== undefined && options.deliverAfterMs !== undefined)
-    check.problem('give "deliverAt" or "deliverAfterMs", not both');
+    check.problem('set "deliverAt" or "deliverAfterMs", not both');
   check.nonEmptyString('correlationId', options.correlationId);
   return [...check.problems, ...propertyProblems(options.properties)];
 }

@@ -1,11 +1,11 @@
-// Asks one subscription for one message at a time. It ends when told to, and tells when the transport ended it by itself.
+// Receives one message at a time and reports if the transport closes the subscription unexpectedly.
 import type { ReceivedMessage } from '../core/message.js';
 import type { Clock } from '../ports/clock.js';
 import type { Logger } from '../ports/logger.js';
 import type { Subscription } from '../ports/transport.js';
 import { receiveAgain } from './receive-again.js';
 
-/** Messages asked for before input and timers get their turn: a handler that feeds its own topic must not keep them out. */
+/** Yield after this many messages, so that a handler that feeds its own topic cannot starve I/O and timers. */
 const MESSAGES_PER_TURN = 256;
 
 export interface MessageIntakeOptions {
@@ -22,7 +22,6 @@ export class MessageIntake {
   readonly #options: MessageIntakeOptions;
   readonly #end = new AbortController();
   #receiving = false;
-  /** In this turn of the event loop. */
   #askedThisTurn = 0;
   #ended = false;
 
@@ -30,12 +29,12 @@ export class MessageIntake {
     this.#options = options;
   }
 
-  /** Whether a message may be asked for: none is under way, and there will be more. */
+  /** Whether the intake is open and no receive is in flight. */
   get ready(): boolean {
     return !this.#receiving && !this.#ended && !this.#end.signal.aborted;
   }
 
-  /** Whether the transport ended the subscription by itself: nothing is received any more. */
+  /** Whether the transport closed the subscription unexpectedly. */
   get ended(): boolean {
     return this.#ended;
   }
@@ -67,10 +66,12 @@ export class MessageIntake {
   #received(message: ReceivedMessage | undefined): void {
     this.#receiving = false;
     if (message !== undefined) return this.#options.onMessage(message);
-    // Expected once it was stopped; else the transport closed the subscription, which nobody may overlook.
+    // The end of the subscription is expected only after `stop`.
     if (this.#end.signal.aborted) return;
     this.#ended = true;
     const { logger, handler } = this.#options;
-    logger.error('the subscription ended by itself; nothing more is received', { handler });
+    logger.error('the transport closed the subscription unexpectedly; restart the worker to resume consuming', {
+      handler,
+    });
   }
 }

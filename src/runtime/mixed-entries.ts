@@ -1,20 +1,19 @@
-// Producer batches that mix keys, where order per key is asked for. A broker sends the whole entry to the consumer of its
-// first message's key (K-01), so the others may be handled beside later ones of their key elsewhere. Reported once for each
-// producer: it must batch by key, or not at all.
+// Reports producer batches that mix keys, once per producer. The broker routes a whole entry by its first key (K-01),
+// which breaks ordering for the other keys.
 import type { ReceivedMessage } from '../core/message.js';
 import { sameEntry } from '../core/message-id.js';
 import type { MessageId } from '../core/message-id.js';
 import { orderKeyOf } from '../core/message-key.js';
 import type { Logger } from '../ports/logger.js';
 
-/** More producers than this are not told apart: each connection of a client may make up a new name. */
+/** Bounds memory, because a client may generate a new producer name for each connection. */
 const MAX_PRODUCERS = 1_000;
 
 export class MixedEntries {
   readonly #handler: string;
   readonly #logger: Logger;
   readonly #reported = new Set<string>();
-  /** The entry that messages came from last, and the key of its first one here. */
+  /** The latest entry and the first key received from it. */
   #last: { readonly id: MessageId; readonly key: string | undefined } | undefined;
 
   constructor(handler: string, logger: Logger) {
@@ -36,7 +35,7 @@ export class MixedEntries {
     if (this.#reported.has(producerName) || this.#reported.size >= MAX_PRODUCERS) return;
     this.#reported.add(producerName);
     this.#logger.error(
-      'a producer batch mixes keys: their order cannot be kept; let the producer batch by key, or not at all',
+      'a producer batch mixes keys, which breaks per-key ordering; use key-based batching or turn batching off',
       { handler: this.#handler, producer: producerName, topic: id.topic },
     );
   }

@@ -1,4 +1,4 @@
-// A plugin's `next`: once, and only while the hook runs. Later or twice would run a handler, or send, again.
+// Allows a plugin to call `next` once, during its hook. Other calls would repeat a handler run or publish.
 import type { Plugin } from '../ports/plugin.js';
 
 export class NextCall<A extends unknown[], T> {

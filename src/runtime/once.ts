@@ -1,6 +1,6 @@
-// A call whose result several ask for, and which must not be made twice.
+// Shares the result of a call that must not be repeated.
 
-/** A call that is made at most once, and its result for whoever asks. */
+/** Calls a function at most once and caches its result or error. */
 export class Once<T> {
   readonly #call: () => T;
   #ended: { readonly value: T } | { readonly error: unknown } | undefined;

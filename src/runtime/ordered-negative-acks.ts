@@ -1,6 +1,5 @@
-// The runtime's half of PIP-493, on `ordering: 'key'` with a broker that keeps the order of a key that failed: it is told
-// which message failed, what waits behind that goes back, and so does what still arrives of the key. So the message need
-// not wait here. On every other broker it does, and its key waits behind it.
+// The runtime's side of ordered nacks (PIP-493). Reports a failed message to the broker and returns later messages with
+// its key, so that none has to wait in memory. Without broker support they wait in their lane.
 import { isClosed } from '../core/errors.js';
 import type { ReceivedMessage } from '../core/message.js';
 import type { MessageId } from '../core/message-id.js';
@@ -13,9 +12,9 @@ import type { DeliveryRecord } from './delivery-record.js';
 export interface OrderedNegativeAcksOptions {
   readonly subscription: Subscription;
   readonly clock: Clock;
-  /** Whether the connection that it came over is still there, to a broker that keeps the order. */
+  /** Whether the message's connection is still open and its broker supports ordered nacks. */
   readonly brokerKeepsOrder: (message: ReceivedMessage) => boolean;
-  /** Takes out what waits behind `record` on its key and topic: nothing more is done for it here. */
+  /** Removes the messages queued behind `record` on its key and topic, leaving them for redelivery. */
   readonly takeBehind: (record: DeliveryRecord) => readonly DeliveryRecord[];
 }
 
@@ -28,17 +27,14 @@ export class OrderedNegativeAcks {
     this.#guards = new KeyGuards(options.clock);
   }
 
-  /**
-   * Whether the broker keeps the order of this message's key when it fails. Not of one that shares its entry with others,
-   * which is sent again with all of them, nor of one that was cut into chunks (K-43).
-   */
+  /** Whether an ordered nack can be used. Batched and chunked messages are excluded (K-43). */
   covers(message: ReceivedMessage): boolean {
     if (message.id.batchSize > 1 || guardKeyOf(message) === undefined) return false;
     const { subscription, brokerKeepsOrder } = this.#options;
     return subscription.negativeAcknowledgeOrdered !== undefined && brokerKeepsOrder(message);
   }
 
-  /** It failed and is to be asked back: before that is asked, the broker must know (K-41). */
+  /** Reports the failure to the broker. Must precede the redelivery request (K-41). */
   failed(record: DeliveryRecord): void {
     const { message } = record;
     if (!this.covers(message)) return;
@@ -49,8 +45,8 @@ export class OrderedNegativeAcks {
   }
 
   /**
-   * What failed over an earlier connection, and still waits, has come again: the new connection's broker is told
-   * before anything later of its key runs. @returns false where that broker cannot keep the order
+   * Reports an earlier failure on a new connection, before later messages with the key can run.
+   * @returns false if the broker cannot preserve the order.
    */
   failedBefore(message: ReceivedMessage): boolean {
     if (!this.covers(message)) return false;
@@ -58,7 +54,7 @@ export class OrderedNegativeAcks {
     return true;
   }
 
-  /** Sends `message` back where an earlier one of its key failed and is not acknowledged (K-44). @returns whether it did */
+  /** Returns `message` to the broker if an unacknowledged failure precedes it (K-44). @returns whether it did. */
   sendsBack(message: ReceivedMessage): boolean {
     if (!this.#guards.turnsBack(message)) return false;
     this.#send([], [message.id]);
@@ -66,8 +62,8 @@ export class OrderedNegativeAcks {
   }
 
   /**
-   * The broker is about to be told: what it sends of the key from then on is in its place, so nothing more goes back. Should
-   * the call fail, the message still stands before the others of its key here.
+   * Lifts the guard just before the acknowledgement, after which the broker sends the key in order. If the call fails,
+   * the lane still preserves the order.
    */
   acknowledging(id: MessageId): void {
     if (this.#guards.size > 0) this.#guards.acknowledged(id);
@@ -82,14 +78,14 @@ export class OrderedNegativeAcks {
   }
 
   #tell(message: ReceivedMessage, behind: readonly ReceivedMessage[]): void {
-    // Without the expiry of K-46: what came before the failure may lie in the client for longer, as in a pause or behind runs that
-    // take minutes, and would pass. What goes back needlessly comes again at once, and that ends the guard.
+    // The expiry of K-46 is not used. Messages can stay in the receiver queue for longer, during a pause or slow runs,
+    // and would overtake. A needlessly returned message is redelivered at once, which ends the guard.
     this.#guards.add(message, Infinity);
     for (const waiting of behind) this.#guards.wentBack(waiting);
     this.#send([message.id], onePerEntry(behind.map(({ id }) => id)));
   }
 
-  /** A subscription that is closed has given everything back: there is nobody to tell. */
+  /** A closed subscription has already released all its messages. */
   #send(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
     try {
       this.#options.subscription.negativeAcknowledgeOrdered?.(nacked, returned);
@@ -99,7 +95,7 @@ export class OrderedNegativeAcks {
   }
 }
 
-/** Entries go back whole, however many of their messages waited here. */
+/** Entries are redelivered whole, so one id per entry is enough. */
 function onePerEntry(ids: readonly MessageId[]): readonly MessageId[] {
   return ids.filter((id, at) => at === 0 || !sameEntry(id, ids[at - 1] as MessageId));
 }

@@ -1,5 +1,4 @@
-// What can be wrong with the options about order: what an order needs of the subscription's type and of the transport, and
-// what needs an order.
+// Validates the ordering options against the subscription type, the transport and each other.
 import type { HandlerOptions } from '../core/handler-definition.js';
 import type { OptionChecker } from '../core/options.js';
 import { redeliversSingly } from '../core/subscription-spec.js';
@@ -13,28 +12,28 @@ export function checkOrdering(
   const { type = 'shared', ordering = 'none', deadLetter, onDeadLetter } = options;
   if (ordering === 'key' && type === 'shared') {
     check.problem(
-      '"ordering: key" cannot hold on a shared subscription, where another consumer may get the next message of a key; use type "key-shared"',
+      '"ordering: key" cannot be guaranteed on a shared subscription, which spreads a key over consumers; use type "key-shared"',
     );
   }
   if (ordering === 'partition' && redeliversSingly(type)) {
     check.problem(
-      `"ordering: partition" cannot hold on a ${type} subscription, which spreads a partition over consumers; use type "failover"`,
+      `"ordering: partition" cannot be guaranteed on a ${type} subscription, which spreads a partition over consumers; use type "failover"`,
     );
   }
   if (onDeadLetter === 'block-key' && ordering === 'none')
-    check.problem('"onDeadLetter: block-key" keeps a key waiting, which needs "ordering"; set that too');
+    check.problem('"onDeadLetter: block-key" requires "ordering"');
   if (deadLetter === 'block' && ordering !== 'none')
-    check.problem('"deadLetter: block" has no way to go on under "ordering"; use "onDeadLetter: block-key"');
+    check.problem('"deadLetter: block" cannot be used with "ordering"; use "onDeadLetter: block-key"');
   checkSharesOfKeys(options, check);
   checkOrderedNegativeAck(options, transport, check);
 }
 
-/** A limit that limits nothing is a mistake. */
+/** Rejects a quota that would have no effect. */
 function checkSharesOfKeys({ ordering, fairness }: HandlerOptions, check: OptionChecker): void {
   const { by, maxConcurrent } = (fairness as Partial<HandlerOptions['fairness']> | null) ?? {};
   if (ordering === 'key' && maxConcurrent !== undefined && by === undefined)
     check.problem(
-      '"fairness.maxConcurrent" counts runs of one key, of which "ordering: key" runs one at a time anyway; give "fairness.by", such as the tenant, or leave it out',
+      '"fairness.maxConcurrent" has no effect because "ordering: key" already runs one message per key; remove it, or set "fairness.by", for example to the tenant',
     );
 }
 
@@ -45,9 +44,9 @@ function checkOrderedNegativeAck(
 ): void {
   if (mode === 'disabled') return;
   if (type !== 'key-shared' || ordering !== 'key')
-    check.problem('"orderedNegativeAck" is for type "key-shared" with "ordering: key"; set both, or leave it out');
+    check.problem('"orderedNegativeAck" requires type "key-shared" and "ordering: key"; set both, or remove it');
   else if (mode === 'required' && !transport.capabilities.has('ordered-negative-ack'))
     check.problem(
-      `"orderedNegativeAck: required" needs a broker that keeps the order of a key that failed, which the ${transport.name} transport cannot tell one; use "best-effort"`,
+      `"orderedNegativeAck: required" is not supported by the ${transport.name} transport; use "best-effort"`,
     );
 }

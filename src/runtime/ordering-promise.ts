@@ -1,17 +1,17 @@
-// What a handler may expect of the order of its messages: one sentence per kind of subscription and `ordering`.
+// Describes a handler's ordering guarantee in one sentence.
 import type { SubscriptionType } from '../core/subscription-spec.js';
 import type { HandlerPlan } from './handler-plan.js';
 
-/** In one sentence. */
 export function orderingPromise({ spec, ordering, concurrency, batch, deadLetter, keyBlocks }: HandlerPlan): string {
   if (ordering === 'none') return unordered(spec.type, concurrency, batch !== undefined);
   const lane = ordering === 'key' ? 'key' : 'partition';
-  const given = deadLetter === 'publish' ? 'became a dead letter' : 'was given up';
+  const given = deadLetter === 'publish' ? 'dead-lettered' : 'dropped';
   const end = keyBlocks
-    ? `was acknowledged (one that is given up blocks its ${lane} until a person decides)`
+    ? `was acknowledged (a permanent failure blocks its ${lane} until you release or skip it)`
     : `was acknowledged or ${given}`;
-  const others = ordering === 'key' ? 'other keys, and messages without a key, go on' : 'other partitions go on';
-  return `messages of one ${lane} run one after the other, as published: the next starts only after the one before ${end}; ${others}`;
+  const others =
+    ordering === 'key' ? 'other keys and messages without a key are not blocked' : 'other partitions are not blocked';
+  return `messages of one ${lane} run in publish order: each starts only after the previous one ${end}; ${others}`;
 }
 
 function unordered(type: SubscriptionType, concurrency: number, inBatches: boolean): string {
@@ -21,9 +21,9 @@ function unordered(type: SubscriptionType, concurrency: number, inBatches: boole
     case 'shared':
       return 'none: messages go to any process in any order';
     case 'key-shared':
-      return `none: messages of one key go to one process at a time, where ${runs} and later ones pass one that failed`;
+      return `none: messages of one key go to one process at a time, where ${runs} and later messages overtake a failed one`;
     case 'exclusive':
     case 'failover':
-      return `messages start as published, ${runs}, and later ones pass one that failed`;
+      return `messages start in publish order, ${runs}, and later messages overtake a failed one`;
   }
 }

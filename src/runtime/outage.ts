@@ -1,5 +1,5 @@
-// Dependencies of a handler are down: the subscription pauses, one kept delivery is the probe of each and runs again and
-// again; when it ends with anything but `dependencyDown`, everything goes on, a few at first. No attempt is spent meanwhile.
+// Pauses a subscription while a dependency is down. One delivery per dependency is retried as a probe, without using
+// attempts. Any outcome other than `dependencyDown` resumes the subscription gradually.
 import type { Outcome } from '../core/outcome.js';
 import type { Dependencies, DependencyWatcher } from './dependencies.js';
 import type { DeliveryRecord } from './delivery-record.js';
@@ -8,9 +8,9 @@ import type { Pauses } from './pauses.js';
 export interface OutageOptions {
   readonly pauses: Pauses;
   readonly dependencies: Dependencies;
-  /** Dependencies that the handler's rules name: it waits for them whoever finds them down. */
+  /** Dependencies from the handler's rules. It pauses when any handler reports one of them down. */
   readonly names: readonly string[];
-  /** Runs at a time when nothing is down. */
+  /** The concurrency limit without an outage. */
   readonly maxInFlight: number;
   /** Runs may start again. */
   readonly onBack: () => void;
@@ -18,9 +18,9 @@ export interface OutageOptions {
 
 export class Outage implements DependencyWatcher {
   readonly #options: OutageOptions;
-  /** What the handler was ever known to need. */
+  /** Every dependency that the handler has declared or reported. */
   readonly #needed = new Set<string>();
-  /** The delivery that finds out whether a dependency is back, for those that this subscription probes. */
+  /** This subscription's probes, by dependency. */
   readonly #probes = new Map<string, DeliveryRecord>();
   #limit: number;
   #isDown = false;
@@ -39,7 +39,7 @@ export class Outage implements DependencyWatcher {
     return this.#isDown;
   }
 
-  /** Which are down. */
+  /** Names of the dependencies that are down. */
   get down(): readonly string[] {
     return this.#isOutputStalled ? [...this.#dependenciesDown(), 'output topic'] : this.#dependenciesDown();
   }
@@ -48,10 +48,7 @@ export class Outage implements DependencyWatcher {
     return [...this.#needed].filter((name) => this.#options.dependencies.isDown(name));
   }
 
-  /**
-   * Runs at a time: 1 after an outage, doubling with each that ends without finding one, so that what has just come back is
-   * not overrun.
-   */
+  /** Restarts at 1 after an outage and doubles with each run that reports none, to protect the dependency. */
   get maxInFlight(): number {
     return this.#limit;
   }
@@ -61,19 +58,19 @@ export class Outage implements DependencyWatcher {
     return false;
   }
 
-  /** A kept `record` found `dependency` down. The first to find it is the probe, while it is kept here. */
+  /** Reports an outage. The first record to report it is the probe for as long as it stays in memory. */
   found(dependency: string, record: DeliveryRecord): void {
     if (record.state !== 'kept') return this.end(record);
     const { dependencies, pauses } = this.#options;
     this.#needed.add(dependency);
     dependencies.watch(dependency, this);
-    // Where nothing may run it would never find out; another delivery will.
+    // A subscription that cannot run handlers cannot probe.
     if (!pauses.stopsRuns && dependencies.wentDown(dependency, this)) this.#probes.set(dependency, record);
     // Another subscription may probe it already.
     this.dependenciesChanged();
   }
 
-  /** Nothing runs here for now: what it probed is for another subscription to find out. */
+  /** Releases the probes of a paused subscription, so that another can take over. */
   handOver(): void {
     for (const dependency of this.#probes.keys()) {
       this.#probes.delete(dependency);
@@ -81,7 +78,7 @@ export class Outage implements DependencyWatcher {
     }
   }
 
-  /** A run ended with `outcome`: a probe's tells whether its dependency is back. */
+  /** Records an outcome. The outcome of a probe shows whether its dependency has recovered. */
   probed(record: DeliveryRecord, outcome: Outcome): void {
     const down = outcome.kind === 'dependency-down' ? outcome.dependency : undefined;
     if (down === undefined && this.#limit < this.#options.maxInFlight)
@@ -89,7 +86,7 @@ export class Outage implements DependencyWatcher {
     if (this.#probes.size > 0) this.#endProbes(record, down);
   }
 
-  /** The record is no longer here, whatever it would have found: it may be another process's by now. */
+  /** Stops using the record as a probe, because another worker may now own it. */
   end(record: DeliveryRecord): void {
     this.#endProbes(record, undefined);
   }

@@ -1,5 +1,5 @@
-// What a handler returned or threw, as one Outcome: error classes by `onError`, then by `outage`, then `retry`. Whatever is
-// wrong with an outcome is a failed run that says so.
+// Converts a handler's result or error to an Outcome. Errors are matched against `onError`, then `outage`, and are
+// otherwise retried. An invalid outcome fails the run.
 import { PulseworkError, containRejection, describeValue, toError } from '../core/errors.js';
 import type { Outcome } from '../core/outcome.js';
 import { dependencyDown, isOutcome, outcomeProblem, retry } from '../core/outcome.js';
@@ -13,7 +13,7 @@ export class OutcomeRules {
     this.#plan = plan;
   }
 
-  /** Of what a handler returned. */
+  /** Validates a handler's return value. */
   ofResult(result: unknown): Outcome {
     const problem = this.#problemOf(result);
     if (problem === undefined) return result as Outcome;
@@ -22,13 +22,13 @@ export class OutcomeRules {
     );
   }
 
-  /** Of what a handler threw: the first rule that matches decides, without one it is a retry. */
+  /** Applies the first matching rule, or retries. */
   ofError(thrown: unknown): Outcome {
     const error = toError(thrown);
     return this.ruled(error) ?? retry(error);
   }
 
-  /** What the first rule that matches makes of an error; undefined without one. */
+  /** The outcome of the first matching rule, if any. */
   ruled(error: Error): Outcome | undefined {
     try {
       const rule = this.#plan.onError.find(({ errorClass }) => error instanceof errorClass);
@@ -44,8 +44,8 @@ export class OutcomeRules {
   }
 
   /**
-   * Of what `run` returns, throws or rejects with.
-   * @param isCutShort whether the run was told to end: then its error says only that, and no rule is for it.
+   * Calls `run` and converts its result or error.
+   * @param isCutShort whether the run was interrupted, in which case error rules do not apply.
    */
   async of(run: () => unknown, isCutShort: () => boolean): Promise<Outcome> {
     try {
@@ -61,7 +61,7 @@ export class OutcomeRules {
     return dependencyDown(rule.dependency, { retryAfterMs: rule.retryAfterMs, reason: error });
   }
 
-  /** What is wrong with a value as an outcome of this handler, to follow its name. */
+  /** Describes an invalid outcome. The text is appended to the handler's name. */
   #problemOf(value: unknown): string | undefined {
     if (!isOutcome(value)) return ` must return an outcome such as success(), got ${describeValue(value)}`;
     const problem = outcomeProblem(value) ?? this.#scopeProblem(value);
@@ -71,7 +71,7 @@ export class OutcomeRules {
   #scopeProblem(outcome: Outcome): string | undefined {
     if (outcome.kind !== 'dependency-down' || outcome.scope === 'subscription' || this.#plan.ordering !== 'none')
       return undefined;
-    return 'dependencyDown() with "scope: key" needs "ordering": without it nothing of the key would wait';
+    return 'dependencyDown() with "scope: key" requires the handler option "ordering"';
   }
 }
 

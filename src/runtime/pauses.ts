@@ -1,5 +1,4 @@
-// Why a subscription takes no new messages: any number of reasons at a time, each visible. The transport is told when
-// the first comes and when the last has gone.
+// Tracks the reasons why a subscription is paused. The transport is paused while there is at least one.
 import type { Logger } from '../ports/logger.js';
 import type { PauseReason } from '../ports/runtime-view.js';
 
@@ -29,7 +28,7 @@ export class Pauses {
     return this.#reasons.has(reason);
   }
 
-  /** Whether not even what is here already may start: the others only keep new messages away. */
+  /** Whether messages that were already received must wait too. Other reasons only stop receiving. */
   get stopsRuns(): boolean {
     return this.#reasons.has('operator') || this.#reasons.has('abandoned-runs');
   }

@@ -1,10 +1,10 @@
-// From bytes to a checked payload and back: codec first, then the Standard Schema. A payload that does not pass is
-// a fact about the message (Undecodable); a schema that throws is a fault of the program and thrown on.
+// Decodes a payload and validates it against its schema. An invalid payload yields Undecodable. An exception from the
+// schema is a program error and propagates.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { PulseworkError, containRejection, toError } from '../core/errors.js';
 import type { PayloadReader } from './handler-plan.js';
 
-/** Enough to see what is wrong; a list of ten thousand bad items must not become the dead letter. */
+/** Keeps the failure reason on a dead letter short. */
 const MAX_ISSUES_SHOWN = 20;
 
 /** Why a payload cannot be given to a handler. */
@@ -16,14 +16,14 @@ export class Undecodable {
   }
 }
 
-/** The payload as the schema gives it, or why there is none. A promise only where the schema is asynchronous. */
+/** Returns the validated payload or an Undecodable. Returns a promise only if the schema is asynchronous. */
 export function readPayload(bytes: Uint8Array | null, reader: PayloadReader): unknown {
   let value: unknown = null;
   if (bytes !== null) {
     try {
       value = reader.codec.decode(bytes);
       containRejection(value);
-      if (isPromiseLike(value)) throw new TypeError('a codec must decode at once, it gave a promise');
+      if (isPromiseLike(value)) throw new TypeError('a codec must decode synchronously, but it returned a promise');
     } catch (error) {
       return new Undecodable(`payload is not valid ${reader.codec.name}: ${toError(error).message}`, error);
     }
@@ -33,7 +33,7 @@ export function readPayload(bytes: Uint8Array | null, reader: PayloadReader): un
   return isPromiseLike(result) ? Promise.resolve(result).then(checked) : checked(result);
 }
 
-/** Also of other libraries: a schema may give any thenable. */
+/** A schema may return any thenable. */
 export function isPromiseLike<T>(value: T | PromiseLike<T>): value is PromiseLike<T> {
   return typeof value === 'object' && value !== null && typeof (value as { then?: unknown }).then === 'function';
 }

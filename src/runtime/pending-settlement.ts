@@ -1,5 +1,4 @@
-// How far a settlement has come. It is kept when a call fails, so that repeating it publishes nothing twice that has
-// a receipt already.
+// The progress of a settlement. Kept after a failure, so that a retry skips messages that have a receipt.
 import type { EncodedMessage } from '../core/message.js';
 import type { MessageId } from '../core/message-id.js';
 import type { Outcome } from '../core/outcome.js';
@@ -12,25 +11,23 @@ import type { StallCause } from './topic-stalls.js';
 export interface PendingSettlement {
   readonly outcome: Outcome;
   readonly settlement: Settlement;
-  /** A person decided it, after the run had ended. @default it follows from the run */
+  /** Set if an operator triggered the settlement instead of a run. */
   readonly byPerson?: true | undefined;
   /** When the run started, for the report. */
   readonly startedMs: number;
-  /** Who observes the run, if anybody does. */
   readonly observer: RunObserver | undefined;
-  /** What is to be published before the acknowledgement; undefined until it is encoded. */
+  /** Messages to publish before the acknowledgement. Undefined until encoded. */
   publishes: PendingPublish[] | undefined;
-  /** The transaction that the acknowledgement is in, until its end is known: only that end is asked for again. */
+  /** The transaction that holds the acknowledgement. While set, only its commit or abort is retried. */
   transaction: AcknowledgedIn | undefined;
   /** The broker rejected the last publish. A drain does not wait for the retry. */
   refused: boolean;
   /** Why the last call failed. */
   stalledBy: StallCause | undefined;
-  /** Calls that failed so far: the wait before the next grows with it. */
+  /** Number of failed calls, used for backoff. */
   failures: number;
 }
 
-/** Nothing of it is done yet. */
 export function newSettlement(
   outcome: Outcome,
   settlement: Settlement,
@@ -53,11 +50,11 @@ export function newSettlement(
 /** A transaction that the message is acknowledged in, or may be. */
 export interface AcknowledgedIn {
   readonly transaction: Transaction;
-  /** The copy that was acknowledged: once another one is here, it has come again. */
+  /** The acknowledged copy. If the record has a different copy, the message was redelivered. */
   readonly copy: ArrivedMessage;
-  /** Why it is to be aborted: the acknowledgement failed. Then it is never committed. */
+  /** The acknowledgement error. If set, the transaction must be aborted. */
   readonly failure: Error | undefined;
-  /** It was asked to commit, and gave no answer that says whether it did. */
+  /** A commit was requested and its result is unknown. */
   mayBeCommitted: boolean;
 }
 
@@ -66,10 +63,10 @@ export interface PendingPublish {
   /** Full topic name. */
   readonly topic: string;
   readonly message: EncodedMessage;
-  /** It was recorded earlier, with the context that it belongs to. @default false */
+  /** Whether the message was stored earlier and already carries its trace context. @default false */
   readonly isRelayed?: boolean | undefined;
-  /** A subscription to keep it for, where the topic has none of that name. */
+  /** A subscription to create if missing, so that the broker retains the message. */
   readonly initialSubscription?: string | undefined;
-  /** Where the broker stored it; undefined until it says so. */
+  /** The message id, once the broker has confirmed the publish. */
   receipt: MessageId | undefined;
 }

@@ -1,19 +1,16 @@
-// Messages of topics that are not persistent: brokers send all of them with the place 0:0 and none of them again. Here
-// messages are told apart by their places, so each gets one of its own when it arrives.
+// Assigns local ids to messages from non-persistent topics. Brokers send them all with id 0:0, but the runtime
+// identifies messages by id.
 import type { MessageId } from '../core/message-id.js';
 import type { SubscriptionSpec } from '../core/subscription-spec.js';
 import type { Clock } from '../ports/clock.js';
 import type { ArrivedMessage } from './joined-subscription.js';
 
-/** Whether no broker can be asked for it again: what it waits for, it waits for here. */
+/** Whether the topic is non-persistent. Its messages cannot be redelivered, so retries must wait in memory. */
 export function isPlaceless({ topic }: Pick<MessageId, 'topic'>): boolean {
   return topic.startsWith('non-persistent:');
 }
 
-/**
- * Of which messages of a subscription that is so: of none, of all, or of some, where its topics are of both kinds. A pattern
- * means topics that are persistent unless it names the others.
- */
+/** How many of a subscription's topics are non-persistent. A pattern is persistent by default. */
 export function placelessOf({ topics, pattern }: SubscriptionSpec): 'none' | 'some' | 'all' {
   const sources = pattern === undefined ? topics : [typeof pattern === 'string' ? pattern : pattern.source];
   const placeless = sources.filter((topic) => isPlaceless({ topic })).length;
@@ -22,7 +19,7 @@ export function placelessOf({ topics, pattern }: SubscriptionSpec): 'none' | 'so
 }
 
 export class PlacelessMessages {
-  /** Another one with each start: what is derived from the ids of one start must not come again with the next. */
+  /** Changes with each start, so that derived ids do not repeat after a restart. */
   readonly #ledgerId: number;
   #lastEntryId = -1;
 
@@ -30,7 +27,7 @@ export class PlacelessMessages {
     this.#ledgerId = clock.now();
   }
 
-  /** The message as it is, or with a place of its own. */
+  /** Assigns an id to a non-persistent message. Other messages are returned unchanged. */
   placed(message: ArrivedMessage): ArrivedMessage {
     if (!isPlaceless(message.id)) return message;
     this.#lastEntryId += 1;

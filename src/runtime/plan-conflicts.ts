@@ -1,5 +1,4 @@
-// What is wrong between the plans of a runtime, or between the topics of one: names taken twice, subscriptions shared by
-// chance, letters that come back to who wrote them.
+// Detects duplicate handler names, accidentally shared subscriptions, and retry or dead letter loops.
 import type { OptionChecker } from '../core/options.js';
 import { sourceText } from '../core/subscription-spec.js';
 import { takesFrom } from '../core/topic-pattern.js';
@@ -13,10 +12,7 @@ export function checkNames(plans: readonly HandlerPlan[], check: OptionChecker):
   }
 }
 
-/**
- * Two handlers on one topic and subscription would share its messages by chance, and two on one retry letter topic would each
- * run what the other one put there.
- */
+/** Handlers that share a subscription or a retry topic would receive each other's messages. */
 export function checkConflicts(plans: readonly HandlerPlan[], check: OptionChecker): void {
   const taken = new Map<string, string>();
   const retried = new Map<string, string>();
@@ -38,7 +34,7 @@ export function checkConflicts(plans: readonly HandlerPlan[], check: OptionCheck
   }
 }
 
-/** Handlers that meet on topics which a pattern means. */
+/** Detects subscriptions that overlap through a pattern. */
 export function checkPatternConflicts(plans: readonly HandlerPlan[], check: OptionChecker): void {
   for (const [at, { name, spec }] of plans.entries()) {
     if (spec.pattern === undefined) continue;
@@ -57,15 +53,19 @@ function sharedSubscription(one: string, other: string, subscription: string, so
   return `${subject} both use subscription ${JSON.stringify(subscription)} on ${source}; give one of them another subscription name`;
 }
 
-/** Where a plan would feed itself its own dead letters or retry letters. */
+/** Detects retry and dead letter topics that loop back into the handler. */
 export function checkLetterLoops({ spec, retry, deadLetterTopic }: HandlerPlan, check: OptionChecker): void {
   const retryTopics = retry?.spec.topics ?? [];
   for (const topic of new Set(spec.topics.map(deadLetterTopic))) {
     if (spec.topics.includes(topic))
-      check.problem(`its dead letter topic ${topic} is one of its own topics; failed messages would go round for ever`);
-    if (retryTopics.includes(topic)) check.problem(`its dead letter topic ${topic} is its retry letter topic too`);
+      check.problem(
+        `its dead letter topic ${topic} is also a source topic, so failed messages would loop forever; change "deadLetterTopic"`,
+      );
+    if (retryTopics.includes(topic))
+      check.problem(`its dead letter topic ${topic} is also its retry topic; use separate topics`);
   }
   for (const topic of retryTopics) {
-    if (spec.topics.includes(topic)) check.problem(`its retry letter topic ${topic} is one of its own topics`);
+    if (spec.topics.includes(topic))
+      check.problem(`its retry letter topic ${topic} is also a source topic; change "retryTopic"`);
   }
 }

@@ -1,5 +1,5 @@
-// Plugins in their order: wrappers composed once, observers called one by one and contained. One that hangs costs no other
-// its hook, and is named.
+// Runs plugin hooks in order. Observer errors are logged. A hanging shutdown hook is reported and does not block other
+// plugins.
 import { endsWithin } from '../core/ends-within.js';
 import { PulseworkError, containRejection, toError } from '../core/errors.js';
 import type { Delivery } from '../core/delivery.js';
@@ -18,8 +18,8 @@ type Run = (delivery: Delivery) => Outcome | Promise<Outcome>;
 type Publish = (request: PublishRequest) => Promise<void>;
 
 /**
- * A start that waits for a plugin says for which one: after one period of a probe that keeps the defaults of Kubernetes
- * (10 s), long before three of them have failed and the process is restarted.
+ * Warn about a slow `onStart` after one default Kubernetes probe period, well before three failed probes restart the
+ * process.
  */
 const START_WARNING_MS = seconds(10);
 
@@ -35,11 +35,11 @@ export class PluginHost {
   readonly #logger: Logger;
   readonly #clock: Clock;
   readonly #closeLimitMs: number;
-  /** Those whose `onStart` succeeded: only they are told of the end. */
+  /** Plugins whose `onStart` succeeded. Only these receive shutdown hooks. */
   readonly #started: Plugin[] = [];
-  /** Ends the waits for `aroundPublish` hooks: who publishes must not wait for ever for a plugin that hangs. */
+  /** Rejects pending `aroundPublish` calls on close, so that a hanging plugin cannot block publishers forever. */
   readonly #publishing = new Set<(error: Error) => void>();
-  /** Those whose `onDrain` has not ended. */
+  /** Plugins whose `onDrain` is still running. */
   readonly #draining = new Set<Plugin>();
   readonly #settledObservers: readonly Plugin[];
   readonly #deadLetterObservers: readonly Plugin[];
@@ -54,12 +54,10 @@ export class PluginHost {
     this.#deadLetterObservers = plugins.filter((plugin) => plugin.onDeadLettered !== undefined);
   }
 
-  /** Whether any plugin stands around publishes. */
   get wrapsPublish(): boolean {
     return this.#plugins.some((plugin) => plugin.aroundPublish !== undefined);
   }
 
-  /** Whether any plugin wants to know of settlements. */
   get observesSettlements(): boolean {
     return this.#settledObservers.length + this.#deadLetterObservers.length > 0;
   }
@@ -74,7 +72,7 @@ export class PluginHost {
         try {
           return await around(delivery, () => {
             const outcome = next.run();
-            // A plugin that does not wait for it must not end the process by its rejection.
+            // Prevents an unhandled rejection if the plugin does not await `next`.
             containRejection(outcome);
             return outcome;
           });
@@ -108,7 +106,7 @@ export class PluginHost {
   async start(runtime: RuntimeControl): Promise<void> {
     for (const plugin of this.#plugins) {
       try {
-        await this.#namedWhenSlow(plugin, plugin.onStart?.(runtime));
+        await this.#warnIfSlow(plugin, plugin.onStart?.(runtime));
       } catch (error) {
         throw startFailed(`plugin ${JSON.stringify(plugin.name)}`, error);
       }
@@ -123,7 +121,7 @@ export class PluginHost {
       this.#contain(plugin, 'onDeadLettered', () => plugin.onDeadLettered?.(report));
   }
 
-  /** Tells all in their order, then waits for all: a slow one must not keep from the others that the runtime drains. */
+  /** Calls every `onDrain` in order before awaiting any, so that a slow plugin does not delay the others. */
   async drain(): Promise<void> {
     await Promise.all(
       this.#started.map(async (plugin) => {
@@ -134,19 +132,19 @@ export class PluginHost {
     );
   }
 
-  /** Says whose `onDrain` has not ended: the drain waits no longer. */
+  /** Logs the plugins whose `onDrain` is still running. */
   warnOfDraining(): void {
     for (const plugin of this.#draining) this.#warnOfHanging(plugin, 'onDrain');
   }
 
   /**
-   * In reverse: each when the one before has ended or has used up its share of the time that is left, so that one that
-   * hangs costs no other its turn. Then waits for all, until the time is over.
+   * Closes plugins in reverse order. Each gets a share of the remaining time before the next starts. Then waits for all
+   * of them until the timeout.
    */
   async close(shutdown: Shutdown): Promise<void> {
     await this.#closeHooks(shutdown);
     const held =
-      'aroundPublish of a plugin had not ended when the runtime closed; whether the message was sent is unknown';
+      'the runtime closed while an aroundPublish hook was running; the message may or may not have been sent';
     for (const giveUp of this.#publishing) giveUp(new PulseworkError('ALREADY_CLOSED', held));
   }
 
@@ -164,12 +162,12 @@ export class PluginHost {
     if (await endsWithin(this.#clock, Promise.all(open.values()), endMs - this.#clock.now(), abandoned)) return;
     for (const plugin of open.keys()) this.#warnOfHanging(plugin, 'onClose');
     over.abort(
-      new PulseworkError('CALL_TIMED_OUT', `plugins had ${this.#clock.now() - startMs} ms to close, all together`),
+      new PulseworkError('CALL_TIMED_OUT', `closing the plugins timed out after ${this.#clock.now() - startMs} ms`),
     );
   }
 
-  /** A start has no time limit: a plugin may load what takes long. */
-  async #namedWhenSlow(plugin: Plugin, starting: void | Promise<void>): Promise<void> {
+  /** Startup has no timeout, because a plugin may need a long time to load. */
+  async #warnIfSlow(plugin: Plugin, starting: void | Promise<void>): Promise<void> {
     if (starting === undefined) return;
     const timer = this.#clock.setTimer(START_WARNING_MS, () => this.#warnOfHanging(plugin, 'onStart'));
     try {
@@ -180,10 +178,10 @@ export class PluginHost {
   }
 
   #warnOfHanging(plugin: Plugin, hook: string): void {
-    this.#logger.warn('plugin hook has not ended', { plugin: plugin.name, hook });
+    this.#logger.warn('plugin hook is still running', { plugin: plugin.name, hook });
   }
 
-  /** Observers are not awaited; one that gives a promise all the same must not end the process by its rejection. */
+  /** Observers are not awaited. Errors and rejections are logged. */
   #contain(plugin: Plugin, hook: string, call: () => unknown): void {
     try {
       containRejection(call(), (error) => this.#report(plugin, hook, error));

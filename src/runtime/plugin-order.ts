@@ -1,4 +1,4 @@
-// Which plugin stands around which, and what is wrong with the plugins given.
+// Validates and orders plugins.
 import { describeValue } from '../core/errors.js';
 import { OptionChecker } from '../core/options.js';
 import type { Plugin } from '../ports/plugin.js';
@@ -13,10 +13,7 @@ const HOOKS = [
   'onClose',
 ] as const satisfies readonly (keyof Plugin)[];
 
-/**
- * Plugins so that each stands after those it names in `after`, else as listed.
- * Problems (duplicate, missing or circular names) are sentences for the ConfigurationError of the start.
- */
+/** Sorts plugins by `after`, otherwise keeping their order. Reports duplicate, missing and circular names. */
 export function orderPlugins(plugins: readonly Plugin[]): {
   readonly ordered: readonly Plugin[];
   readonly problems: readonly string[];
@@ -35,7 +32,7 @@ export function orderPlugins(plugins: readonly Plugin[]): {
     if (ordered.includes(plugin)) return;
     if (path.includes(plugin.name)) {
       problems.push(
-        `plugins wait for each other: ${[...path.slice(path.indexOf(plugin.name)), plugin.name].join(' after ')}`,
+        `plugins have a circular "after" dependency: ${[...path.slice(path.indexOf(plugin.name)), plugin.name].join(' after ')}`,
       );
       return;
     }
@@ -43,7 +40,7 @@ export function orderPlugins(plugins: readonly Plugin[]): {
       const earlier = byName.get(name);
       if (earlier === undefined)
         problems.push(
-          `plugin ${JSON.stringify(plugin.name)} must stand after ${JSON.stringify(name)}, which is not there`,
+          `plugin ${JSON.stringify(plugin.name)} must run after ${JSON.stringify(name)}, which is not in "plugins"`,
         );
       else visit(earlier, [...path, plugin.name]);
     }
@@ -53,16 +50,16 @@ export function orderPlugins(plugins: readonly Plugin[]): {
   return { ordered, problems: [...new Set(problems)] };
 }
 
-/** What is wrong with one plugin by itself. State of its own is its business; a misspelt hook would never be called. */
+/** Extra properties are allowed unless they look like a misspelt hook. */
 function shapeProblems(plugin: unknown, at: number): readonly string[] {
   if (typeof plugin !== 'object' || plugin === null)
-    return [`"plugins" takes plugin objects, item ${at} is ${describeValue(plugin)}`];
+    return [`"plugins" must contain plugin objects, item ${at} is ${describeValue(plugin)}`];
   const { name, after, ...rest } = plugin as Partial<Plugin>;
   if (typeof name !== 'string' || name === '') return [`item ${at} of "plugins" needs a "name"`];
   const check = new OptionChecker(`plugin ${JSON.stringify(name)}`);
   const hookLike = Object.keys(rest).filter((key) => /^(on|around)[A-Z]/.test(key));
   check.unknownOptions(Object.fromEntries(hookLike.map((key) => [key, true])), HOOKS);
   for (const hook of HOOKS) check.function(hook, (plugin as Partial<Plugin>)[hook]);
-  if (after !== undefined && !Array.isArray(after)) check.problem('"after" must be a list of plugin names');
+  if (after !== undefined && !Array.isArray(after)) check.problem('"after" must be an array of plugin names');
   return check.problems;
 }

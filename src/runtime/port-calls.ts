@@ -1,5 +1,5 @@
-// Calls to a transport, none of which may hang for ever: after `callTimeoutMs` the result is unknown and the
-// caller repeats the call. A late answer is ignored.
+// Applies `callTimeoutMs` to transport and store calls. After a timeout the result is unknown and the caller retries. A
+// late result is ignored.
 import { PulseworkError, toError } from '../core/errors.js';
 import type { Clock } from '../ports/clock.js';
 import type { RuntimeStall, StallReporter } from '../ports/stall-slot.js';
@@ -35,7 +35,7 @@ export class PortCalls {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** The answer of `call`, or CALL_TIMED_OUT. A `call` that throws at once rejects like one that rejects. */
+  /** Resolves with the result of `call`, or rejects with CALL_TIMED_OUT. A synchronous throw becomes a rejection. */
   run<T>(what: string, call: () => Promise<T>): Promise<T> {
     if (this.#closed) return Promise.reject(this.#over(what));
     return new Promise<T>((resolve, reject) => {
@@ -63,7 +63,7 @@ export class PortCalls {
     return this.#closed;
   }
 
-  /** No call is made or times out any more: what is still unsettled is back at the broker. */
+  /** Rejects pending and future calls. The broker redelivers unsettled messages. */
   close(): void {
     this.#closed = true;
     this.#slowCalls.close();
@@ -94,7 +94,7 @@ export class PortCalls {
   #timedOut(what: string): PulseworkError {
     return new PulseworkError(
       'CALL_TIMED_OUT',
-      `${what} gave no answer within ${this.#timeoutMs} ms; whether it happened is unknown`,
+      `${what} timed out after ${this.#timeoutMs} ms; it may still have succeeded`,
     );
   }
 }

@@ -72,7 +72,7 @@ export class Publishers {
     return publishes.length === 1 || where !== undefined ? [publishes] : splitAtRepeatedKeys(publishes);
   }
 
-  /** A plugin that swallows a failure, does not wait for it or does not pass the message on must not make it look sent. */
+  /** The message must not count as sent if a plugin skips `next`, does not await it or swallows its error. */
   async #publish(
     publish: PendingPublish,
     observer: RunObserver | undefined,
@@ -91,7 +91,8 @@ export class Publishers {
     try {
       await send({ topic: publish.topic, message: publish.message });
       await sending;
-      if (publish.receipt === undefined) throw new Error('a plugin did not let the message through');
+      if (publish.receipt === undefined)
+        throw new Error('a plugin did not publish the message; aroundPublish must call next()');
       return undefined;
     } catch (error) {
       return failure !== undefined && error === failure.error ? failure : { kind: 'own-code', error: toError(error) };

@@ -1,5 +1,4 @@
-// Deliveries that may run now and wait for a slot, in the order they became ready. With the option `fairness` each first
-// waits until its key has room.
+// A FIFO queue of deliveries that wait for a slot. With `fairness`, each first waits for its key's quota.
 import type { DeliveryRecord } from './delivery-record.js';
 import type { FairnessParts } from './fairness.js';
 import { Fairness } from './fairness.js';
@@ -13,22 +12,21 @@ export class ReadyDeliveries {
     this.#fairness = parts.plan.fairness && new Fairness({ ...parts, onTurn });
   }
 
-  /** Those that wait for a slot only. */
+  /** Number of admitted deliveries that wait for a slot. */
   get size(): number {
     return this.#records.length;
   }
 
-  /** Those that wait because of their key's share. */
+  /** Number of deliveries that wait for their key's quota. */
   get throttled(): number {
     return this.#fairness?.waiting ?? 0;
   }
 
-  /** Payload bytes of those. */
   get throttledBytes(): number {
     return this.#fairness?.waitingBytes ?? 0;
   }
 
-  /** A key with as many waiting for their share as may; undefined when there is none. */
+  /** A key whose quota queue is full, if any. */
   get fullKey(): string | undefined {
     return this.#fairness?.fullKey;
   }
@@ -38,23 +36,22 @@ export class ReadyDeliveries {
     else this.#fairness.enter(record);
   }
 
-  /** Takes the next one for a run, of whose end `ended` must tell. */
+  /** Removes the next record to run. Call `ended` when its run finishes. */
   take(): DeliveryRecord | undefined {
     return this.#started(this.#records.shift());
   }
 
-  /** Takes the first that matches, before its turn too. */
+  /** Removes the first matching record to run, ignoring order and quota. */
   takeFirst(matches: (record: DeliveryRecord) => boolean): DeliveryRecord | undefined {
     const at = this.#records.findIndex(matches);
     return this.#started(at < 0 ? this.#fairness?.takeWaiting(matches) : this.#records.splice(at, 1)[0]);
   }
 
-  /** The run of a record that was taken has ended. */
   ended(record: DeliveryRecord): void {
     this.#fairness?.ended(record);
   }
 
-  /** Takes out those that match, for something else than a run. */
+  /** Removes matching records that will not run. */
   remove(matches: (record: DeliveryRecord) => boolean): readonly DeliveryRecord[] {
     const throttled = this.#fairness?.removeWaiting(matches) ?? [];
     const removed = this.#records.filter(matches);

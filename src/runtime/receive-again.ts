@@ -1,4 +1,4 @@
-// What follows when `receive` itself failed: it is said, and tried again after a while, until a message or the end comes.
+// Logs and retries a failed `receive` until a message arrives or the subscription ends.
 import { isClosed, toError } from '../core/errors.js';
 import type { ReceivedMessage } from '../core/message.js';
 import type { Clock } from '../ports/clock.js';

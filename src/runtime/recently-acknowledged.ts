@@ -1,14 +1,14 @@
-// Entries acknowledged a moment ago: a copy that was on its way when the acknowledgement was made must not run the
-// handler again. Two generations, so that forgetting costs nothing per entry and memory has a bound.
+// Remembers recent acknowledgements, so that a duplicate in flight does not run the handler again. Two generations
+// bound memory and make eviction cheap.
 import { EntryMap } from '../core/entry-map.js';
 import type { EntryPosition } from '../core/message-id.js';
 
-/** Under more load than this per window, the oldest are forgotten early: a late copy then runs again. */
+/** Above this many entries per window, the oldest are evicted early and a late duplicate runs again. */
 const MAX_PER_GENERATION = 50_000;
 
 export class RecentlyAcknowledged {
   readonly #windowMs: number;
-  /** The value is when, epoch milliseconds. */
+  /** Acknowledgement times in epoch milliseconds. */
   #current = new EntryMap<number>();
   #previous = new EntryMap<number>();
   #currentSinceMs = 0;

@@ -1,5 +1,5 @@
-// Writes each run down before it starts, so that its attempt survives the death of this process, and lets a message
-// that may have killed an earlier one run alone. Only with an AttemptStore; its contract says what deaths mean.
+// Records each attempt in the AttemptStore before it starts, so that the count survives a crash. A message that may
+// have caused a crash runs alone.
 import { attemptKey } from '../core/attempt-records.js';
 import { toError } from '../core/errors.js';
 import type { Outcome } from '../core/outcome.js';
@@ -16,7 +16,7 @@ import { NOT_NOW } from './settler.js';
 import type { Pass, SuspectGate } from './suspects.js';
 import { gateOf } from './suspects.js';
 
-/** A store that fails keeps handlers from running: long enough not to flood it, short enough to go on soon. */
+/** Retry interval for a failing store. Handlers cannot run until it recovers. */
 export const STORE_AGAIN_MS = 5_000;
 
 export interface RecordedRunsOptions {
@@ -26,7 +26,7 @@ export interface RecordedRunsOptions {
   readonly stalls: OperationStalls;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** False once the runtime drains or stands still, or the connection of the message is gone. */
+  /** False during shutdown or a pause, or if the message's connection is lost. */
   readonly mayStart: (record: DeliveryRecord) => boolean;
 }
 
@@ -40,8 +40,8 @@ export class RecordedRuns {
   }
 
   /**
-   * Calls `run` once its start is written down and its turn has come; or `settle` without a run, for a message that killed
-   * this process as often as it may be delivered.
+   * Calls `run` once the gate admits the message and the attempt is recorded. Calls `settle` instead if the message has
+   * crashed the worker and has no attempts left.
    */
   async run(
     record: DeliveryRecord,
@@ -75,14 +75,14 @@ export class RecordedRuns {
     }
   }
 
-  /** Writes down how a run or its settlement ended. */
+  /** Records the result of a run or settlement. */
   async ending(record: DeliveryRecord, ending: Promise<Disposition>): Promise<Disposition> {
     const disposition = await ending;
     void this.#writeEnd(record, disposition);
     return disposition;
   }
 
-  /** A person decided that it begins anew. */
+  /** Resets the attempt count of a message that an operator released. */
   forgetAttempts(record: DeliveryRecord): Promise<void> {
     return this.#writeEnd(record, { kind: 'settled' });
   }
@@ -102,17 +102,20 @@ export class RecordedRuns {
     }
     const disposition = this.#options.mayStart(record) ? await run() : NOT_NOW;
     const written = this.#writeEnd(record, disposition);
-    // Until it is written, the death of a neighbour would be blamed on it.
+    // Until the end is recorded, a crash caused by another message would be blamed on this one.
     if (alone) await written;
     return disposition;
   }
 
-  /** Without its start written down the handler must not run: its death would not be counted. */
+  /** The handler must not run unrecorded, because a crash would not be counted. */
   #notRecorded(record: DeliveryRecord, call: 'find' | 'begin', error: unknown): Disposition {
     const { logger, plan, store, stalls } = this.#options;
     stalls.failed(call, toError(error));
     const fields = { ...record.lineFields(plan.name), store: store.name, againInMs: STORE_AGAIN_MS };
-    logger.error('an attempt could not be recorded; the handler does not run', { ...fields, error: toError(error) });
+    logger.error('the attempt store failed; the message waits until its attempt can be recorded', {
+      ...fields,
+      error: toError(error),
+    });
     return { kind: 'keep', delayMs: STORE_AGAIN_MS, outage: undefined };
   }
 
@@ -128,7 +131,7 @@ export class RecordedRuns {
         disposition.kind === 'settled' ? store.delete(key) : store.end(key, end),
       );
     } catch (error) {
-      // The record stays open: should this process die, the message is suspected and runs alone once.
+      // The record stays open. After a crash, the message is suspected and runs alone once.
       const fields = { ...record.lineFields(plan.name), store: store.name, error: toError(error) };
       logger.warn('the end of an attempt could not be recorded', fields);
     }
@@ -141,7 +144,7 @@ export class RecordedRuns {
 
 function attemptsSpent(record: DeliveryRecord, disposition: Disposition): number {
   if (disposition.kind === 'republished') return disposition.attempts;
-  // `fatal` spends an attempt here, though nowhere else: the next process meets the same message first.
+  // `fatal` counts as an attempt only here, because the next process receives the same message first.
   const isFatal = disposition.kind === 'left' && disposition.fatal !== undefined;
   return isFatal ? record.attempt : record.attempt - 1;
 }

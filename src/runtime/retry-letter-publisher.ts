@@ -1,4 +1,4 @@
-// Publishes retry letters and waits for their receipts: only then may the Settler acknowledge the copy at hand.
+// Publishes to the retry topic. The Settler acknowledges the original only after the receipt.
 import { retryLetterMessage } from '../core/retry-letter.js';
 import type { Redeliver } from '../core/settlement.js';
 import type { Clock } from '../ports/clock.js';
@@ -19,7 +19,7 @@ export class RetryLetterPublisher {
     this.#clock = clock;
   }
 
-  /** A repeat publishes the same letter, with the same due time. */
+  /** A retry publishes the same message with the same due time. */
   async publish(
     record: DeliveryRecord,
     settlement: Redeliver,

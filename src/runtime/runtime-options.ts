@@ -1,4 +1,4 @@
-// What a runtime is given, its defaults, and what is wrong with it.
+// Runtime options, their defaults and their validation.
 import type { HandlerClass, HandlerDefinition } from '../core/handler-definition.js';
 import { describeValue } from '../core/errors.js';
 import { OptionChecker, seconds } from '../core/options.js';
@@ -21,52 +21,56 @@ import type { HandlerResolver } from './handler-classes.js';
 import { Outbox } from './outbox/outbox.js';
 
 export interface RuntimeOptions {
-  /** `embedded()`, or a transport to a Pulsar cluster. The runtime closes it at the end. */
+  /** `embedded()`, or a transport to a Pulsar cluster. The runtime closes it at shutdown. */
   readonly transport: Transport;
-  /** Decorated classes and results of `defineHandler`. None for a process that only publishes, or runs workflows. */
+  /** Decorated classes and results of `defineHandler`. May be empty if the process only publishes or runs workflows. */
   readonly handlers: readonly (HandlerDefinition | HandlerClass)[];
-  /** Makes the instances of handler classes, e.g. `inversifyResolver(container)`. @default `new HandlerClass()` */
+  /** Creates instances of handler classes, e.g. `inversifyResolver(container)`. @default `new HandlerClass()` */
   readonly resolve?: HandlerResolver | undefined;
-  /** Where short topic names belong, `tenant/namespace`. @default 'public/default' */
+  /** The `tenant/namespace` for short topic names. @default 'public/default' */
   readonly namespace?: string | undefined;
-  /** From the names in code to the names of this environment, before the namespace is added. @default unchanged */
+  /** Maps topic names in code to deployed names, before the namespace is added. @default unchanged */
   readonly topics?: ((name: string) => string) | undefined;
-  /** For all handlers; a handler's own fields win. @default exponential 1 s to 10 min, 10 deliveries */
+  /** The default retry policy. Handlers can override each field. @default exponential 1 s to 10 min, 10 deliveries */
   readonly redelivery?: RedeliveryPolicyOptions | undefined;
   readonly plugins?: readonly Plugin[] | undefined;
   /** E.g. `pinoLogger(pino())`. @default JSON lines on the console, level `PULSEWORK_LOG_LEVEL` or `info` */
   readonly logger?: Logger | undefined;
   /**
-   * Log lines of one kind (level, message, error class) that a handler writes in 10 s; the others are counted, and told as a
-   * number. `Infinity` for no limit. @default 100
+   * Maximum number of log lines with the same level, message and error class per handler in 10 s. Further lines are
+   * suppressed and counted. `Infinity` disables the limit.
+   * @default 100
    */
   readonly maxLogRepeats?: number | undefined;
   /** E.g. `openTelemetry()`. @default none; settlements are logged in any case */
   readonly telemetry?: Telemetry | undefined;
   /**
-   * Where attempts are written down, so that they are true across crashes and a message that kills its process becomes a
-   * dead letter, e.g. `fileAttemptStore({ path })`. @default none: after a crash `attempt` is a lower bound
+   * Persists attempt counts across crashes, so that a message that crashes the worker is dead-lettered. For example,
+   * `fileAttemptStore({ path })`.
+   * @default none: after a crash `attempt` is a lower bound
    */
   readonly attemptStore?: AttemptStore | undefined;
   /**
-   * Messages that are added in transactions of a database, e.g. `postgresOutbox({ pool })`: this runtime relays them, or
-   * stands by while another process does. With it, `handlers` may be an empty list. @default none
+   * An outbox to relay, e.g. `postgresOutbox({ pool })`. The runtime stands by while another process relays it.
+   * `handlers` may be empty.
+   * @default none
    */
   readonly outbox?: Outbox | undefined;
   /** Milliseconds that `drain()` lets handlers finish; `Infinity` for no limit. @default 30 s */
   readonly drainDeadlineMs?: number | undefined;
-  /** Milliseconds a call to the transport may take before it is repeated. @default 30 s */
+  /** Timeout for a transport or store call, in milliseconds. @default 30 s */
   readonly callTimeoutMs?: number | undefined;
-  /** Milliseconds a copy of an acknowledged message is recognised. @default 10 s */
+  /** How long duplicates of an acknowledged message are detected, in milliseconds. @default 10 s */
   readonly duplicateWindowMs?: number | undefined;
-  /** @default the transport's own, else the system's */
+  /** The source of time and timers. @default the transport's clock, or else the system clock */
   readonly clock?: Clock | undefined;
   /**
-   * Whether `currentDelivery()` works inside handlers. It costs every promise of the process (AsyncLocalStorage): about
-   * 0.4 µs for each on Node 20. @default false
+   * Enables `currentDelivery()` inside handlers. Uses AsyncLocalStorage, which slows every promise in the process by
+   * about 0.4 µs on Node 20.
+   * @default false
    */
   readonly currentDelivery?: boolean | undefined;
-  /** For jitter: a number in [0, 1). @default Math.random */
+  /** Returns a number in [0, 1), used for jitter. @default Math.random */
   readonly random?: (() => number) | undefined;
 }
 
@@ -96,7 +100,7 @@ export const DEFAULT_RUNTIME_OPTIONS = {
   duplicateWindowMs: seconds(10),
 } as const;
 
-/** Each is optional, but something without any observes nothing. */
+/** A telemetry object must have at least one of these methods. */
 const TELEMETRY_METHODS = [
   'onStart',
   'startRun',
@@ -153,17 +157,17 @@ export function resolveRuntimeOptions(options: RuntimeOptions): ResolvedRuntimeO
   };
 }
 
-/** One sentence per problem of the runtime's own options; handlers are checked apart. */
+/** Validates the runtime's options. Handlers are validated separately. */
 export function runtimeOptionProblems(options: RuntimeOptions): readonly string[] {
   const check = new OptionChecker('runtime');
   if (!check.object('options', options)) return check.problems;
-  check.required(options, { transport: 'a transport such as embedded()', handlers: 'a list of handlers' });
+  check.required(options, { transport: 'a transport such as embedded()', handlers: 'an array of handlers' });
   check.unknownOptions(options, RUNTIME_OPTION_NAMES);
   check.methods('transport', options.transport, ['subscribe', 'publisher', 'close'], 'e.g. embedded()');
   check.methods('clock', options.clock, CLOCK_METHODS, 'e.g. systemClock');
   const { clock, transport } = options as Partial<RuntimeOptions>;
   if (clock !== undefined && transport?.clock !== undefined && clock !== transport.clock) {
-    check.problem('"clock" must be the transport\'s own clock: with two, delays would never end; leave it out');
+    check.problem('"clock" differs from the transport\'s clock, so delays would never end; remove the option');
   }
   check.methods('logger', options.logger, ['debug', 'info', 'warn', 'error'], 'e.g. consoleLogger()');
   if (options.maxLogRepeats !== Infinity) check.positiveInteger('maxLogRepeats', options.maxLogRepeats);
@@ -193,5 +197,5 @@ export function runtimeOptionProblems(options: RuntimeOptions): readonly string[
 
 function checkList(name: string, value: unknown, of: string, check: OptionChecker): void {
   if (value === undefined || Array.isArray(value)) return;
-  check.problem(`"${name}" must be a list of ${of}, got ${describeValue(value)}`);
+  check.problem(`"${name}" must be an array of ${of}, got ${describeValue(value)}`);
 }

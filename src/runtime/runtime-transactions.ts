@@ -1,5 +1,4 @@
-// Transactions outside handlers: what a function publishes counts together once it has resolved, and not at all when it throws.
-// Also asks, at start, whether there are any: a handler must not find out with its first message.
+// Implements `runtime.transaction()` and the startup check that the broker supports transactions.
 import { exponentialBackoff } from '../core/backoff.js';
 import { PulseworkError, TransportError, containRejection, toError } from '../core/errors.js';
 import type { ErrorCode } from '../core/errors.js';
@@ -19,15 +18,15 @@ import { topicPublisher } from './topic-publisher.js';
 
 export interface RuntimeTransaction {
   /**
-   * Publishes in it. A receipt says that the broker has the message; readers see it once all of it is committed. One that
-   * failed means that the transaction is aborted, whatever becomes of its error.
+   * Returns a publisher for this transaction. Consumers see its messages only after the commit. A failed publish aborts
+   * the transaction, even if you catch the error.
    */
   publisher<In>(topic: Topic<In>): TopicPublisher<In>;
-  /** Aborts when its time is over, or when a drain or close of the runtime does not wait for it any longer. */
+  /** Aborts when the transaction times out or the shutdown deadline passes. */
   readonly signal: AbortSignal;
 }
 
-/** What may be published in it resolves before it does; what it gives comes out. */
+/** The callback of `runtime.transaction()`, which returns its result. Publish before the callback resolves. */
 export type TransactionWork<T> = (transaction: RuntimeTransaction) => T | Promise<T>;
 
 export interface RuntimeTransactionsParts {
@@ -39,12 +38,11 @@ export interface RuntimeTransactionsParts {
   readonly fullName: (name: string) => string;
 }
 
-const SWITCH_ON =
-  'switch transactions on at the brokers (transactionCoordinatorEnabled=true), or leave "transactional" out';
+const SWITCH_ON = 'enable transactions on the brokers (transactionCoordinatorEnabled=true), or remove "transactional"';
 
-const WITHOUT: readonly ErrorCode[] = ['TRANSACTIONS_UNAVAILABLE', 'NOT_SUPPORTED', 'NOT_ALLOWED'];
+const UNAVAILABLE_CODES: readonly ErrorCode[] = ['TRANSACTIONS_UNAVAILABLE', 'NOT_SUPPORTED', 'NOT_ALLOWED'];
 
-/** Between requests to commit that gave no answer. */
+/** Backoff for retrying an unconfirmed commit. */
 const REPEAT_BACKOFF = exponentialBackoff({ minMs: 100, maxMs: 5_000 });
 
 export class RuntimeTransactions {
@@ -55,14 +53,14 @@ export class RuntimeTransactions {
     this.#parts = parts;
   }
 
-  /** @throws PulseworkError START_FAILED where none can be begun. @param handler the one that needs them */
+  /** Opens and aborts a trial transaction for `handler`. @throws PulseworkError START_FAILED if that fails. */
   async check(handler: string): Promise<void> {
     try {
       const transaction = await this.#begin(DEFAULT_TRANSACTIONAL.timeoutMs);
       await this.#parts.calls.run('aborting a transaction', () => transaction.abort());
     } catch (error) {
-      const what = `handler ${JSON.stringify(handler)} cannot start: it is "transactional", and no transaction can be begun`;
-      throw startFailed(hasNone(error) ? `${what}; ${SWITCH_ON}` : what, error);
+      const what = `handler ${JSON.stringify(handler)} cannot start: it is "transactional", but opening a transaction failed`;
+      throw startFailed(lacksTransactions(error) ? `${what}; ${SWITCH_ON}` : what, error);
     }
   }
 
@@ -84,12 +82,12 @@ export class RuntimeTransactions {
     }
   }
 
-  /** Resolves when none is open. */
+  /** Resolves when no transaction is open. */
   async idle(): Promise<void> {
     while (this.#open.size > 0) await Promise.allSettled([...this.#open].map(({ ended }) => ended));
   }
 
-  /** Tells what is open to end. */
+  /** Interrupts all open transactions. */
   interrupt(reason: Error): void {
     for (const open of this.#open) open.end(reason);
   }
@@ -98,14 +96,14 @@ export class RuntimeTransactions {
     const { transport, calls } = this.#parts;
     const begin = transport.newTransaction?.bind(transport);
     if (begin === undefined || !transport.capabilities.has('transactions'))
-      throw new TransportError('NOT_SUPPORTED', `the ${transport.name} transport has no transactions`, {
+      throw new TransportError('NOT_SUPPORTED', `the ${transport.name} transport does not support transactions`, {
         retriable: false,
       });
     let begun: Promise<Transaction> | undefined;
     try {
       return await calls.run('beginning a transaction', () => (begun = begin({ timeoutMs })));
     } catch (error) {
-      // One that begins after its time limit belongs to nobody, and readers would wait for it.
+      // Abort a transaction that begins after the timeout, so that consumers do not wait for it.
       containRejection(begun?.then((late) => late.abort()));
       rememberOutage(publishFailure(error, undefined));
       throw error;
@@ -115,7 +113,7 @@ export class RuntimeTransactions {
 
 interface OpenWorkParts extends RuntimeTransactionsParts {
   readonly timeoutMs: number;
-  /** Epoch milliseconds: then the broker aborts it. */
+  /** When the broker aborts the transaction, in epoch milliseconds. */
   readonly deadlineMs: number;
 }
 
@@ -127,7 +125,7 @@ class OpenWork implements RuntimeTransaction {
   readonly #end = new AbortController();
   readonly #publishing = new Set<Promise<unknown>>();
   #failure: Error | undefined;
-  #takes = true;
+  #acceptsPublishes = true;
   #hasEnded: () => void = () => undefined;
 
   constructor(transaction: Transaction, parts: OpenWorkParts) {
@@ -146,14 +144,14 @@ class OpenWork implements RuntimeTransaction {
     return { publish: (payload, options) => this.#track(inner.publish(payload, options)) };
   }
 
-  /** Its time is over, or nobody waits for it any longer. */
+  /** Called on timeout or shutdown. */
   end(reason: Error): void {
     this.#end.abort(reason);
   }
 
   async run<T>(work: TransactionWork<T>): Promise<T> {
     const { clock, deadlineMs } = this.#parts;
-    const timer = clock.setTimer(Math.max(0, deadlineMs - clock.now()), () => this.end(this.#late()));
+    const timer = clock.setTimer(Math.max(0, deadlineMs - clock.now()), () => this.end(this.#timeoutError()));
     try {
       const result = await this.#whileOpen(async () => work(this));
       await this.#whileOpen(() => this.#published());
@@ -165,14 +163,17 @@ class OpenWork implements RuntimeTransaction {
       await this.#abort();
       throw error;
     } finally {
-      this.#takes = false;
+      this.#acceptsPublishes = false;
       this.#hasEnded();
     }
   }
 
   #requireOpen(): void {
-    if (!this.#takes)
-      throw new PulseworkError('ILLEGAL_STATE', 'the transaction has ended; publish() needs an open one');
+    if (!this.#acceptsPublishes)
+      throw new PulseworkError(
+        'ILLEGAL_STATE',
+        'the transaction has ended; call publish() before the transaction callback returns',
+      );
     this.signal.throwIfAborted();
   }
 
@@ -197,16 +198,16 @@ class OpenWork implements RuntimeTransaction {
     });
   }
 
-  /** Also what the function did not wait for (T-03). */
+  /** Waits for all publishes, including those that the callback did not await (T-03). */
   async #published(): Promise<void> {
     while (this.#publishing.size > 0) await Promise.allSettled(this.#publishing);
-    this.#takes = false;
+    this.#acceptsPublishes = false;
     if (this.#failure === undefined) return;
     const message = `the transaction was aborted, not committed, because a publish in it failed: ${this.#failure.message}`;
     throw new TransportError('TRANSACTION_ABORTED', message, { retriable: false, cause: this.#failure });
   }
 
-  /** What gave no answer is asked again, until it is known or must be over at the broker too. */
+  /** Retries an unconfirmed commit until the result is known or the transaction times out. */
   async #commit(): Promise<void> {
     const { calls, clock, random, deadlineMs } = this.#parts;
     for (let repeats = 0; ; repeats++) {
@@ -216,7 +217,7 @@ class OpenWork implements RuntimeTransaction {
       } catch (error) {
         if (this.#transaction.state === 'committed') return;
         const isFinal = error instanceof TransportError && !error.retriable;
-        // After an earlier request that it is over does not say how.
+        // On a retry, "transaction ended" does not reveal whether the earlier commit succeeded.
         if (isFinal && repeats === 0) throw error;
         if (isFinal || calls.closed || clock.now() >= deadlineMs) throw unknownEnd(error);
       }
@@ -224,14 +225,14 @@ class OpenWork implements RuntimeTransaction {
     }
   }
 
-  /** Where it fails the broker does it when its time is over. */
+  /** If this fails, the broker aborts the transaction when it times out. */
   async #abort(): Promise<void> {
     if (this.#transaction.state === 'committed') return;
     await this.#parts.calls.run('aborting a transaction', () => this.#transaction.abort()).catch(() => undefined);
   }
 
-  #late(): TransportError {
-    const message = `the transaction was not committed within ${this.#parts.timeoutMs} ms; nothing of it counts`;
+  #timeoutError(): TransportError {
+    const message = `the transaction was not committed within ${this.#parts.timeoutMs} ms; its messages are discarded`;
     const error = new TransportError('TRANSACTION_ENDED', message, { retriable: false });
     // The broker was slow, not the caller's function.
     if (this.#publishing.size > 0) rememberOutage({ kind: 'passing', error });
@@ -240,12 +241,11 @@ class OpenWork implements RuntimeTransaction {
 }
 
 function unknownEnd(cause: unknown): TransportError {
-  const message =
-    'the broker was asked to commit the transaction and gave no clear answer; whether it is committed is unknown';
+  const message = 'the broker did not confirm the commit; the transaction may or may not be committed';
   return new TransportError('TRANSACTION_OUTCOME_UNKNOWN', message, { retriable: false, cause });
 }
 
-/** The brokers have no transactions, or not for this client. What else fails says itself what to do about it. */
-function hasNone(error: unknown): boolean {
-  return error instanceof TransportError && WITHOUT.includes(error.code);
+/** Whether transactions are disabled or forbidden for this client. Other errors carry their own advice. */
+function lacksTransactions(error: unknown): boolean {
+  return error instanceof TransportError && UNAVAILABLE_CODES.includes(error.code);
 }

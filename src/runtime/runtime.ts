@@ -39,18 +39,26 @@ import { topicPublisher } from './topic-publisher.js';
 import type { TopologyEntry } from './topology.js';
 import { topologyOf } from './topology.js';
 
-/** Past the deadline handlers have seen their signal abort; those that end now still get their success settled. */
+/** A handler that succeeds within this time after its signal aborts is still settled. */
 const ABORT_GRACE_MS = 1_000;
 
 export interface DrainReport {
-  /** False when the deadline passed: what had not ended was told to, and its messages went back, uncounted. */
+  /** False if the deadline passed. Interrupted messages are redelivered without using an attempt. */
   readonly complete: boolean;
-  /** Handlers that did not end even then: their runs go on while everything else is closed. */
+  /** Names of handlers that ignored the interruption and were still running at close. */
   readonly stillRunning: readonly string[];
 }
 
 export class Runtime {
-  /** Checks everything, opens everything, starts. All or nothing. */
+  /**
+   * Validates the options, opens all subscriptions and starts the handlers. If opening fails, everything is closed
+   * again.
+   * @throws ConfigurationError listing every invalid option, or PulseworkError START_FAILED.
+   * @example
+   * const runtime = await Runtime.start({ transport: embedded(), handlers: [chargeOrder] });
+   * await runtime.publisher(orders).publish({ id: 'order-1' });
+   * await runtime.drain();
+   */
   static async start(options: RuntimeOptions): Promise<Runtime> {
     const runtime = new Runtime(planStart(options), options.resolve);
     await runtime.#start();
@@ -98,7 +106,7 @@ export class Runtime {
       this.#relay = new OutboxRelay({ ...parts, store: outbox.store, transport, clock, logger, random, fullName });
     }
     this.closed = new Promise((resolve, reject) => (this.#settleClosed = { resolve, reject }));
-    // Nobody has to watch `closed`; the failure is logged too.
+    // Awaiting `closed` is optional. The failure is also logged.
     this.closed.catch(() => undefined);
   }
 
@@ -106,7 +114,7 @@ export class Runtime {
     return this.#lifecycle.state;
   }
 
-  /** Which handler takes from and sends to which topics. */
+  /** The topics that each handler consumes from and publishes to. */
   get topology(): readonly TopologyEntry[] {
     return topologyOf(this.#plan.plans);
   }
@@ -120,12 +128,15 @@ export class Runtime {
     return this.#stalls.list();
   }
 
-  /** Undefined without the option `outbox`. */
+  /** The state of the outbox relay. Undefined without the `outbox` option. */
   outboxHealth(): OutboxHealth | undefined {
     return this.#relay?.health();
   }
 
-  /** @throws PulseworkError SUBSCRIPTION_NOT_FOUND when no handler has this subscription on this topic. */
+  /**
+   * Returns a handle to pause, resume and inspect a subscription.
+   * @throws PulseworkError SUBSCRIPTION_NOT_FOUND if no handler has this subscription on this topic.
+   */
   subscription(subscription: string, topic: string): SubscriptionHandle {
     const name = this.#plan.fullName(topic);
     const runner = this.#runners.find(
@@ -149,12 +160,18 @@ export class Runtime {
   }
 
   /**
-   * Publishes outside handlers, all of it or nothing: commits once `work` has resolved, aborts when it throws, and then throws
-   * the same. A drain waits for it.
-   * @param options.timeoutMs milliseconds until it is aborted; readers of its topics wait for it. @default 10 s
-   * @throws TransportError TRANSACTION_ABORTED, TRANSACTION_ENDED: nothing of it counts; TRANSACTION_OUTCOME_UNKNOWN: all or
-   *   nothing of it does; NOT_SUPPORTED, TRANSACTIONS_UNAVAILABLE and the like: `work` was not called.
-   *   PulseworkError ILLEGAL_STATE once the runtime has closed.
+   * Publishes messages atomically. Commits when `work` resolves. If `work` throws, aborts and rethrows. `drain()` waits
+   * for open transactions.
+   * @param options.timeoutMs the transaction timeout, 10 s by default. Consumers of its topics wait while it is open.
+   * @throws TransportError TRANSACTION_ABORTED or TRANSACTION_ENDED if nothing was committed;
+   * TRANSACTION_OUTCOME_UNKNOWN if the commit is unconfirmed; NOT_SUPPORTED, TRANSACTIONS_UNAVAILABLE or similar before
+   * `work` is called.
+   * @throws PulseworkError ILLEGAL_STATE once the runtime has closed.
+   * @example
+   * await runtime.transaction(async (tx) => {
+   *   await tx.publisher(orders).publish(order);
+   *   await tx.publisher(invoices).publish(invoice);
+   * });
    */
   async transaction<T>(work: TransactionWork<T>, options?: TransactionalOptions): Promise<T> {
     this.#lifecycle.require('transaction()', 'running', 'draining');
@@ -162,10 +179,10 @@ export class Runtime {
   }
 
   /**
-   * Takes no more messages, lets handlers finish until the deadline, gives back the rest uncounted, closes. Never
-   * unsubscribes. Returns within the deadline plus 2 s, even if a broker, store or plugin does not answer.
-   * Calling it again gives the same promise.
-   * @param options.deadlineMs milliseconds; `Infinity` for no limit. @default the runtime's `drainDeadlineMs`
+   * Shuts down gracefully: stops receiving, lets handlers finish until the deadline, then closes. Unfinished messages
+   * are redelivered without using an attempt. Never unsubscribes. Returns within the deadline plus 2 s, even if a
+   * broker, store or plugin does not answer. Repeated calls return the same promise.
+   * @param options.deadlineMs milliseconds, or `Infinity` for no limit. Defaults to `drainDeadlineMs`.
    */
   drain(options: { readonly deadlineMs?: number | undefined } = {}): Promise<DrainReport> {
     if (this.#draining !== undefined) return this.#draining;
@@ -175,14 +192,14 @@ export class Runtime {
     check.durationMs('deadlineMs', options.deadlineMs, { infinite: true });
     check.throwIfAny();
     this.#lifecycle.move('draining');
-    // Before it begins: a plugin that drains in its `onDrain` gets the same promise.
+    // Set the promise first, in case a plugin calls `drain()` from `onDrain`.
     let begin!: (report: Promise<DrainReport>) => void;
     this.#draining = new Promise((resolve) => (begin = resolve));
     begin(this.#drain(options.deadlineMs ?? this.#plan.options.drainDeadlineMs));
     return this.#draining;
   }
 
-  /** Drains without waiting: running handlers are interrupted at once, also when a drain is under way already. */
+  /** Shuts down and interrupts running handlers at once, even if a drain is in progress. */
   close(): Promise<DrainReport> {
     if (this.#draining === undefined) return this.drain({ deadlineMs: 0 });
     this.#shutdown?.hurry();
@@ -221,9 +238,12 @@ export class Runtime {
       this.#plan.options.logger.info('handler started', startReport(handler));
   }
 
-  /** All or nothing, as a start. @throws ConfigurationError, PulseworkError START_FAILED, ILLEGAL_STATE */
+  /**
+   * Starts all of an extension's handlers or none.
+   * @throws ConfigurationError, PulseworkError START_FAILED, ILLEGAL_STATE
+   */
   async #extend(extensionOf: (ground: ExtensionGround) => RuntimeExtension): Promise<void> {
-    this.#lifecycle.require('an extension', 'running');
+    this.#lifecycle.require('starting an extension such as workflows', 'running');
     const { options, fullName } = this.#plan;
     const ground = { options, publishers: this.#publishers, telemetry: this.#telemetry, fullName };
     const extension = extensionOf({ ...ground, stalls: this.#stalls, globalGuard: systemGlobalGuard });
@@ -231,7 +251,7 @@ export class Runtime {
     const before = this.#runners.length;
     try {
       for (const each of added) await this.#open(each);
-      this.#lifecycle.require('an extension', 'running');
+      this.#lifecycle.require('starting an extension such as workflows', 'running');
     } catch (error) {
       await Promise.all(this.#runners.splice(before).map((runner) => runner.close()));
       throw error;
@@ -255,7 +275,7 @@ export class Runtime {
     if (problems.length > 0) throw new ConfigurationError(problems);
   }
 
-  /** Before any subscription: what an earlier process left must be known when its messages arrive. */
+  /** Must precede subscribing, so that earlier attempts are known when messages arrive. */
   async #openAttemptStore(): Promise<void> {
     const { attemptStore: store, logger } = this.#plan.options;
     if (store === undefined) return;
@@ -267,7 +287,7 @@ export class Runtime {
     }
   }
 
-  /** What an earlier process left in an outbox is relayed at once, and handlers write at once: the tables must be there. */
+  /** The relay and the handlers need their tables as soon as they start. */
   async #openTables(): Promise<void> {
     const { outbox } = this.#plan.options;
     const stores = this.#plan.plans.flatMap(({ effects }) => effects?.store ?? []);
@@ -302,13 +322,13 @@ export class Runtime {
       );
       warnAboutDestinations(plan, options);
     } catch (error) {
-      // One that opens after its time limit belongs to nobody.
+      // Close a subscription that opens after the timeout.
       void opening?.then((late) => late.close()).catch(() => undefined);
       throw startFailed(`handler ${JSON.stringify(plan.name)} cannot start: ${what}`, error);
     }
   }
 
-  /** What plugins and telemetry get. */
+  /** The view of the runtime for plugins and telemetry. */
   #control(): RuntimeControl {
     const { clock, logger, transport } = this.#plan.options;
     return {
@@ -326,13 +346,13 @@ export class Runtime {
   #stopFor(handler: string, error: Error): void {
     const message = `handler ${JSON.stringify(handler)} asked to stop: ${error.message}`;
     this.#fatal ??= new PulseworkError('HANDLER_REQUESTED_STOP', message, { cause: error });
-    this.#plan.options.logger.error('runtime stops', { handler, error });
+    this.#plan.options.logger.error('runtime stopping because a handler returned fatal()', { handler, error });
     if (this.#lifecycle.state === 'running') void this.drain();
   }
 
   async #drain(deadlineMs: number): Promise<DrainReport> {
     const { clock, logger } = this.#plan.options;
-    logger.info('runtime drains', { deadlineMs });
+    logger.info('runtime draining', { deadlineMs });
     const shutdown = new Shutdown(clock, logger, deadlineMs);
     this.#shutdown = shutdown;
     this.#telemetry.drain();
@@ -341,13 +361,13 @@ export class Runtime {
       ...this.#runners.map((runner) => runner.drain()),
       ...this.#extensions.map((extension) => extension.drain()),
     ]);
-    // Afterwards: what the last handlers added may still go.
+    // Drain the relay last, so that it can still publish messages from the final handlers.
     const quiet = handled.then(() => Promise.all([this.#transactions.idle(), this.#relay?.drain()]));
     const complete = await endsWithin(clock, quiet, Infinity, shutdown.deadline);
     if (!complete) {
       const reason = new PulseworkError(
         'DRAIN_DEADLINE_PASSED',
-        'the runtime drains and its deadline has passed; the message goes back to the broker',
+        'the shutdown deadline has passed; the message will be redelivered',
       );
       for (const part of [...this.#runners, ...this.#extensions, this.#transactions]) part.interrupt(reason);
       await endsWithin(clock, quiet, ABORT_GRACE_MS);
@@ -355,7 +375,7 @@ export class Runtime {
     }
     const stillRunning = this.#runners.filter((runner) => runner.running > 0).map(({ plan }) => plan.name);
     if (stillRunning.length > 0)
-      logger.warn('handlers had not ended when the runtime closed', { handlers: stillRunning });
+      logger.warn('handlers were still running when the runtime closed', { handlers: stillRunning });
     await this.#closeAll(shutdown);
     this.#finish();
     return { complete, stillRunning };
@@ -368,7 +388,7 @@ export class Runtime {
     else this.#settleClosed.reject(this.#fatal);
   }
 
-  /** Closes what is open, in the reverse order of opening. What fails to close is logged and passed over. */
+  /** Closes resources in reverse order of opening. Failures are logged and skipped. */
   async #closeAll(shutdown: Shutdown): Promise<void> {
     const { transport, attemptStore, clock } = this.#plan.options;
     const closePort = (port: string, close: () => Promise<void>): Promise<boolean> =>
@@ -380,7 +400,7 @@ export class Runtime {
       ),
     );
     await Promise.all(this.#extensions.map((extension) => shutdown.close('extension', () => extension.close())));
-    // Past the deadline what is on its way is not waited for: the next leader publishes it again.
+    // Do not wait for publishes past the deadline. The next leader repeats them.
     if (this.#relay !== undefined) await endsWithin(clock, this.#relay.drain(), ABORT_GRACE_MS, shutdown.forced);
     await shutdown.close('publishers', () => this.#publishers.close());
     if (!(await closePort('transport', () => transport.close())))

@@ -1,5 +1,4 @@
-// Tells log, telemetry and plugins of each settlement: one structured line, one report. What observers throw is
-// contained: watching a message must not change what happens to it.
+// Reports each settlement to the log, telemetry and plugins. Observer errors do not affect the message.
 import { PulseworkError } from '../core/errors.js';
 import type { MessageId } from '../core/message-id.js';
 import { formatMessageId } from '../core/message-id.js';
@@ -20,7 +19,7 @@ export interface SettlementReporterOptions {
   readonly telemetry: TelemetryHost;
   readonly logger: Logger;
   readonly clock: Clock;
-  /** Called for each that follows from a run, whoever observes. */
+  /** Called for every settlement of a run, even without observers. */
   readonly onSettled: (settlement: Settlement) => void;
 }
 
@@ -45,14 +44,14 @@ export class SettlementReporter {
     telemetry.settled(observer, report);
   }
 
-  /** A call to the broker failed. @param delayMs when it is made again; undefined: it is not. */
+  /** Logs a failed broker call. @param delayMs the retry delay, or undefined if there is no retry. */
   callFailed(call: string, id: MessageId, error: Error, delayMs: number | undefined, more?: LogFields): void {
     const { logger, plan } = this.#options;
     const fields = { handler: plan.name, messageId: formatMessageId(id), againInMs: delayMs, error };
     logger.warn(`${call} failed`, { ...fields, ...more });
   }
 
-  /** A call of a settlement failed. @param delayMs when it is made again; undefined: the delivery comes again instead. */
+  /** Reports a failed settlement call. @param delayMs the retry delay, or undefined if the message is redelivered. */
   settlementFailed(
     record: DeliveryRecord,
     pending: PendingSettlement,
@@ -118,12 +117,12 @@ const LINES: Readonly<Record<SettlementReport['settlement'], string>> = {
   acknowledge: 'delivery acknowledged',
   redeliver: 'delivery will run again',
   'dead-letter': 'delivery dead-lettered',
-  skip: 'delivery given up and acknowledged without a dead letter',
-  block: 'delivery given up and kept',
-  leave: 'delivery left unsettled',
+  skip: 'delivery failed permanently; acknowledged without a dead letter',
+  block: 'delivery failed permanently; blocked until manual intervention',
+  leave: 'delivery left unacknowledged',
 };
 
-/** A fault of the program is an error however it ends; a message's own failure is one only when it is final. */
+/** Program bugs are always logged as errors. Other failures are errors only when they are final. */
 function levelOf({ settlement: { kind }, outcome }: PendingSettlement): Level {
   if (isProgramFault(failureOf(outcome)?.error)) return 'error';
   if (kind === 'redeliver' || outcome.kind === 'skip') return 'info';
@@ -134,7 +133,7 @@ const PROGRAM_FAULTS: readonly unknown[] = [
   'HANDLER_RETURNED_NO_OUTCOME',
   'POLICY_FAILED',
   'HANDLER_TIMED_OUT',
-  // A follow-up that its schema, the broker or `publishes` refuses is refused again the next time.
+  // An outgoing message rejected by its schema, the broker or `publishes` will be rejected again.
   'PUBLISH_REFUSED',
 ];
 

@@ -1,6 +1,5 @@
-// Performs settlements: the only place that acknowledges, negatively acknowledges or dead-letters. The order never
-// changes: publish, await every receipt, then acknowledge. Whatever fails on the way leaves the message with the
-// broker, and the settlement goes on from where it stood.
+// Acknowledges, nacks and dead-letters messages. The order is always: publish, await every receipt, acknowledge. After
+// a failure the message stays unacknowledged, and the settlement resumes at the failed step.
 import { exponentialBackoff } from '../core/backoff.js';
 import { isClosed, toError } from '../core/errors.js';
 import type { ReceivedMessage } from '../core/message.js';
@@ -35,13 +34,15 @@ import type { StallCause } from './topic-stalls.js';
 import type { TransactionEnd, TransactionalSettlement } from './transactional-settlement.js';
 
 /**
- * What is left to do for the record. `settled`, `held`, `republished` and `left` need nothing more here. `keep`: run it again in
- * place. `again`: the settlement's call failed; `resume` it. `returns`: the broker sends it again, where its transaction was
- * not committed; what is later of its key waits for it.
+ * The next step for a record:
+ * - `settled`, `held`, `republished`, `left`: none.
+ * - `keep`: retry the handler in memory.
+ * - `again`: `resume` the failed settlement.
+ * - `returns`: block the key and wait for redelivery, because the transaction may not have committed.
  */
 export type Disposition =
   | { readonly kind: 'settled' | 'held' | 'returns' }
-  /** This copy is done; its letter carries `attempts` on. */
+  /** The message is acknowledged, and its retry letter carries `attempts`. */
   | { readonly kind: 'republished'; readonly attempts: number }
   | { readonly kind: 'left'; readonly fatal: Error | undefined }
   | {
@@ -52,7 +53,7 @@ export type Disposition =
     }
   | { readonly kind: 'again'; readonly delayMs: number };
 
-/** It did not run, though its turn had come: a drain gives it back, a lost connection lets it sleep, a pause keeps it. */
+/** The run could not start because of shutdown, a disconnect or a pause. */
 export const NOT_NOW: Disposition = { kind: 'keep', delayMs: 0, outage: undefined };
 
 const SETTLED: Disposition = { kind: 'settled' };
@@ -60,9 +61,9 @@ const HELD: Disposition = { kind: 'held' };
 const RETURNS: Disposition = { kind: 'returns' };
 const GIVEN_BACK: Disposition = { kind: 'left', fatal: undefined };
 
-/** Between repeats of a settlement's call: quick at first, because most failures are a reconnect. */
+/** Settlement retries start quickly, because most failures are reconnects. */
 const REPEAT_BACKOFF = exponentialBackoff({ minMs: 1_000, maxMs: 60_000 });
-/** For a dead letter the broker refuses: it needs a person, so asking often only fills the log. */
+/** A rejected dead letter needs manual intervention, so frequent retries would only fill the log. */
 const REFUSED_BACKOFF = exponentialBackoff({ minMs: 10_000, maxMs: 600_000 });
 
 export interface SettlerOptions {
@@ -80,7 +81,7 @@ export interface SettlerOptions {
   readonly telemetry: TelemetryHost;
   readonly clock: Clock;
   readonly random: () => number;
-  /** Whether as many deliveries wait here as may. */
+  /** Whether `maxHeld` is reached. */
   readonly heldFull: () => boolean;
 }
 
@@ -95,7 +96,7 @@ export class Settler {
     this.#copies = new CopyAcknowledgements(options);
   }
 
-  /** Settles a run that ended with `outcome`. Never rejects. @param run the record's last one, or the one an earlier settlement was of */
+  /** Settles an outcome. Never rejects. @param run the latest run, or the run of the settlement being replaced. */
   settle(
     record: DeliveryRecord,
     outcome: Outcome,
@@ -103,18 +104,18 @@ export class Settler {
   ): Promise<Disposition> {
     const settlement = this.#decide(record, outcome);
     const pending = newSettlement(outcome, settlement, run);
-    // What most deliveries are, without a step in between.
+    // Fast path for the common case.
     const plain = settlement.kind === 'acknowledge' && settlement.messages.length === 0;
     return plain ? this.#acknowledge(record, pending) : this.#perform(record, pending);
   }
 
-  /** Goes on with a settlement whose call failed. Never rejects. */
+  /** Resumes a failed settlement. Never rejects. */
   resume(record: DeliveryRecord): Promise<Disposition> {
     const { pending } = record;
     return pending === undefined ? Promise.resolve(GIVEN_BACK) : this.#perform(record, pending);
   }
 
-  /** A person gives up what waited for that decision: what `deadLetter` says happens now. Never rejects. */
+  /** Applies `deadLetter` to a blocked message that an operator skipped. Never rejects. */
   giveUp(record: DeliveryRecord, { outcome, history, ...why }: GivenUp): Promise<Disposition> {
     const { plan, clock } = this.#options;
     record.givenUp = undefined;
@@ -124,11 +125,11 @@ export class Settler {
     return this.#perform(record, newSettlement(outcome, settlement, decided));
   }
 
-  /** Publishes what waits here as a retry letter, so that its wait outlives this process. What fails goes back as it is. */
+  /** Moves a waiting message to the retry topic to preserve its delay. On failure it is left for redelivery. */
   async republish(record: DeliveryRecord): Promise<void> {
     const { clock, registry } = this.#options;
     const delayMs = record.dueMs - clock.now();
-    const outcome = defer(delayMs, 'the runtime drains');
+    const outcome = defer(delayMs, 'the runtime is shutting down');
     const facts = { strategy: 'republish', delayMs, spendsAttempt: false, outage: undefined } as const;
     const settlement = { kind: 'redeliver', ...facts, failure: outcome.failure } as const;
     const pending = newSettlement(outcome, settlement, { startedMs: clock.now(), observer: undefined });
@@ -136,12 +137,12 @@ export class Settler {
     if (disposition.kind !== 'republished') registry.giveBack(record);
   }
 
-  /** A copy of a message that was acknowledged a moment ago. */
+  /** Acknowledges a duplicate of a recently acknowledged message. */
   acknowledgeAgain(id: MessageId): void {
     this.#copies.add(id);
   }
 
-  /** What it was to do again is not done any more: it is back at the broker. */
+  /** Stops retrying acknowledgements of duplicates. */
   close(): void {
     this.#copies.close();
   }
@@ -155,7 +156,7 @@ export class Settler {
       type: spec.type,
       ordering,
       comesAgain: !isPlaceless(record.message.id),
-      // Asked of what failed only: most deliveries do not.
+      // Lazy, because only failed deliveries need it.
       get brokerKeepsOrder() {
         return plan.brokerMayKeepOrder && orderedNegativeAcks.covers(record.message);
       },
@@ -203,7 +204,6 @@ export class Settler {
     }
   }
 
-  /** The last step of every settlement that ends a message's life. */
   async #acknowledge(record: DeliveryRecord, pending: PendingSettlement): Promise<Disposition> {
     const { calls, subscription, registry, reporter, telemetry, orderedNegativeAcks } = this.#options;
     const { id } = record.message;
@@ -221,7 +221,7 @@ export class Settler {
     return SETTLED;
   }
 
-  /** Messages and acknowledgement were to be in one transaction, all of it or nothing. */
+  /** Converts the result of a transactional settlement to a disposition. */
   #transacted(
     record: DeliveryRecord,
     pending: PendingSettlement,
@@ -256,11 +256,11 @@ export class Settler {
     return this.#again(record, pending, 'publishing the dead letter', failure, backoff);
   }
 
-  /** It waits for a person: not acknowledged, not run again, its key blocked under `ordering`. */
+  /** Keeps the message unacknowledged until an operator intervenes. With `ordering`, its key is blocked. */
   #block(record: DeliveryRecord, pending: PendingSettlement, settlement: GiveUp): Disposition {
     const { plan, reporter, clock, orderedNegativeAcks } = this.#options;
     reporter.settled(record, pending);
-    // What the broker keeps back need not wait here, where a key could fill up.
+    // Let the broker hold later messages, so that the lane does not fill up.
     if (plan.keyBlocks) orderedNegativeAcks.failed(record);
     const { cause, failure } = settlement;
     record.givenUp = { cause, failure, outcome: pending.outcome, history: record.history };
@@ -269,7 +269,7 @@ export class Settler {
     return { kind: 'keep', delayMs: Infinity, outage: undefined };
   }
 
-  /** Ends this copy's life: the next delivery is that of the letter. */
+  /** Publishes a retry letter, then acknowledges the message. */
   async #republish(record: DeliveryRecord, pending: PendingSettlement, settlement: Redeliver): Promise<Disposition> {
     const { retryLetters, reporter } = this.#options;
     const failure = await retryLetters.publish(record, settlement, pending);
@@ -287,7 +287,7 @@ export class Settler {
 
   #redeliver(record: DeliveryRecord, pending: PendingSettlement, settlement: Redeliver): Disposition {
     const { registry, clock, reporter, orderedNegativeAcks } = this.#options;
-    // Nothing ends a row of waits that spend no attempt: without any time between them it would spin.
+    // Retries that use no attempt are unlimited, so a zero delay would cause a busy loop.
     const leastMs = settlement.spendsAttempt ? settlement.delayMs : Math.max(settlement.delayMs, 1);
     const delayMs = settlement.outage === undefined ? leastMs : probeDelayMs(leastMs, record.probes);
     reporter.settled(record, { ...pending, settlement: { ...settlement, delayMs } });
@@ -298,7 +298,7 @@ export class Settler {
     if (settlement.strategy === 'local') {
       const { outage } = settlement;
       const stalledBy = outage && outageBehind(settlement.failure.error);
-      // Of a key alone the lane waits behind this delivery anyway.
+      // An outage scoped to a key needs no pause, because the lane already waits for this delivery.
       return {
         kind: 'keep',
         delayMs,
@@ -311,7 +311,7 @@ export class Settler {
     return HELD;
   }
 
-  /** A follow-up that can never be sent, or a plugin that threw, is a failed run; anything else is tried again. */
+  /** An invalid outgoing message or a plugin error fails the run. Other failures retry the publish. */
   #followUpFailed(
     record: DeliveryRecord,
     pending: PendingSettlement,
@@ -323,7 +323,7 @@ export class Settler {
     return this.settle(record, outcome, pending);
   }
 
-  /** Keeps what was reached. A subscription that is closed has given the message back already. */
+  /** Saves progress for a retry, unless the subscription has closed and released the message. */
   #again(
     record: DeliveryRecord,
     pending: PendingSettlement,
@@ -352,12 +352,12 @@ function deadLetterChoice({ deadLetter }: HandlerPlan, { unreadable }: ReceivedM
   return deadLetter === 'skip' && unreadable !== undefined ? 'publish' : deadLetter;
 }
 
-/** What has no key blocks none: nobody could name it to decide about it. */
+/** A message without a key never blocks, because an operator could not release it. */
 function blocksKey({ keyBlocks, ordering }: HandlerPlan, message: ReceivedMessage): boolean {
   return keyBlocks && (ordering === 'partition' || orderKeyOf(message) !== undefined);
 }
 
-/** Its own backoff may be what failed. */
+/** The outcome's own backoff may have caused the failure. */
 function withoutBackoff(outcome: Outcome): Outcome {
   return outcome.kind === 'retry' ? { ...outcome, backoff: undefined } : outcome;
 }

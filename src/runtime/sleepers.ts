@@ -1,5 +1,5 @@
-// Deliveries that waited for a due time when their connection was lost. Nothing is done for one before the broker has
-// sent its copy here: until then it may be somebody else's. Bounded to the newest.
+// Remembers the retry state of deliveries whose connection was lost. Another consumer may own them, so they resume only
+// when redelivered to this worker.
 import type { MessageId } from '../core/message-id.js';
 import { formatMessageId } from '../core/message-id.js';
 import type { DeliveryRecord } from './delivery-record.js';
@@ -7,11 +7,11 @@ import type { DeliveryRecord } from './delivery-record.js';
 export interface Sleeper {
   /** Epoch milliseconds. */
   readonly dueMs: number;
-  /** What it was, where it was kept in place; undefined where only its id waited. */
+  /** The state of an in-memory retry. Undefined for a delayed nack. */
   readonly kept: Pick<DeliveryRecord, 'history' | 'probes' | 'pending' | 'givenUp'> | undefined;
 }
 
-/** Beyond it the oldest come back as if they had never waited. */
+/** Above this limit the oldest entry is evicted and loses its delay. */
 const MAX_SLEEPERS = 10_000;
 
 export class Sleepers {
@@ -24,7 +24,7 @@ export class Sleepers {
     if (oldest.done !== true) this.#byMessage.delete(oldest.value);
   }
 
-  /** The copy of `id` is here: it sleeps no longer. */
+  /** Removes and returns the state of a redelivered message. */
   wake(id: MessageId): Sleeper | undefined {
     if (this.#byMessage.size === 0) return undefined;
     const key = formatMessageId(id);

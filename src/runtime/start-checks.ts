@@ -1,5 +1,4 @@
-// Everything that can be wrong before anything is opened: options, classes, handlers, plugins. All problems of all
-// of them are thrown as one ConfigurationError.
+// Validates options, classes, handlers and plugins before startup. Throws one ConfigurationError for all problems.
 import { ConfigurationError } from '../core/errors.js';
 import type { HandlerDefinition } from '../core/handler-definition.js';
 import { OptionChecker } from '../core/options.js';
@@ -15,14 +14,14 @@ import { orderPlugins } from './plugin-order.js';
 import type { ResolvedRuntimeOptions, RuntimeOptions } from './runtime-options.js';
 import { resolveRuntimeOptions, runtimeOptionProblems } from './runtime-options.js';
 
-/** What a start needs, all of it checked. */
+/** The validated startup configuration. */
 export interface StartPlan {
   readonly options: ResolvedRuntimeOptions;
   readonly plans: readonly HandlerPlan[];
   readonly classes: readonly ClassHandlers[];
   readonly plugins: readonly Plugin[];
   readonly fullName: (name: string) => string;
-  /** What handlers are planned with that come later. */
+  /** Used to plan handlers that are added later. */
   readonly context: HandlersContext;
 }
 
@@ -31,7 +30,7 @@ export function planStart(given: RuntimeOptions): StartPlan {
   const ownProblems = runtimeOptionProblems(given);
   if (typeof (given as unknown) !== 'object' || (given as unknown) === null) throw new ConfigurationError(ownProblems);
   const { handlers, transport, plugins = [], topics } = given as Partial<RuntimeOptions>;
-  // With these unusable there is nothing to check handlers and plugins with.
+  // Handlers and plugins cannot be validated without these options.
   const usable =
     Array.isArray(handlers) &&
     Array.isArray(plugins) &&
@@ -56,8 +55,8 @@ export function planStart(given: RuntimeOptions): StartPlan {
 }
 
 /**
- * A plan with more handlers, made by `defineHandler`. @throws ConfigurationError with every problem of theirs, also together
- * with those that are there.
+ * Adds handlers from `defineHandler` to a plan.
+ * @throws ConfigurationError listing their problems, including conflicts with existing handlers.
  */
 export function planMore(
   plan: StartPlan,
@@ -70,14 +69,13 @@ export function planMore(
   return { plan: { ...plan, plans }, added };
 }
 
-/** What handlers are planned with; `PlanContext` says what for. */
 export interface HandlersContext extends Omit<PlanContext, 'capabilities'> {
   readonly transport: Pick<Transport, 'name' | 'capabilities'>;
-  /** Whether somebody else makes the instances of classes. */
+  /** Whether the `resolve` option is set. */
   readonly hasResolver: boolean;
 }
 
-/** The plans of all handlers that nothing is wrong with, and what is wrong with the others. */
+/** Returns plans for the valid handlers and problems for the others. */
 export function planHandlers(
   handlers: RuntimeOptions['handlers'],
   { transport, hasResolver, ...context }: HandlersContext,
@@ -90,7 +88,7 @@ export function planHandlers(
     const place = methods.has(definition) ? 'method' : 'function';
     const own = handlerProblems(definition, { place, ...context, transport });
     problems.push(...own);
-    // One with problems has no plan; the others are still checked against each other.
+    // Valid handlers are still checked for conflicts when another is invalid.
     if (own.length === 0) plans.push(planHandler(definition, { ...context, capabilities: transport.capabilities }));
   }
   problems.push(...problemsTogether(plans));

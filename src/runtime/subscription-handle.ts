@@ -1,21 +1,25 @@
-// What an operator may do with one subscription of a running runtime.
+// Operator controls for one subscription.
 import type { MessageKey } from '../core/message.js';
 import type { BlockedKey, SubscriptionHealth } from '../ports/runtime-view.js';
 
 export interface SubscriptionHandle {
-  /** Starts no more runs and takes no more messages until `resume()`. What runs goes on. */
+  /** Stops receiving messages and starting handlers until `resume()`. Running handlers continue. */
   pause(): void;
   resume(): void;
-  /** With `onDeadLetter: 'block-key'`: the keys that wait for a person here, in this process. */
+  /** Lists the keys that `onDeadLetter: 'block-key'` has blocked in this process. */
   blockedKeys(): readonly BlockedKey[];
   /**
-   * Runs the message that blocks `key` again, with fresh attempts.
-   * @param key as `blockedKeys` gives it. @returns false when none does. @throws ConfigurationError for what is no key
+   * Retries the message that blocks `key`, with its attempt count reset.
+   * @param key a key from `blockedKeys()`.
+   * @returns false if the key is not blocked.
+   * @throws ConfigurationError for an invalid key.
    */
   release(key: MessageKey): boolean;
   /**
-   * Gives the message that blocks `key` up, as `deadLetter` says, and goes on with its key.
-   * @param key as `blockedKeys` gives it. @returns false when none does. @throws ConfigurationError for what is no key
+   * Applies the `deadLetter` option to the message that blocks `key`, then unblocks the key.
+   * @param key a key from `blockedKeys()`.
+   * @returns false if the key is not blocked.
+   * @throws ConfigurationError for an invalid key.
    */
   skip(key: MessageKey): boolean;
   health(): SubscriptionHealth;

@@ -1,4 +1,4 @@
-// One handler on one open subscription: wires the parts of a message's journey and owns their end.
+// Creates, connects and closes the components that run one handler on its subscription.
 import { isClosed, toError } from '../core/errors.js';
 import type { MessageKey } from '../core/message.js';
 import type { Clock } from '../ports/clock.js';
@@ -141,7 +141,7 @@ export class SubscriptionRunner {
     return this.#loop.skip(key);
   }
 
-  /** Runs of the handler going on now. */
+  /** Number of handler runs in progress. */
   get running(): number {
     return this.#loop.running;
   }
@@ -173,36 +173,39 @@ export class SubscriptionRunner {
     };
   }
 
-  /** Nothing is wrong with it, but who waits for messages waits in vain. */
+  /** Terminated topics are healthy, but no more messages will arrive. */
   #ended(): string | undefined {
     const hasEnded = this.#asked('end', () => this.#subscription.hasReachedEnd?.());
     if (hasEnded !== true) return undefined;
     return 'all of its topics were terminated, and everything on them is acknowledged';
   }
 
-  /** What a transport throws here must not take the rest of the health with it. */
+  /** A transport error must not fail the whole health report. */
   #asked<T>(what: string, ask: () => T): T | undefined {
     try {
       return ask();
     } catch (error) {
-      this.#log.warn(`the ${what} could not be told`, { handler: this.plan.name, error: toError(error) });
+      this.#log.warn(`could not read the subscription's ${what} status`, {
+        handler: this.plan.name,
+        error: toError(error),
+      });
       return undefined;
     }
   }
 
-  /** Takes no more; resolves when nothing runs and nothing is being settled. */
+  /** Stops receiving. Resolves when all runs and settlements have finished. */
   drain(): Promise<void> {
     this.#drained ??= this.#loop.drain();
     this.#dispatcher.flush();
     return this.#drained;
   }
 
-  /** Tells running handlers to end, with `reason` on their signals. */
+  /** Aborts the signal of every running handler with `reason`. */
   interrupt(reason: Error): void {
     this.#dispatcher.interruptAll(reason);
   }
 
-  /** Gives back what is unsettled and closes the subscription; never unsubscribes. */
+  /** Closes the subscription and leaves unsettled messages for redelivery. Never unsubscribes. */
   async close(): Promise<void> {
     this.#loop.end();
     this.#stalls.close();
@@ -242,7 +245,7 @@ export class SubscriptionRunner {
       redeliver: (ids) => this.#redeliver(ids),
       onReleased: () => this.#loop.pump(),
       onRequestFailed: (error, { length: deliveries }) =>
-        logger.warn('asking for redelivery failed; it is asked again', { handler, deliveries, error }),
+        logger.warn('redelivery request failed; retrying', { handler, deliveries, error }),
     });
   }
 
@@ -346,7 +349,7 @@ export class SubscriptionRunner {
       backoff,
       random: environment.random,
       redeliver: async (ids) => {
-        logger.warn('a run exceeds the ack timeout; the message is asked back and the run goes on', {
+        logger.warn('ack timeout exceeded; requesting redelivery while the handler is still running', {
           handler,
           deliveries: ids.length,
           ackTimeoutMs: timeoutMs,
@@ -355,12 +358,12 @@ export class SubscriptionRunner {
         for (const id of ids) this.#registry.askedBack(id);
       },
       onRequestFailed: (error) =>
-        logger.warn('asking for redelivery failed; it is asked again', {
+        logger.warn('redelivery request failed; retrying', {
           handler,
           error,
         }),
       onBackoffFailed: (error) =>
-        logger.error('the ack timeout backoff failed; nothing was added', {
+        logger.error('"ackTimeoutBackoff" failed; using "ackTimeoutMs" without backoff', {
           handler,
           error,
         }),
@@ -371,7 +374,7 @@ export class SubscriptionRunner {
     try {
       await this.#calls.run('asking for redelivery', () => this.#subscription.redeliver(ids));
     } catch (error) {
-      // A closed subscription has given them back: there is nothing left to ask for.
+      // Closing the subscription already causes redelivery.
       if (!isClosed(error)) throw error;
     }
   }
@@ -381,16 +384,18 @@ export class SubscriptionRunner {
   }
 
   #degradedBy(): string | undefined {
-    if (this.#loop.ended) return 'the subscription ended by itself; nothing more is received';
-    if (this.pauses.has('abandoned-runs')) return 'more handlers than "concurrency" did not end in time';
+    if (this.#loop.ended)
+      return 'the transport closed the subscription unexpectedly; restart the worker to resume consuming';
+    if (this.pauses.has('abandoned-runs'))
+      return 'more handler runs than "concurrency" have timed out and are still running';
     const { blocked, connections } = this.#loop;
     if (connections.suspended.length > 0)
-      return `the broker of ${connections.suspended.join(', ')} cannot keep the order of a key that failed ("orderedNegativeAck: required"): nothing is taken from there`;
-    if (blocked > 0) return `given up and waiting for a person: ${blocked}`;
+      return `the broker of ${connections.suspended.join(', ')} does not support ordered nacks ("orderedNegativeAck: required"), so consumption is suspended; use "best-effort"`;
+    if (blocked > 0) return `failed messages that need manual intervention: ${blocked}`;
     return this.#deadLetters.degraded ?? this.#stalls.reason;
   }
 
-  /** More handlers that did not end than may run at a time: taking more would only add to them. */
+  /** Pauses while abandoned runs exceed `concurrency`, so that they do not pile up. */
   #abandoned(count: number): void {
     if (!this.pauses.set('abandoned-runs', count > this.plan.concurrency)) return;
     if (this.pauses.has('abandoned-runs')) this.#outage.handOver();

@@ -1,19 +1,18 @@
-// Who may run while a message is suspected of killing its process: a suspect runs alone, so that the next death convicts
-// it and nobody else. First come, first served: nobody who comes later passes a suspect that waits, so it gets its turn, and
-// those who came before the next suspect run before it.
+// Runs a message that may have crashed the worker alone, so that another crash can be attributed to it. Admission is
+// first come, first served, so neither suspects nor other messages starve.
 import type { AttemptStore } from '../ports/attempt-store.js';
 
 /** A place in the gate: waiting, then running. */
 export interface Pass {
-  /** The run ended, or is no longer wanted: a pass that still waits is withdrawn. Calling it twice is allowed. */
+  /** Releases or withdraws the pass. Safe to call twice. */
   leave(): void;
 }
 
-/** One per process and AttemptStore. What runs outside of it (handlers of runtimes without the store) it cannot hold back. */
+/** One gate per process and AttemptStore. It cannot hold back runtimes that do not use the store. */
 export class SuspectGate {
   /** Places that run now: any number of ordinary ones, or one suspect. */
   readonly #running = new Set<Place>();
-  /** In the order in which they came, each with what it starts. */
+  /** Waiting passes and their callbacks, oldest first. */
   readonly #waiting = new Map<Place, (pass: Pass) => void>();
   #alone: Place | undefined;
   #opening = false;
@@ -23,16 +22,16 @@ export class SuspectGate {
     return this.#alone?.key;
   }
 
-  /** How many wait: for a suspect to end, or as a suspect for all others to end. */
+  /** Number of waiting passes. */
   get waiting(): number {
     return this.#waiting.size;
   }
 
   /**
-   * Calls `start` once with the pass, in this call where nothing stands in the way, else when its turn has come. It holds its place until
-   * `leave`, which belongs after the record of the run was ended or deleted. `start` must not throw.
-   * @param key of the record, for reports.
-   * @param suspect waits until nothing runs, and lets nothing run beside it.
+   * Calls `start` once on admission, synchronously if possible. `start` must not throw. Call `leave` after the attempt
+   * record is ended or deleted.
+   * @param key the attempt key, for reports.
+   * @param suspect whether the message must run alone.
    */
   admit(key: string, suspect: boolean, start: (pass: Pass) => void): Pass {
     const place = new Place(this, key, suspect);
@@ -64,11 +63,11 @@ export class SuspectGate {
     if (place.suspect) this.#alone = place;
   }
 
-  /** A start may end at once and so come here again: the outer call goes on for it. */
+  /** A callback may re-enter this method. The outer call then does the work. */
   #letIn(): void {
     if (this.#opening) return;
     this.#opening = true;
-    // What comes meanwhile is reached too: a Map goes on to what is added.
+    // Map iteration includes entries added during the loop.
     for (const [place, start] of this.#waiting) {
       if (!this.#mayRun(place)) break;
       this.#waiting.delete(place);

@@ -1,5 +1,4 @@
-// The telemetry of a runtime, contained: what it throws is logged and changes nothing. Without telemetry every call here
-// ends at once.
+// Calls telemetry hooks and logs their errors. Without telemetry, every hook is a no-op.
 import { containRejection, describeValue, toError } from '../core/errors.js';
 import type { MessageId } from '../core/message-id.js';
 import { copyProperties, areProperties } from '../core/properties.js';
@@ -22,7 +21,7 @@ import type { DeliveryRecord } from './delivery-record.js';
 import type { HandlerPlan } from './handler-plan.js';
 import { Once } from './once.js';
 
-/** A publish that is observed, and what its message is sent with: read once, it cannot change under us. */
+/** A publish observer and a snapshot of the properties to send. */
 export interface ObservedPublish {
   readonly observer: PublishObserver;
   readonly properties: MessageProperties;
@@ -33,18 +32,17 @@ export class TelemetryHost {
   readonly #logger: Logger;
   #started = false;
 
-  /** The hooks are read here, once: reading them runs the user's code too. */
+  /** Reads the hooks once, because getters can run user code. */
   constructor(telemetry: Telemetry | undefined, logger: Logger) {
     this.#logger = logger;
     this.#hooks = telemetry === undefined ? {} : this.#hooksOf(telemetry);
   }
 
-  /** For whoever runs workflows on this runtime; each call goes through `contain`. */
+  /** The workflow engine must call these hooks through `contain`. */
   get workflowHooks(): WorkflowHooks {
     return this.#hooks;
   }
 
-  /** Whether it wants a report of each settlement. */
   get observesSettlements(): boolean {
     return this.#hooks.onSettled !== undefined;
   }
@@ -72,13 +70,13 @@ export class TelemetryHost {
     return observer && this.contain('logFields', () => observer.logFields);
   }
 
-  /** `run`, once, as part of what `observer` observes: what it gives or throws comes out, whatever the observer does. */
+  /** Calls `run` exactly once in the observer's context. The observer cannot change its result or error. */
   within<T>(observer: Pick<RunObserver, 'within'> | undefined, run: () => T): T {
     if (observer === undefined) return run();
     const once = new Once(run);
     try {
       observer.within(() => once.result());
-      if (!once.hasRun) this.#failed('within', new Error('it did not call what it was given'));
+      if (!once.hasRun) this.#failed('within', new Error('within() did not call its callback'));
     } catch (error) {
       if (!once.threw(error)) this.#failed('within', error);
     }
@@ -172,7 +170,7 @@ export class TelemetryHost {
     }
   }
 
-  /** What `call` gives; undefined where it throws, which is logged. */
+  /** Returns the result of `call`. If it throws, logs the error and returns undefined. */
   contain<T>(hook: string, call: () => T): T | undefined {
     try {
       const result = call();
@@ -193,17 +191,17 @@ function callable<K extends keyof Telemetry>(telemetry: Telemetry, name: K): Non
   const found: unknown = telemetry[name];
   if (found === undefined) return undefined;
   if (typeof found === 'function') return found.bind(telemetry) as NonNullable<Telemetry[K]>;
-  throw new TypeError(`it must be a function, got ${describeValue(found)}`);
+  throw new TypeError(`a telemetry hook must be a function, got ${describeValue(found)}`);
 }
 
-/** A copy, checked after it was made: what was checked is what is sent. */
+/** Copies before validating, so that the properties cannot change afterwards. */
 function readProperties(observer: PublishObserver): MessageProperties {
   const { properties } = observer;
   if (typeof properties === 'object' && (properties as unknown) !== null) {
     const copy = copyProperties(properties);
     if (areProperties(copy)) return copy;
   }
-  throw new TypeError('the properties it gave are not an object of texts');
+  throw new TypeError('the properties from startPublish() must be an object with string values');
 }
 
 function runStart(plan: HandlerPlan, record: DeliveryRecord): RunStart {

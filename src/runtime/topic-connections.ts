@@ -1,5 +1,5 @@
-// Over which connection each topic of a subscription is attached: whether a message still belongs to this process. A lost
-// connection takes its messages along, and the broker sends them again over the next one, in order.
+// Tracks the current connection of each topic, to tell whether this worker still owns a message. After a disconnect,
+// the broker redelivers messages in order.
 import type { ReceivedMessage } from '../core/message.js';
 import { withoutPartition } from '../core/topic-name.js';
 import type { SubscriptionState } from '../ports/transport.js';
@@ -7,14 +7,14 @@ import type { SubscriptionState } from '../ports/transport.js';
 interface Attachment {
   readonly connection: number;
   readonly attached: boolean;
-  /** Whether its broker keeps the order of a key that failed. */
+  /** Whether the broker supports ordered nacks. */
   readonly keepsOrder: boolean;
-  /** Whether nothing is taken from it, because its broker does not, and must (K-50). */
+  /** Whether consumption is suspended because required ordered nacks are unsupported (K-50). */
   readonly suspended: boolean;
 }
 
 export class TopicConnections {
-  /** By full topic name, partitions one by one. */
+  /** By full topic or partition name. */
   readonly #topics = new Map<string, Attachment>();
 
   /** Full names of the topics that are attached now, without partitions. */
@@ -23,7 +23,7 @@ export class TopicConnections {
     return [...new Set(topics.map(([topic]) => withoutPartition(topic)))];
   }
 
-  /** Full names of the topics (partitions one by one) from which nothing is taken. */
+  /** Full names of the suspended topics and partitions. */
   get suspended(): readonly string[] {
     return [...this.#topics].filter(([, { attached, suspended }]) => attached && suspended).map(([topic]) => topic);
   }
@@ -41,20 +41,20 @@ export class TopicConnections {
     return true;
   }
 
-  /** Whether the connection that a message came over is still there. */
+  /** Whether the message's connection is still open. */
   has({ id, connection }: ReceivedMessage): boolean {
     const known = this.#topics.get(id.topic);
     return known?.attached === true && known.connection === connection;
   }
 
-  /** Whether it came over a connection that is still there, to a broker that keeps the order of a key that failed. */
+  /** Whether the message's connection is still open and its broker supports ordered nacks. */
   keepsOrder(message: ReceivedMessage): boolean {
     return this.has(message) && this.#topics.get(message.id.topic)?.keepsOrder === true;
   }
 
   /**
-   * Whether its connection was lost while it was on its way here: the broker sends it again, after those that come before it.
-   * Taken now, it would pass them.
+   * Whether the message came from a lost connection. Accepting it would overtake earlier messages that await
+   * redelivery.
    */
   isOutdated({ id, connection }: ReceivedMessage): boolean {
     const known = this.#topics.get(id.topic);

@@ -1,4 +1,4 @@
-// Publishing outside handlers: the same encoding, checks, plugins and receipts as follow-ups of an outcome.
+// Publishes outside handlers, with the same encoding, validation and plugins as a handler's outgoing messages.
 import { ConfigurationError, PulseworkError, describeValue } from '../core/errors.js';
 import type { MessageOptions } from '../core/message.js';
 import type { MessageId } from '../core/message-id.js';
@@ -13,10 +13,11 @@ import type { Publishers } from './publishers.js';
 
 export interface TopicPublisher<In> {
   /**
-   * Resolves with where the broker stored the message.
-   * @throws PulseworkError PUBLISH_REFUSED when the message or its topic is rejected; ILLEGAL_STATE once the runtime has closed;
-   *   a TransportError or CALL_TIMED_OUT when it failed in passing: then whether it is stored is unknown.
-   *   If the broker or the topic is at fault, a handler or workflow step that throws the error uses no attempt.
+   * Publishes a message and resolves with its id once the broker has stored it. If the broker or the topic causes a
+   * failure, a handler or workflow step that throws the error uses no attempt.
+   * @throws PulseworkError PUBLISH_REFUSED if the message or its topic is rejected, or ILLEGAL_STATE once the runtime
+   * has closed.
+   * @throws TransportError or CALL_TIMED_OUT for a transient failure. The message may or may not be stored.
    */
   publish(payload: In, options?: MessageOptions): Promise<MessageId>;
 }
@@ -33,7 +34,7 @@ export function topicPublisher<In>(
   },
 ): TopicPublisher<In> {
   if (!isTopic(topic))
-    throw new ConfigurationError([`publisher() takes a result of topic(), got ${describeValue(topic)}`]);
+    throw new ConfigurationError([`publisher() requires a topic created with topic(), got ${describeValue(topic)}`]);
   const name = parts.fullName(topic.name);
   return {
     async publish(payload, options) {
@@ -59,5 +60,5 @@ function isRefusal(error: Error): boolean {
 }
 
 function refused(topic: string, cause: Error): PulseworkError {
-  return new PulseworkError('PUBLISH_REFUSED', `message for topic ${topic} was refused: ${cause.message}`, { cause });
+  return new PulseworkError('PUBLISH_REFUSED', `message for topic ${topic} was rejected: ${cause.message}`, { cause });
 }

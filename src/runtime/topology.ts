@@ -1,4 +1,4 @@
-// What is connected to what, known without running anything: for documents, diagrams and checks.
+// Lists the topics of each handler, for documentation, diagrams and checks.
 import type { SubscriptionType } from '../core/subscription-spec.js';
 import type { HandlerPlan } from './handler-plan.js';
 
@@ -6,13 +6,13 @@ export interface TopologyEntry {
   readonly handler: string;
   readonly subscription: string;
   readonly type: SubscriptionType;
-  /** Full names of the topics it takes from, or its pattern. */
+  /** Full names of the source topics, or the pattern. */
   readonly from: readonly string[];
-  /** Full names of the topics it may send to; undefined when it did not declare them. */
+  /** Full names of the topics in `publishes`. Undefined if that option is not set. */
   readonly to: readonly string[] | undefined;
   /** Full names of its retry letter topics. */
   readonly retryLetters: readonly string[];
-  /** Full names of its dead letter topics; of a pattern, with `<topic>` for the name of each. */
+  /** Full names of the dead letter topics. For a pattern, `<topic>` stands for each source topic. */
   readonly deadLetters: readonly string[];
 }
 
@@ -28,7 +28,7 @@ export function topologyOf(plans: readonly HandlerPlan[]): readonly TopologyEntr
   }));
 }
 
-/** Where a pattern says nothing about names yet, one name stands for all. */
+/** The topics of a pattern are not known yet, so a placeholder is used. */
 function deadLetterTopics(
   { topics, pattern }: HandlerPlan['spec'],
   deadLetterTopic: HandlerPlan['deadLetterTopic'],

@@ -1,11 +1,11 @@
-// What can be wrong with `transactional`: what it needs of the transport, and topics that no transaction can hold.
+// Checks that the transport and the topics support `transactional`.
 import type { OptionChecker } from '../core/options.js';
 import { isTopic } from '../core/topic.js';
 import { checkTransactional } from '../core/transactional-options.js';
 import type { Transport } from '../ports/transport.js';
 import { isPlaceless } from './placeless-messages.js';
 
-/** Where a handler takes from and sends to, as far as it says so. */
+/** A handler's declared source and output topics. */
 export interface HandlerTopics {
   readonly source: unknown;
   readonly publishes: unknown;
@@ -21,11 +21,10 @@ export function checkTransactions(
   if (option === undefined || option === false) return;
   if (!capabilities.has('transactions'))
     check.problem(
-      `"transactional" needs transactions, which the ${name} transport does not have; use embedded() or wire(), or leave it out`,
+      `"transactional" is not supported by the ${name} transport; use embedded() or wire(), or remove the option`,
     );
   for (const topic of namesOf(topics.source, topics.publishes)) {
-    if (isPlaceless({ topic }))
-      check.problem(`"transactional" needs topics that are persistent: no broker takes ${topic} into a transaction`);
+    if (isPlaceless({ topic })) check.problem(`"transactional" requires persistent topics, got ${topic}`);
   }
 }
 

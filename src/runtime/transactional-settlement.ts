@@ -1,7 +1,5 @@
-// Settles a success with messages in one transaction: what follows from the message is published and the message
-// acknowledged, all of it or nothing. The order of the calls is that of `perform`. Before the acknowledgement is sent a call
-// that fails costs nothing but another transaction with the same outcome; after it the delivery comes again by the abort.
-// Whether it was sent is what the port says of it (`TransportError.sent`).
+// Publishes outgoing messages and acknowledges their source in one transaction. A failure before the acknowledgement is
+// sent (`TransportError.sent`) retries the same outcome in a new transaction. After that, an abort causes redelivery.
 import { TransportError, containRejection, toError } from '../core/errors.js';
 import type { ErrorCode } from '../core/errors.js';
 import type { OutgoingMessage } from '../core/message.js';
@@ -19,17 +17,17 @@ import type { PortCalls } from './port-calls.js';
 import type { PublishFailure } from './publish-failure.js';
 import type { TelemetryHost } from './telemetry-host.js';
 
-/** How far it came. `call` names the one that failed. */
+/** The result of one try. `call` names the call that failed. */
 export type TransactionEnd =
   | { readonly kind: 'committed' }
-  /** Nothing of it counts, and the message is still here: the same outcome goes into another transaction. */
+  /** Nothing was committed and the message is still owned, so the outcome can be retried in a new transaction. */
   | { readonly kind: 'not-published'; readonly failure: PublishFailure }
-  /** `perform` goes on with it later: with the end of the transaction, or with another one, as `pending` says. */
+  /** Call `perform` later to finish this transaction or begin another, depending on `pending`. */
   | { readonly kind: 'again'; readonly call: string; readonly error: Error }
-  /** The message comes again, unless the transaction was committed after all: then nothing does. */
+  /** The message will be redelivered, unless the transaction did commit. */
   | { readonly kind: 'comes-again'; readonly call: string; readonly error: Error; readonly isHere: boolean };
 
-/** After these, to the first request to commit, nothing of it counts. After a repeated one they say that it is over, not how. */
+/** On the first commit these codes mean aborted. On a retry they only mean that the transaction has ended. */
 const NOT_COMMITTED: readonly ErrorCode[] = ['TRANSACTION_ABORTED', 'TRANSACTION_ENDED'];
 
 const ACKNOWLEDGING = 'acknowledging';
@@ -57,7 +55,7 @@ export class TransactionalSettlement {
     this.#options = options;
   }
 
-  /** Never rejects. Progress stays in `pending`, so that a repeat goes on from it. */
+  /** Never rejects. A retry resumes from the progress in `pending`. */
   async perform(
     record: DeliveryRecord,
     messages: readonly OutgoingMessage[],
@@ -89,25 +87,25 @@ export class TransactionalSettlement {
     const { transport, plan } = this.#options;
     let begun: Promise<Transaction> | undefined;
     const begin = (): Promise<Transaction> => {
-      if (transport.newTransaction === undefined) throw new Error('the transport has no transactions');
+      if (transport.newTransaction === undefined) throw new Error('the transport does not support transactions');
       return (begun = transport.newTransaction({ timeoutMs: plan.transactional?.timeoutMs }));
     };
     try {
       return await this.#call('begin', pending, begin);
     } catch (error) {
-      // One that begins after its time limit belongs to nobody, and readers would wait for it.
+      // Abort a transaction that begins after the timeout, so that consumers do not wait for it.
       containRejection(begun?.then((late) => late.abort()));
       return toError(error);
     }
   }
 
-  /** The message is not in it: it is still here, whatever becomes of the transaction. */
+  /** Aborts a transaction that holds no acknowledgement, so the source message is unaffected. */
   async #discard(transaction: Transaction, pending: PendingSettlement): Promise<void> {
-    // Where that fails the broker aborts it when its time is over: nobody asks to commit it.
+    // If this fails, the broker aborts the transaction when it times out.
     await this.#call('abort', pending, () => transaction.abort()).catch(() => undefined);
   }
 
-  /** Last in it, and alone: a cumulative one would take along what has its own settlement. */
+  /** The last operation before the commit. A cumulative acknowledgement would include unrelated messages. */
   async #acknowledge(
     record: DeliveryRecord,
     transaction: Transaction,
@@ -128,7 +126,7 @@ export class TransactionalSettlement {
     }
   }
 
-  /** Commits, or aborts where the acknowledgement failed, until it is known to be over. */
+  /** Commits, or aborts if the acknowledgement failed. The transaction stays in `pending` until it has ended. */
   async #end(record: DeliveryRecord, pending: PendingSettlement, open: AcknowledgedIn): Promise<TransactionEnd> {
     pending.transaction = open;
     const end =
@@ -145,7 +143,7 @@ export class TransactionalSettlement {
       return { kind: 'committed' };
     } catch (thrown) {
       const error = toError(thrown);
-      // Only its answer did not come through.
+      // The commit succeeded and only the response was lost.
       if (open.transaction.state === 'committed') return { kind: 'committed' };
       if (!isFinal(error)) {
         open.mayBeCommitted = true;
@@ -166,15 +164,15 @@ export class TransactionalSettlement {
       await this.#call('abort', pending, () => open.transaction.abort());
     } catch (thrown) {
       const error = toError(thrown);
-      // It was never to be committed: when it is over, it is aborted.
+      // No commit was requested, so an ended transaction must have been aborted.
       if (!isFinal(error)) return { kind: 'again', call: WORDS.abort, error };
     }
     return this.#comesAgain(record, open, { isAborted: true, call: ACKNOWLEDGING, error: failure });
   }
 
   /**
-   * After a known abort the broker sends the message by itself on Shared and Key_Shared; it has to be asked for it where a
-   * request sends everything, and where the end is unknown: a message that was acknowledged after all is not sent (S-22).
+   * After a known abort, the broker redelivers automatically on Shared and Key_Shared. Other types and unknown results
+   * need a request. That is safe because an acknowledged message is not resent (S-22).
    */
   #comesAgain(
     record: DeliveryRecord,
@@ -182,7 +180,7 @@ export class TransactionalSettlement {
     { isAborted, ...why }: { readonly isAborted: boolean; readonly call: string; readonly error: Error },
   ): TransactionEnd {
     const { plan, registry } = this.#options;
-    // One that came before a request for it may be of a message that is acknowledged: only after a known abort it is worth a run.
+    // An unrequested copy may belong to an acknowledged message. Run it only after a known abort.
     const isHere = isAborted && record.message !== copy;
     const comesByItself = isAborted && redeliversSingly(plan.spec.type);
     if (!isHere && !comesByItself) registry.askFor(record);
@@ -203,12 +201,12 @@ export class TransactionalSettlement {
   }
 }
 
-/** The broker has not heard of it and never will: no end of the transaction brings the message. */
+/** The acknowledgement never reached the broker, so ending the transaction will not redeliver the message. */
 function isNotSent(failure: Error | undefined): failure is TransportError {
   return failure instanceof TransportError && !failure.sent;
 }
 
-/** Asking again would change nothing. */
+/** Whether a retry cannot help. */
 function isFinal(error: Error): error is TransportError {
   return error instanceof TransportError && !error.retriable;
 }

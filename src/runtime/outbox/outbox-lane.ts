@@ -1,5 +1,5 @@
-// One message after the other to one topic: what fails in passing is tried again before anything later is sent, so that
-// nothing overtakes and no broker takes the repeat for old.
+// Publishes rows to one topic sequentially. A transient failure is retried before any later row, which preserves order
+// and keeps broker deduplication from dropping the retry.
 import { exponentialBackoff } from '../../core/backoff.js';
 import { toError } from '../../core/errors.js';
 import { seconds } from '../../core/options.js';
@@ -7,7 +7,7 @@ import type { Clock, Timer } from '../../ports/clock.js';
 import type { ClaimedRow } from '../../ports/outbox-store.js';
 import { RowRefused } from './outbox-sender.js';
 
-/** Short at first: most failures are a broker that moves a topic. Long in the end: not to flood one that is down. */
+/** Starts short because most failures are topic moves. Grows to avoid flooding a broker that is down. */
 const backoff = exponentialBackoff({ minMs: 100, maxMs: seconds(30), jitter: 'equal' });
 
 export interface OutboxLaneParts {
@@ -15,7 +15,7 @@ export interface OutboxLaneParts {
   readonly random: () => number;
   readonly send: (row: ClaimedRow) => Promise<void>;
   readonly published: (row: ClaimedRow) => void;
-  /** The lane stands still until `drop` or `stop`: nothing of its key may be sent before the refusal is written down. */
+  /** Blocks the lane until `drop` or `stop`. No later row with the key may be sent before the rejection is stored. */
   readonly refused: (row: ClaimedRow, reason: string) => void;
   readonly failed: (row: ClaimedRow, error: Error, againInMs: number) => void;
 }
@@ -25,37 +25,37 @@ export class OutboxLane {
   #rows: ClaimedRow[] = [];
   #running: Promise<void> | undefined;
   #timer: Timer | undefined;
-  #goOn: () => void = () => undefined;
+  #resume: () => void = () => undefined;
   #stopped = false;
-  /** In passing, since a row was published last. */
+  /** Consecutive transient failures. */
   #failures = 0;
 
   constructor(parts: OutboxLaneParts) {
     this.#parts = parts;
   }
 
-  /** In the order of their numbers. */
+  /** Rows must be added in sequence order. */
   add(row: ClaimedRow): void {
     this.#rows.push(row);
     if (!this.#stopped) this.#running ??= this.#run();
   }
 
-  /** The refused row is written down; those behind it have lost their numbers. @returns how many rows went */
+  /** Removes a rejected row and later rows with its key, whose numbers are void. @returns the number removed. */
   drop(refused: ClaimedRow): number {
     const before = this.#rows.length;
     const { orderedBy, topic } = refused;
     this.#rows = this.#rows.filter(
       (row) => row !== refused && (orderedBy === undefined || row.orderedBy !== orderedBy || row.topic !== topic),
     );
-    this.#goOn();
+    this.#resume();
     return before - this.#rows.length;
   }
 
-  /** Sends nothing more. Resolves when what is on its way has its answer. */
+  /** Stops sending and waits for the publish in flight. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
-    this.#goOn();
+    this.#resume();
     await this.#running;
   }
 
@@ -66,7 +66,7 @@ export class OutboxLane {
       try {
         await this.#parts.send(row);
       } catch (error) {
-        await this.#standStill(row, toError(error));
+        await this.#waitAfterFailure(row, toError(error));
         continue;
       }
       this.#failures = 0;
@@ -76,16 +76,16 @@ export class OutboxLane {
     this.#running = undefined;
   }
 
-  async #standStill(row: ClaimedRow, error: Error): Promise<void> {
+  async #waitAfterFailure(row: ClaimedRow, error: Error): Promise<void> {
     if (this.#stopped) return;
     const { clock, random, failed, refused } = this.#parts;
-    const over = new Promise<void>((goOn) => (this.#goOn = goOn));
+    const over = new Promise<void>((resolve) => (this.#resume = resolve));
     if (error instanceof RowRefused) refused(row, error.message);
     else {
       const delayMs = backoff(this.#failures, random);
       this.#failures += 1;
       failed(row, error, delayMs);
-      this.#timer = clock.setTimer(delayMs, this.#goOn);
+      this.#timer = clock.setTimer(delayMs, this.#resume);
     }
     await over;
   }

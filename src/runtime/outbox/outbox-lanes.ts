@@ -1,4 +1,4 @@
-// All lanes of one leader: which row goes to which, what is published and not deleted yet, and which topics have enough.
+// Routes claimed outbox rows to lanes and collects the results for the relay to store.
 import { outboxLane } from '../../core/outbox-record.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
@@ -8,7 +8,7 @@ import { TopicStalls } from '../topic-stalls.js';
 import { OutboxLane } from './outbox-lane.js';
 import type { OutboxSender } from './outbox-sender.js';
 
-/** Rows of one topic in memory: a topic that takes nothing must not fill it, nor keep the others from being claimed. */
+/** Keeps a stalled topic from filling memory or starving other topics. */
 const MAX_ROWS_OF_TOPIC = 1_024;
 
 export interface OutboxLanesParts {
@@ -18,14 +18,14 @@ export interface OutboxLanesParts {
   readonly calls: Pick<PortCalls, 'stalls'>;
   readonly sender: OutboxSender;
   readonly store: { readonly name: string };
-  /** Rows are published or refused, which is to be written down. */
+  /** Called when there are results to store. */
   readonly wake: () => void;
 }
 
 export interface Refusal {
   readonly row: ClaimedRow;
   readonly reason: string;
-  /** To be called as soon as it is in the table, before anything else is claimed. */
+  /** Call once the rejection is stored, before claiming more rows. */
   written(): void;
 }
 
@@ -49,7 +49,7 @@ export class OutboxLanes {
     return [...this.#sizes.values()].reduce((sum, size) => sum + size, 0);
   }
 
-  /** Topics of which no more is to be claimed now. */
+  /** Topics that have reached the limit of claimed rows. */
   get fullTopics(): readonly string[] {
     return [...this.#sizes].filter(([, size]) => size >= MAX_ROWS_OF_TOPIC).map(([topic]) => topic);
   }
@@ -66,14 +66,14 @@ export class OutboxLanes {
     }
   }
 
-  /** Ids to delete, each once. */
+  /** Returns and clears the ids of the rows to delete. */
   takePublished(): readonly number[] {
     const published = this.#published;
     this.#published = [];
     return published;
   }
 
-  /** To be written down, each once. Their lanes stand still until then. */
+  /** Returns and clears the rejections to store. Their lanes are blocked until `written` is called. */
   takeRefusals(): readonly Refusal[] {
     const refusals = this.#refusals;
     this.#refusals = [];
@@ -116,7 +116,10 @@ export class OutboxLanes {
     const fields = { store: store.name, id: row.id, topic: row.topic, key: row.orderedBy, reason };
     const written = (): void => {
       this.#count(row.topic, -lane.drop(row));
-      logger.error('a message of the outbox was refused for good; it and its key wait for release or skip', fields);
+      logger.error(
+        'outbox message permanently rejected; its key is blocked until you call outbox.release() or outbox.skip()',
+        fields,
+      );
     };
     this.#stalls.delete(row.id);
     this.#refusals.push({ row, reason, written });
@@ -128,7 +131,7 @@ export class OutboxLanes {
     this.#stalls.set(row.id, { topic: sender.destinationOf(row), error });
     this.#failure = { topic: row.topic, message: `publishing to ${row.topic} fails: ${error.message}` };
     const fields = { store: store.name, id: row.id, topic: row.topic, error, againInMs };
-    logger.warn('a message of the outbox was not published; it is tried again', fields);
+    logger.warn('publishing an outbox message failed; retrying', fields);
   }
 
   #count(topic: string, change: number): void {

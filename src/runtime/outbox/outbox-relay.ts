@@ -1,5 +1,5 @@
-// Relays an outbox: becomes its leader, or waits until it can be; claims rows, sends them in their lanes, deletes what is
-// published. Whatever goes wrong with the store ends the lead, and everything begins anew with what the table says.
+// Acquires leadership of an outbox, then claims, publishes and deletes its rows. Any store error ends the leadership,
+// and the relay restarts from the table's state.
 import { exponentialBackoff } from '../../core/backoff.js';
 import { PulseworkError, toError } from '../../core/errors.js';
 import { seconds } from '../../core/options.js';
@@ -12,13 +12,13 @@ import { OutboxLanes } from './outbox-lanes.js';
 import { OutboxSender } from './outbox-sender.js';
 import type { OutboxSenderParts } from './outbox-sender.js';
 
-/** How often the table is looked at where no news comes, and how often who waits to lead asks. Leads need at least 3 s. */
+/** The interval for polling the table and for trying to become leader. A leadership lease needs at least 3 s. */
 const POLL_MS = 1_000;
-/** Of one claim: the database locks so many rows at a time. */
+/** Maximum number of rows that one claim locks. */
 const CLAIM_LIMIT = 256;
-/** Of a process that does not lead. */
+/** The summary reported by a standby. */
 const NOTHING_KNOWN: OutboxSummary = { waiting: 0, oldestMs: undefined, refused: 0 };
-/** After an error of the store. */
+/** Backoff after a store error. */
 const backoff = exponentialBackoff({ minMs: 200, maxMs: seconds(10), jitter: 'equal' });
 
 export interface OutboxRelayParts extends OutboxSenderParts {
@@ -66,7 +66,7 @@ export class OutboxRelay {
     };
   }
 
-  /** Claims nothing more; what is on its way arrives, the rest waits for the next leader. Another process may lead at once. */
+  /** Stops claiming, finishes publishes in flight and releases leadership. The next leader sends the rest. */
   async drain(): Promise<void> {
     this.#draining = true;
     this.#wake();
@@ -79,20 +79,20 @@ export class OutboxRelay {
       try {
         const lead = await this.#lead();
         if (lead !== undefined) await this.#relay(lead, () => (failures = 0));
-        else if (this.#become('standby')) this.#parts.logger.info('another process relays the outbox', this.#fields);
+        else if (this.#setRole('standby')) this.#parts.logger.info('another process relays the outbox', this.#fields);
         this.#storeStall.clear();
-        await this.#rest(POLL_MS);
+        await this.#sleep(POLL_MS);
       } catch (error) {
         this.#storeStall.set(toError(error));
-        this.#become('failing', toError(error));
+        this.#setRole('failing', toError(error));
         const againInMs = backoff(failures++, this.#parts.random);
         const isUsual = error instanceof PulseworkError && error.code === 'OUTBOX_LEAD_LOST';
-        this.#parts.logger[isUsual ? 'warn' : 'error']('the outbox is not relayed', {
+        this.#parts.logger[isUsual ? 'warn' : 'error']('outbox relay failed; retrying', {
           ...this.#fields,
           error: toError(error),
           againInMs,
         });
-        await this.#rest(againInMs);
+        await this.#sleep(againInMs);
       }
     }
   }
@@ -103,7 +103,7 @@ export class OutboxRelay {
     try {
       return await calls.run('becoming the leader of the outbox', () => (late = store.lead()));
     } catch (error) {
-      // A lead that comes after its time limit belongs to nobody.
+      // Release leadership that is granted after the timeout.
       void late?.then((lead) => lead?.end()).catch(() => undefined);
       throw error;
     }
@@ -121,10 +121,10 @@ export class OutboxRelay {
     });
     try {
       lanes.add(await this.#call('reading the outbox', () => lead.claimed()));
-      if (this.#become('leading'))
-        this.#parts.logger.info('the outbox is relayed', { ...this.#fields, claimed: lanes.size });
+      if (this.#setRole('leading'))
+        this.#parts.logger.info('this process now relays the outbox', { ...this.#fields, claimed: lanes.size });
       for (let polled = -Infinity; !this.#draining;) {
-        await this.#writeDown(lead, lanes);
+        await this.#storeResults(lead, lanes);
         const isDue = this.#parts.clock.now() - polled >= POLL_MS;
         if (isDue) {
           this.#summary = await this.#call('reading the outbox', () => lead.summary());
@@ -137,7 +137,7 @@ export class OutboxRelay {
         worked();
         // The first round proves little: on a full disk, reading works and deleting fails.
         if (polled - startedMs >= POLL_MS) this.#storeStall.clear();
-        if (!news) await this.#rest(polled + POLL_MS - this.#parts.clock.now());
+        if (!news) await this.#sleep(polled + POLL_MS - this.#parts.clock.now());
       }
     } finally {
       await this.#end(lead, lanes, sender);
@@ -147,34 +147,34 @@ export class OutboxRelay {
   /** @returns whether there may be more. */
   async #claim(lead: OutboxLead, lanes: OutboxLanes): Promise<boolean> {
     const options = { limit: CLAIM_LIMIT, exceptTopics: lanes.fullTopics, nowMs: this.#parts.clock.now() };
-    const rows = await this.#call('claiming messages of the outbox', () => lead.claim(options));
+    const rows = await this.#call('claiming outbox messages', () => lead.claim(options));
     lanes.add(rows);
     return rows.length === CLAIM_LIMIT;
   }
 
-  /** What became of rows. In one place with the claims: nothing behind a refused row may be claimed meanwhile. */
-  async #writeDown(lead: OutboxLead, lanes: OutboxLanes): Promise<void> {
+  /** Stores publish results. Must not overlap a claim, which could take rows behind a rejected row. */
+  async #storeResults(lead: OutboxLead, lanes: OutboxLanes): Promise<void> {
     const ids = lanes.takePublished();
     this.#relayed += ids.length;
-    if (ids.length > 0) await this.#call('deleting published messages of the outbox', () => lead.delete(ids));
+    if (ids.length > 0) await this.#call('deleting published outbox messages', () => lead.delete(ids));
     for (const refused of lanes.takeRefusals()) {
       const refusal = { reason: refused.reason, nowMs: this.#parts.clock.now() };
-      await this.#call('writing down a refused message of the outbox', () => lead.refuse(refused.row.id, refusal));
+      await this.#call('recording a rejected outbox message', () => lead.refuse(refused.row.id, refusal));
       refused.written();
     }
   }
 
-  /** Everything that was on its way has its answer before somebody else may lead. */
+  /** Waits for publishes in flight before releasing leadership. */
   async #end(lead: OutboxLead, lanes: OutboxLanes, sender: OutboxSender): Promise<void> {
     await lanes.stop();
     // What cannot be deleted now is published again by the next leader.
-    await this.#writeDown(lead, lanes).catch(() => undefined);
+    await this.#storeResults(lead, lanes).catch(() => undefined);
     await sender.close();
-    // Also where the runtime has closed meanwhile and lets no more calls through.
+    // Called directly, so that it also happens after the runtime has closed.
     const ended = lead.end();
-    await this.#call('giving up the lead of the outbox', () => ended).catch(() => undefined);
+    await this.#call('releasing outbox leadership', () => ended).catch(() => undefined);
     this.#lanes = undefined;
-    // Somebody else knows better from here on.
+    // Only the leader has a current summary.
     this.#summary = NOTHING_KNOWN;
   }
 
@@ -188,8 +188,8 @@ export class OutboxRelay {
     this.#wait?.end();
   }
 
-  /** Until something happens, and no longer than `limitMs`. */
-  async #rest(limitMs: number): Promise<void> {
+  /** Sleeps until woken, for at most `limitMs`. */
+  async #sleep(limitMs: number): Promise<void> {
     if (!this.#woken && !this.#draining)
       await new Promise<void>((end) => {
         this.#wait = { timer: this.#parts.clock.setTimer(Math.max(0, limitMs), end), end };
@@ -198,17 +198,17 @@ export class OutboxRelay {
     this.#woken = false;
   }
 
-  /** @returns whether that is new. */
-  #become(role: OutboxHealth['role'], reason?: Error): boolean {
-    const isNew = this.#role !== role || !this.#told;
+  /** @returns whether the role changed. */
+  #setRole(role: OutboxHealth['role'], reason?: Error): boolean {
+    const isNew = this.#role !== role || !this.#hasReportedRole;
     this.#role = role;
     this.#reason = reason?.message;
-    this.#told = true;
+    this.#hasReportedRole = true;
     return isNew;
   }
 
-  /** The first role is told too. */
-  #told = false;
+  /** Makes the initial role count as a change. */
+  #hasReportedRole = false;
 
   get #fields(): { readonly store: string } {
     return { store: this.#parts.store.name };

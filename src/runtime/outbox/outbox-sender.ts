@@ -1,6 +1,6 @@
-// Publishes the rows of an outbox: one producer per topic and lane, named after the outbox, so that a broker that deduplicates
-// knows a repeat whichever process makes it, and no two processes publish in one lane at a time.
-// Repeating a sequence id is safe only because a producer has one row in flight and never moves past an unconfirmed row.
+// Publishes outbox rows with one producer per topic and lane. Producer names derive from the outbox, so broker
+// deduplication works across processes and only one process can publish in a lane. Repeating a sequence id is safe only
+// because a producer has one row in flight and never moves past an unconfirmed row.
 import { PulseworkError, TransportError, toError } from '../../core/errors.js';
 import type { EncodedMessage } from '../../core/message.js';
 import type { OutboxMessage } from '../../core/outbox-record.js';
@@ -24,12 +24,12 @@ export interface OutboxSenderParts {
   readonly fullName: (name: string) => string;
 }
 
-/** The broker will never take this row's message as it is. */
+/** The row's message was permanently rejected. */
 export class RowRefused extends Error {
   override readonly name = 'RowRefused';
 }
 
-/** What a topic says of itself when a producer comes; anything else may be another time. */
+/** Permanent errors when opening a producer. All others are retried. */
 const REFUSING_TOPICS: readonly string[] = ['TOPIC_TERMINATED', 'TOPIC_NAME_INVALID'];
 
 export class OutboxSender {
@@ -53,7 +53,7 @@ export class OutboxSender {
     }
   }
 
-  /** Resolves when the broker has it. @throws RowRefused when it never will; else what went wrong in passing. */
+  /** Resolves on the broker's receipt. @throws RowRefused for a permanent failure. Other errors are transient. */
   async send(row: ClaimedRow): Promise<void> {
     const { message, hasFullName } = this.#read(row);
     const topic = this.#topicOf(row, hasFullName);
@@ -64,8 +64,8 @@ export class OutboxSender {
       return sending;
     });
     await publish({ topic, message });
-    // A plugin that does not wait for it, or does not pass the message on, must not make it look sent.
-    if (sending === undefined) throw new Error('a plugin did not let the message through');
+    // The message must not count as sent if a plugin skips `next`, does not await it or swallows its error.
+    if (sending === undefined) throw new Error('a plugin did not publish the message; aroundPublish must call next()');
     await sending;
   }
 
@@ -107,7 +107,7 @@ export class OutboxSender {
       properties['pulsework-message-id'] = `outbox/${this.#outboxId}/${row.id}`;
       return { ...read, message: { ...read.message, properties } };
     } catch (error) {
-      // Not refused: a newer program, which wrote it, will know how to read it.
+      // Not a permanent failure: the newer version that wrote the row can read it.
       if (error instanceof PulseworkError) throw error;
       throw refused(error);
     }

@@ -1,5 +1,5 @@
-// An outbox as its user sees it: messages are added in his own database transaction, and a runtime that is given the outbox
-// relays them once that is committed. Here they are checked and encoded; the store of the database keeps them.
+// The public outbox API. Validates and encodes messages, and stores them in the caller's database transaction. A
+// runtime relays them after the commit.
 import { ConfigurationError, PulseworkError, containRejection, describeValue } from '../../core/errors.js';
 import { OptionChecker } from '../../core/options.js';
 import type { EncodedMessage, OutgoingMessage } from '../../core/message.js';
@@ -13,25 +13,33 @@ import { encodeMessageNow } from '../message-encoder.js';
 import type { Provenance } from '../message-encoder.js';
 import { originOf } from './transaction-origins.js';
 
-/** A message that the broker will never take as it is; those of its topic and key wait behind it. */
+/** A permanently rejected outbox message. It blocks later messages with the same topic and key. */
 export interface RefusedMessage {
   readonly id: number;
-  /** As it was named when the message was added. */
+  /** The topic name that was used when the message was added. */
   readonly topic: string;
-  /** As JSON: a text, or `{ "base64": ... }` for bytes; undefined for a message without a key. */
+  /** The key as JSON: a string, or `{ "base64": ... }` for bytes. Undefined if there is no key. */
   readonly key: string | undefined;
   readonly payload: Uint8Array | null;
   readonly reason: string;
-  /** Epoch milliseconds. */
+  /** When the message was rejected, in epoch milliseconds. */
   readonly refusedMs: number;
 }
 
-/** How many refused messages are listed unless told otherwise. */
+/** The default `limit` of `refused()`. */
 const MAX_LISTED = 100;
 
-/** What every outbox has; `add` depends on the database. Made by `postgresOutbox()`, `sqliteOutbox()`, `memoryOutbox()`. */
+/**
+ * A transactional outbox. Create one with `postgresOutbox()`, `sqliteOutbox()` or `memoryOutbox()`, and pass it to a
+ * runtime to publish its messages.
+ * @example
+ * const outbox = postgresOutbox({ pool });
+ * await Runtime.start({ transport, handlers: [], outbox });
+ * // Inside your database transaction:
+ * await outbox.add(client, orders.message(order));
+ */
 export abstract class Outbox<Tx = never> {
-  /** For the runtime. */
+  /** Used by the runtime to relay messages. */
   readonly store: OutboxStore<Tx>;
   readonly #clock: Clock;
 
@@ -42,23 +50,24 @@ export abstract class Outbox<Tx = never> {
   }
 
   /**
-   * Makes the tables, or brings them up to date. A runtime with this outbox does it at its start; needed before the first
-   * `add` where no runtime has done it yet. @throws PulseworkError as the store's: STORE_FORMAT_UNKNOWN, STORE_FAILED, ...
+   * Creates or migrates the tables. A runtime does this at startup. Otherwise, call it before the first `add`.
+   * @throws PulseworkError from the store, such as STORE_FORMAT_UNKNOWN or STORE_FAILED.
    */
   open(): Promise<void> {
     return this.store.open();
   }
 
   /**
-   * The message checked and encoded, to be added later: for schemas that are asynchronous where `add` is not, and to keep
-   * that time out of a transaction. @throws PulseworkError PUBLISH_REFUSED when it can never be published.
+   * Validates and encodes a message for a later `add`. Use it for an asynchronous schema with a synchronous outbox, or
+   * to keep a transaction short.
+   * @throws PulseworkError PUBLISH_REFUSED if the message is invalid.
    */
   async prepare(message: OutgoingMessage): Promise<OutgoingMessage> {
     checkTopic(message);
     return new PreparedMessage(message.topic.name, await encodeMessageNow(message, this.#clock), message.replyTo);
   }
 
-  /** Messages that wait for a person, the oldest first. @param options `limit`: @default 100 */
+  /** Lists rejected messages that need `release` or `skip`, oldest first. @param options `limit` defaults to 100. */
   async refused(options: { readonly limit?: number | undefined } = {}): Promise<readonly RefusedMessage[]> {
     const check = new OptionChecker('outbox.refused');
     check.options(options, ['limit']);
@@ -67,17 +76,22 @@ export abstract class Outbox<Tx = never> {
     return (await this.store.refused(options.limit ?? MAX_LISTED)).map(refusedMessage);
   }
 
-  /** Publishes a refused message as it is, once more; those behind it follow. False when it is not refused (any more). */
+  /**
+   * Retries a rejected message unchanged, followed by those it blocks. Returns false if it is not currently rejected.
+   */
   release(id: number): Promise<boolean> {
     return this.store.release(id);
   }
 
-  /** Deletes a refused message, which is then lost; those behind it go on. False when it is not refused (any more). */
+  /** Permanently deletes a rejected message and unblocks its key. Returns false if it is not currently rejected. */
   skip(id: number): Promise<boolean> {
     return this.store.skip(id);
   }
 
-  /** @throws PulseworkError PUBLISH_REFUSED, CONFIGURATION_INVALID without a transaction; what is asynchronous gives a promise. */
+  /**
+   * Encodes messages. An asynchronous schema yields a promise.
+   * @throws PulseworkError PUBLISH_REFUSED, or CONFIGURATION_INVALID without a transaction.
+   */
   protected recordsOf(tx: Tx, messages: readonly OutgoingMessage[]): (OutboxRecord | Promise<OutboxRecord>)[] {
     if (typeof tx !== 'object' || tx === null)
       throw new ConfigurationError([
@@ -92,19 +106,20 @@ export abstract class Outbox<Tx = never> {
       if (message instanceof PreparedMessage) return recordOf(withProvenance(message.message, provenance));
       const encoded = encodeMessageNow(message, this.#clock, provenance);
       if (!(encoded instanceof Promise)) return recordOf(encoded);
-      // Another message may be refused meanwhile: then nobody waits for this one.
+      // If a later message throws, this promise is never awaited.
       containRejection(encoded);
       return encoded.then(recordOf);
     });
   }
 }
 
-/** Of a database that answers later. */
+/** An outbox for a database with an asynchronous driver. */
 export class AsyncOutbox<Tx> extends Outbox<Tx> {
   /**
-   * Adds messages in `tx`, your own transaction: they are published once it is committed, never if it is rolled back. Await it
-   * before you commit. Of one topic and key they are published in the order of these calls.
-   * @throws PulseworkError PUBLISH_REFUSED when one can never be published: then none was added; what the database throws.
+   * Adds messages to your transaction `tx`. Await this before committing. The messages are published only if `tx`
+   * commits, in the order added for each topic and key.
+   * @throws PulseworkError PUBLISH_REFUSED if any message is invalid, in which case none is added. Database errors
+   * propagate.
    */
   async add(tx: Tx, ...messages: readonly OutgoingMessage[]): Promise<void> {
     const records = await Promise.all(this.recordsOf(tx, messages).map(async (record) => record));
@@ -112,21 +127,24 @@ export class AsyncOutbox<Tx> extends Outbox<Tx> {
   }
 }
 
-/** Of a database in this process: usable inside `database.transaction(() => ...)`, which allows no promises. */
+/** An outbox for a synchronous database. Works inside `database.transaction(() => ...)`, which forbids promises. */
 export class SyncOutbox<Tx> extends Outbox<Tx> {
   /**
-   * Adds messages in `tx`, your own transaction: they are published once it is committed, never if it is rolled back. Of one
-   * topic and key they are published in the order of these calls.
-   * @throws PulseworkError PUBLISH_REFUSED when one can never be published, or its schema is asynchronous (then `prepare`
-   *   it first): none was added; what the database throws.
+   * Adds messages to your transaction `tx`. They are published only if `tx` commits, in the order added for each topic
+   * and key.
+   * @throws PulseworkError PUBLISH_REFUSED if any message is invalid or has an asynchronous schema (call `prepare`
+   * first), in which case none is added. Database errors propagate.
    */
   add(tx: Tx, ...messages: readonly OutgoingMessage[]): void {
     const records = this.recordsOf(tx, messages).map((record, index) => {
       if (!(record instanceof Promise)) return record;
       containRejection(record);
       const name = JSON.stringify(messages[index]?.topic.name);
-      const rule = `message for topic ${name}: its schema answers later, which a transaction here cannot wait for`;
-      throw new PulseworkError('PUBLISH_REFUSED', `${rule}; add what "await outbox.prepare(message)" gives`);
+      const rule = `message for topic ${name}: an asynchronous schema cannot be validated in a synchronous transaction`;
+      throw new PulseworkError(
+        'PUBLISH_REFUSED',
+        `${rule}; call "await outbox.prepare(message)" first and add the result`,
+      );
     });
     if (records.length > 0) void this.store.append(tx, records);
   }
@@ -148,12 +166,12 @@ function withProvenance(message: EncodedMessage, own: Provenance): EncodedMessag
   };
 }
 
-/** Before it is in a table, where nobody hears of it. @throws PulseworkError PUBLISH_REFUSED */
+/** Rejects an invalid name while the caller can still see the error. @throws PulseworkError PUBLISH_REFUSED */
 function checkTopic({ topic, replyTo = topic.name }: OutgoingMessage): void {
   try {
     fullTopicName(replyTo);
   } catch (error) {
-    const rule = `message for topic ${JSON.stringify(replyTo)}: its name is wrong`;
+    const rule = `message for topic ${JSON.stringify(replyTo)}: the topic name is invalid`;
     throw new PulseworkError('PUBLISH_REFUSED', rule, { cause: error });
   }
 }

@@ -1,19 +1,19 @@
-// What the messages follow from that are written in a transaction: known where the runtime began it for a handler. Kept by
-// the transaction itself, so that `outbox.add(tx, ...)` reads the same inside and outside of handlers.
+// Links a handler's database transaction to its delivery, so that `outbox.add(tx, ...)` needs no extra argument inside
+// handlers.
 import type { OutgoingMessage } from '../../core/message.js';
 import type { Provenance } from '../message-encoder.js';
 
 export interface TransactionOrigin {
   /**
-   * For one message more, which is checked first: its id, the same on every repeat, and what it follows from.
-   * @throws PulseworkError PUBLISH_REFUSED where the handler may not send there.
+   * Returns the ids for the next outgoing message. They are stable across retries.
+   * @throws PulseworkError PUBLISH_REFUSED if the handler may not publish to the topic.
    */
   provenanceOf(message: OutgoingMessage): Provenance;
 }
 
 const origins = new WeakMap<object, TransactionOrigin>();
 
-/** Until `leaveOrigin`: connections are used again. */
+/** Must be paired with `leaveOrigin`, because connections are reused. */
 export function enterOrigin(tx: object, origin: TransactionOrigin): void {
   origins.set(tx, origin);
 }

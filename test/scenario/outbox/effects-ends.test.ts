@@ -127,7 +127,7 @@ describe('a commit whose answer', () => {
     expect(world.log).toContainEqual(
       expect.objectContaining({
         level: 'warn',
-        message: expect.stringContaining('whether its effects were committed'),
+        message: expect.stringContaining('did not confirm the commit'),
       }),
     );
   });

@@ -114,9 +114,9 @@ describe('a handler with effects', () => {
   });
 
   it.each([
-    [{ batch: { maxMessages: 2 } }, /leave "batch" out/],
-    [{ transactional: true }, /leave "effects" out/],
-    [{ effects: {} }, /must be made by effects\(\)/],
+    [{ batch: { maxMessages: 2 } }, /remove "batch"/],
+    [{ transactional: true }, /remove "effects"/],
+    [{ effects: {} }, /must be created with effects\(\)/],
   ])('is refused with %j', async (more, sentence) => {
     const { world, outbox, billing } = worldWithEffects();
     const wrong = defineHandler({

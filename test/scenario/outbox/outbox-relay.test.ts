@@ -177,7 +177,7 @@ describe('an outbox', () => {
     const tx = outbox.begin();
     const strict = topic('strict', { payload: z.object({ id: z.string() }) });
     expect(() => outbox.add(tx, strict.message({ id: 1 } as never))).toThrow(/does not match its schema/);
-    expect(() => outbox.add(tx, topic('a/b').message(1))).toThrow(/its name is wrong/);
+    expect(() => outbox.add(tx, topic('a/b').message(1))).toThrow(/the topic name is invalid/);
     const slow = topic('slow', { payload: z.string().refine(async () => true) });
     expect(() => outbox.add(tx, slow.message('x'))).toThrow(/outbox\.prepare/);
     outbox.add(tx, await outbox.prepare(slow.message('x')));

@@ -287,7 +287,9 @@ describe('a storm', () => {
     });
     const { world, problems, finished, uses } = storm!;
     const missing = Array.from({ length: MESSAGES }, (_, i) => i).filter((id) => !finished.has(id));
-    const faults = world.log.filter(({ message }) => message.includes('must not')).map(({ fields }) => fields['error']);
+    const faults = world.log
+      .filter(({ message }) => message.includes('internal error while settling'))
+      .map(({ fields }) => fields['error']);
     expect(
       {
         problems: problems.slice(0, 5),

@@ -354,11 +354,11 @@ describe('explain', () => {
 
   it('does not promise that a broker keeps messages on Exclusive and Failover', () => {
     for (const type of ['exclusive', 'failover'] as const)
-      expect(linesOf({ type, delayedDelivery: 'broker' })).not.toContain('kept by the broker until then');
+      expect(linesOf({ type, delayedDelivery: 'broker' })).not.toContain('kept by the broker until due');
   });
 
   it('says that only the id waits where this process delays on Shared', () => {
-    expect(linesOf({ delayedDelivery: 'client' })).toMatch(/deliverAt +held by id until then/);
+    expect(linesOf({ delayedDelivery: 'client' })).toMatch(/deliverAt +delayed nack until due/);
   });
 
   it('says that the subscription pauses at its limit where this process delays, retry letter topic or not', () => {

@@ -44,7 +44,7 @@ describe('a run that exceeds the ack timeout', () => {
     await world.clock.advanceBy(seconds(60));
 
     expect(attempts).toEqual([1, 2]);
-    expect(world.log.filter(({ message }) => message.includes('exceeds the ack timeout'))).toHaveLength(1);
+    expect(world.log.filter(({ message }) => message.includes('ack timeout exceeded'))).toHaveLength(1);
     expect(world.backlog('t', 's')).toBe(0);
     await world.end();
   });
@@ -65,9 +65,9 @@ describe('a run that exceeds the ack timeout', () => {
   it.each([
     [{ ackTimeoutMs: 999 }, /"ackTimeoutMs" must be/],
     [{ timeoutMs: seconds(5) }, /"ackTimeoutMs" must be above "timeoutMs", got 5000 and 5000/],
-    [{ type: 'failover' }, /"ackTimeoutMs" would send messages again/],
-    [{ type: 'key-shared', ordering: 'key' }, /"ackTimeoutMs" would send messages again/],
-    [{ ackTimeoutMs: undefined, ackTimeoutBackoff: fixedBackoff(1) }, /"ackTimeoutBackoff" adds to "ackTimeoutMs"/],
+    [{ type: 'failover' }, /"ackTimeoutMs" cannot be used with "ordering"/],
+    [{ type: 'key-shared', ordering: 'key' }, /"ackTimeoutMs" cannot be used with "ordering"/],
+    [{ ackTimeoutMs: undefined, ackTimeoutBackoff: fixedBackoff(1) }, /"ackTimeoutBackoff" requires "ackTimeoutMs"/],
   ] as const)('with %j is refused at start', async (options, reason) => {
     const world = new World();
     await expect(world.start({ handlers: [handler(() => success(), options)] })).rejects.toThrow(reason);

@@ -8,7 +8,7 @@ let world: BatchWorld;
 beforeEach(() => void (world = new BatchWorld()));
 afterEach(() => world.end());
 
-const exceeded = (): number => world.log.filter(({ message }) => message.includes('exceeds the ack timeout')).length;
+const exceeded = (): number => world.log.filter(({ message }) => message.includes('ack timeout exceeded')).length;
 
 describe('time limits', () => {
   it('count from the start of the batch, not from the wait for it', async () => {
@@ -83,7 +83,7 @@ describe('time limits', () => {
     await world.clock.advanceBy(seconds(5));
 
     expect(world.batches).toEqual(['a#1 b#1 c#1', 'd#1 e#1 f#1', 'a#2 b#2 c#2']);
-    expect(world.log.filter(({ message }) => message.includes('given up'))).toHaveLength(1);
+    expect(world.log.filter(({ message }) => message.includes('abandoned a handler'))).toHaveLength(1);
     expect(runtime.health()[0]).toMatchObject({ state: 'running' });
     for (const end of endings) end();
     await world.clock.advanceBy(0);

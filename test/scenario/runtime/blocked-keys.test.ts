@@ -79,7 +79,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       ]);
       expect(runtime.health()[0]).toMatchObject({
         state: 'degraded',
-        reason: 'given up and waiting for a person: 1',
+        reason: 'failed messages that need manual intervention: 1',
         blocked: 1,
       });
       expect(await world.deadLetters('accounts', 's')).toEqual([]);
@@ -198,8 +198,8 @@ describe.each(['disabled', 'best-effort'] as const)(
     it('is not known by what is no key', async () => {
       const { subscription } = await blocked({ orderedNegativeAck });
       for (const wrong of [undefined, null, 7, {}] as never[]) {
-        expect(() => subscription.release(wrong)).toThrow(/"key" must be a text or bytes \(Uint8Array\), got /);
-        expect(() => subscription.skip(wrong)).toThrow(/"key" must be a text or bytes \(Uint8Array\), got /);
+        expect(() => subscription.release(wrong)).toThrow(/"key" must be a string or a Uint8Array, got /);
+        expect(() => subscription.skip(wrong)).toThrow(/"key" must be a string or a Uint8Array, got /);
       }
       expect(subscription.blockedKeys()).toMatchObject([{ key: 'a' }]);
     });
@@ -290,15 +290,12 @@ describe('a key that waits for a person where the broker keeps its order', () =>
 
 describe('is refused at start', () => {
   it.each([
-    [{ ordering: 'none' }, /"onDeadLetter: block-key" keeps a key waiting, which needs "ordering"/],
-    [
-      { deadLetter: 'block' },
-      /"deadLetter: block" has no way to go on under "ordering"; use "onDeadLetter: block-key"/,
-    ],
+    [{ ordering: 'none' }, /"onDeadLetter: block-key" requires "ordering"/],
+    [{ deadLetter: 'block' }, /"deadLetter: block" cannot be used with "ordering"; use "onDeadLetter: block-key"/],
     [{ onDeadLetter: 'block' }, /"onDeadLetter" must be one of continue, block-key/],
     [
       { type: 'failover', ordering: 'partition', orderedNegativeAck: 'required' },
-      /"orderedNegativeAck" is for type "key-shared"/,
+      /"orderedNegativeAck" requires type "key-shared"/,
     ],
     [{ orderedNegativeAck: 'always' }, /"orderedNegativeAck" must be one of disabled, best-effort, required/],
   ])('%j', async (options, reason) => {

@@ -51,5 +51,5 @@ it('not once the subscription is closed', async () => {
   await world.end();
   await world.clock.advanceBy(minutes(1));
   expect((await world.read('accounts')).map(payloadOf)).toEqual(['a1', 'a2']);
-  expect(world.log.filter(({ message }) => message.includes('acknowledging a copy'))).toHaveLength(1);
+  expect(world.log.filter(({ message }) => message.includes('acknowledging a duplicate'))).toHaveLength(1);
 });

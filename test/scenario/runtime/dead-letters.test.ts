@@ -139,7 +139,7 @@ describe('a dead letter that is refused for good', () => {
     await world.clock.advanceBy(seconds(100));
 
     expect(world.backlog('jobs', 'workers')).toBe(1);
-    expect(world.log.filter(({ message }) => message.includes('did not help'))).not.toHaveLength(0);
+    expect(world.log.filter(({ message }) => message.includes('"onDeadLetterRefused" failed'))).not.toHaveLength(0);
     await world.end();
   });
 });
@@ -154,7 +154,7 @@ describe('a handler without dead letters', () => {
     expect(world.backlog('jobs', 'workers')).toBe(0);
     expect(world.reports).toMatchObject([{ settlement: 'skip', cause: 'poison' }]);
     expect(world.log.find(({ level }) => level === 'error')?.message).toBe(
-      'delivery given up and acknowledged without a dead letter',
+      'delivery failed permanently; acknowledged without a dead letter',
     );
     await world.end();
   });
@@ -172,7 +172,7 @@ describe('a handler without dead letters', () => {
     expect(world.backlog('jobs', 'workers')).toBe(1);
     expect(runtime.health()[0]).toMatchObject({
       state: 'degraded',
-      reason: expect.stringContaining('given up and waiting for a person: 1') as string,
+      reason: expect.stringContaining('failed messages that need manual intervention: 1') as string,
     });
     await world.drain(runtime);
     await world.start({ handlers });

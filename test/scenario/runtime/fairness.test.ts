@@ -261,7 +261,7 @@ it('all that is wrong with it is told at start, and a limit that limits nothing 
   await expect(starting).rejects.toMatchObject({
     problems: [
       'handler "mail": "fairness.ratePerSecond" must be a finite number above 0, got 0',
-      'handler "mail": "fairness.maxConcurrent" counts runs of one key, of which "ordering: key" runs one at a time anyway; give "fairness.by", such as the tenant, or leave it out',
+      'handler "mail": "fairness.maxConcurrent" has no effect because "ordering: key" already runs one message per key; remove it, or set "fairness.by", for example to the tenant',
     ],
   });
 });

@@ -104,6 +104,8 @@ describe('an idempotent handler', () => {
 
   it('takes only what idempotent() made', async () => {
     const { world, handler } = setUp(() => success(), { idempotent: {} as never });
-    await expect(world.start({ handlers: [handler] })).rejects.toThrow(/"idempotent" must be made by idempotent\(\)/);
+    await expect(world.start({ handlers: [handler] })).rejects.toThrow(
+      /"idempotent" must be created with idempotent\(\)/,
+    );
   });
 });

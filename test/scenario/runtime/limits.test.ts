@@ -101,7 +101,9 @@ describe('timeoutMs', () => {
     expect(runs).toEqual(['a#1@0']);
     await world.clock.advanceBy(seconds(5));
     expect(runs.slice(1)).toEqual(['b#1@1.5', 'a#2@1.6']);
-    expect(world.log.filter((line) => line.level === 'error' && line.message.includes('given up'))).toHaveLength(1);
+    expect(
+      world.log.filter((line) => line.level === 'error' && line.message.includes('abandoned a handler')),
+    ).toHaveLength(1);
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
@@ -137,7 +139,7 @@ describe('timeoutMs', () => {
     await world.clock.advanceBy(seconds(2));
     expect(runs).toHaveLength(2);
     const [letter] = await world.deadLetters('orders', 's');
-    expect(letter!.properties['pulsework-reason']).toBe('handler "h" did not end within 100 ms');
+    expect(letter!.properties['pulsework-reason']).toBe('handler "h" timed out after 100 ms');
   });
 
   it('costs nothing that is left when every run ends in time', async () => {

@@ -257,7 +257,7 @@ describe('who is asked', () => {
   it('required fails at start where the broker does not (K-50)', async () => {
     const broker = new EmbeddedBroker({ clock: world.clock, keySharedNegativeAckOrdering: false });
     await expect(start(() => success(), { broker, orderedNegativeAck: 'required' })).rejects.toThrow(
-      /"orderedNegativeAck: required" needs a broker that keeps the order/,
+      /"orderedNegativeAck: required" is not supported by the \w+ transport/,
     );
   });
 

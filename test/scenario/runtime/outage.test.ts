@@ -176,7 +176,7 @@ describe('a dependency that is down', () => {
     await world.clock.advanceBy(minutes(1));
 
     const [letter] = await world.deadLetters('pay-jobs', 'workers');
-    expect(letter?.properties['pulsework-reason']).toContain('"scope: key" needs "ordering"');
+    expect(letter?.properties['pulsework-reason']).toContain('"scope: key" requires the handler option "ordering"');
     await world.end();
   });
 
@@ -203,9 +203,9 @@ describe('a dependency that is down', () => {
 
   it.each([
     [[{ dependency: '', errors: [BankDown] }], /"outage\[0\].dependency" must be a non-empty string/],
-    [[{ dependency: 'x', errors: [Error, 'x'] }], /"outage\[0\].errors" takes error classes, item 1 is "x"/],
+    [[{ dependency: 'x', errors: [Error, 'x'] }], /"outage\[0\].errors" must contain error classes, item 1 is "x"/],
     [[{ dependency: 'x', errors: [BankDown], after: 1 }], /unknown option "outage\[0\].after"/],
-    [[{ errors: [BankDown] }], /"outage\[0\].dependency" is missing; it must be the name of what may be down/],
+    [[{ errors: [BankDown] }], /"outage\[0\].dependency" is missing; it must be the name of the dependency/],
     ['bank', /"outage" must be a list/],
   ])('with the rule %j is refused at start', async (outage, reason) => {
     const world = new World();

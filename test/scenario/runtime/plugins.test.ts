@@ -65,7 +65,7 @@ async function traceOf(
 }
 
 const unended = (): readonly unknown[] =>
-  world.log.filter(({ message }) => message === 'plugin hook has not ended').map(({ fields }) => fields);
+  world.log.filter(({ message }) => message === 'plugin hook is still running').map(({ fields }) => fields);
 
 const failing = (what: string) => (): never => {
   throw new Error(what);

@@ -41,11 +41,11 @@ describe('runtime.publisher', () => {
   it.each<readonly [string, { id: string }, MessageOptions, RegExp]>([
     ['a payload that does not match', { id: 5 as never }, {}, /payload does not match its schema: id/],
     ['an unknown option', { id: 'a' }, { kee: 'x' } as MessageOptions, /unknown option "kee", did you mean "key"\?/],
-    ['a key that is no text', { id: 'a' }, { key: null as never }, /"key" must be a text or bytes, got null/],
+    ['a key that is no text', { id: 'a' }, { key: null as never }, /"key" must be a string or a Uint8Array, got null/],
     ['an invalid date', { id: 'a' }, { eventTime: new Date(NaN) }, /"eventTime" must be a valid Date/],
     ['two delivery times', { id: 'a' }, { deliverAt: new Date(5), deliverAfterMs: 5 }, /not both/],
     ['a negative delay', { id: 'a' }, { deliverAfterMs: -1 }, /"deliverAfterMs" must be a duration/],
-    ['a payload that is too large', { id: 'x'.repeat(6 * 1024 * 1024) }, {}, /was refused/],
+    ['a payload that is too large', { id: 'x'.repeat(6 * 1024 * 1024) }, {}, /was rejected/],
   ])('refuses %s', async (_, payload, options, message) => {
     const runtime = await world.start({ handlers: [idle()] });
     await expect(runtime.publisher(orders).publish(payload, options)).rejects.toMatchObject({

@@ -115,8 +115,8 @@ describe('with retry letters', () => {
 
     const errors = world.log.filter(({ level }) => level === 'error');
     expect(errors.map(({ message }) => message)).toEqual([
-      'the subscription on the retry letter topic ended by itself',
-      'the subscription ended by itself; nothing more is received',
+      'the transport closed the retry topic subscription unexpectedly; restart the worker',
+      'the transport closed the subscription unexpectedly; restart the worker to resume consuming',
     ]);
     expect(errors[0]?.fields['topics']).toEqual(['persistent://public/default/orders-s-RETRY']);
     expect(runtime.health()[0]?.state).toBe('degraded');

@@ -194,11 +194,14 @@ describe('with a retry letter topic', () => {
   });
 
   it.each([
-    [{ type: 'exclusive' }, /"retryTopic" lets later messages pass/],
-    [{ type: 'key-shared', ordering: 'key' }, /"retryTopic" lets later messages pass/],
+    [{ type: 'exclusive' }, /"retryTopic" reorders messages/],
+    [{ type: 'key-shared', ordering: 'key' }, /"retryTopic" reorders messages/],
     [{ retryTopic: '' }, /"retryTopic" must be a non-empty string/],
-    [{ retryTopic: 'jobs' }, /its retry letter topic persistent:\/\/public\/default\/jobs is one of its own topics/],
-    [{ retryTopic: 'x', deadLetterTopic: 'x' }, /is its retry letter topic too/],
+    [
+      { retryTopic: 'jobs' },
+      /its retry letter topic persistent:\/\/public\/default\/jobs is also a source topic; change "retryTopic"/,
+    ],
+    [{ retryTopic: 'x', deadLetterTopic: 'x' }, /is also its retry topic/],
   ] as const)('%j is refused at start', async (options, reason) => {
     const world = new World();
     const starting = world.start({ handlers: [handler(() => success(), options)] });

@@ -74,17 +74,17 @@ describe('what is wrong with the options', () => {
       'handler "b": "type" must be one of exclusive, failover, shared, key-shared, got "exclusiv"',
       'handler "b": "initialPosition" must be one of earliest, latest, got "newest"',
       'handler "b": "maxHeld" must be a positive integer, got 1.5',
-      'handler "b": "onError" takes results of on(ErrorClass, outcome), item 0 is a function',
-      'handler "b": "publishes" takes results of topic(), item 0 is "receipts"',
-      'handler "c": "ordering: key" cannot hold on a shared subscription, where another consumer may get the next message of a key; use type "key-shared"',
-      'handler "d": "abandonAfterMs" says what follows a time limit; set "timeoutMs" too',
-      'handler "d": "ordering: partition" cannot hold on a key-shared subscription, which spreads a partition over consumers; use type "failover"',
-      'handler "e": "source" is missing; it must be a topic(), a list of them, a topic name or { pattern }',
+      'handler "b": "onError" must contain results of on(ErrorClass, outcome), item 0 is a function',
+      'handler "b": "publishes" must contain topics created with topic(), item 0 is "receipts"',
+      'handler "c": "ordering: key" cannot be guaranteed on a shared subscription, which spreads a key over consumers; use type "key-shared"',
+      'handler "d": "abandonAfterMs" requires "timeoutMs"',
+      'handler "d": "ordering: partition" cannot be guaranteed on a key-shared subscription, which spreads a partition over consumers; use type "failover"',
+      'handler "e": "source" is missing; it must be a topic(), an array of topics, a topic name or { pattern }',
       'handler "e": "subscription" must be a non-empty string, got ""',
-      'handler "f": its list of topics is empty; name at least one',
+      'handler "f": the array of source topics is empty; add at least one topic',
       'handler "g": topic name "a/b" is not valid: use "topic", "tenant/namespace/topic" or "persistent://tenant/namespace/topic"',
       'handler "h": its pattern must be like "orders-.*", "tenant/namespace/orders-.*" or "persistent://tenant/namespace/orders-.*", got "/a\\\\/b/"',
-      'handler "i": "payload" and "codec" belong to topic(); they are for sources given by name or pattern',
+      'handler "i": "payload" and "codec" only apply to a topic name or pattern; set them in topic() instead',
     ]);
   });
 
@@ -99,7 +99,7 @@ describe('what is wrong with the options', () => {
 
   it('a dead letter topic that is a topic of its own handler is refused', async () => {
     const problems = await problemsOf({ handlers: [handler('a', { deadLetterTopic: 'orders' })] });
-    expect(problems[0]).toContain('failed messages would go round for ever');
+    expect(problems[0]).toContain('failed messages would loop forever');
   });
 
   it('no transport, unknown option', async () => {
@@ -129,13 +129,13 @@ describe('what is wrong with the options', () => {
       'handler "d": "handle" is missing; it must be a function',
       'handler "d": unknown option "handler", did you mean "handle"?',
       'handler "e": "handle" must be a function, got "charge"',
-      'a handler without a name: "source" is missing; it must be a topic(), a list of them, a topic name or { pattern }',
+      'a handler without a name: "source" is missing; it must be a topic(), an array of topics, a topic name or { pattern }',
       'a handler without a name: "name" is missing; it must be a non-empty string',
       'a handler without a name: "handle" is missing; it must be a function',
       'a handler without a name: "subscription" is missing; it must be the subscription\'s name',
       'a handler without a name: "subscription" must be a non-empty string, got 5',
       'a handler without a name: "name" must be a non-empty string, got " "',
-      'a handler without a name: its source must be a topic(), a list of them, a topic name or { pattern }, got 5',
+      'a handler without a name: its source must be a topic(), an array of topics, a topic name or { pattern }, got 5',
     ]);
   });
 
@@ -147,7 +147,7 @@ describe('what is wrong with the options', () => {
     ];
     expect(await problemsOf({ handlers })).toEqual([
       'handler "a": its pattern must be a RegExp such as /orders-.+/, got "orders-.*"',
-      'handler "b": its source must be a topic(), a list of them, a topic name or { pattern }; write { pattern: /orders-.+/ }',
+      'handler "b": its source must be a topic(), an array of topics, a topic name or { pattern }; write { pattern: /orders-.+/ }',
       'handler "c": "maxDeliveries" belongs to "redelivery"; write redelivery: { maxDeliveries }',
       'handler "c": "backoff" belongs to "redelivery"; write redelivery: { backoff }',
     ]);
@@ -171,7 +171,7 @@ describe('what is wrong with the options', () => {
   it('required options of a runtime that are null, and options that are none', async () => {
     expect(await problemsOf({ transport: null as never, handlers: {} as never })).toEqual([
       'runtime: "transport" must have the methods subscribe, publisher, close (e.g. embedded()), got null',
-      'runtime: "handlers" must be a list of handler classes and results of defineHandler(), got an object',
+      'runtime: "handlers" must be an array of handler classes and results of defineHandler(), got an object',
     ]);
     await expect(Runtime.start(null as never)).rejects.toThrow('runtime: "options" must be an object, got null');
     await expect(Runtime.start({} as never)).rejects.toThrow(ConfigurationError);
@@ -191,7 +191,7 @@ describe('what is wrong with the options', () => {
     expect(problems).toEqual([
       'handler "a": "batch" must be an object such as {} (all defaults), got true',
       'handler "a": "redelivery" must be an object such as { maxDeliveries, backoff }, got 5',
-      'handler "b": its list of topics takes results of topic(), item 1 is "receipts"',
+      'handler "b": source topics must be created with topic(), item 1 is "receipts"',
       'handler "b": "redelivery.backoff" must be a function such as fixedBackoff(500), got 500',
       'handler "b": "outage[0]" must be an object such as { dependency, errors }, got "db"',
       'handler "c": "redelivery.backoff" must be a function such as steppedBackoff([1, 2]), got an array of 2',
@@ -209,7 +209,9 @@ describe('what is wrong with the options', () => {
         handler('b', { source: [orders, topic('receipts')], idempotent: guard }),
       ],
     });
-    expect(problems).toEqual(['handler "b": "idempotent" was made for orders, and the handler takes receipts too']);
+    expect(problems).toEqual([
+      'handler "b": "idempotent" was created for orders, but the handler also consumes receipts',
+    ]);
   });
 
   it('classes without their decorators are named with the remedy', async () => {
@@ -226,8 +228,8 @@ describe('what is wrong with the options', () => {
     expect(problems).toEqual([
       'class Bare: it has no decorators; put @Handler on it and @Subscribe on its methods',
       'class Half: its methods have @Subscribe but the class has no @Handler; put @Handler({ subscription }) on the class',
-      'class Empty: @Handler is there but no method has @Subscribe',
-      '"handlers" takes handler classes and results of defineHandler(), item 3 is 5',
+      'class Empty: no method has @Subscribe; add it to at least one method',
+      '"handlers" must contain handler classes or results of defineHandler(), item 3 is 5',
     ]);
   });
 
@@ -242,15 +244,15 @@ describe('what is wrong with the options', () => {
     }
     const problems = await problemsOf({ handlers: [NeedsGateway, new NeedsGateway({}) as unknown as HandlerClass] });
     expect(problems).toEqual([
-      'class NeedsGateway: its constructor takes 1 argument; make it in "resolve", e.g. (C) => new C(...) or inversifyResolver(container)',
-      '"handlers" takes handler classes and results of defineHandler(), item 1 is an instance of NeedsGateway; pass the class and make its instance in "resolve"',
+      'class NeedsGateway: its constructor takes 1 argument; create the instance with the "resolve" option, e.g. (C) => new C(...) or inversifyResolver(container)',
+      '"handlers" must contain handler classes or results of defineHandler(), item 1 is an instance of NeedsGateway; pass the class and create its instance in "resolve"',
     ]);
   });
 
   it('a clock that is not the clock of the transport', async () => {
     const problems = await problemsOf({ handlers: [handler('h')], clock: new FakeClock() });
     expect(problems).toEqual([
-      'runtime: "clock" must be the transport\'s own clock: with two, delays would never end; leave it out',
+      'runtime: "clock" differs from the transport\'s clock, so delays would never end; remove the option',
     ]);
   });
 
@@ -266,7 +268,7 @@ describe('what is wrong with the options', () => {
       'runtime: "logger" must have the methods debug, info, warn, error (e.g. consoleLogger()), got an object',
       'runtime: "telemetry" must have at least one of the methods onStart, startRun, startBatch, startPublish, onSettled, contextOf, startActivation, onWorkflow, onWorkflowCounts, onDrain, onClose (e.g. openTelemetry()), got 5',
       'runtime: "resolve" must have the methods resolve (or a function), got "x"',
-      '"plugins" takes plugin objects, item 0 is null',
+      '"plugins" must contain plugin objects, item 0 is null',
       'plugin "p": unknown option "onSettld", did you mean "onSettled"?',
     ]);
   });
@@ -281,8 +283,8 @@ describe('what is wrong with the options', () => {
     const problems = await problemsOf({ handlers: [handler('h')], plugins });
     expect(problems).toEqual([
       'two plugins are named "c"; names must be unique',
-      'plugins wait for each other: a after b after a',
-      'plugin "c" must stand after "nobody", which is not there',
+      'plugins have a circular "after" dependency: a after b after a',
+      'plugin "c" must run after "nobody", which is not in "plugins"',
     ]);
   });
 });
@@ -365,7 +367,7 @@ describe('illegal calls', () => {
     const runtime = await world.start({ handlers: [handler('h')] });
     await world.drain(runtime);
     await expect(runtime.publisher(orders).publish({ id: 'x' })).rejects.toThrow(
-      'runtime is closed; publish() needs running or draining',
+      'runtime is closed; publish() requires it to be running or draining',
     );
   });
 

@@ -330,7 +330,7 @@ describe('at start', () => {
   it('a transport without transactions is refused by name, with the remedy', async () => {
     const starting = start(echo, {}, { transport: new CutTransport(embedded({ broker: world.broker })).transport });
     await expect(starting).rejects.toThrow(
-      'handler "h": "transactional" needs transactions, which the cut transport does not have; use embedded() or wire(), or leave it out',
+      'handler "h": "transactional" is not supported by the cut transport; use embedded() or wire(), or remove the option',
     );
   });
 
@@ -340,7 +340,7 @@ describe('at start', () => {
     await expect(start(echo)).rejects.toMatchObject({
       code: 'START_FAILED',
       message: expect.stringMatching(
-        /^handler "h" cannot start: .*transactionCoordinatorEnabled=true.*leave "transactional" out/,
+        /^handler "h" cannot start: .*transactionCoordinatorEnabled=true.*remove "transactional"/,
       ),
       cause: { code: 'TRANSACTIONS_UNAVAILABLE' },
     });
@@ -354,8 +354,8 @@ describe('at start', () => {
     const second = embedded({ store: sqliteStore({ dir, busyTimeoutMs: 1 }), clock: world.clock });
     const failure = await start(echo, {}, { transport: second }).catch((error: unknown) => error as Error);
     expect(failure).toMatchObject({ code: 'START_FAILED', cause: { code: 'STORE_LOCKED' } });
-    expect((failure as Error).message).toMatch(/no transaction can be begun: .*another process has it/);
-    expect((failure as Error).message).not.toContain('switch transactions on');
+    expect((failure as Error).message).toMatch(/opening a transaction failed: .*locked by another process/);
+    expect((failure as Error).message).not.toContain('enable transactions on');
     await second.close();
     await first.close();
     rmSync(dir, { recursive: true });
@@ -379,7 +379,7 @@ describe('at start', () => {
     [
       'a topic that is not persistent',
       { publishes: [topic('non-persistent://a/b/c')] },
-      /no broker takes non-persistent:\/\/a\/b\/c into a transaction/,
+      /requires persistent topics, got non-persistent:\/\/a\/b\/c/,
     ],
   ])('%s is refused', async (_, options, sentence) => {
     await expect(start(echo, options)).rejects.toThrow(sentence);
@@ -394,6 +394,6 @@ describe('at start', () => {
       transactional: true,
       handle: () => success(),
     });
-    expect(() => explain([handler])).toThrow(/"transactional" needs topics that are persistent/);
+    expect(() => explain([handler])).toThrow(/"transactional" requires persistent topics/);
   });
 });

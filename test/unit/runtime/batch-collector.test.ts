@@ -188,7 +188,7 @@ describe('each delivery gets', () => {
   it('a failure where the list is too short for it; the others keep theirs', async () => {
     const [outcomes, bench] = await outcomesOf(() => [success()]);
     const missing =
-      'retry: handler "h": it returned 1 outcomes for 3 deliveries and none for this one; return one for all or one each';
+      'retry: handler "h": it returned 1 outcomes for 3 deliveries and none for this one; return a single outcome or one per delivery';
     expect(outcomes).toEqual(['success', missing, missing]);
     expect(bench.errors).toEqual([
       ['a batch handler returned a wrong number of outcomes', { handler: 'h', deliveries: 3, outcomes: 1 }],
@@ -198,7 +198,7 @@ describe('each delivery gets', () => {
   it('a failure where the list is too long: whose are which is unknown', async () => {
     const [outcomes, bench] = await outcomesOf(() => [success(), skip('b'), success(), retry()]);
     const unknown =
-      'retry: handler "h": it returned 4 outcomes for 3 deliveries, and which are whose is unknown; return one for all or one each';
+      'retry: handler "h": it returned 4 outcomes for 3 deliveries, so they cannot be matched to messages; return a single outcome or one per delivery';
     expect(outcomes).toEqual([unknown, unknown, unknown]);
     expect(bench.errors).toHaveLength(1);
   });
@@ -218,12 +218,12 @@ describe('each delivery gets', () => {
   ])('a failure where the handler returned %s', async (_, result, said) => {
     const [outcomes] = await outcomesOf(() => result);
     expect(new Set(outcomes).size).toBe(1);
-    expect(outcomes[0]).toContain('must return an outcome for all deliveries or a list with one for each, ' + said);
+    expect(outcomes[0]).toContain('must return a single outcome or an array with one per delivery, ' + said);
   });
 
   it('a failure where messages would be published once for each', async () => {
     const [outcomes] = await outcomesOf(() => success(topic('receipts').message(1)));
-    expect(outcomes[2]).toMatch(/^retry: .*put the message on one of them$/);
+    expect(outcomes[2]).toMatch(/^retry: .*add the message to one of them$/);
   });
 
   it('an error where reading the list throws', async () => {

@@ -30,18 +30,18 @@ describe('of topics that are not persistent', () => {
   it('says that waits are kept in place, whoever keeps delays, and that a crash loses the message', () => {
     const worker = explained(fleeting);
     expect(worker).toMatchObject({ keptByBroker: 'none', waits: [{ strategies: ['local'] }] });
-    expect(line('waits', worker)).toBe('after delivery 1: 1 s, kept in place');
-    expect(line('deliverAt', worker)).toBe('not waited for: brokers deliver at once what is not persistent');
-    expect(line('deliverAt', explained(fleeting, { delayedDelivery: 'client' }))).toBe('kept in place until then');
-    expect(consequences(worker)).toEqual(['it is gone: no broker has kept it']);
+    expect(line('waits', worker)).toBe('after delivery 1: 1 s, kept in memory');
+    expect(line('deliverAt', worker)).toBe('ignored: brokers do not delay messages on non-persistent topics');
+    expect(line('deliverAt', explained(fleeting, { delayedDelivery: 'client' }))).toBe('kept in memory until due');
+    expect(consequences(worker)).toEqual(['the message is lost because the broker does not store it']);
   });
 
   it('says both where some are', () => {
     const worker = explained([topic('jobs'), topic(fleeting)]);
     expect(worker.keptByBroker).toBe('some');
-    expect(line('waits', worker)).toBe('after delivery 1: 1 s, held by id or kept in place');
+    expect(line('waits', worker)).toBe('after delivery 1: 1 s, delayed nack or kept in memory');
     expect(consequences(worker).length).toBeGreaterThan(5);
-    expect(consequences(worker).at(-1)).toBe('it is gone: no broker has kept it');
+    expect(consequences(worker).at(-1)).toBe('the message is lost because the broker does not store it');
   });
 
   it.each([

@@ -47,38 +47,38 @@ describe('the text', () => {
         subscription  workers, shared, 16 runs at a time
         to            anywhere
         order         none: messages go to any process in any order
-        errors        every error is retry
-        deliveries    10 at most, runs without a time limit
-        waits         after delivery 1: 1 s, held by id
-                      after delivery 2: 2 s, held by id
-                      after delivery 3: 4 s, held by id
-                      after delivery 4: 8 s, held by id
-                      after delivery 5: 16 s, held by id
-                      after delivery 6: 32 s, held by id
-                      after delivery 7: 1 min 4 s, held by id
-                      after delivery 8: 2 min 8 s, held by id
-                      after delivery 9: 4 min 16 s, held by id
-        deferrals     kept in place
-        deliverAt     kept by the broker until then
-        limit         1000 messages waiting here; then the subscription pauses
-        given up      dead letter to persistent://public/default/jobs-workers-DLQ, kept for subscription workers
-                      a dead letter that is refused for good is tried again, and its message stays
-                      at most 8 min 31 s and the time of 10 runs after the first delivery began; deferrals, outages, pauses, waiting for a free slot, and delays that an outcome names itself come on top
-        if the process dies
-          before the run:
-            the broker delivers it again, no attempt spent
-          during the run:
-            it runs again, and the run that died is not counted: a message that kills its process does so again and again
-          after a follow-up was published, before the acknowledgement:
-            it runs again and its follow-ups are published again, each with the same pulsework-message-id
-          while held by id:
-            the broker delivers it again at once: the rest of the wait is lost, and the broker has not counted the failure before it
-          while kept in place:
-            the broker delivers it again at once: the rest of the wait is lost
+        errors        every error is retried
+        deliveries    10 at most, no handler timeout
+        waits         after delivery 1: 1 s, delayed nack
+                      after delivery 2: 2 s, delayed nack
+                      after delivery 3: 4 s, delayed nack
+                      after delivery 4: 8 s, delayed nack
+                      after delivery 5: 16 s, delayed nack
+                      after delivery 6: 32 s, delayed nack
+                      after delivery 7: 1 min 4 s, delayed nack
+                      after delivery 8: 2 min 8 s, delayed nack
+                      after delivery 9: 4 min 16 s, delayed nack
+        deferrals     kept in memory
+        deliverAt     kept by the broker until due
+        limit         1000 messages waiting in this worker; then the subscription pauses
+        last failure  dead letter to persistent://public/default/jobs-workers-DLQ, kept for subscription workers
+                      a permanently rejected dead letter is retried, and the original stays unacknowledged
+                      at most 8 min 31 s and the time of 10 runs after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome
+        if the process crashes
+          before the handler runs:
+            the message is redelivered without using an attempt
+          while the handler runs:
+            the message is retried without counting the crash, so a message that crashes the worker causes a crash loop
+          after an outgoing message was published, before the acknowledgement:
+            the handler runs again and republishes its outgoing messages, each with the same pulsework-message-id
+          during a delayed nack:
+            the message is redelivered at once, skipping the remaining delay, and the broker has not counted the last failure
+          while waiting in memory:
+            the message is redelivered at once, skipping the remaining delay
           after its dead letter was published, before the acknowledgement:
-            it is delivered again; a second dead letter would have the same ORIGIN_MESSAGE_ID
-          which attempt it is then:
-            by the broker's count while another consumer is connected, outside producer batches; else attempt 1 again"
+            the message is redelivered; a second dead letter would have the same ORIGIN_MESSAGE_ID
+          attempt number after the crash:
+            taken from the redelivery count if another consumer is connected and the message is not batched, or else reset to 1"
     `);
   });
 
@@ -101,39 +101,39 @@ describe('the text', () => {
         from          persistent://public/default/jobs
         subscription  workers, key-shared, 16 runs at a time
         to            persistent://public/default/done
-        order         none: messages of one key go to one process at a time, where up to 16 run at a time and later ones pass one that failed
+        order         none: messages of one key go to one process at a time, where up to 16 run at a time and later messages overtake a failed one
         errors        onError has rules for TypeError
                       the database is down: RangeError, SyntaxError
-                      waits along while another handler finds the bank down
-                      every other error is retry
-        deliveries    4 at most, runs of at most 30 s, and 5 s more to end; one that runs for 1 min is asked back
-        waits         after delivery 1: 1 min, held by id
-                      after deliveries 2 to 3: 2 min, published again
-        deferrals     kept in place; longer than 1 min, published again to persistent://public/default/jobs-workers-RETRY
-        deliverAt     kept by the broker until then
-        limit         1000 messages waiting here; then further waits are published again, however short
-        given up      dead letter to persistent://public/default/jobs-workers-DLQ, kept for subscription workers
-                      a dead letter that is refused for good goes to persistent://public/default/too-large
-                      at most 7 min 20 s after the first delivery began; deferrals, outages, pauses, waiting for a free slot, and delays that an outcome names itself come on top
-        if the process dies
-          before the run:
-            the broker delivers it again, no attempt spent
-          during the run:
-            it runs again, and the run that died is not counted: a message that kills its process does so again and again
-          after a follow-up was published, before the acknowledgement:
-            it runs again and its follow-ups are published again, each with the same pulsework-message-id
-          while held by id:
-            the broker delivers it again at once: the rest of the wait is lost, and the broker has not counted the failure before it
-          while kept in place:
-            the broker delivers it again at once: the rest of the wait is lost
+                      pauses while another handler reports that the bank is down
+                      every other error is retried
+        deliveries    4 at most, handler timeout 30 s, abandoned after another 5 s; redelivered after an ack timeout of 1 min
+        waits         after delivery 1: 1 min, delayed nack
+                      after deliveries 2 to 3: 2 min, sent to the retry topic
+        deferrals     kept in memory; if longer than 1 min, sent to persistent://public/default/jobs-workers-RETRY
+        deliverAt     kept by the broker until due
+        limit         1000 messages waiting in this worker; then all further retries go to the retry topic
+        last failure  dead letter to persistent://public/default/jobs-workers-DLQ, kept for subscription workers
+                      a permanently rejected dead letter goes to persistent://public/default/too-large
+                      at most 7 min 20 s after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome
+        if the process crashes
+          before the handler runs:
+            the message is redelivered without using an attempt
+          while the handler runs:
+            the message is retried without counting the crash, so a message that crashes the worker causes a crash loop
+          after an outgoing message was published, before the acknowledgement:
+            the handler runs again and republishes its outgoing messages, each with the same pulsework-message-id
+          during a delayed nack:
+            the message is redelivered at once, skipping the remaining delay, and the broker has not counted the last failure
+          while waiting in memory:
+            the message is redelivered at once, skipping the remaining delay
           after its retry letter was published, before the acknowledgement:
-            both live on: the letter runs when it is due, and the message is delivered again at once
+            the message is duplicated: the original is redelivered at once, and the retry letter runs when it is due
           while it waits in the retry letter topic:
-            nothing: the wait and the attempts are with the broker
+            no effect: the broker stores the delay and the attempt count
           after its dead letter was published, before the acknowledgement:
-            it is delivered again; a second dead letter would have the same ORIGIN_MESSAGE_ID
-          which attempt it is then:
-            a retry letter carries its attempts; otherwise by the broker's count while another consumer is connected, outside producer batches; else attempt 1 again"
+            the message is redelivered; a second dead letter would have the same ORIGIN_MESSAGE_ID
+          attempt number after the crash:
+            read from the message if it came from the retry topic; otherwise taken from the redelivery count if another consumer is connected and the message is not batched, or else reset to 1"
     `);
   });
 
@@ -151,30 +151,30 @@ describe('the text', () => {
         from          persistent://public/default/jobs
         subscription  workers, failover, 1 run at a time
         to            nowhere
-        order         messages of one partition run one after the other, as published: the next starts only after the one before was acknowledged (one that is given up blocks its partition until a person decides); other partitions go on
-        errors        every error is retry
-        deliveries    1 at most, runs without a time limit
+        order         messages of one partition run in publish order: each starts only after the previous one was acknowledged (a permanent failure blocks its partition until you release or skip it); other partitions are not blocked
+        errors        every error is retried
+        deliveries    1 at most, no handler timeout
         waits         none: a message is delivered once
-        deferrals     kept in place
-        deliverAt     kept in place until then
-        limit         1000 messages waiting here; then the subscription pauses
-        given up      kept unacknowledged, and its key waits, until a person releases it or skips it; then
+        deferrals     kept in memory
+        deliverAt     kept in memory until due
+        limit         1000 messages waiting in this worker; then the subscription pauses
+        last failure  stays unacknowledged and blocks its key until you call release() or skip(); after skip():
                       dead letter to persistent://public/default/jobs-workers-DLQ, kept for subscription workers
-                      a dead letter that is refused for good is tried again, and its message stays
-                      at most the time of 1 run after the first delivery began; deferrals, outages, pauses, waiting for a free slot, and delays that an outcome names itself come on top
-        if the process dies
-          before the run:
-            the broker delivers it again, no attempt spent
-          during the run:
-            it runs again, and the run that died is not counted: a message that kills its process does so again and again
-          after a follow-up was published, before the acknowledgement:
-            cannot be: it declares that it publishes nothing
-          while kept in place:
-            the broker delivers it again at once: the rest of the wait is lost
+                      a permanently rejected dead letter is retried, and the original stays unacknowledged
+                      at most the time of 1 run after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome
+        if the process crashes
+          before the handler runs:
+            the message is redelivered without using an attempt
+          while the handler runs:
+            the message is retried without counting the crash, so a message that crashes the worker causes a crash loop
+          after an outgoing message was published, before the acknowledgement:
+            not applicable: the handler publishes nothing
+          while waiting in memory:
+            the message is redelivered at once, skipping the remaining delay
           while its key is blocked:
-            it is delivered again, and its key after it
-          which attempt it is then:
-            attempt 1 again: failures were counted here only"
+            the message is redelivered, followed by later messages with its key
+          attempt number after the crash:
+            reset to 1, because failures were only counted in memory"
     `);
   });
 
@@ -193,8 +193,8 @@ describe('the text', () => {
     const [first, again, other] = handlers.map((each) => each.text);
 
     expect(again?.split('\n').slice(-3)).toEqual(first?.split('\n').slice(-3));
-    const start = (again ?? '').indexOf('  if the process dies');
-    const shortened = `${(again ?? '').slice(0, start)}  if the process dies: as worker above`;
+    const start = (again ?? '').indexOf('  if the process crashes');
+    const shortened = `${(again ?? '').slice(0, start)}  if the process crashes: same as worker above`;
     expect(text).toBe([first, shortened, other].join('\n\n'));
   });
 });
@@ -216,7 +216,7 @@ describe('a wait', () => {
     const backoff = exponentialBackoff({ minMs: minutes(20), maxMs: minutes(20), jitter: 'full' });
 
     expect(section('waits', { retryTopic: true, redelivery: { maxDeliveries: 2, backoff } })).toEqual([
-      'after delivery 1: 0 ms to 19 min 59.999 s, held by id or published again',
+      'after delivery 1: 0 ms to 19 min 59.999 s, delayed nack or sent to the retry topic',
     ]);
   });
 
@@ -224,7 +224,7 @@ describe('a wait', () => {
     const backoff = fixedBackoff(minutes(11));
 
     expect(section('waits', { redelivery: { maxDeliveries: 3, backoff } })).toEqual([
-      'after deliveries 1 to 2: 11 min, held by id (long, but there is no retry letter topic)',
+      'after deliveries 1 to 2: 11 min, delayed nack (long, but there is no retry letter topic)',
     ]);
   });
 
@@ -238,7 +238,7 @@ describe('a wait', () => {
     expect(waits.map(({ maxMs }) => maxMs)).toEqual([5_000, 2_000, 5_000]);
     expect(waits[1]?.policyFailure).toBe('the backoff threw on redelivery 1');
     expect(section('waits', { redelivery: { maxDeliveries: 4, backoff } })[1]).toBe(
-      'after delivery 2: 2 s, held by id (the default: the backoff threw on redelivery 1)',
+      'after delivery 2: 2 s, delayed nack (the default: the backoff threw on redelivery 1)',
     );
   });
 
@@ -246,7 +246,7 @@ describe('a wait', () => {
     const { waits, worstCaseMs, text } = explained({ redelivery: { maxDeliveries: Number.MAX_SAFE_INTEGER } });
 
     expect([waits.length, worstCaseMs]).toEqual([1_000, undefined]);
-    expect(text).toContain('no time is worked out for 9007199254740991 deliveries');
+    expect(text).toContain('the total time is not calculated for 9007199254740991 deliveries');
   });
 });
 
@@ -275,9 +275,9 @@ describe('explain', () => {
     expect(handler?.transactionTimeoutMs).toBe(5_000);
     expect(handler?.text).toContain('in one transaction with the acknowledgement, for 5 s at most');
     expect(handler?.crashes).toContainEqual({
-      stage: 'in the middle of its transaction',
+      stage: 'during the transaction',
       consequence:
-        'all of it counts or nothing; where nothing, it runs again once the broker has ended the transaction, after 5 s',
+        'the transaction is atomic; if it did not commit, the message is retried when the transaction times out, after 5 s',
     });
   });
 
@@ -288,10 +288,10 @@ describe('explain', () => {
 
     expect(changed).toMatchInlineSnapshot(`
       [
-        "it runs again, alone in its process; only a death while it runs alone spends an attempt, in the end it is given up as process-died",
-        "the broker delivers it again at once; the record says when it is due, and it goes on waiting",
-        "the broker delivers it again at once; the record says when it is due, and it goes on waiting",
-        "the next one: attempts are on record",
+        "the message is retried alone; only a crash while it runs alone counts as an attempt, and the last one fails it with cause process-died",
+        "the message is redelivered at once and waits until the retry time in the attempt store",
+        "the message is redelivered at once and waits until the retry time in the attempt store",
+        "continues from the attempt store",
       ]
     `);
   });
@@ -312,7 +312,7 @@ describe('explain', () => {
   });
 
   it.each([
-    [undefined, {}, /it takes a runtime or a list of handlers, got undefined/],
+    [undefined, {}, /expected a runtime or an array of handlers, got undefined/],
     [[], { namespaces: 'a/b' }, /unknown option "namespaces", did you mean "namespace"\?/],
     [[], { namespace: 'acme', topics: 'x' }, /"namespace" must be(.|\n)*"topics" must be a function/],
     [[], null, /"options" must be an object/],

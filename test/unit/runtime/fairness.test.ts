@@ -220,7 +220,7 @@ describe('by', () => {
     shares.enter(record('a2', 'a'));
     shares.enter(record('b1', 'b'));
     expect(turns).toEqual(['a1', 'b1']);
-    expect(errors).toEqual(Array(3).fill('"fairness.by" failed; the message takes the share of its order key'));
+    expect(errors).toEqual(Array(3).fill('"fairness.by" failed; using the message\'s ordering key or key instead'));
   });
 });
 

@@ -186,7 +186,7 @@ describe('the options', () => {
     expect(() => idempotent({ kee: 1, store: {}, ttlMs: 0, leaseMs: 5, scope: '' } as never)).toThrow(
       expect.objectContaining({
         problems: [
-          'idempotent: "key" is missing; it must be a function from a delivery to a text',
+          'idempotent: "key" is missing; it must be a function that returns a string for a delivery',
           'idempotent: unknown option "kee", did you mean "key"?',
           'idempotent: "store" must have the methods claim, renew, record, release (e.g. memoryIdempotencyStore()), got an object',
           'idempotent: "ttlMs" must be a duration of at least 1 ms (in milliseconds), got 0',
@@ -201,7 +201,7 @@ describe('the options', () => {
     expect(() => idempotent({} as never)).toThrow(
       expect.objectContaining({
         problems: [
-          'idempotent: "key" is missing; it must be a function from a delivery to a text',
+          'idempotent: "key" is missing; it must be a function that returns a string for a delivery',
           'idempotent: "store" is missing; it must be an idempotency store such as memoryIdempotencyStore()',
           'idempotent: "ttlMs" is missing; it must be a duration in milliseconds',
         ],
@@ -209,7 +209,7 @@ describe('the options', () => {
     );
     const { key, store, ttlMs } = { key: () => 'a', store: memoryIdempotencyStore(), ttlMs: 1 };
     expect(() => idempotent('orders' as never, { key, store, ttlMs })).toThrow(
-      'idempotent: it takes a topic or a list of topics before the options, got "orders"',
+      'idempotent: the first argument must be a topic or an array of topics, got "orders"',
     );
     expect(() => idempotent(topic('orders'), undefined as never)).toThrow('"options" must be an object such as');
   });

@@ -34,17 +34,17 @@ describe('a handler by pattern', () => {
     [
       'its own dead letters (G-19: a dead letter topic that the subscription takes from is refused)',
       { deadLetterTopic: 'orders-dead' },
-      'handler "h": "deadLetterTopic" orders-dead is one of the topics that its own pattern public/default/orders-.+ means',
+      'handler "h": "deadLetterTopic" orders-dead matches the source pattern public/default/orders-.+; choose a topic outside the pattern',
     ],
     [
       'its own retry letters',
       { retryTopic: 'orders-again' },
-      'handler "h": "retryTopic" orders-again is one of the topics that its own pattern public/default/orders-.+ means',
+      'handler "h": "retryTopic" orders-again matches the source pattern public/default/orders-.+; choose a topic outside the pattern',
     ],
     [
       'a retry letter topic for each',
       { retryTopic: true },
-      'handler "h": "retryTopic: true" makes a topic for each one that is named; beside a pattern, give it a name',
+      'handler "h": "retryTopic: true" cannot be used with a pattern; set "retryTopic" to a topic name',
     ],
   ])('is refused with %s', (_, options, problem) => {
     expect(problemsOf(handler(/orders-.+/, options))).toEqual([problem]);

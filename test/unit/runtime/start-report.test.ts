@@ -23,25 +23,29 @@ describe('the start-up report', () => {
 
     const lines = world.log.filter(({ message }) => message === 'handler started');
     expect(lines.map(({ level, fields }) => [level, fields['handler'], fields['waits']])).toEqual([
-      ['info', 'plain', 'held by id (4 min to 8 min), held by id (long, but there is no retry letter topic) (16 min)'],
-      ['info', 'letters', 'held by id (4 min to 8 min), published again (16 min)'],
+      [
+        'info',
+        'plain',
+        'delayed nack (4 min to 8 min), delayed nack (long, but there is no retry letter topic) (16 min)',
+      ],
+      ['info', 'letters', 'delayed nack (4 min to 8 min), sent to the retry topic (16 min)'],
       [
         'info',
         'ordered',
-        'held by id where the broker keeps the order of its key, else kept in place (4 min to 16 min)',
+        'delayed nack if the broker supports ordered nacks, otherwise kept in memory (4 min to 16 min)',
       ],
       ['info', 'once', 'none: a message is delivered once'],
       [
         'info',
         'failing',
-        'held by id (1 s); the default where the policy fails: a backoff must return a delay of 0 ms or more, got NaN on redelivery 0',
+        'delayed nack (1 s); using the default because the policy failed: a backoff must return a delay of 0 ms or more, got NaN on redelivery 0',
       ],
     ]);
     expect(lines[3]?.fields).toMatchInlineSnapshot(`
       {
-        "deferrals": "kept in place",
+        "deferrals": "kept in memory",
         "delayedDelivery": "broker",
-        "givenUp": "acknowledged without a dead letter: the message is gone",
+        "givenUp": "acknowledged without a dead letter: the message is dropped",
         "handler": "once",
         "maxDeliveries": 1,
         "ordering": "none",
