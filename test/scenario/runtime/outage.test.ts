@@ -206,7 +206,7 @@ describe('a dependency that is down', () => {
     [[{ dependency: 'x', errors: [Error, 'x'] }], /"outage\[0\].errors" must contain error classes, item 1 is "x"/],
     [[{ dependency: 'x', errors: [BankDown], after: 1 }], /unknown option "outage\[0\].after"/],
     [[{ errors: [BankDown] }], /"outage\[0\].dependency" is missing; it must be the name of the dependency/],
-    ['bank', /"outage" must be a list/],
+    ['bank', /"outage" must be an array/],
   ])('with the rule %j is refused at start', async (outage, reason) => {
     const world = new World();
     const options = { outage } as unknown as Partial<HandlerOptions>;
