@@ -65,11 +65,11 @@ function begun(before: StoredAttempt | undefined, { attempt, alone }: AttemptSta
 /** A crash makes every running message a suspect, but counts as an attempt only for an isolated run. */
 export function afterDeath(stored: StoredAttempt): StoredAttempt {
   if (stored.state !== 'open' && stored.state !== 'alone') return stored;
-  const convicted = stored.state === 'alone' ? 1 : 0;
+  const crashes = stored.state === 'alone' ? 1 : 0;
   return {
     state: 'suspect',
-    attempts: stored.attempts + convicted,
-    deaths: stored.deaths + convicted,
+    attempts: stored.attempts + crashes,
+    deaths: stored.deaths + crashes,
     notBeforeMs: undefined,
   };
 }

@@ -219,7 +219,7 @@ export function isOutcome(value: unknown): value is Outcome {
 export function outcomeProblem(outcome: Outcome): string | undefined {
   const { messages, failure } = outcome as { messages?: unknown; failure?: unknown };
   const whole = outcome.kind === 'success' ? Array.isArray(messages) : typeof failure === 'object' && failure !== null;
-  return whole ? (outcome[PROBLEM] ?? valueProblem(outcome)) : madeWrong(outcome);
+  return whole ? (outcome[PROBLEM] ?? valueProblem(outcome)) : malformedOutcome(outcome);
 }
 
 function valueProblem(outcome: Outcome): string | undefined {
@@ -247,7 +247,7 @@ function valueProblem(outcome: Outcome): string | undefined {
     case 'fatal':
       return undefined;
     default:
-      return madeWrong(outcome);
+      return malformedOutcome(outcome);
   }
 }
 
@@ -260,7 +260,7 @@ function dependencyDownProblem({ dependency, retryAfterMs = 0, scope }: Dependen
   return `dependencyDown() expects "scope" to be "subscription" or "key", got ${describeValue(scope)}`;
 }
 
-function madeWrong({ kind }: { readonly kind?: unknown }): string {
+function malformedOutcome({ kind }: { readonly kind?: unknown }): string {
   return `an outcome must be created by a function such as success() or retry(), got an object of kind ${describeValue(kind)}`;
 }
 

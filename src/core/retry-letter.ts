@@ -47,7 +47,7 @@ const LETTER_PROPERTIES = [
 ] as const;
 
 /** Prefix that preserves original properties with conflicting names, as on a replayed dead letter. */
-const SET_ASIDE = 'pulsework-original.';
+const ORIGINAL_PREFIX = 'pulsework-original.';
 
 /** Builds the message for the retry topic. @param letter its metadata, if it arrived as a retry letter. */
 export function retryLetterMessage(
@@ -58,7 +58,7 @@ export function retryLetterMessage(
   const properties = copyProperties(message.properties);
   for (const name of LETTER_PROPERTIES) {
     const original = properties[name];
-    if (original !== undefined) properties[SET_ASIDE + name] = original;
+    if (original !== undefined) properties[ORIGINAL_PREFIX + name] = original;
     // oxlint-disable-next-line typescript/no-dynamic-delete -- a set without prototype, used as a map
     delete properties[name];
   }
@@ -113,10 +113,10 @@ function originalProperties(written: MessageProperties): MessageProperties {
     delete properties[name];
   }
   for (const name of LETTER_PROPERTIES) {
-    const original = properties[SET_ASIDE + name];
+    const original = properties[ORIGINAL_PREFIX + name];
     if (original !== undefined) properties[name] = original;
     // oxlint-disable-next-line typescript/no-dynamic-delete -- a set without prototype, used as a map
-    delete properties[SET_ASIDE + name];
+    delete properties[ORIGINAL_PREFIX + name];
   }
   return properties;
 }

@@ -24,7 +24,7 @@ const FORM = /^(?:(persistent|non-persistent):\/\/)?(?:([-=:.\w]+)\/([-=:.\w]+)\
  * Syntax that means the same in JavaScript, Java and RE2. For other patterns (lookahead, flags, `/`), the client lists
  * the whole namespace and filters it, because a broker disconnects on a pattern that it cannot parse.
  */
-const READ_ALIKE =
+const PORTABLE_SYNTAX =
   /^(?:[-\w =~!@#%&,;'"<>]|\\[dDwW]|\\[-.*+?()[\]{}|$^\\]|\.|[*+?]|\{\d{1,3}(?:,\d{0,3})?\}|\((?:\?:|(?!\?))|\)|\||\[\^?(?:[-\w.=]|\\[-dDwW.])+\])+$/;
 /** Local names of the broker's system topics. */
 const INTERNAL = /^__|__transaction_pending_ack$|^transaction_coordinator_assign$/;
@@ -124,7 +124,7 @@ function matcher({ namespace, domain, expression, subscription }: Meaning): (top
 function brokerPatterns(namespace: string, regex: string | undefined): readonly string[] {
   const prefix = `persistent://${namespace}/`;
   const all = `${prefix}.*`;
-  if (regex === undefined || regex === '.*' || !READ_ALIKE.test(regex)) return [all];
+  if (regex === undefined || regex === '.*' || !PORTABLE_SYNTAX.test(regex)) return [all];
   return [`${prefix}${regex.includes('|') ? `(?:${regex})` : regex}`, all];
 }
 
