@@ -1,5 +1,5 @@
-// What happens to workflows, one thing at a time, as observers and listeners are told of it: always after it was recorded, so
-// that nothing is told that a crash could take back. Results, payloads and inputs are left out: they are in the history.
+// Workflow progress events. Each is emitted after it is stored, so a crash cannot undo it. Inputs, payloads and results
+// are omitted; read them from the history.
 import type {
   CommandKind,
   JournalError,
@@ -8,7 +8,7 @@ import type {
   WorkflowWait,
 } from '../core/workflow-journal.js';
 
-/** One thing that the method asked for: which command of the run, of what kind, and its name. */
+/** Identifies a workflow command by its number in the run, its kind and its name. */
 export interface ProgressCommand {
   readonly at: number;
   readonly command: CommandKind;
@@ -19,23 +19,23 @@ export type WorkflowProgress = {
   /** The workflow's name. */
   readonly workflow: string;
   readonly id: string;
-  /** 1, and one more after each `continueAsNew`. */
+  /** Starts at 1 and increases with each `continueAsNew`. */
   readonly run: number;
   /** Epoch milliseconds. */
   readonly atMs: number;
 } & (
   | { readonly kind: 'started'; readonly version: number }
-  /** A process has taken it up: it replays, and goes on. */
+  /** A worker acquired the workflow, and replays and continues it. */
   | { readonly kind: 'activated' }
-  /** `untilMs`: when a sleep is over, or a signal is waited for no longer. A `compensate` says that something is to be undone. */
+  /** A command or compensation was issued. `untilMs` is when its sleep ends or its signal wait times out. */
   | (ProgressCommand & { readonly kind: 'asked'; readonly untilMs?: number | undefined })
-  /** An attempt of a step, or of what undoes it, begins. `sent`: a handler has the work, and its answer is waited for. */
+  /** A step or compensation attempt started. `sent` marks a remote step that awaits a handler's reply. */
   | (ProgressCommand & {
       readonly kind: 'attempt-started';
       readonly attempt: number;
       readonly sent?: true | undefined;
     })
-  /** It failed and is tried again at `nextMs`. `spent`: it counts against `maxDeliveries`. */
+  /** An attempt failed and is retried at `nextMs`. If `spent`, it counts towards `maxDeliveries`. */
   | (ProgressCommand & {
       readonly kind: 'attempt-failed';
       readonly attempt: number;
@@ -45,19 +45,19 @@ export type WorkflowProgress = {
       readonly nextMs: number;
       readonly error: JournalError;
     })
-  /** It has its result. */
+  /** A command completed. */
   | (ProgressCommand & {
       readonly kind: 'completed';
-      /** Of a step: the one that brought it. */
+      /** For a step, the successful attempt. */
       readonly attempt?: number | undefined;
-      /** Milliseconds since that attempt began; of what is no step, since it was asked for. */
+      /** Milliseconds since the step attempt started, or since any other command was issued. */
       readonly durationMs: number;
-      /** Of a wait that time has ended: milliseconds behind its time. */
+      /** How late the sleep or timeout fired, in milliseconds. */
       readonly lateMs?: number | undefined;
-      /** The signal did not come. */
+      /** The signal wait timed out. */
       readonly timedOut?: true | undefined;
     })
-  /** It failed for good; or, `stuck`, a compensation gave up and waits for a person. */
+  /** A command failed permanently. `stuck` means that a compensation needs manual intervention. */
   | (ProgressCommand & {
       readonly kind: 'failed' | 'stuck';
       readonly attempt?: number | undefined;
@@ -66,11 +66,11 @@ export type WorkflowProgress = {
     })
   /** A cancellation reached the method. */
   | { readonly kind: 'cancelled' }
-  /** A person has repaired what kept it stuck. */
+  /** An operator resumed the stuck workflow. */
   | { readonly kind: 'resumed' }
-  /** Its process lets go of it until something happens, or until `wakeMs`. */
+  /** The worker released the workflow until the next event or `wakeMs`. */
   | { readonly kind: 'waiting'; readonly waits: readonly WorkflowWait[]; readonly wakeMs?: number | undefined }
-  /** Its code does not fit the journal. */
+  /** The workflow code does not match the journal. */
   | { readonly kind: 'blocked'; readonly error: JournalError }
   /** Its next run begins, with an empty journal. */
   | { readonly kind: 'continued' }
@@ -83,7 +83,7 @@ export type WorkflowProgress = {
     }
 );
 
-/** How many workflows of a name stand so, of those that have not ended. */
+/** The number of unfinished workflows with one name and status. */
 export interface WorkflowCount {
   readonly name: string;
   readonly status: WorkflowStatus;

@@ -1,11 +1,11 @@
-// What a start and a write make of the record of a workflow: the same in every store. Pure.
+// Pure state transitions of a workflow record, shared by all stores.
 import { hasEnded } from '../core/workflow-journal.js';
 import type { KnownWorkflow, NewWorkflow, WorkflowChange, WorkflowKey, WorkflowRecord } from './workflow-store.js';
 
-/** A record without its wake time, which stores keep where they find it by. */
+/** A record without its wake time, which stores index separately. */
 export type WorkflowState = Omit<WorkflowRecord, 'wakeMs'>;
 
-/** What stays of them over a `continued` write, the newest: a workflow that never ends must not need ever more room. */
+/** Consumed event ids kept across a `continued` write. Bounds the storage of a workflow that never ends. */
 export const CONSUMED_IDS_KEPT = 1_000;
 
 export function newState({ name, id }: WorkflowKey, workflow: NewWorkflow, nowMs: number): WorkflowState {
@@ -23,7 +23,7 @@ export function changedState(state: WorkflowState, change: WorkflowChange, nowMs
   return { ...state, status, result, error, waits: [], endedMs: nowMs };
 }
 
-/** Whether a write ends the lease: an end does, a release unless something came in behind what was seen. */
+/** A write ends the lease if the workflow has ended, or if it asks for release and no unseen event has arrived. */
 export function endsLease(
   { status }: WorkflowState,
   release: { readonly seen: number } | undefined,
@@ -32,7 +32,7 @@ export function endsLease(
   return hasEnded(status) || (release !== undefined && !hasEventBehind(release.seen));
 }
 
-/** Whether a workflow is as somebody knows it: an id that was used again has another seed. */
+/** Whether a cached workflow is current. The seed detects a reused id. */
 export function isStill(known: KnownWorkflow | undefined, { seed, writeVersion }: KnownWorkflow): boolean {
   return known?.seed === seed && known.writeVersion === writeVersion;
 }

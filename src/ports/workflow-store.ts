@@ -1,15 +1,12 @@
-// The seam to the place where workflows are kept: what makes them outlive the process. Everything of one workflow is under
-// its key, name and id: what happened to it (inbox), what it has done (journal), when it has to be woken (wake time), what it
-// wants sent (outgoing messages), and who works on it (lease).
+// Durable storage for workflows. Each key (name and id) has an inbox, a journal, a wake time, outgoing messages and a
+// lease.
 //
-// Each call is atomic: it happens whole or not at all, and calls of one key take effect one after the other. A call that
-// resolved survives whatever the store is made to survive; one that rejects may have happened, and may be repeated.
-// What a reader gets is its own: what is done to it changes nothing in the store. All values are plain data that survives JSON.
+// Calls are atomic, and serialized per key. A resolved call is as durable as the store guarantees. A rejected call may
+// have taken effect and may be retried. Reads return copies, and all values are JSON-safe.
 //
-// The lease. Whoever works on a workflow takes it (`acquire`) and gets an epoch, higher than any before it for that key. A
-// write is accepted only under the newest epoch and with the version the writer has seen last, whatever the clocks say: an
-// owner that stood still, or was cut off, and comes back after another has taken over changes nothing.
-// Time is the caller's (`nowMs`); a store that several machines share may go by its own.
+// `acquire` grants the lease with an epoch above all earlier ones for the key. Regardless of clocks, a write needs the
+// newest epoch and the current version, so a stalled or disconnected owner cannot write after a takeover. The caller
+// supplies the time (`nowMs`), but a store shared by several machines may use its own clock.
 import type { RecordedMessage } from '../core/recorded-outcome.js';
 import type {
   JournalEntry,
@@ -25,95 +22,95 @@ export interface WorkflowKey {
   readonly id: string;
 }
 
-/** Who waits for the end of a child. `at`: which command of which `run` of the parent. */
+/** The parent that waits for a child. `run` and `at` identify the command that started the child. */
 export interface WorkflowParent extends WorkflowKey {
   readonly run: number;
   readonly at: number;
 }
 
-/** A workflow as it begins. */
+/** The initial data of a workflow. */
 export interface NewWorkflow {
-  /** Of the definition. */
+  /** The version of the workflow definition. */
   readonly version: number;
   readonly input?: unknown;
-  /** For what is random in it. */
+  /** Seeds the workflow's random values. */
   readonly seed: string;
-  /** To find it by. */
+  /** Search attributes. */
   readonly attributes: Readonly<Record<string, string>>;
   readonly parent?: WorkflowParent | undefined;
-  /** What telemetry goes on from, such as a trace context. */
+  /** Telemetry context, such as a trace context. */
   readonly context?: Readonly<Record<string, string>> | undefined;
 }
 
-/** Something that happens to a workflow. */
+/** An event sent to a workflow. */
 export interface WorkflowEvent {
-  /** The same on every repeat: the second one is not kept, as long as the first one's id is not forgotten. Unique for the workflow. */
+  /** Unique within the workflow, and stable across retries. The store drops events with an id that it remembers. */
   readonly eventId: string;
   readonly kind: 'signal' | 'cancel' | 'terminate' | 'resume' | 'child-ended' | 'step-done';
-  /** Of the signal. */
+  /** The signal name. */
   readonly name?: string | undefined;
-  /** Of the signal; of an ended child, and of a step that ran elsewhere, how it ended. */
+  /** The signal payload, or the result of a child or remote step. */
   readonly payload?: unknown;
-  /** What telemetry knows it by, such as a trace context. */
+  /** Telemetry context, such as a trace context. */
   readonly context?: Readonly<Record<string, string>> | undefined;
 }
 
 export interface InboxEvent extends WorkflowEvent {
-  /** Its place in the inbox: higher than all that came before it, never 0. */
+  /** The position in the inbox. Increasing, and never 0. */
   readonly seq: number;
   readonly atMs: number;
 }
 
-/** What is known of a workflow at a glance. */
+/** A summary of a workflow's state. */
 export interface WorkflowRecord extends WorkflowKey {
   readonly version: number;
   readonly status: WorkflowStatus;
-  /** 1, and one more each time it continued as new. */
+  /** Starts at 1 and increases with each `continueAsNew`. */
   readonly run: number;
   readonly input?: unknown;
   readonly seed: string;
   readonly attributes: Readonly<Record<string, string>>;
   readonly parent?: WorkflowParent | undefined;
-  /** As it began. */
+  /** The telemetry context from the start of the workflow. */
   readonly context?: Readonly<Record<string, string>> | undefined;
   readonly createdMs: number;
   /** When the run began. */
   readonly runStartedMs: number;
   readonly endedMs?: number | undefined;
-  /** Of a completed one. */
+  /** The result of a completed workflow. */
   readonly result?: unknown;
   /** Why it failed, is stuck, or is blocked. */
   readonly error?: JournalError | undefined;
-  /** What it waits for, as of its last write: the first 100 of it. */
+  /** The first 100 pending commands, as of the last write. */
   readonly waits: readonly WorkflowWait[];
-  /** When it is to be looked at; absent when only an event can do that. */
+  /** When to wake the workflow. Absent if only an event can wake it. */
   readonly wakeMs?: number | undefined;
 }
 
-/** All that is needed to go on with a workflow. */
+/** The data needed to resume a workflow. */
 export interface WorkflowSnapshot {
   readonly record: WorkflowRecord;
-  /** Of the current run, in order. */
+  /** The entries of the current run, in order. */
   readonly journal: readonly JournalEntry[];
-  /** What was not consumed yet, in order of arrival. */
+  /** Unconsumed events, in arrival order. */
   readonly inbox: readonly InboxEvent[];
 }
 
 export interface AcquiredWorkflow extends WorkflowSnapshot {
   readonly epoch: number;
-  /** What the next write has to expect. */
+  /** The `expectedVersion` for the next write. */
   readonly writeVersion: number;
 }
 
 export interface LeaseRequest {
-  /** A text for this process. */
+  /** Identifies this process. */
   readonly owner: string;
   readonly nowMs: number;
   readonly leaseMs: number;
 }
 
 export interface AcquireRequest extends LeaseRequest {
-  /** What the owner has of it: the journal of the run that has this seed, at this version. @default nothing */
+  /** Identifies the journal that the owner has cached. @default nothing */
   readonly known?: KnownWorkflow | undefined;
 }
 
@@ -124,11 +121,11 @@ export interface KnownWorkflow {
 
 export interface OutgoingRequest extends LeaseRequest {
   readonly limit: number;
-  /** None of these, whoever has them: the relay cannot send what they have now. @default all of them */
+  /** Workflows to exclude, because the relay cannot send their messages at present. @default none */
   readonly exceptWorkflows?: readonly WorkflowKey[] | undefined;
 }
 
-/** One message that follows from a workflow. */
+/** An outgoing message of a workflow. */
 export interface OutgoingRow {
   /** Unique; the message carries it as `pulsework-message-id`, so that receivers recognise a repeat. */
   readonly messageId: string;
@@ -139,7 +136,7 @@ export interface TakenOutgoing extends OutgoingRow {
   readonly key: WorkflowKey;
 }
 
-/** How the workflow stands after a write. */
+/** The workflow's state after a write. */
 export type WorkflowChange =
   | {
       readonly status: 'running' | 'blocked' | 'stuck';
@@ -152,8 +149,8 @@ export type WorkflowChange =
       readonly error?: JournalError | undefined;
     }
   /**
-   * The journal begins anew, as does the method; what is in the inbox stays. Ids of consumed events that came before the newest
-   * 1,000 of them are forgotten, by this write and by no other one that leaves the workflow going: it may do so for ever.
+   * Restarts the method with an empty journal and keeps the inbox. Forgets all but the newest 1,000 consumed event ids.
+   * No other write to an unfinished workflow may forget them.
    */
   | { readonly status: 'continued'; readonly input?: unknown; readonly seed: string; readonly version: number };
 
@@ -163,33 +160,34 @@ export interface WorkflowWrite {
   readonly nowMs: number;
   /** Added to the journal. */
   readonly entries: readonly JournalEntry[];
-  /** `seq` of events that are done with. */
+  /** The `seq` of each consumed event. */
   readonly consumed: readonly number[];
   readonly outgoing: readonly OutgoingRow[];
   readonly change: WorkflowChange;
   /**
-   * Give the lease up and be woken at `wakeMs` (absent: by an event only), unless an event that is not consumed came in
-   * behind `seen`. An end always gives it up. @default the lease is kept
+   * Releases the lease until `wakeMs` or the next event, unless an unconsumed event arrived after `seen`. Ending the
+   * workflow always releases the lease.
+   * @default the lease is kept
    */
   readonly release?: { readonly seen: number; readonly wakeMs?: number | undefined } | undefined;
 }
 
 export interface WriteAnswer {
   readonly writeVersion: number;
-  /** False with `release`: there is something new in the inbox, and the lease is still held. */
+  /** If false despite `release`, a new event has arrived and the lease is still held. */
   readonly released: boolean;
 }
 
 export interface WorkflowFilter {
   readonly name?: string | undefined;
   readonly status?: WorkflowStatus | undefined;
-  /** All of these. */
+  /** All of these attributes must match. */
   readonly attributes?: Readonly<Record<string, string>> | undefined;
-  /** Epoch milliseconds, this one included. */
+  /** Epoch milliseconds, inclusive. */
   readonly createdFromMs?: number | undefined;
-  /** Epoch milliseconds, this one not included. */
+  /** Epoch milliseconds, exclusive. */
   readonly createdBeforeMs?: number | undefined;
-  /** The last one of an earlier answer, to go on behind it. */
+  /** The last record of the previous page. */
   readonly after?: Pick<WorkflowRecord, 'createdMs' | 'name' | 'id'> | undefined;
   readonly limit: number;
 }
@@ -197,7 +195,7 @@ export interface WorkflowFilter {
 export interface DueQuestion {
   /** Only workflows of these names. */
   readonly names: readonly string[];
-  /** Those whose wake time is not later than this. */
+  /** The latest wake time to include. */
   readonly beforeMs: number;
   readonly limit: number;
 }
@@ -207,27 +205,27 @@ export interface DueWorkflow extends WorkflowKey {
 }
 
 /**
- * Every call is refused before `open` with ILLEGAL_STATE and after the last `close` with ALREADY_CLOSED.
- * @throws PulseworkError STORE_LOCKED, STORE_FULL, STORE_NOT_WRITABLE: nothing has changed; STORE_FAILED, STORE_UNREACHABLE: it may
- *   have happened.
+ * Stores workflows. Calls fail with ILLEGAL_STATE before `open` and ALREADY_CLOSED after the last `close`.
+ * @throws PulseworkError STORE_LOCKED, STORE_FULL, STORE_NOT_WRITABLE: nothing has changed; STORE_FAILED,
+ *   STORE_UNREACHABLE: it may have happened.
  */
 export interface WorkflowStore {
   /** For logs and errors, e.g. `sqlite /var/lib/billing/workflows.db`. */
   readonly name: string;
-  /** Makes the place where there is none. Each `open` is undone by one `close`. */
+  /** Opens the store, creating it if necessary. Each `open` needs one `close`. */
   open(): Promise<void>;
-  /** More calls than of `open` are allowed. */
+  /** Extra calls are allowed. */
   close(): Promise<void>;
 
   /**
-   * Begins a workflow, to be woken at once; signals that were kept for its key become its own. False, and nothing changes,
-   * when there is one of that key already, ended or not.
+   * Creates a workflow that is due immediately and receives any signals buffered for its key. Returns false and changes
+   * nothing if the key exists, even if that workflow has ended.
    */
   start(key: WorkflowKey, workflow: NewWorkflow, nowMs: number): Promise<boolean>;
   /**
-   * Puts an event into the inbox and wakes the workflow: now, or at the end of the lease of whoever holds it and should see it. `known`: it has had an event of that id. `ended`: it has ended, the
-   * event is not kept. Where there is no such workflow, a signal is kept for `keepMs` (`added`), anything else is
-   * not (`unknown`).
+   * Adds an event to the inbox and makes the workflow due now or, if it is leased, when the lease ends. Returns `known`
+   * for a duplicate id, and `ended` (dropping the event) for an ended workflow. If the workflow does not exist, a
+   * signal is buffered for `keepMs` (`added`) and other events are dropped (`unknown`).
    */
   append(
     key: WorkflowKey,
@@ -236,53 +234,53 @@ export interface WorkflowStore {
   ): Promise<'added' | 'known' | 'ended' | 'unknown'>;
 
   /**
-   * Takes a workflow that has not ended and whose lease is free or over, and reads it. Undefined when there is none to
-   * take. The wake time is then the end of the lease: should the owner die, the scan finds it. The journal may be left out
-   * where it is still as `known` says.
+   * Leases and reads an unfinished workflow whose lease is free or expired. Otherwise returns undefined. The wake time
+   * becomes the lease expiry, so that a scan finds the workflow if the owner crashes. The journal may be omitted if
+   * `known` is current.
    */
   acquire(key: WorkflowKey, lease: AcquireRequest): Promise<AcquiredWorkflow | undefined>;
   /**
-   * Extends the lease from now on, also one that is over while nobody else took it. Undefined, and nothing changes, when
-   * `epoch` is not the newest. @returns the `seq` of the newest event that is not consumed, 0 when there is none
+   * Extends the lease, even an expired one. Returns undefined and changes nothing if `epoch` is not the newest.
+   * @returns the `seq` of the newest unconsumed event, or 0.
    */
   renew(
     key: WorkflowKey,
     epoch: number,
     lease: Omit<LeaseRequest, 'owner'>,
   ): Promise<{ readonly inboxSeq: number } | undefined>;
-  /** Events not consumed behind `seq`, in order. */
+  /** Returns the unconsumed events after `afterSeq`, in order. */
   inbox(key: WorkflowKey, afterSeq: number): Promise<readonly InboxEvent[]>;
   /**
-   * The one way to change a workflow. Whoever repeats a write that happened (same epoch and `expectedVersion`) gets the same
-   * answer, and nothing happens twice.
-   * @throws PulseworkError WORKFLOW_LEASE_LOST when `epoch` is not the newest, the version is another, or it has ended.
+   * Updates a workflow. Repeating a successful write (same epoch and `expectedVersion`) returns the same result and has
+   * no further effect.
+   * @throws PulseworkError WORKFLOW_LEASE_LOST if the epoch or version is stale, or the workflow has ended.
    */
   write(key: WorkflowKey, write: WorkflowWrite): Promise<WriteAnswer>;
 
-  /** Workflows whose wake time has come or comes soon, the earliest first; of one that is held, at the end of its lease. */
+  /** Returns workflows due by `beforeMs`, earliest first. A leased workflow is due when its lease expires. */
   due(question: DueQuestion): Promise<readonly DueWorkflow[]>;
 
   /**
-   * Messages to be sent, in the order in which they were written, for `owner` alone until its time is over. None of a
-   * workflow of which another owner has an earlier one: what one workflow sends stays in order.
+   * Leases outgoing messages to `owner`, in write order. To preserve order, skips a workflow if another owner holds one
+   * of its earlier messages.
    */
   takeOutgoing(request: OutgoingRequest): Promise<readonly TakenOutgoing[]>;
-  /** They were sent: forget them. Ids that are unknown are no error. */
+  /** Deletes sent messages. Ignores unknown ids. */
   sent(messageIds: readonly string[]): Promise<void>;
 
-  /** Undefined when there is none of that key. */
+  /** Returns undefined if the workflow does not exist. */
   get(key: WorkflowKey): Promise<WorkflowRecord | undefined>;
-  /** To read, without a lease. Undefined when there is none. */
+  /** Reads a workflow without leasing it. Returns undefined if it does not exist. */
   read(key: WorkflowKey): Promise<WorkflowSnapshot | undefined>;
-  /** In the order in which they began; those of one moment by name and id. */
+  /** Returns workflows sorted by creation time, then name and id. */
   list(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]>;
-  /** How many of these names have not ended, by name and status; none with 0. */
+  /** Counts unfinished workflows by name and status. Omits zero counts. */
   count(names: readonly string[]): Promise<readonly WorkflowCount[]>;
-  /** Forgets workflows that ended before `endedBeforeMs`, and signals whose time is over. @returns how many workflows */
+  /** Deletes expired signals, and workflows that ended before `endedBeforeMs`. Returns the number of workflows. */
   purge(times: { readonly nowMs: number; readonly endedBeforeMs: number; readonly limit: number }): Promise<number>;
 }
 
-/** Methods that change something, and those that only look: what a crash test cuts. */
+/** The store methods at which crash tests inject failures. */
 export const WORKFLOW_STORE_METHODS = [
   'start',
   'append',

@@ -1,5 +1,5 @@
-// What an observer is told of workflows: a part of the telemetry port. Progress says what has happened, activations and steps are
-// stretches of work that something else may belong to, such as a span. The machine contains whatever an observer throws.
+// Telemetry hooks for workflows. Progress events are points in time; activations and steps are intervals, suitable for
+// spans. The engine catches errors from observers.
 import type { MessageProperties } from '../core/properties.js';
 import type { JournalError, WorkflowStatus } from '../core/workflow-journal.js';
 import type { WorkflowCount, WorkflowProgress } from './workflow-progress.js';
@@ -7,46 +7,46 @@ import type { WorkflowCount, WorkflowProgress } from './workflow-progress.js';
 /** Each method is optional; as in `Telemetry`. */
 export interface WorkflowHooks {
   /**
-   * Of a message that is handled now and begins a workflow, or happens to one: what is kept with it to go on from, usually a
-   * trace context. It comes back as `context` or among `causes`, in whatever process and however late.
+   * Extracts context, usually a trace context, from a message that starts a workflow or sends it an event. It is stored
+   * and passed to later activations in any process, as `context` or in `causes`.
    */
   contextOf?(properties: MessageProperties): MessageProperties;
-  /** A process begins to work on a workflow. Undefined where nobody wants to know what becomes of it. */
+  /** Called when this process starts executing a workflow. Return undefined to ignore the activation. */
   startActivation?(start: ActivationStart): ActivationObserver | undefined;
-  /** Something has happened to a workflow, and is recorded. Only what this process does. */
+  /** Called after this process has stored a progress event. */
   onWorkflow?(progress: WorkflowProgress): void;
-  /** How many workflows the store has that have not ended, now and then; empty when the runtime closes. */
+  /** Called periodically with counts of unfinished workflows, and with an empty array when the runtime closes. */
   onWorkflowCounts?(counts: readonly WorkflowCount[]): void;
 }
 
-/** From taking the workflow to letting go of it. */
+/** An activation lasts from acquiring a workflow's lease to releasing it. */
 export interface ActivationStart {
-  /** Its name. */
+  /** The workflow name. */
   readonly workflow: string;
   readonly id: string;
   readonly run: number;
   readonly version: number;
-  /** What `contextOf` gave when it began; empty where there was none. */
+  /** The result of `contextOf` at the start of the workflow, or empty. */
   readonly context: MessageProperties;
-  /** What it gave for the events that wait to be taken: they woke it. */
+  /** The results of `contextOf` for the pending events that woke the workflow. */
   readonly causes: readonly MessageProperties[];
 }
 
-/** `ended` comes exactly once, after all of its steps have. */
+/** Observes one activation. `ended` is called exactly once, after all steps have ended. */
 export interface ActivationObserver {
-  /** What a message that follows from it is to carry: its own properties, and usually a context. */
+  /** Returns the properties for an outgoing message, usually its own plus a trace context. */
   propertiesOf(properties: MessageProperties): MessageProperties;
   startStep(start: StepStart): StepObserver | undefined;
   ended(end: ActivationEnd): void;
 }
 
 export interface ActivationEnd {
-  /** How the workflow stands. `lost`: another process has it, or what was done could not be recorded. */
+  /** The resulting status. `lost` means that another process took over or progress could not be stored. */
   readonly status: WorkflowStatus | 'continued' | 'lost';
   readonly error?: JournalError | undefined;
 }
 
-/** An attempt of a step, or of what undoes it. */
+/** An attempt of a step or compensation. */
 export interface StepStart {
   readonly command: 'step' | 'compensate';
   readonly name: string;
@@ -54,15 +54,16 @@ export interface StepStart {
 }
 
 export interface StepObserver {
-  /** Calls `run` so that what it starts belongs to this attempt, and returns what it returns. */
+  /** Calls `run` in the context of this attempt and returns its result. */
   within<T>(run: () => T): T;
   ended(end: StepEnd): void;
 }
 
 export interface StepEnd {
   /**
-   * `retry`: it is tried again. `failed`: it gave up. `stuck`: a compensation gave up. `cut`: it ended without a result, which
-   * a cancellation, a drain or a lost lease did; it runs again.
+   * - `retry`: the attempt failed and will be retried.
+   * - `failed`, `stuck`: a step or a compensation, respectively, failed permanently.
+   * - `cut`: a cancellation, shutdown or lost lease interrupted the attempt. It runs again.
    */
   readonly outcome: 'completed' | 'retry' | 'failed' | 'stuck' | 'cut';
   readonly error?: JournalError | undefined;
