@@ -1,5 +1,4 @@
-// Asks back what was handed to the application and was neither acknowledged nor negatively acknowledged in time. It
-// holds ids only, in the same way as negative acknowledgements wait for their redelivery.
+// Requests redelivery of messages that the application neither acked nor nacked in time. Stores only ids.
 import type { Backoff } from '../core/backoff.js';
 import { toError } from '../core/errors.js';
 import type { MessageId } from '../core/message-id.js';
@@ -17,18 +16,18 @@ export interface AckTimeoutTrackerOptions extends Pick<
   readonly clock: Pick<Clock, 'elapsedMs' | 'setTimer'>;
   /** Milliseconds that a message may stay unacknowledged, at least 1,000 as in the Java client (A-01). */
   readonly timeoutMs: number;
-  /** A further wait by redelivery count, ADDED to `timeoutMs` (A-06). @default none */
+  /** Extra time added to `timeoutMs`, based on the redelivery count (A-06). @default none */
   readonly backoff?: Backoff | undefined;
-  /** Told when `backoff` threw or gave no usable delay; nothing was added to `timeoutMs`. @default nobody is told */
+  /** Called if `backoff` throws or returns an invalid delay. Only `timeoutMs` then applies. @default none */
   readonly onBackoffFailed?: ((error: Error) => void) | undefined;
 }
 
 export const MIN_ACK_TIMEOUT_MS = seconds(1);
 
 /**
- * The time limit per entry: the first message of a producer batch that is handed on starts it (A-04), and it ends with
- * the last one that is settled. Kept to the millisecond, never early: other clients round up to their tick (A-02). A
- * tracked entry costs about 100 bytes; one timer serves all of them.
+ * Tracks an ack timeout per entry, from the delivery of its first message (A-04) until its last is settled. Timeouts
+ * have millisecond precision and never fire early; other clients round up to a tick (A-02). Each entry uses about 100
+ * bytes, and all share one timer.
  */
 export class AckTimeoutTracker {
   readonly #held: NegativeAckTracker;
@@ -47,7 +46,7 @@ export class AckTimeoutTracker {
     check.durationMs('timeoutMs', options.timeoutMs, { minMs: MIN_ACK_TIMEOUT_MS });
     check.throwIfAny();
     const { clock, redeliver, maxIdsPerRequest, retryRequestMs, onRequestFailed } = options;
-    // By the time that passes, as the limits of handlers, which it must not overtake.
+    // Use monotonic time, so that an ack timeout cannot fire before the handler timeout.
     const now = (): number => clock.elapsedMs();
     const passing = { now, setTimer: clock.setTimer.bind(clock) };
     this.#held = new NegativeAckTracker({
@@ -64,7 +63,7 @@ export class AckTimeoutTracker {
     this.#onBackoffFailed = options.onBackoffFailed;
   }
 
-  /** Entries tracked, those that are being asked back included. */
+  /** Tracked entries, including those with a redelivery request in flight. */
   get size(): number {
     return this.#held.size;
   }
@@ -75,8 +74,8 @@ export class AckTimeoutTracker {
   }
 
   /**
-   * The message was handed to the application: its time runs from now (A-03: not from its arrival in a queue). One that
-   * is tracked gets no further time (A-04). After `close()` nothing is tracked.
+   * Starts the timeout when the application receives the message, not when it is queued (A-03). Does not extend a
+   * running timeout (A-04). Does nothing after `close()`.
    */
   add(message: NackedMessage): void {
     if (this.#held.isPending(message.id)) return;
@@ -91,17 +90,17 @@ export class AckTimeoutTracker {
     this.#held.acknowledge(id);
   }
 
-  /** The same for all messages up to `id` on its partition (A-07). Takes time in proportion to `size`. */
+  /** Removes all messages up to `id` on its partition (A-07). O(size). */
   removeThrough(id: MessageId): void {
     this.#held.acknowledgeCumulative(id);
   }
 
-  /** Forgets everything tracked, or what is of one topic: for when the broker sends it again anyway. */
+  /** Clears one topic or all topics. Use it when the broker will redeliver everything anyway. */
   clear(topic?: string): void {
     this.#held.clear(topic);
   }
 
-  /** Clears, and from now on tracks nothing. */
+  /** Clears the tracker and ignores further messages. */
   close(): void {
     this.#held.close();
   }

@@ -1,7 +1,7 @@
-// Which messages of an entry wait for redelivery: the whole entry, one message of a producer batch, or several.
-// The entry comes back as a whole (N-22); the scope says which acknowledgements make that needless (N-27).
+// Tracks which messages of an entry await redelivery. The broker redelivers whole entries (N-22); the scope determines
+// which acknowledgements cancel the request (N-27).
 
-/** WHOLE_ENTRY, one batch index, or several in ascending order. A bare number where one will do: it takes no room. */
+/** WHOLE_ENTRY, one batch index, or sorted indexes. A single number avoids allocating an array. */
 export type BatchScope = number | readonly number[];
 
 /** Also the batch index of a message that is not in a batch. */
@@ -11,7 +11,7 @@ export function scopeOf(batchIndex: number): BatchScope {
   return batchIndex < 0 ? WHOLE_ENTRY : batchIndex;
 }
 
-/** Both together. The whole entry takes in every index. */
+/** Adds an index to a scope. WHOLE_ENTRY already includes every index. */
 export function withIndex(scope: BatchScope, batchIndex: number): BatchScope {
   if (batchIndex < 0) return WHOLE_ENTRY;
   if (scopeHas(scope, batchIndex)) return scope;
@@ -20,12 +20,12 @@ export function withIndex(scope: BatchScope, batchIndex: number): BatchScope {
   return indexes.toSpliced(at < 0 ? indexes.length : at, 0, batchIndex);
 }
 
-/** What is left after message `batchIndex` was acknowledged; undefined when nothing is. The whole entry stays whole. */
+/** Removes an index. Returns undefined if none remains. WHOLE_ENTRY is unchanged. */
 export function withoutIndex(scope: BatchScope, batchIndex: number): BatchScope | undefined {
   return left(scope, (index) => index !== batchIndex);
 }
 
-/** What is left after all messages up to `batchIndex` were acknowledged; undefined when nothing is. */
+/** Removes all indexes up to `batchIndex`. Returns undefined if none remains. */
 export function withoutIndexesUpTo(scope: BatchScope, batchIndex: number): BatchScope | undefined {
   return left(scope, (index) => index > batchIndex);
 }

@@ -1,5 +1,4 @@
-// Which slot is due next. A binary heap that knows where each slot stands, so that a cancelled one leaves at once
-// instead of lying in it until its time.
+// A min-heap of slots by due time. It tracks each slot's position, so a cancelled slot is removed immediately.
 import { grown } from '../core/entry-index.js';
 
 const ABSENT = -1;
@@ -9,7 +8,7 @@ export class DueHeap {
   #dueTimes = new Float64Array(0);
   /** By slot: its place in the heap, or ABSENT. */
   #place = new Int32Array(0);
-  /** By place: the slot. Each is due no earlier than the one above it, at half its place. */
+  /** Slots in heap order: none is due before its parent. */
   #slots = new Int32Array(0);
   #size = 0;
 
@@ -36,7 +35,7 @@ export class DueHeap {
     return this.#due(slot);
   }
 
-  /** Room for slots below `capacity`. */
+  /** Grows the arrays to hold `capacity` slots. */
   reserve(capacity: number): void {
     const before = this.#place.length;
     if (capacity <= before) return;
@@ -45,31 +44,31 @@ export class DueHeap {
     this.#slots = grown(this.#slots, new Int32Array(capacity));
   }
 
-  /** Puts a slot in that is not in the heap. */
+  /** The slot must not be in the heap. */
   add(slot: number, dueMs: number): void {
     this.#dueTimes[slot] = dueMs;
-    this.#rise(slot, this.#size++);
+    this.#siftUp(slot, this.#size++);
   }
 
   /** A slot that is in the heap becomes due earlier; a later time changes nothing. */
   moveEarlier(slot: number, dueMs: number): void {
     if (dueMs >= this.#due(slot)) return;
     this.#dueTimes[slot] = dueMs;
-    this.#rise(slot, this.#place[slot] as number);
+    this.#siftUp(slot, this.#place[slot] as number);
   }
 
-  /** Takes a slot out that is in the heap. */
+  /** The slot must be in the heap. */
   remove(slot: number): void {
     const gap = this.#place[slot] as number;
     this.#place[slot] = ABSENT;
     const last = this.#slots[--this.#size] as number;
     if (last === slot) return;
-    if (this.#due(last) < this.#due(slot)) this.#rise(last, gap);
-    else this.#sink(last, gap);
+    if (this.#due(last) < this.#due(slot)) this.#siftUp(last, gap);
+    else this.#siftDown(last, gap);
   }
 
-  /** Places `slot` at `place` or, past those due later, nearer to the top. */
-  #rise(slot: number, place: number): void {
+  /** Sifts `slot` up from `place`. */
+  #siftUp(slot: number, place: number): void {
     const dueMs = this.#due(slot);
     while (place > 0) {
       const above = (place - 1) >> 1;
@@ -81,8 +80,8 @@ export class DueHeap {
     this.#put(slot, place);
   }
 
-  /** Places `slot` at `place` or, past those due earlier, further from the top. */
-  #sink(slot: number, place: number): void {
+  /** Sifts `slot` down from `place`. */
+  #siftDown(slot: number, place: number): void {
     const dueMs = this.#due(slot);
     for (;;) {
       let below = 2 * place + 1;

@@ -1,12 +1,12 @@
-// The entries that wait for redelivery, in columns by slot: about 100 bytes each, whatever the objects were that
-// their ids came in. An entry is pending (in the heap) or in flight (part of a redelivery request).
+// Entries awaiting redelivery, stored in parallel arrays at about 100 bytes each. An entry is pending (in the heap) or
+// in flight (part of a redelivery request).
 import { EntryIndex, NO_SLOT, grown } from '../core/entry-index.js';
 import type { MessageId } from '../core/message-id.js';
 import type { BatchScope } from './batch-scope.js';
 import { WHOLE_ENTRY, scopeHas, scopeOf, withIndex, withoutIndex, withoutIndexesUpTo } from './batch-scope.js';
 import { DueHeap } from './due-heap.js';
 
-/** The request of an entry that is in none. */
+/** Marks an entry that is not in flight. */
 const NO_REQUEST = 0;
 
 export class HeldEntries {
@@ -17,7 +17,7 @@ export class HeldEntries {
   readonly #topics: string[] = [];
   #batchSizes = new Float64Array(0);
   #requests = new Float64Array(0);
-  /** One text per topic, however many copies of it the ids bring. */
+  /** Interns topic names. */
   readonly #topicTexts = new Map<string, string>();
 
   constructor() {
@@ -34,12 +34,12 @@ export class HeldEntries {
     return this.#heap.firstDueMs;
   }
 
-  /** Room that is kept, in entries. */
+  /** Allocated capacity, in entries. */
   get capacity(): number {
     return this.#index.capacity;
   }
 
-  /** Whether redelivery of this message waits or is being asked for. An id without a batch index asks for any of the entry. */
+  /** Whether the message is pending or in flight. Without a batch index, matches any message of the entry. */
   has(id: MessageId): boolean {
     const slot = this.#index.find(id);
     if (slot === NO_SLOT) return false;
@@ -63,7 +63,7 @@ export class HeldEntries {
     else this.#makePending(slot, dueMs);
   }
 
-  /** Takes `id` into the scope of its entry, which is held. */
+  /** Adds `id` to the scope of an entry that is already held. */
   widen(id: MessageId): void {
     const slot = this.#index.find(id);
     this.#scopes[slot] = withIndex(this.#scope(slot), id.batchIndex);
@@ -76,7 +76,7 @@ export class HeldEntries {
     this.#narrow(slot, id.batchIndex < 0 ? undefined : withoutIndex(this.#scope(slot), id.batchIndex));
   }
 
-  /** The same for all messages up to `id` on its topic and partition (N-28). Looks at every entry. */
+  /** Cancels all messages up to `id` on its partition (N-28). O(size). */
   acknowledgeCumulative(id: MessageId): void {
     for (const slot of this.#index.slots()) {
       const { ledgerId, entryId, partition } = this.#index.position(slot);
@@ -87,12 +87,12 @@ export class HeldEntries {
     }
   }
 
-  /** Cancels what is held of a topic. Looks at every entry. */
+  /** Cancels all entries of a topic. O(size). */
   forgetTopic(topic: string): void {
     for (const slot of this.#index.slots()) if (this.#isOfTopic(slot, topic)) this.#drop(slot);
   }
 
-  /** Moves up to `limit` entries that are due, earliest first, to `request`. Gives their slots. */
+  /** Assigns up to `limit` due entries to `request`, earliest first. Returns their slots. */
   takeDue(nowMs: number, limit: number, request: number): number[] {
     const taken: number[] = [];
     while (taken.length < limit) {
@@ -105,7 +105,7 @@ export class HeldEntries {
     return taken;
   }
 
-  /** The request was made: entries that are still part of it are held no longer. */
+  /** Drops the entries that still belong to a successful request. */
   release(slots: readonly number[], request: number): void {
     for (const slot of slots) if (this.#requests[slot] === request) this.#drop(slot);
   }
@@ -166,7 +166,7 @@ export class HeldEntries {
     return this.#scopes[slot] as BatchScope;
   }
 
-  /** An id whose topic is not known may be of any. */
+  /** An unknown topic matches any topic. */
   #isOfTopic(slot: number, topic: string): boolean {
     const own = this.#topics[slot];
     return own === topic || own === '' || topic === '';

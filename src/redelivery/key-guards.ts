@@ -1,5 +1,5 @@
-// Order per key on the client's side of PIP-493. From the moment a message fails until it is acknowledged, what comes
-// later on its key must not be handed on: it goes back to the broker, uncounted, and comes again in its place.
+// The client side of PIP-493. Until a failed message is acknowledged, later messages of its key are returned to the
+// broker, which resends them in order without raising their redelivery count.
 import { EntryMap } from '../core/entry-map.js';
 import { comparePositions } from '../core/entry-order.js';
 import type { ReceivedMessage } from '../core/message.js';
@@ -10,13 +10,12 @@ import type { Clock } from '../ports/clock.js';
 import type { BatchScope } from './batch-scope.js';
 import { WHOLE_ENTRY, scopeHas, scopeOf, withIndex, withoutIndex } from './batch-scope.js';
 
-/** How long a guard outlives the delay of its message: the retry may be another consumer's, which nobody tells (K-46). */
+/** How long a guard outlasts the retry delay. Another consumer may handle the retry unnoticed (K-46). */
 const GUARD_AFTER_DELAY_MS = seconds(60);
 
-/** What a guard knows a message by. */
 export type KeyedMessage = Pick<ReceivedMessage, 'id' | 'key' | 'orderingKey'>;
 
-/** An entry of which messages failed here and are not known to be acknowledged. */
+/** An entry with messages that failed here and are not known to be acknowledged. */
 interface NackedEntry {
   readonly at: EntryPosition;
   readonly guard: Guard;
@@ -26,17 +25,17 @@ interface NackedEntry {
 interface Guard {
   readonly topic: string;
   readonly key: string;
-  /** In position order. Empty once one that went back came again, while others have not. */
+  /** Sorted by position. May be empty while some returned messages are still outstanding. */
   readonly nacked: NackedEntry[];
-  /** What went back under this guard and has not come again. */
+  /** Messages returned under this guard and not yet redelivered. */
   readonly returned: EntryMap<BatchScope>;
   /** Epoch milliseconds. */
   expiresMs: number;
 }
 
 /**
- * Keys of which a message failed and is not known to be acknowledged (K-43 to K-47). One for each subscription, told of
- * each negative acknowledgement, asked just before each message is handed on.
+ * Tracks a subscription's keys that have a failed, unacknowledged message (K-43 to K-47). Report every nack to it, and
+ * consult it before each delivery.
  */
 export class KeyGuards {
   readonly #clock: Clock;
@@ -48,7 +47,7 @@ export class KeyGuards {
     this.#clock = clock;
   }
 
-  /** Keys that are guarded now; those that have expired count until something of them arrives. */
+  /** Number of guarded keys. An expired guard counts until the next message of its key arrives. */
   get size(): number {
     let size = 0;
     for (const guards of this.#topics.values()) size += guards.size;
@@ -56,8 +55,8 @@ export class KeyGuards {
   }
 
   /**
-   * `message` failed and will be asked back after `delayMs`: its key is guarded; with `Infinity` no time ends that.
-   * @returns false where it does not take part: it has no key, or was cut into chunks (K-43).
+   * Guards the key of a message that will be retried after `delayMs`. With `Infinity`, the guard never expires.
+   * @returns false for a keyless or chunked message, which is not guarded (K-43).
    */
   add(message: KeyedMessage, delayMs: number): boolean {
     const { id } = message;
@@ -72,8 +71,8 @@ export class KeyGuards {
   }
 
   /**
-   * Asked just before `message` is handed on: true when it must go back instead, because an earlier one of its key failed
-   * here (K-44). Messages of the failed entry itself, earlier ones and the retry are handed on.
+   * Whether the message must be returned because an earlier one of its key failed (K-44). Earlier messages, the failed
+   * entry and its retry are let through.
    */
   turnsBack(message: KeyedMessage): boolean {
     if (this.#topics.size === 0) return false;
@@ -96,7 +95,7 @@ export class KeyGuards {
     return true;
   }
 
-  /** `message` goes back with an earlier one of its key that failed: nothing later is handed on before it has come again. */
+  /** Records a returned message. Later messages of its key must wait for its redelivery. */
   wentBack(message: KeyedMessage): void {
     const key = orderKeyOf(message);
     const guard = key === undefined ? undefined : this.#topics.get(message.id.topic)?.get(key);
@@ -112,7 +111,7 @@ export class KeyGuards {
     else nacked.open = left;
   }
 
-  /** The entry came again, and of its messages only these: the others have been acknowledged (K-47). */
+  /** Records a redelivered entry. Messages missing from it have been acknowledged (K-47). */
   cameAgain(entry: EntryPosition, unacknowledged: readonly number[]): void {
     const nacked = this.#entries.get(entry);
     if (nacked === undefined || nacked.open === WHOLE_ENTRY) return;
@@ -121,7 +120,7 @@ export class KeyGuards {
     else nacked.open = left.reduce<BatchScope>((scope, index) => withIndex(scope, index), left[0] ?? WHOLE_ENTRY);
   }
 
-  /** Everything unacknowledged of the topic comes again, in order: nothing is kept back any more. */
+  /** Drops the topic's guards, because the broker resends everything in order. */
   connectionLost(topic: string): void {
     for (const guard of this.#topics.get(topic)?.values() ?? []) this.#end(guard);
   }
@@ -145,7 +144,7 @@ export class KeyGuards {
     const nacked = { at: { ledgerId, entryId, partition }, guard, open: scopeOf(batchIndex) };
     const later = guard.nacked.findIndex(({ at }) => isLater(at, nacked.at));
     guard.nacked.splice(later < 0 ? guard.nacked.length : later, 0, nacked);
-    // What went back before it failed may be on its way already: that it comes again says nothing of this one.
+    // Messages returned before this failure may already be in transit, so their arrival proves nothing.
     for (const [at] of guard.returned.entries()) if (isLater(at, nacked.at)) guard.returned.delete(at);
     this.#entries.set(nacked.at, nacked);
   }
@@ -154,13 +153,13 @@ export class KeyGuards {
     const { guard } = nacked;
     this.#entries.delete(nacked.at);
     guard.nacked.splice(guard.nacked.indexOf(nacked), 1);
-    // What went back is on its way: what lies in a queue here since before, and is later than that, would pass.
+    // Keep the guard while returned messages are outstanding, or queued later messages would overtake them.
     if (guard.nacked.length === 0 && guard.returned.size === 0) this.#end(guard);
   }
 
   /**
-   * The broker sends it although it was told: what failed before it has been acknowledged elsewhere, or nobody waits for it.
-   * What else went back is on its way: what is later than that still goes back, or it would pass.
+   * The broker resent a returned message, so earlier failures no longer block the key. Other returned messages are
+   * still in transit and must not be overtaken.
    */
   #returnedCameAgain(guard: Guard, entry: EntryPosition): void {
     const before = guard.nacked.filter(({ at }) => isLater(entry, at));
@@ -188,12 +187,12 @@ function earliestOf(entries: EntryMap<BatchScope>): EntryPosition | undefined {
   return first && others.reduce((least, at) => (isLater(least, at) ? at : least), first);
 }
 
-/** The key that `message` guards when it fails; undefined where it takes no part: without a key, or cut into chunks (K-43). */
+/** The key to guard if the message fails. Undefined for a keyless or chunked message (K-43). */
 export function guardKeyOf(message: KeyedMessage): string | undefined {
   return message.id.firstChunk === undefined ? orderKeyOf(message) : undefined;
 }
 
-/** Strictly, by entry: messages of one entry come and go together. */
+/** Compares by entry, because the messages of an entry are delivered together. */
 function isLater(a: EntryPosition, b: EntryPosition): boolean {
   return comparePositions(a, b) > 0;
 }

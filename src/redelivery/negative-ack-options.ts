@@ -1,4 +1,4 @@
-// What a NegativeAckTracker is told, the defaults and their checks.
+// NegativeAckTracker options, defaults and validation.
 import type { Backoff } from '../core/backoff.js';
 import { describeValue } from '../core/errors.js';
 import type { MessageId } from '../core/message-id.js';
@@ -8,18 +8,15 @@ import type { Clock } from '../ports/clock.js';
 export interface NegativeAckTrackerOptions {
   readonly clock: Pick<Clock, 'now' | 'setTimer'>;
   /**
-   * Asks the broker for redelivery of these entries, one id each: the message's own, or with `batchIndex` -1 where
-   * several messages of the entry were held. Nothing smaller than an entry can be asked back (N-22). Resolves when the
-   * request was handed over; a rejection means that nothing was asked, and the entries are due again after
-   * `retryRequestMs`.
-   *
-   * An owner may refuse an entry, for instance while another message of its batch is running: it leaves the id out of
-   * its request and calls `add` for it, at once or when the time has come.
+   * Requests redelivery of whole entries (N-22), with one id each. `batchIndex` is -1 if several messages of the entry
+   * were held. Resolve once the request is sent. A rejection means that nothing was sent; the tracker retries after
+   * `retryRequestMs`. To postpone an entry, for example while another message of its batch is running, omit it from the
+   * request and call `add` for it.
    */
   readonly redeliver: (ids: readonly MessageId[]) => Promise<void>;
   /**
-   * Milliseconds to wait where no backoff applies: always without `backoff`, and for ids and messages whose
-   * redelivery count is not known (N-13). 0 asks at once. @default 60 seconds, as other Pulsar clients (N-10)
+   * The delay in milliseconds if there is no `backoff` or the redelivery count is unknown (N-13). May be 0.
+   * @default 60 seconds, as other Pulsar clients (N-10)
    */
   readonly delayMs?: number | undefined;
   /** The wait by redelivery count, called once per negative acknowledgement. @default none: always `delayMs` */
@@ -30,11 +27,11 @@ export interface NegativeAckTrackerOptions {
   readonly maxIdsPerRequest?: number | undefined;
   /** Milliseconds until a request that failed is made again (N-24). @default 500 */
   readonly retryRequestMs?: number | undefined;
-  /** Told when a request was made and its entries are held no longer. @default nobody is told */
+  /** Called after a request succeeds and its entries are released. @default none */
   readonly onReleased?: (() => void) | undefined;
-  /** Told of each failed request. What it throws is an unhandled rejection. @default nobody is told */
+  /** Called for each failed request. Throwing causes an unhandled rejection. @default none */
   readonly onRequestFailed?: ((error: Error, ids: readonly MessageId[]) => void) | undefined;
-  /** Told when `backoff` threw or gave no usable delay; `delayMs` was used. @default nobody is told */
+  /** Called if `backoff` throws or returns an invalid delay. `delayMs` is used instead. @default none */
   readonly onBackoffFailed?: ((error: Error) => void) | undefined;
 }
 
@@ -44,7 +41,7 @@ export const DEFAULT_NEGATIVE_ACK_TRACKER = {
   retryRequestMs: 500,
 } as const;
 
-/** Ids handled in one turn of the event loop: after a pause many are due at once, and input must not wait for all. */
+/** Limits work per event loop turn, so that many due entries do not starve I/O. */
 export const MAX_IDS_PER_TURN = 1_000;
 
 /** @throws ConfigurationError naming every option that is wrong. */
@@ -57,7 +54,7 @@ export function checkOptions(options: NegativeAckTrackerOptions): void {
   check.throwIfAny();
 }
 
-/** The options that everything shares that asks for redelivery after a backoff. */
+/** Options shared by the nack and ack timeout trackers. */
 export const REQUEST_OPTIONS = [
   'clock',
   'redeliver',

@@ -1,5 +1,4 @@
-// Owns all redelivery delays of one subscription: what failed waits here by id until it is due, then its redelivery
-// is asked for (PIP-106). One implementation, so that delays are the same on every transport.
+// Delays a subscription's redelivery requests (PIP-106). Shared by all transports so that delays are identical.
 import type { Backoff } from '../core/backoff.js';
 import { PulseworkError, containRejection, describeValue, toError } from '../core/errors.js';
 import type { MessageId } from '../core/message-id.js';
@@ -8,19 +7,19 @@ import { HeldEntries } from './held-entries.js';
 import { DEFAULT_NEGATIVE_ACK_TRACKER, MAX_IDS_PER_TURN, checkOptions } from './negative-ack-options.js';
 import type { NegativeAckTrackerOptions } from './negative-ack-options.js';
 
-/** What is negatively acknowledged. `redeliveryCount` is the broker's, 0 on the first delivery (N-09). */
+/** A nacked message. `redeliveryCount` comes from the broker and starts at 0 (N-09). */
 export interface NackedMessage {
   readonly id: MessageId;
   readonly redeliveryCount?: number | undefined;
 }
 
-/** One entry that was pending: its id as `redeliver` gets it, and when it was due, epoch milliseconds. */
+/** A pending entry and its due time in epoch milliseconds. */
 export interface HeldMessage {
   readonly id: MessageId;
   readonly dueMs: number;
 }
 
-/** Above this much room, an empty tracker gives it back. */
+/** An empty tracker frees its arrays if their capacity exceeds this. */
 const KEPT_CAPACITY = 1_024;
 
 /**
@@ -42,7 +41,7 @@ export class NegativeAckTracker {
   #timer: Timer | undefined;
   /** When the timer wakes; never later than the first due time. */
   #timerDueMs = Infinity;
-  /** The number of the last request. Never reused: an answer that comes late must not touch what was held since. */
+  /** The last request number. Never reused, so that a late response cannot affect newer entries. */
   #request = 0;
   #closed = false;
 
@@ -72,25 +71,25 @@ export class NegativeAckTracker {
     return this.#held.nextDueMs;
   }
 
-  /** Whether redelivery of this message waits or is being asked for; without a batch index: of any message of the entry. */
+  /** Whether the message is pending or in flight. Without a batch index, matches any message of the entry. */
   has(id: MessageId): boolean {
     return this.#held.has(id);
   }
 
-  /** Whether redelivery of this message waits for its time: held, and not being asked for right now. */
+  /** Whether the message is waiting for its due time, with no request in flight. */
   isPending(id: MessageId): boolean {
     return this.#held.has(id) && !this.#held.isInFlight(id);
   }
 
-  /** What waits for its time, in no particular order. Takes time in proportion to `size`. */
+  /** Returns the pending entries, unordered. O(size). */
   pending(): HeldMessage[] {
     return this.#held.pending();
   }
 
   /**
-   * Holds `id` until `dueMs` (epoch milliseconds), whatever the backoff says. An entry that is pending keeps the earlier
-   * due time (N-23); one that is in flight is pending again, and what becomes of its request no longer matters.
-   * After `close()` nothing is held. @throws RangeError when `dueMs` is not finite.
+   * Holds `id` until `dueMs` (epoch milliseconds), ignoring the backoff. A pending entry keeps the earlier due time
+   * (N-23). An in-flight entry becomes pending again, regardless of its request. Does nothing after `close()`.
+   * @throws RangeError when `dueMs` is not finite.
    */
   add(id: MessageId, dueMs: number): void {
     if (!Number.isFinite(dueMs)) throw new RangeError(`dueMs must be epoch milliseconds, got ${describeValue(dueMs)}`);
@@ -100,10 +99,9 @@ export class NegativeAckTracker {
   }
 
   /**
-   * Holds a message for what the backoff says for its redelivery count, or for `delayMs` without a backoff or a count.
-   * An entry that is in flight stays so: the request under way brings the whole entry back, a second one would count
-   * as one more redelivery (N-24).
-   * @returns when this delay is over, epoch milliseconds; the entry may be due earlier (N-23).
+   * Holds a message for its backoff delay, or for `delayMs` without a backoff or a count. An in-flight entry stays in
+   * flight, because a second request would raise its redelivery count again (N-24).
+   * @returns the end of this delay in epoch milliseconds. The entry may be due earlier (N-23).
    */
   negativeAcknowledge(message: NackedMessage): number {
     const { id, redeliveryCount } = message;
@@ -114,7 +112,7 @@ export class NegativeAckTracker {
     try {
       dueMs = dueAfter(this.#clock.now(), this.#backoff(redeliveryCount, this.#random));
     } catch (error) {
-      // The message must wait for something: a faulty backoff may not lose it.
+      // A faulty backoff must not lose the message.
       const fixedMs = this.negativeAcknowledgeId(id);
       this.#onBackoffFailed?.(toError(error));
       return fixedMs;
@@ -123,7 +121,7 @@ export class NegativeAckTracker {
     return dueMs;
   }
 
-  /** Holds an id for `delayMs`; an entry that is in flight stays so. @returns as above. */
+  /** Like `negativeAcknowledge`, but always uses `delayMs`. */
   negativeAcknowledgeId(id: MessageId): number {
     const dueMs = this.#clock.now() + this.#delayMs;
     this.#nack(id, dueMs);
@@ -139,16 +137,16 @@ export class NegativeAckTracker {
     this.#afterRemoval();
   }
 
-  /** The same for all messages up to `id` on its partition (N-28). Takes time in proportion to `size`. */
+  /** Cancels all messages up to `id` on its partition (N-28). O(size). */
   acknowledgeCumulative(id: MessageId): void {
     this.#held.acknowledgeCumulative(id);
     this.#afterRemoval();
   }
 
   /**
-   * Clears, and gives what was pending: for an owner who waits for the copies that the broker sends after a lost
-   * connection, and then decides.
-   * @param topic full name: only what is of this topic; requests under way for others go on. @default all topics
+   * Clears the tracker and returns the pending entries, so that the caller can match redeliveries after a reconnect.
+   * @param topic the full name of the only topic to clear.
+   * @default all topics
    */
   takeAll(topic?: string): HeldMessage[] {
     const pending = this.pending().filter(({ id }) => topic === undefined || id.topic === topic);
@@ -157,8 +155,9 @@ export class NegativeAckTracker {
   }
 
   /**
-   * Forgets everything held, in-flight entries too: for when the broker sends all of it again anyway (N-29).
-   * @param topic full name: only what is of this topic, in time in proportion to `size`. @default all topics
+   * Drops pending and in-flight entries. Use it when the broker will redeliver them anyway (N-29).
+   * @param topic the full name of the only topic to clear. O(size).
+   * @default all topics
    */
   clear(topic?: string): void {
     if (topic === undefined) this.#held = new HeldEntries();
@@ -166,7 +165,7 @@ export class NegativeAckTracker {
     this.#afterRemoval();
   }
 
-  /** Clears, and from now on holds nothing: a closed subscription's messages are back at the broker (N-16). */
+  /** Clears the tracker and ignores further messages, which return to the broker on close (N-16). */
   close(): void {
     this.#closed = true;
     this.clear();
@@ -177,7 +176,7 @@ export class NegativeAckTracker {
     else this.#held.widen(id);
   }
 
-  /** One timer, set for the first due time. A cancelled entry leaves it as it is: it wakes, finds nothing, moves on. */
+  /** Sets one timer for the earliest due time. Cancelling an entry may cause a harmless early wake-up. */
   #setTimer(): void {
     const dueMs = this.#held.nextDueMs ?? Infinity;
     if (this.#timerDueMs <= dueMs && dueMs !== Infinity) return;
@@ -198,11 +197,11 @@ export class NegativeAckTracker {
       if (asked === 0) break;
       room -= asked;
     }
-    // What is still due waits for a following turn, with a timer of 0 ms.
+    // Remaining due entries are handled in a later turn.
     this.#setTimer();
   }
 
-  /** Makes one request for up to `limit` due entries. Gives how many there were. */
+  /** Sends one request for up to `limit` due entries and returns their count. */
   #askForDue(nowMs: number, limit: number): number {
     const request = ++this.#request;
     const slots = this.#held.takeDue(nowMs, limit, request);
@@ -223,7 +222,7 @@ export class NegativeAckTracker {
     return slots.length;
   }
 
-  /** A `redeliver` that throws is one that rejects. */
+  /** Turns a synchronous throw into a rejection. */
   async #ask(ids: readonly MessageId[]): Promise<void> {
     await this.#redeliver(ids);
   }
@@ -234,7 +233,7 @@ export class NegativeAckTracker {
   }
 }
 
-/** @throws PulseworkError POLICY_FAILED when `delayMs` is no delay or reaches past the end of time (N-24). */
+/** @throws PulseworkError POLICY_FAILED if `delayMs` is invalid or the due time overflows (N-24). */
 export function dueAfter(fromMs: number, delayMs: unknown): number {
   const dueMs = typeof delayMs === 'number' && delayMs >= 0 ? fromMs + delayMs : NaN;
   if (dueMs <= Number.MAX_SAFE_INTEGER) return dueMs;

@@ -1,5 +1,5 @@
-// Whether a message may be handled now, for applications that queue messages by themselves and keep the order of each key
-// (PIP-493): asked just before handling, answered by what of the key has not been acknowledged.
+// Per-key ordering for applications with their own message queues (PIP-493). They ask for admission just before
+// handling each message.
 import { EntryMap } from '../core/entry-map.js';
 import type { ReceivedMessage } from '../core/message.js';
 import { compareMessageIds } from '../core/message-id.js';
@@ -7,17 +7,18 @@ import type { MessageId } from '../core/message-id.js';
 import { orderKeyOf } from '../core/message-key.js';
 
 /**
- * Why a message was taken back. For logs: what is to be done, to discard it, is the same for all three.
- * `key-awaiting-retry`: an earlier message of the key, or this one itself, failed and has not come again.
- * `earlier-message-unresolved`: an earlier one is not acknowledged, or this one is here a second time while it is handled.
- * `superseded-connection`: the connection it came over was replaced, and everything unacknowledged comes again.
+ * Why a message was returned. This is for logging; discard the message in every case.
+ * - `key-awaiting-retry`: this or an earlier message of the key failed and awaits redelivery.
+ * - `earlier-message-unresolved`: an earlier message is unacknowledged, or this one is already being handled.
+ * - `superseded-connection`: its connection was replaced, so all unacknowledged messages are redelivered.
  */
 export type ReturnReason = 'key-awaiting-retry' | 'earlier-message-unresolved' | 'superseded-connection';
 
 /**
- * `admitted`: the earliest unacknowledged message of its key. `admitted-without-guarantee`: the same, of one for which
- * nothing is promised: without a key, or from a broker that does not keep the order. `returned`: it is with the broker
- * again, uncounted; discard it, and neither acknowledge it nor negatively.
+ * Whether a message may be handled.
+ * - `admitted`: it is the earliest unacknowledged message of its key.
+ * - `admitted-without-guarantee`: it has no key, or the broker does not preserve order.
+ * - `returned`: the broker will resend it with the same redelivery count. Discard it without an ack or nack.
  */
 export type Admission =
   | { readonly outcome: 'admitted' }
@@ -26,22 +27,22 @@ export type Admission =
 
 export interface OrderedAdmissionOptions {
   /**
-   * Gives the entry of this message back to the broker, uncounted, with all messages of the entry. Called within `acquire`,
-   * once per entry. It must not throw.
+   * Returns the whole entry to the broker without raising its redelivery count. Called from `acquire`, once per entry.
+   * Must not throw.
    */
   readonly giveBack: (message: ReceivedMessage) => void;
 }
 
-/** A message of a key that is not acknowledged. It keeps its place while it is with the broker, too. */
+/** An unacknowledged message's position in its key's order, kept even while the broker has the message. */
 interface Place {
   readonly id: MessageId;
   readonly order: KeyOrder;
-  /** Undefined while nothing of it is here. */
+  /** Undefined while this consumer has no copy. */
   copy: Copy | undefined;
   awaitsRetry: boolean;
-  /** Whether what is known of the key must not be forgotten without it. */
+  /** Whether this message keeps the key's state alive. */
   isHeld: boolean;
-  /** When the broker heard that it is here no more, counted; `Infinity` while it has not heard. */
+  /** Sequence number of the nack or return. `Infinity` until the broker is notified. */
   leftAt: number;
 }
 
@@ -56,11 +57,11 @@ interface KeyOrder {
   readonly link: Link;
   /** By position. */
   readonly places: Place[];
-  /** How many of them are held. */
+  /** Number of places with `isHeld` set. */
   held: number;
 }
 
-/** A topic over its present connection. */
+/** A topic's state on its current connection. */
 interface Link {
   readonly connection: number;
   readonly keepsOrder: boolean;
@@ -74,20 +75,19 @@ const AWAITING_RETRY: Admission = { outcome: 'returned', reason: 'key-awaiting-r
 const UNRESOLVED: Admission = { outcome: 'returned', reason: 'earlier-message-unresolved' };
 
 /**
- * Admits the messages of each key one after the other (K-51): a message is admitted when no earlier one of its key, by
- * ledger, entry and batch index, is unacknowledged. Told of everything that happens to the messages of a subscription, from
- * the arrival of the first one on. What is known of a key is forgotten when no copy of it is here and none that failed is
- * waited for, never by time: messages may lie in queues of the application for as long as they will.
+ * Admits a message once all earlier messages of its key, by ledger, entry and batch index, are acknowledged (K-51).
+ * Report every message event to it, starting with the first arrival. A key is forgotten when it has no local copies and
+ * no pending retries. State never expires, so messages may be queued indefinitely.
  *
- * It promises order where the application asks, handles and settles the messages of one key one after the other, in the
- * order in which they came, and the broker keeps the order of keys that failed.
+ * Order is guaranteed if the application acquires, handles and settles each key's messages in arrival order, and the
+ * broker preserves key order after failures.
  */
 export class OrderedAdmission {
   readonly #giveBack: OrderedAdmissionOptions['giveBack'];
   readonly #links = new Map<string, Link>();
-  /** Most are settled in the order in which they came: the first of an entry goes first. */
+  /** Places by entry, in arrival order, which is usually also the order of removal. */
   readonly #entries = new EntryMap<Place[]>();
-  /** What was received tells its arrival, also after it came again. */
+  /** Distinguishes deliveries of the same message by object identity. */
   readonly #copies = new WeakMap<object, Copy>();
   #left = 0;
 
@@ -95,7 +95,7 @@ export class OrderedAdmission {
     this.#giveBack = options.giveBack;
   }
 
-  /** Messages of which a place is kept. */
+  /** Number of tracked messages. */
   get size(): number {
     return this.#entries.values().reduce((size, places) => size + places.length, 0);
   }
@@ -106,9 +106,9 @@ export class OrderedAdmission {
   }
 
   /**
-   * The topic is on this connection now; copies that came over an earlier one are superseded.
-   * @param connection what `ReceivedMessage.connection` says of messages that come over it.
-   * @param keepsOrder whether its broker keeps the order of a key that failed.
+   * Records the topic's current connection and supersedes copies from earlier ones.
+   * @param connection matches `ReceivedMessage.connection`.
+   * @param keepsOrder whether the broker preserves key order after a failure.
    */
   connected(topic: string, connection: number, keepsOrder: boolean): void {
     if (this.#links.get(topic)?.connection === connection) return;
@@ -116,13 +116,13 @@ export class OrderedAdmission {
     this.#links.set(topic, { connection, keepsOrder, keys: new Map() });
   }
 
-  /** Everything unacknowledged of the topic comes again, in order: whatever is here of it is superseded. */
+  /** Supersedes the topic's local copies, because the broker resends everything in order. */
   connectionLost(topic: string): void {
     for (const order of this.#links.get(topic)?.keys.values() ?? []) this.#forget(order);
     this.#links.delete(topic);
   }
 
-  /** An entry came, and of its messages these: others of it that were here before have been acknowledged elsewhere. */
+  /** Records the messages of one entry. Known messages missing from it were acknowledged elsewhere. */
   arrived(messages: readonly ReceivedMessage[]): void {
     const [first] = messages;
     if (first === undefined) return;
@@ -135,15 +135,15 @@ export class OrderedAdmission {
   }
 
   /**
-   * Asked once per message, just before it is handled. Asked again it answers the same, and gives nothing back twice; so do
-   * all messages of an entry that was given back. Give the message as it was received.
+   * Call this with the received object just before handling it. Repeated calls give the same result, and an entry is
+   * returned to the broker only once.
    */
   acquire(message: ReceivedMessage): Admission {
     const link = this.#links.get(message.id.topic);
     if (link === undefined || link.connection !== message.connection) return SUPERSEDED;
     if (!link.keepsOrder || orderKeyOf(message) === undefined) return WITHOUT_GUARANTEE;
     const copy = this.#copies.get(message) ?? this.#placeOf(message.id)?.copy;
-    // Nothing of it is here: it was given back, or is acknowledged.
+    // The message was returned or acknowledged.
     if (copy === undefined) return AWAITING_RETRY;
     copy.answer ??= this.#decide(copy.place, message);
     return copy.answer;
@@ -159,15 +159,12 @@ export class OrderedAdmission {
     for (const place of this.#covered(id)) this.#resolve(place);
   }
 
-  /**
-   * It was negatively acknowledged, and will be asked back.
-   * @param isBrokerTold whether the broker knows that it failed, and sends nothing later of its key meanwhile.
-   */
+  /** Records a nack. @param isBrokerTold whether the broker knows, and withholds the key's later messages. */
   failed(id: MessageId, isBrokerTold: boolean): void {
     for (const place of this.#covered(id)) this.#fail(place, isBrokerTold);
   }
 
-  /** The broker was asked to send it again: its delay is over, or its time to be acknowledged, or it was asked for at once. */
+  /** Records a redelivery request, whether immediate or after a nack delay or ack timeout. */
   askedBack(id: MessageId): void {
     for (const place of this.#covered(id)) {
       this.#fail(place, false);
@@ -175,10 +172,7 @@ export class OrderedAdmission {
     }
   }
 
-  /**
-   * The entry of this message went back to the broker, uncounted or with a request for others of it. What is admitted of it
-   * is handled to its end.
-   */
+  /** Records that the entry went back to the broker. Messages already admitted are still handled. */
   wentBack(id: MessageId): void {
     const places = this.#placesOf(id).filter(({ copy }) => copy !== undefined && copy.answer === undefined);
     for (const place of places) this.#goBack(place, reasonToReturn(place) ?? AWAITING_RETRY);
@@ -197,7 +191,7 @@ export class OrderedAdmission {
     const copy: Copy = { place, answer: undefined };
     this.#copies.set(message, copy);
     if (before?.answer === ADMITTED) {
-      copy.answer = UNRESOLVED; // It is being handled: how that ends decides.
+      copy.answer = UNRESOLVED; // An earlier copy is still being handled.
       return;
     }
     if (before === undefined) this.#resolveWaitedFor(place);
@@ -214,7 +208,7 @@ export class OrderedAdmission {
     if (reason === undefined) return ADMITTED;
     const comesWithRetry = this.#placesOf(message.id).some(({ awaitsRetry }) => awaitsRetry);
     this.#goBack(place, reason);
-    // Where another message of its entry failed, the entry comes again with that one, and not before.
+    // Another message of the entry failed, so the entry is redelivered with that retry.
     if (comesWithRetry) return reason;
     this.wentBack(message.id);
     this.#giveBack(message);
@@ -222,8 +216,7 @@ export class OrderedAdmission {
   }
 
   /**
-   * What is sent again after the broker was told of earlier ones, failed or given back, waits for them no longer: they were
-   * acknowledged elsewhere, or nobody waits for them.
+   * If the broker resends a message, earlier messages that were nacked or returned before it no longer block the key.
    */
   #resolveWaitedFor({ order, id, leftAt }: Place): void {
     if (leftAt === 0 || leftAt === Infinity) return;
@@ -237,7 +230,7 @@ export class OrderedAdmission {
     place.copy = undefined;
     place.awaitsRetry = true;
     place.leftAt = isBrokerTold ? this.#nextLeft() : Infinity;
-    // What was on its way when the broker was told must still be known for later.
+    // If the broker was notified, keep the state to catch later messages already in transit.
     if (!isBrokerTold) this.#release(place);
   }
 
@@ -317,7 +310,7 @@ function reasonToReturn(place: Place): Admission | undefined {
   return isRetryAwaited ? AWAITING_RETRY : UNRESOLVED;
 }
 
-/** The first one without moving the others. */
+/** Fast path for the first element. */
 function remove(places: Place[], place: Place): void {
   const at = places.indexOf(place);
   if (at === 0) places.shift();
