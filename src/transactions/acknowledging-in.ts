@@ -1,12 +1,15 @@
-// One call that acknowledges in a transaction, on one topic or several. Whoever made it must know whether anything of it was
-// sent: only then does an abort bring the messages back.
+// Acknowledges on one or more topics in a transaction. Errors report whether anything was sent, because only then does
+// an abort redeliver the messages.
 import { notSent } from '../core/errors.js';
 import type { OpenTransaction } from './open-transaction.js';
 
-/** What is to be acknowledged on one topic. @param sending called just before the broker is asked */
+/** Acknowledges on one topic. Calls `sending` just before the request. */
 export type TopicAcknowledgement = (sending: () => void) => Promise<void>;
 
-/** @param prepare what is to be done; throws what is not to be had here. @throws TransportError as `Subscription.acknowledge`. */
+/**
+ * @param prepare returns the acknowledgements, or throws if they are invalid.
+ * @throws TransportError as `Subscription.acknowledge`.
+ */
 export async function acknowledgingIn(
   transaction: OpenTransaction,
   prepare: () => readonly TopicAcknowledgement[],
@@ -16,7 +19,7 @@ export async function acknowledgingIn(
     const acknowledgements = prepare();
     await transaction.run(async () => {
       const results = acknowledgements.map((acknowledge) => acknowledge(() => (call.isSent = true)));
-      // All of them: the end of the transaction waits for this.
+      // Wait for all results, because the transaction must not end while any is pending.
       await Promise.allSettled(results);
       await Promise.all(results);
     });

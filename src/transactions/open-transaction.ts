@@ -1,5 +1,5 @@
-// One transaction: what is published and acknowledged in it counts once it is committed, all of it or nothing. It knows
-// what is under way in it, since a message that reaches a broker after the end would block its topic.
+// A client-side transaction. It tracks pending operations, because a message that reaches the broker after the
+// transaction ends would block its topic.
 import { ConfigurationError, TransportError, containRejection, describeValue } from '../core/errors.js';
 import { OptionChecker } from '../core/options.js';
 import type { TransactionId } from '../core/transaction-id.js';
@@ -7,33 +7,33 @@ import type { Clock, Timer } from '../ports/clock.js';
 import type { InTransaction, Transaction, TransactionState } from '../ports/transaction.js';
 import { transactionAborted, transactionEnded } from './transaction-errors.js';
 
-/** Whose acknowledgements are in it. */
+/** A consumer with acknowledgements in the transaction. */
 export interface TransactionMember {
   committed(): void;
-  /** They are in force no more. */
+  /** The acknowledgements were rolled back. */
   aborted(): void;
 }
 
-/** What it asks its coordinator for. */
+/** Requests to the transaction coordinator. */
 export interface CoordinatorCalls {
   addPartition(id: TransactionId, topic: string): Promise<void>;
   addSubscription(id: TransactionId, topic: string, subscription: string): Promise<void>;
   /** @throws TransportError as `Transaction.commit`. */
   commit(id: TransactionId): Promise<void>;
-  /** @param once tries it once. @throws TransportError when no coordinator answered. */
+  /** @param once disables retries. @throws TransportError when no coordinator answered. */
   abort(id: TransactionId, once?: boolean): Promise<void>;
 }
 
 export interface TransactionParts {
   readonly id: TransactionId;
   readonly coordinator: CoordinatorCalls;
-  /** What it is of. Elsewhere its id is another transaction's, whose end would be that of what is done in it. */
+  /** The owning broker or client. Elsewhere, the same id could identify an unrelated transaction. */
   readonly place: object;
   readonly clock: Clock;
   readonly timeoutMs: number;
-  /** The broker may end it from here on, and not before. */
+  /** The earliest time at which the broker may abort the transaction. */
   readonly deadlineMs: number;
-  /** Called once at its end. */
+  /** Called once when the transaction ends. */
   readonly forget: (ended: OpenTransaction) => void;
 }
 
@@ -42,14 +42,14 @@ export class OpenTransaction implements Transaction {
   readonly #parts: TransactionParts;
   readonly #timer: Timer;
   #state: TransactionState = 'open';
-  /** The end was asked for: what reaches a broker now is too late. */
+  /** Set once commit or abort is sent. Later operations must not reach the broker. */
   #endSent = false;
   #ending: Promise<void> | undefined;
-  /** What the coordinator was told of, and will tell the outcome. */
+  /** Registrations with the coordinator, which notifies each participant of the outcome. */
   readonly #partitions = new Map<string, Promise<void>>();
   readonly #readyPartitions = new Set<string>();
   readonly #subscriptions = new Map<string, Promise<void>>();
-  readonly #underWay = new Set<Promise<unknown>>();
+  readonly #pending = new Set<Promise<unknown>>();
   readonly #members = new Set<TransactionMember>();
   readonly #publishers = new Set<{ flush(): void }>();
   #failure: Error | undefined;
@@ -58,7 +58,7 @@ export class OpenTransaction implements Transaction {
     this.id = parts.id;
     this.#parts = parts;
     const leftMs = Math.max(0, parts.deadlineMs - parts.clock.now());
-    this.#timer = parts.clock.setTimer(leftMs, () => this.#timeIsUp());
+    this.#timer = parts.clock.setTimer(leftMs, () => this.#onTimeout());
   }
 
   get place(): object {
@@ -80,38 +80,38 @@ export class OpenTransaction implements Transaction {
   }
 
   /**
-   * A send or an acknowledgement in it: the end waits for it, and it is committed only if that succeeds.
+   * Runs a publish or acknowledgement. Ending the transaction waits for it, and a commit requires it to succeed.
    * @throws TransportError TRANSACTION_ENDED, and what `work` throws.
    */
   run<T>(work: () => Promise<T>): Promise<T> {
     if (this.#state !== 'open') return Promise.reject(this.#ended());
     const outcome = work();
-    this.#underWay.add(outcome);
+    this.#pending.add(outcome);
     outcome.then(
-      () => this.#underWay.delete(outcome),
+      () => this.#pending.delete(outcome),
       (error: unknown) => {
         this.#failure ??= error as Error;
-        this.#underWay.delete(outcome);
+        this.#pending.delete(outcome);
       },
     );
     return outcome;
   }
 
-  /** What is gathered there is sent before the end. */
+  /** Registers a publisher to flush before the transaction ends. */
   publishesBy(publisher: { flush(): void }): void {
     this.#publishers.add(publisher);
   }
 
-  /** Whether messages may go to the partition at once. */
+  /** Whether the partition is registered with the coordinator. */
   hasPartition(topic: string): boolean {
     return this.#readyPartitions.has(topic);
   }
 
-  /** Tells the coordinator once; without it the topic would never learn the outcome. @throws TransportError */
+  /** Registers a partition with the coordinator once, so that it learns the outcome. @throws TransportError */
   addPartition(topic: string): Promise<void> {
     const known = this.#partitions.get(topic);
     if (known !== undefined) return known;
-    // Whoever asks a coordinator for what is over waits for nothing.
+    // Do not wait for the coordinator if the transaction has ended.
     if (!this.mayChange) return Promise.reject(this.#ended());
     const adding = this.#parts.coordinator.addPartition(this.id, topic).then(() => {
       this.#readyPartitions.add(topic);
@@ -120,7 +120,7 @@ export class OpenTransaction implements Transaction {
     return adding;
   }
 
-  /** The same for a subscription on a topic. @throws TransportError */
+  /** Registers a subscription with the coordinator once. @throws TransportError */
   addSubscription(topic: string, subscription: string): Promise<void> {
     const key = `${topic} ${subscription}`;
     const known = this.#subscriptions.get(key);
@@ -130,7 +130,7 @@ export class OpenTransaction implements Transaction {
     return adding;
   }
 
-  /** Told the outcome. */
+  /** Registers a member to notify of the outcome. */
   join(member: TransactionMember): void {
     this.#members.add(member);
   }
@@ -143,7 +143,7 @@ export class OpenTransaction implements Transaction {
     return this.#end('aborting', () => this.#abort());
   }
 
-  /** Of its client: nobody can end it any more, and until it ends its topics stand still for their readers. */
+  /** Ends the transaction when its client closes. Otherwise it would block readers until it timed out. */
   async close(): Promise<void> {
     const ending =
       this.#ending ?? (this.#mayEnd('aborting') ? this.#end('aborting', () => this.#abort(true)) : undefined);
@@ -151,13 +151,13 @@ export class OpenTransaction implements Transaction {
     this.#timer.cancel();
   }
 
-  /** A commit that failed and can be repeated was never asked for: the transaction is still to be ended, either way. */
+  /** After a retriable commit failure, both commit and abort are still allowed. */
   #mayEnd(state: 'committing' | 'aborting'): boolean {
     if (this.#state === 'open' || this.#state === state) return true;
     return this.#state === 'committing' && this.#ending === undefined;
   }
 
-  /** The same end asked for again while it is under way is one end. */
+  /** Concurrent calls for the same ending share one promise. */
   #end(state: 'committing' | 'aborting', end: () => Promise<void>): Promise<void> {
     if (!this.#mayEnd(state)) return Promise.reject(this.#ended());
     this.#state = state;
@@ -170,8 +170,8 @@ export class OpenTransaction implements Transaction {
     await this.#settled();
     const failure = this.#failure;
     if (failure !== undefined) {
-      // Where that fails too, its time ends it: nothing of it counts in any case.
-      await this.#abort().catch(() => this.#over('aborted'));
+      // If the abort fails too, the broker aborts the transaction on timeout.
+      await this.#abort().catch(() => this.#finish('aborted'));
       throw transactionAborted(this.id, failure);
     }
     this.#endSent = true;
@@ -180,10 +180,10 @@ export class OpenTransaction implements Transaction {
     } catch (error) {
       if (error instanceof TransportError && error.retriable) throw error;
       const ended = error instanceof TransportError && error.code === 'TRANSACTION_ENDED';
-      this.#over(ended ? 'timed-out' : 'error');
+      this.#finish(ended ? 'timed-out' : 'error');
       throw error;
     }
-    this.#over('committed');
+    this.#finish('committed');
   }
 
   async #abort(once = false): Promise<void> {
@@ -192,28 +192,28 @@ export class OpenTransaction implements Transaction {
     try {
       await this.#parts.coordinator.abort(this.id, once);
     } catch (error) {
-      // An earlier request to commit it, whose answer was a failure, had done so.
-      if (error instanceof TransportError && error.code === 'TRANSACTION_ENDED') this.#over('committed');
+      // An earlier commit succeeded although it reported an error.
+      if (error instanceof TransportError && error.code === 'TRANSACTION_ENDED') this.#finish('committed');
       throw error;
     }
-    this.#over('aborted');
+    this.#finish('aborted');
   }
 
-  #timeIsUp(): void {
+  #onTimeout(): void {
     if (this.#state !== 'open') return;
     this.#state = 'timed-out';
-    // The broker does it by itself. Asked to, it has done it once it answers, and then what was acknowledged can come again.
+    // The broker aborts it anyway, but an explicit abort tells us when the messages can be redelivered.
     const aborting = this.#settled().then(() => this.#parts.coordinator.abort(this.id));
-    containRejection(aborting.catch(() => undefined).then(() => this.#over('timed-out')));
+    containRejection(aborting.catch(() => undefined).then(() => this.#finish('timed-out')));
   }
 
-  /** What was sent has its receipt or failed: nothing of it can come to a broker later. */
+  /** Waits until every operation is confirmed or has failed. */
   async #settled(): Promise<void> {
     for (const publisher of this.#publishers) publisher.flush();
-    while (this.#underWay.size > 0) await Promise.allSettled([...this.#underWay]);
+    while (this.#pending.size > 0) await Promise.allSettled([...this.#pending]);
   }
 
-  #over(state: 'committed' | 'aborted' | 'timed-out' | 'error'): void {
+  #finish(state: 'committed' | 'aborted' | 'timed-out' | 'error'): void {
     this.#state = state;
     this.#endSent = true;
     for (const member of this.#members) {
@@ -232,8 +232,9 @@ export class OpenTransaction implements Transaction {
 }
 
 /**
- * The transaction that a call was given; undefined for none.
- * @param place where the call goes; undefined for one that takes those of anywhere. @throws ConfigurationError
+ * Validates and returns a call's transaction, if any.
+ * @param place the required owner, or undefined for any.
+ * @throws ConfigurationError
  */
 export function transactionOf(options: InTransaction | undefined, place?: object): OpenTransaction | undefined {
   if (options === undefined) return undefined;

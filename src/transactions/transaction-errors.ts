@@ -1,4 +1,4 @@
-// What can become of a transaction other than what was asked for.
+// Transaction errors.
 import { TransportError } from '../core/errors.js';
 import type { TransactionId } from '../core/transaction-id.js';
 import { transactionText } from '../core/transaction-id.js';

@@ -1,4 +1,4 @@
-// What a transaction may be told when it begins.
+// Transaction options and defaults.
 import { ConfigurationError } from '../core/errors.js';
 import { OptionChecker, minutes } from '../core/options.js';
 import type { TransactionOptions } from '../ports/transaction.js';
