@@ -11,13 +11,18 @@ export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent';
 export const LOG_LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error', 'silent'];
 
 export interface ConsoleLoggerOptions {
-  /** Lines below it are not written. @default the environment variable `PULSEWORK_LOG_LEVEL`, else `info` */
+  /** The minimum level to write. @default the environment variable `PULSEWORK_LOG_LEVEL`, else `info` */
   readonly level?: LogLevel | undefined;
-  /** Takes each line. @default standard output and error */
+  /** Receives each formatted line. @default standard output and error */
   readonly write?: ((line: string, level: LogLevel) => void) | undefined;
 }
 
-/** @throws ConfigurationError on an unknown option or level, also one in `PULSEWORK_LOG_LEVEL`. */
+/**
+ * Creates a logger that writes one JSON object per line.
+ * @throws ConfigurationError on an unknown option or level, also one in `PULSEWORK_LOG_LEVEL`.
+ * @example
+ * const logger = consoleLogger({ level: 'warn' });
+ */
 export function consoleLogger(options: ConsoleLoggerOptions = {}): Logger {
   checkOptions(options);
   const threshold = LOG_LEVELS.indexOf(options.level ?? defaultLevel());
@@ -58,7 +63,7 @@ function writeToConsole(line: string, level: LogLevel): void {
   else console.log(line);
 }
 
-/** What a line says of itself. */
+/** Reserved field names. */
 const OWN_NAMES: ReadonlySet<string> = new Set(['level', 'message', 'timestamp']);
 
 function formatLine(level: LogLevel, message: string, fields: LogFields | undefined): string {
@@ -81,14 +86,14 @@ function jsonOf(value: unknown): string | undefined {
   }
 }
 
-/** The same object twice is no cycle: only one inside itself is. */
+/** Replaces only true cycles, not repeated references. */
 function withoutCycles(): (this: unknown, key: string, value: unknown) => unknown {
   const path: unknown[] = [];
   return function shown(this: unknown, _key: string, value: unknown): unknown {
     if (isError(value)) return shownError(value);
     if (typeof value === 'bigint') return value.toString();
     if (typeof value !== 'object' || value === null) return value;
-    // `this` is what holds the value: whatever was entered after it has been left.
+    // `this` is the parent of the value. Unwind the path to it.
     while (path.length > 0 && path.at(-1) !== this) path.pop();
     if (path.includes(value)) return '[circular]';
     path.push(value);

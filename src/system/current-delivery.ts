@@ -1,19 +1,18 @@
-// Which delivery the code that runs belongs to. Only used where the runtime was asked for it: from the first use on every
-// promise of the process costs more.
+// Tracks the current delivery. Opt-in, because AsyncLocalStorage slows all promises once it is used.
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Delivery } from '../core/delivery.js';
 
 const storage = new AsyncLocalStorage<Delivery | undefined>();
 
 /**
- * The delivery whose handler called this, however deep and after whatever it awaited; undefined outside handlers, in a
- * batch handler (which has many), and without the option `currentDelivery: true` of the runtime.
+ * Returns the delivery being handled in this async context. Requires the runtime option `currentDelivery: true`.
+ * Returns undefined outside handlers and in batch handlers.
  */
 export function currentDelivery(): Delivery | undefined {
   return storage.getStore();
 }
 
-/** Calls `run`; `currentDelivery()` is `delivery` in all that it starts. */
+/** Calls `run` with `delivery` as the current delivery. */
 export function withCurrentDelivery<T>(delivery: Delivery | undefined, run: () => T): T {
   return storage.run(delivery, run);
 }

@@ -1,4 +1,4 @@
-// What this process is: read once, passed in where needed. With system-clock and console-logger the only globals.
+// Process information, injected where needed so that other code avoids globals.
 import { hostname } from 'node:os';
 
 export interface Environment {

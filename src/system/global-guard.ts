@@ -1,6 +1,5 @@
-// Replaces the globals that read time and chance, set timers and send requests by ones that tell when they are called where
-// they should not be. Who calls is known by the async context, so that all other code of the process is left alone; from the
-// first use of `within` on every promise of the process costs a little more.
+// Wraps the time, random, timer and fetch globals to report their use in workflow code. AsyncLocalStorage limits
+// reports to that code, but slows all promises slightly after the first call to `within`.
 import { AsyncLocalStorage } from 'node:async_hooks';
 import nodeCrypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
@@ -14,12 +13,12 @@ interface Watched {
   readonly name: string;
   readonly what: string;
   readonly instead: string;
-  /** Also where a package calls it. */
+  /** Also report calls from installed packages. */
   readonly always?: true | undefined;
 }
 
 const STEP = 'flow.step() for external calls';
-const CHANCE = 'flow.random() or flow.uuid()';
+const RANDOM = 'flow.random() or flow.uuid()';
 
 const WATCHED: readonly Watched[] = [
   { owner: Date, name: 'now', what: 'Date.now()', instead: 'flow.now()' },
@@ -30,11 +29,11 @@ const WATCHED: readonly Watched[] = [
     owner: globalThis.crypto,
     name: 'getRandomValues',
     what: 'crypto.getRandomValues()',
-    instead: CHANCE,
+    instead: RANDOM,
     always: true,
   },
   ...['randomUUID', 'randomBytes', 'randomInt'].map(
-    (name) => ({ owner: nodeCrypto, name, what: `crypto.${name}()`, instead: CHANCE, always: true }) as const,
+    (name) => ({ owner: nodeCrypto, name, what: `crypto.${name}()`, instead: RANDOM, always: true }) as const,
   ),
   ...['setTimeout', 'setInterval', 'setImmediate'].map((name) => ({
     owner: globalThis,
@@ -45,30 +44,30 @@ const WATCHED: readonly Watched[] = [
   { owner: globalThis, name: 'fetch', what: 'fetch()', instead: STEP },
 ];
 
-/** `randomUUID` of `node:crypto` calls that of nobody else: one use is one report. */
+/** The wrapped functions do not call each other, so each use is reported once. */
 const storage = new AsyncLocalStorage<Report | undefined>();
 let installations = 0;
-let takeOut: readonly (() => void)[] = [];
+let restorers: readonly (() => void)[] = [];
 
 export const systemGlobalGuard: GlobalGuard = {
   install: () => {
     if (installations++ === 0) {
-      takeOut = [...WATCHED.map(watch), watchDate()];
+      restorers = [...WATCHED.map(watch), watchDate()];
       syncBuiltinESMExports();
     }
-    let isIn = true;
+    let isInstalled = true;
     return () => {
-      if (!isIn) return;
-      isIn = false;
+      if (!isInstalled) return;
+      isInstalled = false;
       if (--installations > 0) return;
-      for (const undo of takeOut) undo();
+      for (const undo of restorers) undo();
       syncBuiltinESMExports();
     };
   },
   within: (report, run) => storage.run(report, run),
 };
 
-/** @returns what puts the original back, unless somebody else has put something there since */
+/** Returns a function that restores the original, unless other code has replaced the wrapper. */
 function watch(watched: Watched): () => void {
   const { owner, name } = watched;
   const own = Object.getOwnPropertyDescriptor(owner, name);
@@ -77,7 +76,7 @@ function watch(watched: Watched): () => void {
     tell(watched, replacement);
     return Reflect.apply(original, this, args);
   };
-  // Such as its name, and what `util.promisify` takes.
+  // Preserve properties such as the name and the `util.promisify` hook.
   Object.defineProperties(replacement, Object.getOwnPropertyDescriptors(original));
   const given = { configurable: true, writable: true, enumerable: own?.enumerable ?? true };
   Object.defineProperty(owner, name, { ...given, value: replacement });
@@ -116,7 +115,7 @@ function tell(
   if (report === undefined) return;
   const caller = callerOf(replacement);
   if (always !== true && isForeign(caller)) return;
-  // What it does itself is nobody's business.
+  // Do not report globals used by the reporter itself.
   storage.run(undefined, () => report({ what, instead, place: placeOf(caller) }));
 }
 

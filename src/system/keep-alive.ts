@@ -1,6 +1,6 @@
-// Keeps this process from ending while something in it waits without a socket or a timer of its own.
+// Keeps the process alive during a wait that has no socket or timer.
 
-/** Longer than any wait of a caller: it only has to exist. */
+/** The timer only needs to exist, not to fire. */
 const IDLE_MS = 2 ** 31 - 1;
 
 /** Until the returned function is called, Node does not exit for lack of work. */

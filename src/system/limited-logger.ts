@@ -1,5 +1,4 @@
-// A log in which lines that repeat without end do not hide everything else: the first ones of a kind are written, the
-// others counted, and the count is told.
+// Limits repeated log lines: writes the first few of each kind per window, then logs how many were suppressed.
 import { PulseworkError, isError } from '../core/errors.js';
 import { errorName } from '../core/failure-report.js';
 import { seconds } from '../core/options.js';
@@ -7,7 +6,7 @@ import type { Clock, Timer } from '../ports/clock.js';
 import type { LineLevel, LogFields, Logger } from '../ports/logger.js';
 
 const DEFAULT_WINDOW_MS = seconds(10);
-/** More kinds of lines than anybody has: beyond it errors have endless names, and the oldest kind is forgotten. */
+/** Bounds memory if error names are generated dynamically. The oldest kind is evicted. */
 const MAX_KINDS = 1_000;
 
 export interface LimitedLoggerOptions {
@@ -17,9 +16,9 @@ export interface LimitedLoggerOptions {
   readonly maxRepeats: number;
   /** In milliseconds. @default 10 seconds */
   readonly windowMs?: number | undefined;
-  /** What of a message makes its kind, where messages name things. @default the message */
+  /** Groups messages that contain variable parts. @default the message */
   readonly kindOf?: ((message: string) => string) | undefined;
-  /** Fields of the line that tells a count. */
+  /** Extra fields for the summary line. */
   readonly fields?: LogFields | undefined;
 }
 
@@ -46,7 +45,7 @@ export class LimitedLogger implements Logger {
     return this.#options.logger.isEnabled?.(level) ?? true;
   }
 
-  /** Not limited: who asks for it wants each of them. */
+  /** Debug lines are never suppressed. */
   debug(message: string, fields?: LogFields): void {
     this.#options.logger.debug(message, fields);
   }
@@ -63,7 +62,7 @@ export class LimitedLogger implements Logger {
     this.#write('error', message, fields);
   }
 
-  /** Tells what was not written, and leaves no timer. Lines that still come are all written. */
+  /** Logs pending summaries and cancels timers. Later lines are not limited. */
   close(): void {
     this.#closed = true;
     for (const kind of this.#kinds.keys()) this.#endWindow(kind);
@@ -72,7 +71,7 @@ export class LimitedLogger implements Logger {
   #write(level: LineLevel, message: string, fields?: LogFields): void {
     if (!this.isEnabled(level)) return;
     const { kindOf = (text) => text } = this.#options;
-    // A message of this library, the name of a class and a code: what tells one fault from another without its details.
+    // The message, error class and code identify a fault without its variable details.
     const kind = `${level} ${kindOf(message)} ${faultOf(fields?.['error'])}`;
     if (this.#closed || this.#admit(kind)) this.#options.logger[level](message, fields);
   }

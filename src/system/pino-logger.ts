@@ -1,5 +1,4 @@
-// The Logger port on a pino logger, or on anything with its methods. Nothing is imported: the user's own instance, with its
-// transports and levels, is what writes.
+// Adapts the user's pino instance, or a compatible object, without importing pino.
 import { ConfigurationError, describeValue, isError } from '../core/errors.js';
 import { shownError } from '../core/failure-report.js';
 import type { LineLevel, LogFields, Logger } from '../ports/logger.js';
@@ -7,7 +6,7 @@ import { readFields } from './log-fields.js';
 
 type Write = (fields: object, message: string) => void;
 
-/** What is used of pino (version 7 or newer). */
+/** The required subset of pino 7 or newer. */
 export interface PinoLike {
   isLevelEnabled?(level: string): boolean;
   debug: Write;
@@ -16,7 +15,12 @@ export interface PinoLike {
   error: Write;
 }
 
-/** An error of a line is the field `err`, as pino names it, its causes told once. @throws ConfigurationError */
+/**
+ * Adapts a pino logger. Errors and their causes are logged in pino's `err` field.
+ * @throws ConfigurationError
+ * @example
+ * const logger = pinoLogger(pino());
+ */
 export function pinoLogger(pino: PinoLike): Logger {
   const given: unknown = pino;
   if (!isPinoLike(given))
@@ -37,13 +41,13 @@ function isPinoLike(value: unknown): value is PinoLike {
   return ['debug', 'info', 'warn', 'error'].every((level) => typeof methods[level] === 'function');
 }
 
-/** What pino writes on each line by itself. */
+/** Field names reserved by pino. */
 const OWN_NAMES: ReadonlySet<string> = new Set(['level', 'time', 'msg']);
 
 function withErr(fields: LogFields | undefined): object {
   const { error, ...rest } = readFields(fields, OWN_NAMES);
   if (error === undefined) return rest;
   const shown: unknown = isError(error) ? shownError(error) : error;
-  // Without a prototype pino takes its type from the name, not from the constructor, which is none.
+  // Without a prototype, pino reads the error type from `name` instead of reporting "Object".
   return { ...rest, err: typeof shown === 'object' ? Object.assign(Object.create(null) as object, shown) : shown };
 }

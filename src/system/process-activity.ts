@@ -1,4 +1,4 @@
-// What is open in this process and listened for, by kind: for finding out what something has left behind.
+// Counts open resources and process listeners, to detect leaks.
 
 /** Counts by kind, e.g. `resource Timeout` or `listener SIGTERM`. Only what keeps the process alive is a resource here. */
 export function processActivity(): ReadonlyMap<string, number> {

@@ -1,4 +1,4 @@
-// The signals of this process. Node calls every listener; the signal's own effect returns with the last one's end.
+// Process signals. Node restores a signal's default action when its last listener is removed.
 import { constants } from 'node:os';
 import type { ProcessSignals } from '../ports/process-signals.js';
 
@@ -6,10 +6,10 @@ import type { ProcessSignals } from '../ports/process-signals.js';
 const NOT_CATCHABLE: readonly string[] = ['SIGKILL', 'SIGSTOP'];
 
 export const systemProcessSignals: ProcessSignals = {
-  // Node takes any other name for an event of its own, which never comes.
+  // Node would accept any other name as an ordinary event that never fires.
   names: Object.keys(constants.signals).filter((name) => !NOT_CATCHABLE.includes(name)),
   on(signal, run) {
-    // The listener is given the signal; `run` takes nothing.
+    // Do not pass the signal name to `run`.
     const listener = (): void => run();
     process.on(signal, listener);
     return () => void process.off(signal, listener);

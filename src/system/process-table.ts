@@ -1,4 +1,4 @@
-// The processes of this machine, as the operating system tells of them.
+// Checks local processes through the operating system.
 import type { ProcessTable } from '../ports/process-table.js';
 import { systemEnvironment } from './environment.js';
 
@@ -7,11 +7,11 @@ export const systemProcessTable: ProcessTable = {
   processId: systemEnvironment.processId,
   isAlive(processId) {
     try {
-      // Signal 0 is not delivered: it only asks.
+      // Signal 0 only tests whether the process exists.
       process.kill(processId, 0);
       return true;
     } catch (error) {
-      // It lives and belongs to somebody else.
+      // The process exists but belongs to another user.
       return (error as NodeJS.ErrnoException).code === 'EPERM';
     }
   },

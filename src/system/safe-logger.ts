@@ -1,11 +1,8 @@
-// A logger of somebody else, as code that must go on whatever becomes of a line may call it.
+// Protects callers from failures in a user-supplied logger.
 import { containRejection } from '../core/errors.js';
 import type { LineLevel, LogFields, Logger } from '../ports/logger.js';
 
-/**
- * A logger that throws must not decide about a message or a connection, nor one that gives a promise end the process by
- * its rejection.
- */
+/** Swallows logger errors and rejections, so that they cannot affect a message, a connection or the process. */
 export function safeLogger(logger: Logger): Logger {
   const safe = (level: LineLevel): Logger['info'] => {
     return (message, fields) => {
@@ -13,7 +10,7 @@ export function safeLogger(logger: Logger): Logger {
         const write: (text: string, fields?: LogFields) => unknown = logger[level].bind(logger);
         containRejection(write(message, fields));
       } catch {
-        // Nowhere to tell: the logger itself is what failed.
+        // The logger failed, so there is nowhere to report this.
       }
     };
   };

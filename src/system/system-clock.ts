@@ -5,19 +5,18 @@ import type { Clock, Timer } from '../ports/clock.js';
 /** Node's timers take a signed 32-bit delay; a longer one would fire at once. */
 const MAX_NODE_DELAY_MS = 2 ** 31 - 1;
 
-/** How slowly time goes on while it is ahead of the wall clock: a second for two. */
+/** Time runs at half speed while it is ahead of the wall clock. */
 const SLOWED = 0.5;
 
 /**
- * The time of day that never goes back. A wall clock that is put on while the process runs is followed at once: brokers and other
- * processes go by it, and what is to come at its time would come too early. One that is put back, or on and back again, is waited
- * for: time goes on at half its pace until both are the same.
+ * Wall-clock time that never decreases. Forward jumps apply immediately, to stay in step with brokers and other
+ * processes. After a backward jump, time runs at half speed until the wall clock catches up.
  */
 export function timeOfDay(wallMs: () => number, elapsedMs: () => number): () => number {
   let toldMs = -Infinity;
   let elapsed = elapsedMs();
   return () => {
-    // In this order: what passes between the two makes it no later than it is.
+    // Read the wall clock first, so that a delay between the reads cannot push the result ahead.
     const wall = wallMs();
     const passedMs = elapsedMs() - elapsed;
     elapsed += passedMs;
@@ -26,7 +25,7 @@ export function timeOfDay(wallMs: () => number, elapsedMs: () => number): () => 
   };
 }
 
-/** Timers go by the time that passes: a wall clock that is set moves none of them. */
+/** The real clock. Timers use monotonic time and ignore system clock adjustments. */
 export const systemClock: Clock = {
   now: timeOfDay(
     () => Date.now(),

@@ -1,4 +1,4 @@
-// HTTP by Node's own fetch.
+// Implements HttpFetch with Node's fetch.
 import type { HttpFetch } from '../ports/http.js';
 
 export const systemHttp: HttpFetch = async ({ method, url, headers = {}, body, signal, maxBytes }) => {
