@@ -1,5 +1,5 @@
-// One record for each settlement, given to a writer of the user: who did what with which message, and why. A writer that
-// is slow, fails or hangs holds up no message; what it costs then is records, and that is said.
+// Passes one audit record per settlement to a user-supplied writer. A slow or failing writer never delays messages;
+// records are dropped instead, and the loss is logged.
 import type { DeadLetterCause } from '../core/dead-letter.js';
 import { toError } from '../core/errors.js';
 import { formatMessageId } from '../core/message-id.js';
@@ -12,7 +12,7 @@ import type { Plugin } from '../ports/plugin.js';
 import type { RuntimeControl } from '../ports/runtime-view.js';
 import type { SettlementReport } from '../ports/telemetry.js';
 
-/** Plain values, ready for JSON. Keys and properties are the users' data and are not among them. */
+/** A JSON-safe record of one settlement. Keys and properties are omitted because they contain user data. */
 export interface AuditRecord {
   /** When it was settled, epoch milliseconds. */
   readonly settledMs: number;
@@ -26,23 +26,24 @@ export interface AuditRecord {
   readonly outcome: OutcomeKind;
   readonly settlement: Settlement['kind'];
   readonly strategy: RedeliveryStrategy | undefined;
-  /** Milliseconds until it runs again, where it does. */
+  /** Milliseconds until the retry, if any. */
   readonly delayMs: number | undefined;
   readonly cause: DeadLetterCause | undefined;
-  /** The reason that the outcome gives, redacted. */
+  /** The outcome's reason, redacted. */
   readonly reason: string | undefined;
   /** From the start of the run to the end of its settlement, milliseconds. */
   readonly durationMs: number;
 }
 
 export interface AuditLogOptions {
-  /** Takes one record; the next one comes when its promise has settled. What it throws is logged and costs the record. */
+  /** Writes one record. Calls never overlap. If it throws, the error is logged and the record is dropped. */
   readonly write: (record: AuditRecord) => void | Promise<void>;
-  /** Records that wait for a slow writer, at most; further ones are lost, logged and counted. @default 10,000 */
+  /** Maximum queued records. Further records are dropped, and the loss is logged and counted. @default 10,000 */
   readonly maxQueued?: number | undefined;
   /**
-   * Milliseconds that closing waits for what is queued, and no longer than the runtime waits for its plugins; the rest is
-   * lost, logged and counted. @default 5 s
+   * Milliseconds to wait for queued records on close, capped by the runtime's plugin timeout. Remaining records are
+   * dropped, and the loss is logged and counted.
+   * @default 5 s
    */
   readonly flushMs?: number | undefined;
   /** Keeps secrets out of `reason`. @default nothing is redacted */
@@ -53,27 +54,32 @@ export interface AuditCounts {
   readonly written: number;
   /** `write` threw or rejected. */
   readonly failed: number;
-  /** The queue was full, or closing could not wait longer, also for a `write` that had begun: what becomes of that is unknown. */
+  /** Records dropped by a full queue or the flush timeout. Includes an unfinished write, whose result is unknown. */
   readonly lost: number;
-  /** Waiting, or with the writer now. */
+  /** Records queued or being written. */
   readonly queued: number;
 }
 
 export interface AuditLog extends Plugin {
-  /** Since the plugin was made. */
+  /** Totals since the plugin was created. */
   readonly counts: AuditCounts;
 }
 
-/** 10,000 records are some MB: minutes of a pause of the writer at full load, and no danger to the process. */
+/** A few megabytes, enough to absorb a writer outage without endangering the process. */
 const DEFAULT_MAX_QUEUED = 10_000;
 /** Less than the 30 s that a runtime gives its plugins for closing, all together. */
 const DEFAULT_FLUSH_MS = seconds(5);
-/** Failures and losses come in thousands: one line at first, then at most one in this time. */
+/** Limits log output, because failures can occur by the thousand. */
 const LOG_EVERY_MS = seconds(10);
 
 const OPTION_NAMES = ['write', 'maxQueued', 'flushMs', 'redact'] as const satisfies readonly (keyof AuditLogOptions)[];
 
-/** @throws ConfigurationError on an option that is unknown or wrong. */
+/**
+ * Creates a plugin that writes an audit record for each settled delivery.
+ * @throws ConfigurationError if an option is invalid or unknown.
+ * @example
+ * const plugins = [auditLog({ write: (record) => console.log(JSON.stringify(record)) })];
+ */
 export function auditLog(options: AuditLogOptions): AuditLog {
   const check = new OptionChecker('auditLog');
   if (check.object('options', options, '{ write: (record) => ... }')) {
@@ -94,16 +100,16 @@ class QueuedAuditLog implements AuditLog {
   readonly #maxQueued: number;
   readonly #flushMs: number;
   readonly #redact: Redact | undefined;
-  readonly #failures = new CountedComplaint('audit records could not be written');
-  readonly #losses = new CountedComplaint(
+  readonly #failures = new FailureCounter('audit records could not be written');
+  readonly #losses = new FailureCounter(
     'audit records were dropped because the writer is too slow; speed it up or raise maxQueued',
   );
   #queue: AuditRecord[] = [];
-  /** What stands before it in the queue is written: taking the first of an array moves all others. */
+  /** Index of the next record. Avoids the cost of `shift()`. */
   #first = 0;
   #writing = false;
-  /** What the writer has now. */
-  #inHand: AuditRecord | undefined;
+  /** The record being written. */
+  #current: AuditRecord | undefined;
   #written = 0;
   #runtime: RuntimeControl | undefined;
   #onEmpty: (() => void) | undefined;
@@ -125,7 +131,7 @@ class QueuedAuditLog implements AuditLog {
   }
 
   get #unwritten(): number {
-    return this.#queued + (this.#inHand === undefined ? 0 : 1);
+    return this.#queued + (this.#current === undefined ? 0 : 1);
   }
 
   onStart(runtime: RuntimeControl): void {
@@ -150,24 +156,24 @@ class QueuedAuditLog implements AuditLog {
     if (this.#writing) await this.#flushed(runtime, signal);
     this.#losses.add(this.#unwritten, runtime);
     this.#drop(this.#queued);
-    this.#inHand = undefined;
-    this.#failures.sumUp(runtime);
-    this.#losses.sumUp(runtime);
+    this.#current = undefined;
+    this.#failures.flushLog(runtime);
+    this.#losses.flushLog(runtime);
   }
 
-  /** Until the queue is empty; without a turn in between as long as `write` gives no promise. Never rejects. */
+  /** Empties the queue, synchronously if `write` is synchronous. Never rejects. */
   async #writeQueued(runtime: RuntimeControl): Promise<void> {
     this.#writing = true;
     for (let record = this.#queue[this.#first]; record !== undefined; record = this.#queue[this.#first]) {
       this.#drop(1);
-      this.#inHand = record;
+      this.#current = record;
       try {
-        // Whatever a writer in plain JavaScript gives: only what can be waited for is.
+        // An untyped writer may return anything. Only objects need awaiting.
         const writing: unknown = this.#write(record);
         if (typeof writing === 'object' && writing !== null) await (writing as PromiseLike<unknown>);
-        if (this.#takeBack(record)) this.#written += 1;
+        if (this.#finishWrite(record)) this.#written += 1;
       } catch (error) {
-        if (this.#takeBack(record)) this.#failures.add(1, runtime, toError(error));
+        if (this.#finishWrite(record)) this.#failures.add(1, runtime, toError(error));
       }
     }
     this.#writing = false;
@@ -175,9 +181,9 @@ class QueuedAuditLog implements AuditLog {
   }
 
   /** False when closing has counted it as lost. */
-  #takeBack(record: AuditRecord): boolean {
-    if (this.#inHand !== record) return false;
-    this.#inHand = undefined;
+  #finishWrite(record: AuditRecord): boolean {
+    if (this.#current !== record) return false;
+    this.#current = undefined;
     return true;
   }
 
@@ -222,12 +228,12 @@ class QueuedAuditLog implements AuditLog {
   }
 }
 
-/** Counts what went wrong, and says so often enough and not more often. */
-class CountedComplaint {
+/** Counts failures and logs them at a limited rate. */
+class FailureCounter {
   readonly #message: string;
   #count = 0;
-  #unsaid = 0;
-  #saidMs = -Infinity;
+  #unlogged = 0;
+  #loggedMs = -Infinity;
   #error: Error | undefined;
 
   constructor(message: string) {
@@ -240,16 +246,21 @@ class CountedComplaint {
 
   add(count: number, runtime: RuntimeControl, error?: Error): void {
     this.#count += count;
-    this.#unsaid += count;
+    this.#unlogged += count;
     this.#error = error;
-    if (runtime.clock.now() - this.#saidMs >= LOG_EVERY_MS) this.sumUp(runtime);
+    if (runtime.clock.now() - this.#loggedMs >= LOG_EVERY_MS) this.flushLog(runtime);
   }
 
-  /** What has not been said yet. */
-  sumUp({ clock, logger }: RuntimeControl): void {
-    if (this.#unsaid === 0) return;
-    logger.error(this.#message, { plugin: 'audit-log', records: this.#unsaid, inAll: this.#count, error: this.#error });
-    this.#unsaid = 0;
-    this.#saidMs = clock.now();
+  /** Logs the failures since the last line. */
+  flushLog({ clock, logger }: RuntimeControl): void {
+    if (this.#unlogged === 0) return;
+    logger.error(this.#message, {
+      plugin: 'audit-log',
+      records: this.#unlogged,
+      inAll: this.#count,
+      error: this.#error,
+    });
+    this.#unlogged = 0;
+    this.#loggedMs = clock.now();
   }
 }

@@ -1,5 +1,5 @@
-// Ends a runtime in an orderly way when the process is told to end: the first signal drains, the second closes at once.
-// It never ends the process: `runtime.closed` says when that may happen.
+// Graceful shutdown on process signals: the first drains the runtime and the second closes it immediately. The plugin
+// never exits the process; await `runtime.closed` for that.
 import { PulseworkError, describeValue, toError } from '../core/errors.js';
 import { OptionChecker } from '../core/options.js';
 import type { Timer } from '../ports/clock.js';
@@ -8,29 +8,26 @@ import type { ProcessSignals } from '../ports/process-signals.js';
 import type { RuntimeControl } from '../ports/runtime-view.js';
 
 export interface DrainOnSignalsOptions {
-  /** Which signals. @default ['SIGTERM', 'SIGINT'] */
+  /** The signals to handle. @default ['SIGTERM', 'SIGINT'] */
   readonly signals?: readonly string[] | undefined;
-  /** Where they come from. @default this process */
+  /** The source of signals. @default this process */
   readonly processSignals?: ProcessSignals | undefined;
 }
 
 export const DEFAULT_DRAIN_SIGNALS: readonly string[] = ['SIGTERM', 'SIGINT'];
 
-/**
- * npm and other launchers pass on what the terminal has given their child already: the same signal again within this time
- * is one press of Ctrl-C, not two.
- */
-const PASSED_ON_MS = 500;
-/** How often a runtime that still starts is asked to end. */
+/** Launchers such as npm forward a Ctrl-C that the child already received. Repeats within this time count once. */
+const DUPLICATE_SIGNAL_MS = 500;
+/** Retry interval while the runtime is still starting. */
 const TRY_AGAIN_MS = 100;
 
 /**
- * @param ofSystem where signals come from unless the options say otherwise.
- * @throws ConfigurationError on an option that is unknown or wrong, such as a signal that nobody can listen for.
+ * @param systemSignals the default source of signals.
+ * @throws ConfigurationError if an option is invalid or unknown.
  */
-export function drainOnSignals(options: DrainOnSignalsOptions, ofSystem: ProcessSignals): Plugin {
-  checkOptions(options, ofSystem);
-  return new DrainOnSignals(options.signals ?? DEFAULT_DRAIN_SIGNALS, options.processSignals ?? ofSystem);
+export function drainOnSignals(options: DrainOnSignalsOptions, systemSignals: ProcessSignals): Plugin {
+  checkOptions(options, systemSignals);
+  return new DrainOnSignals(options.signals ?? DEFAULT_DRAIN_SIGNALS, options.processSignals ?? systemSignals);
 }
 
 class DrainOnSignals implements Plugin {
@@ -69,17 +66,17 @@ class DrainOnSignals implements Plugin {
       this.#end('drain', runtime);
       return;
     }
-    if (signal === this.#first.signal && clock.now() - this.#first.atMs < PASSED_ON_MS) return;
-    // From here on a signal has the effect it has without this plugin: whoever asks a third time does not want to wait.
+    if (signal === this.#first.signal && clock.now() - this.#first.atMs < DUPLICATE_SIGNAL_MS) return;
+    // Restore default handling, so that a third signal terminates the process.
     this.#stopListen();
     logger.warn('second signal received; closing without waiting for running handlers', { signal });
     this.#end('close', runtime);
   }
 
-  /** Nobody awaits it here: who wants to know how it ends watches `runtime.closed`. */
+  /** Not awaited. `runtime.closed` reports the result. */
   #end(how: 'drain' | 'close', runtime: RuntimeControl): void {
     this.#tryAgain?.cancel();
-    const failed = (error: unknown): void => this.#notEnded(how, runtime, toError(error));
+    const failed = (error: unknown): void => this.#onStopFailed(how, runtime, toError(error));
     try {
       runtime[how]().catch(failed);
     } catch (error) {
@@ -87,19 +84,19 @@ class DrainOnSignals implements Plugin {
     }
   }
 
-  /** While other plugins still start, the runtime cannot end yet; the signal must not be lost for that. */
-  #notEnded(how: 'drain' | 'close', runtime: RuntimeControl, error: Error): void {
+  /** The runtime cannot stop while other plugins are starting, so retry instead of losing the signal. */
+  #onStopFailed(how: 'drain' | 'close', runtime: RuntimeControl, error: Error): void {
     if (error instanceof PulseworkError && error.code === 'ILLEGAL_STATE')
       this.#tryAgain = runtime.clock.setTimer(TRY_AGAIN_MS, () => this.#end(how, runtime));
     else runtime.logger.error(`the runtime failed to ${how}`, { plugin: this.name, error });
   }
 }
 
-function checkOptions(options: DrainOnSignalsOptions, ofSystem: ProcessSignals): void {
+function checkOptions(options: DrainOnSignalsOptions, systemSignals: ProcessSignals): void {
   const check = new OptionChecker('drainOnSignals');
   if (check.object('options', options)) {
     check.unknownOptions(options, ['signals', 'processSignals']);
-    const { signals, processSignals = ofSystem }: DrainOnSignalsOptions = options;
+    const { signals, processSignals = systemSignals }: DrainOnSignalsOptions = options;
     const before = check.problems.length;
     check.methods('processSignals', processSignals, ['on'], 'see the ProcessSignals interface');
     if (check.problems.length === before) checkSignals(signals, processSignals.names, check);

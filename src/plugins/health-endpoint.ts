@@ -10,37 +10,42 @@ import type { Plugin } from '../ports/plugin.js';
 import type { RuntimeControl, SubscriptionHealth } from '../ports/runtime-view.js';
 
 export interface HealthEndpointOptions {
-  /** 0 takes any free port: see `address`. */
+  /** The port to listen on. 0 picks a free port; see `address`. */
   readonly port: number;
   /** The address to listen on; `0.0.0.0` or `::` for probes from outside, such as Kubernetes'. @default '127.0.0.1' */
   readonly host?: string | undefined;
-  /** Gives the text of `/metrics` in Prometheus' format. @default none: `/metrics` is not found */
+  /** Returns the body of `/metrics` in Prometheus format. @default none: `/metrics` is not found */
   readonly metrics?: (() => string | Promise<string>) | undefined;
 }
 
 export interface HealthEndpoint extends Plugin {
-  /** Where it listens; undefined before the start and after the end. */
+  /** The listening address. Undefined before start and after close. */
   readonly address: { readonly host: string; readonly port: number } | undefined;
 }
 
-/** Scrapers at a time; a source that hangs must not take the connections that probes need. */
+/** Stops a hanging metrics source from using up the connections that probes need. */
 const MAX_METRICS_AT_ONCE = 4;
-/** Refused connections come in thousands: one line at first, then at most one in this time. */
+/** Limits log output, because connections can be rejected by the thousand. */
 const LOG_EVERY_MS = seconds(10);
-/** A probe or scraper needs one or two connections; the rest would be somebody's mistake. */
+/** Each probe or scraper needs only one or two connections. */
 const MAX_CONNECTIONS = 32;
 const MAX_HEADER_BYTES = 8 * 1_024;
-/** Who has not sent a request of a few lines by then will not. */
+/** Timeout for receiving a request. */
 const REQUEST_LIMIT_MS = seconds(5);
-/** As long as Prometheus waits by default. */
+/** Prometheus's default scrape timeout. */
 const METRICS_LIMIT_MS = seconds(10);
 
 /**
- * `/livez`: 200 while the process answers. `/readyz`: 200 while the runtime takes messages; 503 with the reasons while it
- * drains, is stalled, or has a degraded subscription. A pause requested by the operator does not fail readiness.
- * Before everything is open nothing listens, and a probe finds no server. The start fails with START_FAILED when the
- * address cannot be had. Whoever can reach it can use up its connections: expose it to the network of the probes only.
- * @throws ConfigurationError on an option that is unknown or wrong.
+ * Creates a plugin that serves HTTP health probes.
+ * - `/livez` returns 200 while the process responds.
+ * - `/readyz` returns 200, or 503 with reasons while the runtime is shutting down, is stalled or has a degraded
+ *   subscription. An operator pause does not fail readiness.
+ *
+ * The server listens only once everything is open. Startup fails with START_FAILED if it cannot bind. Any client can
+ * exhaust its connections, so expose it only to the probe network.
+ * @throws ConfigurationError if an option is invalid or unknown.
+ * @example
+ * const plugins = [healthEndpoint({ port: 8080, host: '0.0.0.0' })];
  */
 export function healthEndpoint(options: HealthEndpointOptions): HealthEndpoint {
   const check = new OptionChecker('healthEndpoint');
@@ -69,10 +74,10 @@ class HttpHealthEndpoint implements HealthEndpoint {
   #server: Server | undefined;
   #runtime: RuntimeControl | undefined;
   #draining = false;
-  /** Ends the waits for metrics. */
+  /** Callbacks that cancel pending metrics requests. */
   readonly #waits = new Set<() => void>();
   #refused = 0;
-  #refusalsSaidMs = -Infinity;
+  #refusalsLoggedMs = -Infinity;
 
   constructor({ port, host, metrics }: HealthEndpointOptions) {
     this.#port = port;
@@ -102,7 +107,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
     }
     this.#server = server;
     server.on('drop', () => this.#countRefused(runtime));
-    // By itself it is no reason for a process to go on.
+    // The server alone must not keep the process alive.
     server.unref();
     server.on('error', (error) => runtime.logger.warn('health endpoint server error', { error }));
     runtime.logger.info('health endpoint listening', this.address);
@@ -112,7 +117,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
     this.#draining = true;
   }
 
-  /** Does not wait for connections that are kept alive, nor for answers under way. */
+  /** Does not wait for keep-alive connections or pending responses. */
   async onClose(): Promise<void> {
     const server = this.#server;
     if (server === undefined) return;
@@ -125,14 +130,14 @@ class HttpHealthEndpoint implements HealthEndpoint {
     for (const end of this.#waits) end();
   }
 
-  /** Without it a probe that fails would tell nothing of why. */
+  /** Logs rejected connections, which would otherwise fail probes without explanation. */
   #countRefused({ clock, logger }: RuntimeControl): void {
     this.#refused += 1;
-    if (clock.now() - this.#refusalsSaidMs < LOG_EVERY_MS) return;
+    if (clock.now() - this.#refusalsLoggedMs < LOG_EVERY_MS) return;
     const facts = { open: MAX_CONNECTIONS, refused: this.#refused };
     logger.warn('the health endpoint is rejecting connections because too many are open; probes may fail', facts);
     this.#refused = 0;
-    this.#refusalsSaidMs = clock.now();
+    this.#refusalsLoggedMs = clock.now();
   }
 
   #listen(server: Server): Promise<void> {
@@ -160,7 +165,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
       this.#runtime?.logger.error('health endpoint request failed', { path: request.url, error: toError(error) });
       answer = json(500, { status: 'error' });
     }
-    // A body is not read: whoever sends one gets no second request on the connection.
+    // Request bodies are never read, so the connection cannot be reused after one.
     const hasBody = request.headers['content-length'] !== undefined || 'transfer-encoding' in request.headers;
     response.writeHead(answer.status, {
       'content-type': 'application/json; charset=utf-8',
@@ -187,7 +192,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
     const stalls = this.#runtime?.stalls?.() ?? [];
     const otherCauses = new Set(stalls.map(({ reason }) => reason));
     for (const { reason = '' } of subscriptions) otherCauses.delete(reason);
-    // Whoever is told of it first: this plugin, or the subscriptions.
+    // Either this plugin or the subscriptions may learn of the shutdown first.
     const drains = this.#draining || subscriptions.some(({ state }) => state === 'draining');
     const reasons = [
       ...(drains ? ['the runtime is shutting down'] : []),
@@ -200,13 +205,13 @@ class HttpHealthEndpoint implements HealthEndpoint {
 
   async #metricsText(): Promise<Answer> {
     if (this.#waits.size >= MAX_METRICS_AT_ONCE) return json(503, { status: 'busy' });
-    const body: unknown = await this.#inTime(this.#metrics?.());
+    const body: unknown = await this.#withTimeout(this.#metrics?.());
     if (typeof body !== 'string') throw new Error(`"metrics" must return a string, got ${describeValue(body)}`);
     return { status: 200, body, headers: { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' } };
   }
 
   /** Requests that never get an answer would use up the connections. */
-  async #inTime(work: unknown): Promise<unknown> {
+  async #withTimeout(work: unknown): Promise<unknown> {
     let timer: Timer | undefined;
     let end: () => void = () => undefined;
     const tooLate = new Promise<never>((_, reject) => {

@@ -1,5 +1,4 @@
-// Lets runs start no faster than something behind them can take: a token bucket by the runtime's clock. Who finds no
-// token waits for one in the order of arrival.
+// Limits the rate of handler runs with a token bucket on the runtime's clock. Runs wait in arrival order.
 import { PulseworkError, describeValue, toError } from '../core/errors.js';
 import { OptionChecker } from '../core/options.js';
 import type { TokenRate } from '../core/token-bucket.js';
@@ -14,13 +13,14 @@ export interface RateLimitOptions {
   /** Runs that may start per second, above 0; 0.5 is one every two seconds. */
   readonly perSecond: number;
   /**
-   * Runs that may start at once after a quiet time, 1 or more: in any `t` seconds at most `burst + perSecond × t` start.
-   * @default a tenth of `perSecond`, at least 1: with less, timers that fire late would cost rate
+   * Runs that may start together after an idle period, 1 or more. In `t` seconds, at most `burst + perSecond × t`
+   * start.
+   * @default a tenth of `perSecond` and at least 1, which compensates for late timers
    */
   readonly burst?: number | undefined;
   /** `runtime`: all handlers share one limit. `handler`: each has its own. @default 'runtime' */
   readonly by?: 'runtime' | 'handler' | undefined;
-  /** Names of the handlers that are limited; one that the runtime does not have fails its start. @default all */
+  /** Names of the handlers to limit. An unknown name fails startup. @default all */
   readonly handlers?: readonly string[] | undefined;
   /** The plugin's name, for a runtime with several limits. @default 'rate-limit' */
   readonly name?: string | undefined;
@@ -35,11 +35,14 @@ const OPTION_NAMES = [
 ] as const satisfies readonly (keyof RateLimitOptions)[];
 
 /**
- * A run that waits holds its slot of `concurrency`, and its `timeoutMs` counts: keep `concurrency / perSecond`, the longest
- * wait in seconds, well below it, or runs fail that never began. It ends, uncounted, when a drain's deadline passes. Of a
- * batch handler each delivery is one run: with a `burst` below `maxMessages` batches start with what came through in
- * `maxWaitMs`.
- * @throws ConfigurationError on an option that is unknown or wrong.
+ * Creates a plugin that limits how many handler runs start per second.
+ *
+ * A waiting run occupies a `concurrency` slot and uses up its `timeoutMs`. Keep the longest wait, `concurrency /
+ * perSecond` seconds, well below the timeout. The shutdown deadline ends a wait without counting an attempt. Each
+ * delivery of a batch needs a token, so a `burst` below `maxMessages` can produce smaller batches.
+ * @throws ConfigurationError if an option is invalid or unknown.
+ * @example
+ * const plugins = [rateLimit({ perSecond: 50 })];
  */
 export function rateLimit(options: RateLimitOptions): Plugin {
   checkOptions(options);
@@ -76,7 +79,7 @@ class RateLimit implements Plugin {
   aroundHandler(delivery: Delivery, next: () => Outcome | Promise<Outcome>): Outcome | Promise<Outcome> {
     if (this.#handlers?.has(delivery.handler) === false) return next();
     const queue = this.#queueFor(delivery.handler);
-    return queue.tryTake() ? next() : queue.take(delivery.signal, this.#gaveUp(delivery)).then(next);
+    return queue.tryTake() ? next() : queue.take(delivery.signal, this.#abortError(delivery)).then(next);
   }
 
   onClose(): void {
@@ -84,8 +87,8 @@ class RateLimit implements Plugin {
     this.#queues.clear();
   }
 
-  /** What a wait that is cut short says: of a time limit, that the handler was not what took the time. */
-  #gaveUp({ handler }: Delivery): (reason: unknown, waitedMs: number) => Error {
+  /** Builds the error for an aborted wait. A timeout is attributed to the rate limit, not the handler. */
+  #abortError({ handler }: Delivery): (reason: unknown, waitedMs: number) => Error {
     return (reason, waitedMs) => {
       if (!(reason instanceof PulseworkError) || reason.code !== 'HANDLER_TIMED_OUT') return toError(reason);
       const waited = `it timed out after waiting ${waitedMs} ms for the rate limit ${JSON.stringify(this.name)}; raise "timeoutMs" or lower "concurrency"`;
@@ -110,11 +113,11 @@ interface Waiting {
   readonly giveUp: (reason: unknown) => void;
 }
 
-/** Who finds no token waits here. */
+/** Queues runs until a token is available. */
 class TokenQueue {
   readonly #bucket: TokenBucket;
   readonly #clock: Clock;
-  /** In the order of arrival: a Set keeps it, and one in its middle can leave. */
+  /** A Set preserves arrival order and allows removal from the middle. */
   readonly #waiting = new Set<Waiting>();
   #timer: Timer | undefined;
 
@@ -123,13 +126,13 @@ class TokenQueue {
     this.#clock = clock;
   }
 
-  /** False when somebody would have to wait: nobody goes before those that wait already. */
+  /** Takes a token if one is available and no earlier run is waiting. */
   tryTake(): boolean {
     return this.#waiting.size === 0 && this.#takeOne();
   }
 
-  /** Resolves with a token in hand; rejects once the signal aborts. @param gaveUp makes the error of the signal's reason. */
-  take(signal: AbortSignal, gaveUp: (reason: unknown, waitedMs: number) => Error): Promise<void> {
+  /** Waits for a token. If `signal` aborts, rejects with the error from `abortError`. */
+  take(signal: AbortSignal, abortError: (reason: unknown, waitedMs: number) => Error): Promise<void> {
     const begunMs = this.#clock.now();
     return new Promise((resolve, reject) => {
       const abort = (): void => waiting.giveUp(signal.reason);
@@ -144,7 +147,7 @@ class TokenQueue {
         },
         giveUp: (reason) => {
           leave();
-          reject(gaveUp(reason, this.#clock.now() - begunMs));
+          reject(abortError(reason, this.#clock.now() - begunMs));
         },
       };
       if (signal.aborted) return abort();
@@ -161,7 +164,7 @@ class TokenQueue {
     for (const { giveUp } of this.#waiting) giveUp(reason);
   }
 
-  #letGo(): void {
+  #releaseWaiting(): void {
     for (const { go } of this.#waiting) {
       if (!this.#takeOne()) break;
       go();
@@ -176,12 +179,12 @@ class TokenQueue {
     return true;
   }
 
-  /** One timer, for the next token, and only while somebody waits. */
+  /** Schedules one timer for the next token while runs are waiting. */
   #setTimer(): void {
     if (this.#waiting.size === 0 || this.#timer !== undefined) return;
     this.#timer = this.#clock.setTimer(this.#bucket.untilNextMs(this.#clock.now()), () => {
       this.#timer = undefined;
-      this.#letGo();
+      this.#releaseWaiting();
     });
   }
 }

@@ -1,5 +1,5 @@
-// Says which runs take long while they still run: a log line after the fact tells nothing of a handler that hangs.
-// One timer for all runs, for the oldest: a timer for each would cost more than the rest of the plugin.
+// Warns about slow runs while they are in progress, so that hanging handlers are visible. All runs share one timer,
+// because a timer per run would dominate the cost.
 import { AsyncResource } from 'node:async_hooks';
 import { formatMessageId } from '../core/message-id.js';
 import { OptionChecker } from '../core/options.js';
@@ -13,17 +13,19 @@ import type { RuntimeControl } from '../ports/runtime-view.js';
 export interface SlowHandlerWarningOptions {
   /** Milliseconds after which a run is slow, 1 or more. */
   readonly afterMs: number;
-  /** Whether a run that goes on is warned of again each `afterMs`. @default false: one warning per run */
+  /** Whether to repeat the warning every `afterMs`. @default false: one warning per run */
   readonly repeat?: boolean | undefined;
 }
 
-/** Warnings at one moment, at most; the rest is counted in one line. A whole batch is slow at the same time. */
+/** Maximum simultaneous warnings, since a whole batch becomes slow at once. One more line counts the rest. */
 const MAX_LINES = 20;
 
 /**
- * Logs a warning for each run that goes on for longer than `afterMs`, with handler, message, attempt and time. Of a batch
- * handler, the wait for the batch counts: the plugin stands around it.
- * @throws ConfigurationError on an option that is unknown or wrong.
+ * Creates a plugin that warns when a run exceeds `afterMs`, logging the handler, message, attempt and elapsed time. For
+ * batch handlers, this includes the wait for the batch.
+ * @throws ConfigurationError if an option is invalid or unknown.
+ * @example
+ * const plugins = [slowHandlerWarning({ afterMs: seconds(10) })];
  */
 export function slowHandlerWarning(options: SlowHandlerWarningOptions): Plugin {
   const check = new OptionChecker('slowHandlerWarning');
@@ -37,9 +39,9 @@ export function slowHandlerWarning(options: SlowHandlerWarningOptions): Plugin {
   return new SlowHandlerWarning(options.afterMs, options.repeat ?? false);
 }
 
-/** In a list of its own kind: a Set costs more than a timer for each run, since it is rebuilt again and again. */
+/** A linked list node. A Set would be rehashed constantly, and cost more than a timer per run. */
 interface WatchedRun {
-  /** The timer's is that of whichever run set it: a logger that adds the active trace would name the wrong one. */
+  /** The run's async context. Without it, warnings would carry the trace of the run that set the timer. */
   readonly context: AsyncResource;
   readonly delivery: Delivery;
   readonly startedMs: number;
@@ -52,7 +54,7 @@ class SlowHandlerWarning implements Plugin {
   readonly name = 'slow-handler-warning';
   readonly #afterMs: number;
   readonly #repeat: boolean;
-  /** By their due times: all wait equally long, and who is due again goes to the end. */
+  /** Sorted by due time, because all runs have the same delay and are appended at the end. */
   #first: WatchedRun | undefined;
   #last: WatchedRun | undefined;
   #runtime: RuntimeControl | undefined;
@@ -90,7 +92,7 @@ class SlowHandlerWarning implements Plugin {
     this.#first = this.#last = undefined;
   }
 
-  /** It may find the run it was set for gone: then it is set for the oldest that is left. */
+  /** If its run has finished by then, the timer is rescheduled for the oldest remaining run. */
   #setTimer(runtime: RuntimeControl, delayMs: number): void {
     this.#timer = runtime.clock.setTimer(delayMs, () => {
       this.#timer = undefined;
@@ -122,7 +124,7 @@ class SlowHandlerWarning implements Plugin {
     this.#last = run;
   }
 
-  /** Nothing happens to one that is not in the list: it was warned of, or everything is closed. */
+  /** Does nothing if the run was already removed by a warning or by closing. */
   #remove(run: WatchedRun): void {
     const { earlier, later } = run;
     if (earlier !== undefined) earlier.later = later;
