@@ -13,7 +13,7 @@ export class CallSpan {
   readonly #openSpans: OpenSpans;
   readonly #redact: Redact | undefined;
 
-  /** @param context with the span in it */
+  /** @param context the context that contains the span. */
   constructor(span: Span, context: Context, openSpans: OpenSpans, redact: Redact | undefined) {
     this.#span = span;
     this.#context = context;
@@ -26,7 +26,7 @@ export class CallSpan {
     return contextApi.with(this.#context, run);
   }
 
-  /** @param attributes asked for only where somebody records them */
+  /** @param attributes called only if the span is recording. */
   done(attributes?: () => Attributes): void {
     if (attributes !== undefined && this.#openSpans.has(this.#span)) this.#span.setAttributes(attributes());
     this.#openSpans.end(this.#span);

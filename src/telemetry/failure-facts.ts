@@ -1,5 +1,4 @@
-// What a settlement says of failure: whether the run counts as an error, of which type, and what people may read of it.
-// Errors are user objects: nothing here trusts their getters.
+// Derives error types and messages for telemetry. Tolerates user errors with throwing getters.
 import type { Exception } from '@opentelemetry/api';
 import { PulseworkError } from '../core/errors.js';
 import { cutStack, cutText, errorMessage, errorName, errorStack } from '../core/failure-report.js';
@@ -8,13 +7,12 @@ import { redactText } from '../core/redaction.js';
 import { cutToBytes } from '../core/text.js';
 import type { SettlementReport } from '../ports/telemetry.js';
 
-/** Class names are short; one that is made at run time must not fill a backend's index. */
+/** Keeps dynamically generated class names from bloating the backend's index. */
 const MAX_TYPE_BYTES = 100;
 
 /**
- * `error.type` of a run, undefined where it is no error. An outcome that carries an Error is one (thrown, or given by the
- * handler), and so is what is given up. A retry with a reason in words is the normal course of things, as is a wait that
- * a rule of `onError` made of an error.
+ * Returns a run's `error.type`, if any. Outcomes with an Error and permanent failures count as errors. A retry with a
+ * string reason does not, nor does a deferral, even if `onError` derived it from an error.
  */
 export function errorTypeOf(report: Pick<SettlementReport, 'outcome' | 'cause' | 'failure'>): string | undefined {
   const { outcome, cause, failure } = report;
@@ -23,12 +21,12 @@ export function errorTypeOf(report: Pick<SettlementReport, 'outcome' | 'cause' |
   return cause ?? (outcome === 'fatal' ? outcome : undefined);
 }
 
-/** The code of an error of ours, which says more than its class; else the class. */
+/** The code of a PulseworkError, otherwise the class name. */
 export function typeOfError(error: Error): string {
   try {
     if (error instanceof PulseworkError) return error.code;
   } catch {
-    // A proxy whose prototype cannot be asked for.
+    // `instanceof` can throw for a proxy.
   }
   return cutToBytes(errorName(error), MAX_TYPE_BYTES);
 }

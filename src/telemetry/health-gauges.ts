@@ -1,17 +1,16 @@
-// Gauges of the subscriptions and of the outbox, read from the health of the runtime when metrics are collected: nothing is kept
-// up to date for them.
+// Gauges computed from runtime health at collection time, with no cost per message.
 import type { Attributes, BatchObservableResult, Observable } from '@opentelemetry/api';
 import type { OutboxHealth, PauseReason, RuntimeView, StallHealth, SubscriptionHealth } from '../ports/runtime-view.js';
 import type { GaugeName } from './instruments.js';
 import { PAUSE_REASON, STALL_KIND } from './semconv.js';
 
-/** A runtime that is open, and the attributes of its subscriptions' gauges: the same object for the same series. */
+/** An open runtime and its gauge attributes. The same series must use the same attributes object. */
 export interface HealthSource {
   readonly runtime: RuntimeView;
   /** Attributes of the gauges that describe the whole runtime. */
   readonly attributes: Attributes;
   readonly attributesOf: (handler: string, subscription: string) => Attributes;
-  /** Those of the gauges of its outbox, likewise. */
+  /** Attributes of the outbox gauges. */
   readonly outboxAttributesOf: (store: string) => Attributes;
 }
 
@@ -40,9 +39,9 @@ type Observe = (gauge: GaugeName, value: number, more?: Attributes) => void;
 export class HealthGauges {
   readonly #gauges: ReadonlyMap<GaugeName, Observable>;
   readonly #sources = new Set<HealthSource>();
-  /** Every series there was, and whether its backlog was known. */
+  /** Every series so far, and whether it has reported a backlog. */
   readonly #series = new Map<Attributes, boolean>();
-  /** Every series of an outbox there was. */
+  /** Every outbox series so far. */
   readonly #outboxes = new Set<Attributes>();
   /** The series of every runtime so far. */
   readonly #runtimes = new Set<Attributes>();
@@ -81,8 +80,8 @@ export class HealthGauges {
   }
 
   /**
-   * Several subscriptions may share a series: of a bound that was reached, or of runtimes with the same handlers. One that
-   * nobody has any more reads 0: the SDK would export its last value for ever.
+   * Subscriptions share a series beyond the cardinality limit, or if runtimes have the same handlers. An unused series
+   * reports 0, because the SDK would otherwise export its last value forever.
    */
   #observeSubscriptions(result: BatchObservableResult): void {
     const bySeries = this.#healthBySeries();
@@ -97,7 +96,7 @@ export class HealthGauges {
     }
   }
 
-  /** As with subscriptions: nobody who relays it any more reads 0. */
+  /** An unused outbox series also reports 0. */
   #observeOutboxes(result: BatchObservableResult): void {
     const bySeries = new Map<Attributes, OutboxHealth[]>();
     for (const { runtime, outboxAttributesOf } of this.#sources) {
@@ -142,7 +141,7 @@ function observeSeries(observe: Observe, healths: readonly SubscriptionHealth[])
   observe('oldestRun', oldestSeconds(healths.map(({ oldestRunMs }) => oldestRunMs)));
   observe('oldestFailure', oldestSeconds(healths.map(({ oldestFailureMs }) => oldestFailureMs)));
   observe('degraded', Number(healths.some(({ state }) => state === 'degraded')));
-  // The reasons that do not hold too: an alarm ends by a 0, not by silence.
+  // Report inactive reasons too, so that an alert ends with a 0.
   for (const reason of REASONS) {
     const paused = healths.some(({ pausedBy }) => pausedBy.includes(reason));
     observe('paused', Number(paused), { [PAUSE_REASON]: reason });

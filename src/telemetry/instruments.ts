@@ -1,4 +1,4 @@
-// Every metric by name, unit and meaning. docs/observability.md has the same list; a test compares the two.
+// Metric names, units and descriptions. A test compares them with docs/reference/telemetry.md.
 import type { Histogram, Meter, MetricOptions, Observable } from '@opentelemetry/api';
 import { DURATION_BOUNDARIES } from './semconv.js';
 
@@ -37,7 +37,7 @@ export const COUNTERS = {
   ),
 } as const;
 
-/** What a subscription or an outbox has now, from `runtime.health()` and `outboxHealth()`. Counts add up over processes, ages and states do not. */
+/** Current values from runtime health. Counts can be summed across processes; ages and states cannot. */
 export const GAUGES = {
   running: described('pulsework.deliveries.running', '{delivery}', 'Handler runs in progress.'),
   held: described(

@@ -1,21 +1,18 @@
-// The trace context in message properties: read from what arrived, written to what leaves. Reading always begins at the
-// root context: on top of the active one, every message of a process would join the trace of whatever started it.
+// Reads and writes trace context in message properties. Extraction starts from the root context; otherwise every
+// message would join the trace that started the runtime.
 import type { Context, SpanContext, TextMapGetter, TextMapPropagator } from '@opentelemetry/api';
 import { ROOT_CONTEXT, defaultTextMapSetter, isSpanContextValid, trace } from '@opentelemetry/api';
 import type { MessageProperties } from '../core/properties.js';
 import { utf8Length } from '../core/text.js';
 
-/** On letters: the `traceparent` that the message had when it was published first. */
+/** The original message's `traceparent`, on dead letters and retry letters. */
 export const ORIGIN_TRACEPARENT = 'pulsework-origin-traceparent';
 
 const TRACEPARENT = 'traceparent';
-/** Replaced also where another propagator is used: a reader of W3C's would take the old one for the letter's. */
+/** Removed even with another propagator, so that W3C readers do not see a stale context. */
 const W3C_FIELDS = [TRACEPARENT, 'tracestate', 'baggage'];
 
-/**
- * What a letter has room for besides what it is made of: a `traceparent`, and the one it came with. Its other properties
- * were made to fit into what the broker takes.
- */
+/** Space for the new and the original `traceparent` in a letter that was already trimmed to the broker's limit. */
 const LETTER_ROOM_BYTES = 256;
 
 /** Own properties only: a property may have any name, and its object any prototype. */
@@ -30,7 +27,7 @@ export class MessageCarrier {
   /** In lower case. */
   readonly #fields: ReadonlySet<string>;
 
-  /** @param failed is told what the propagator throws: it costs the context, and not the span or the numbers. */
+  /** @param failed receives propagator errors. The context is lost, but spans and metrics are still recorded. */
   constructor(propagator: TextMapPropagator, failed: (hook: string, error: unknown) => void) {
     this.#propagator = propagator;
     this.#failed = failed;
@@ -47,18 +44,18 @@ export class MessageCarrier {
     }
   }
 
-  /** The span that published the message first, where it has been published again since. */
+  /** The original publish span of a republished message. */
   originOf(properties: MessageProperties): SpanContext | undefined {
     const traceparent = GETTER.get(properties, ORIGIN_TRACEPARENT);
     return typeof traceparent === 'string' ? this.#spanOf({ [TRACEPARENT]: traceparent }) : undefined;
   }
 
-  /** The span whose context stands in the properties of what is to be published, the first one where there were several. */
+  /** The span already carried by an outgoing message, preferring the original one. */
   carriedBy(properties: MessageProperties): SpanContext | undefined {
     return this.originOf(properties) ?? this.#spanOf(properties);
   }
 
-  /** Those of `properties` that are context. */
+  /** Returns only the trace context properties. */
   contextOf(properties: MessageProperties): MessageProperties {
     return Object.fromEntries(Object.entries(properties).filter(([name]) => this.#fields.has(name.toLowerCase())));
   }
@@ -69,7 +66,7 @@ export class MessageCarrier {
     return Object.assign(copy, this.#fieldsOf(context));
   }
 
-  /** The same for a letter: it keeps the origin, and of the context, the smallest fields first, what there is room for. */
+  /** Like `inject`, but preserves the origin and adds only the fields that fit, smallest first. */
   injectIntoLetter(context: Context, properties: MessageProperties): MessageProperties {
     const [copy, replacedBytes] = this.#withoutContext(properties);
     const carried = GETTER.get(properties, TRACEPARENT);
@@ -83,7 +80,7 @@ export class MessageCarrier {
     return copy;
   }
 
-  /** All that the propagator writes, or nothing. */
+  /** Returns no fields if the propagator throws. */
   #fieldsOf(context: Context): Readonly<Record<string, string>> {
     const fields = Object.create(null) as Record<string, string>;
     try {
@@ -95,7 +92,7 @@ export class MessageCarrier {
     }
   }
 
-  /** With the bytes of the fields that are left out. */
+  /** Also returns the size of the removed fields. */
   #withoutContext(properties: MessageProperties): [copy: Record<string, string>, bytes: number] {
     const copy = Object.create(null) as Record<string, string>;
     let bytes = 0;

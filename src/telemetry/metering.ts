@@ -1,4 +1,4 @@
-// What one runtime counts and measures. Per message: a few plain numbers, and one record in a histogram.
+// The metrics of one runtime. Each message costs a few increments and one histogram record.
 import type { Attributes, Histogram } from '@opentelemetry/api';
 import type { RuntimeView } from '../ports/runtime-view.js';
 import type { RunStart, SettlementReport, TransactionCall } from '../ports/telemetry.js';
@@ -10,7 +10,7 @@ import type { ResolvedOptions } from './open-telemetry-options.js';
 import * as names from './semconv.js';
 import { commonAttributes } from './span-attributes.js';
 
-/** More classes of errors than any program handles on purpose. */
+/** Limits the cardinality of `error.type`. */
 const MAX_ERROR_TYPES = 50;
 
 export class Metering {
@@ -124,7 +124,7 @@ export class RunMeter {
     this.#startedMs = startedMs;
   }
 
-  /** The run is over, as its span is: at the end of its settlement, or when a call of it fails. */
+  /** Records the duration once, when settlement finishes or first fails. This matches the span. */
   ended(errorType: string | undefined): void {
     if (this.#recorded) return;
     this.#recorded = true;
@@ -137,7 +137,7 @@ export class RunMeter {
     this.ended(errorType);
   }
 
-  /** Counts a run without an outcome; one whose settlement did not come to its end had one. */
+  /** Counts a run without an outcome. A run whose settlement failed did have one. */
   dropped(): void {
     if (!this.#recorded) this.#series.dropped();
   }

@@ -1,6 +1,5 @@
-// The numbers behind the metrics of one meter provider. An observable instrument has one value for each set of attributes,
-// so all runtimes that report to a provider share one book and one callback: with one each, the last to be read would
-// overwrite the others. Counts stay when a runtime closes: what it did last is often collected only after it.
+// Metric values for one meter provider. Runtimes share them, because separate callbacks would overwrite each other's
+// series. Counts outlive a runtime, since its last values are often collected after it closes.
 import type { Attributes, BatchObservableResult, MeterProvider } from '@opentelemetry/api';
 import { VERSION } from '../core/version.js';
 import { HealthGauges } from './health-gauges.js';
@@ -20,7 +19,7 @@ export class MetricBook {
   readonly #tallies = new Map<CounterName, Map<Attributes, Tally>>();
   readonly #interned = new Map<string, Attributes>();
 
-  /** The one book of `provider`. */
+  /** Returns the shared instance for `provider`. */
   static of(provider: MeterProvider): MetricBook {
     const known = books.get(provider);
     if (known !== undefined) return known;
@@ -33,13 +32,13 @@ export class MetricBook {
     const meter = provider.getMeter('pulsework', VERSION);
     this.instruments = makeInstruments(meter);
     const { counters, gauges } = this.instruments;
-    // Apart: what fails in one is not to cost the other's numbers.
+    // Separate callbacks, so that a failure in one does not lose the other's values.
     meter.addBatchObservableCallback((result) => this.#observeCounts(result), [...counters.values()]);
     this.health = new HealthGauges(gauges);
     meter.addBatchObservableCallback((result) => this.health.observe(result), [...gauges.values()]);
   }
 
-  /** The same object for the same attributes: series are told apart by it. */
+  /** Interns attributes, because series are compared by object identity. */
   intern(attributes: Attributes): Attributes {
     const key = JSON.stringify(Object.entries(attributes).sort(([a], [b]) => (a < b ? -1 : 1)));
     const known = this.#interned.get(key);
@@ -49,7 +48,7 @@ export class MetricBook {
     return frozen;
   }
 
-  /** Where to count; the same for the same attributes. */
+  /** Returns the shared counter for these attributes. */
   tally(counter: CounterName, attributes: Attributes): Tally {
     const interned = this.intern(attributes);
     let tallies = this.#tallies.get(counter);

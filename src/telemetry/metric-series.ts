@@ -1,4 +1,4 @@
-// The series of one handler and topic, and of one topic published to: attributes made once, counts found by one look-up.
+// Metric series per handler and topic. Attributes are cached, so that counting needs one lookup.
 import type { Attributes } from '@opentelemetry/api';
 import type { RedeliveryStrategy } from '../core/settlement.js';
 import type { SettlementReport, TransactionCall } from '../ports/telemetry.js';
@@ -6,7 +6,7 @@ import type { CounterName } from './instruments.js';
 import type { MetricBook, Tally } from './metric-book.js';
 import * as names from './semconv.js';
 
-/** A bound on what a program can make up: names of error classes, of calls, of topics. */
+/** Limits the number of distinct values of an attribute. */
 export class BoundedWords {
   readonly #words = new Set<string>();
   readonly #max: number;
@@ -17,7 +17,7 @@ export class BoundedWords {
     this.#other = other;
   }
 
-  /** `word`, or the one that stands for all further ones. */
+  /** Returns `word`, or the overflow value once the limit is reached. */
   of(word: string): string {
     if (this.#words.has(word)) return word;
     if (this.#words.size >= this.#max) return this.#other;
@@ -26,7 +26,7 @@ export class BoundedWords {
   }
 }
 
-/** Counts by one word, such as an outcome. */
+/** Counters keyed by one attribute value, such as the outcome. */
 class Tallies {
   readonly #book: MetricBook;
   readonly #counter: CounterName;
@@ -34,7 +34,7 @@ class Tallies {
   readonly #attributesOf: (word: string) => Attributes;
   readonly #byWord = new Map<string | undefined, Tally>();
 
-  /** @param by the name of the attribute that has the word, or the attributes that it stands for */
+  /** @param by the attribute name, or a function that maps a value to attributes. */
   constructor(
     book: MetricBook,
     counter: CounterName,
@@ -47,7 +47,7 @@ class Tallies {
     this.#attributesOf = typeof by === 'string' ? (word) => ({ [by]: word }) : by;
   }
 
-  /** @param word undefined: without it */
+  /** @param word undefined omits the attribute. */
   add(word: string | undefined): void {
     let tally = this.#byWord.get(word);
     if (tally === undefined) {
@@ -91,7 +91,7 @@ export class RunSeries {
   readonly #deadLetters: Tallies;
   readonly #dropped: Tallies;
 
-  /** @param own handler, topic and subscription, and what all series have */
+  /** @param own the handler, topic, subscription and common attributes. */
   constructor(book: MetricBook, own: Attributes) {
     const processing = { ...own, [names.OPERATION_NAME]: 'process' };
     const acknowledge = { ...own, [names.OPERATION_NAME]: 'ack', [names.OPERATION_TYPE]: 'settle' };
@@ -133,7 +133,7 @@ export class RunSeries {
   }
 }
 
-/** A strategy says which settlement it is of. */
+/** A strategy name implies the `redeliver` settlement. */
 function settlementAttributes(word: string): Attributes {
   return Object.hasOwn(STRATEGIES, word)
     ? { [names.SETTLEMENT]: 'redeliver', [names.STRATEGY]: word }

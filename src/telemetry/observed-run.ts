@@ -1,5 +1,4 @@
-// One run as the runtime reports it, given on to its numbers and its span, either of which may be absent. The numbers
-// first: a span processor that throws must not cost them.
+// Forwards run events to optional metrics and spans. Metrics come first, because a span processor may throw.
 import type { LogFields } from '../ports/logger.js';
 import type {
   BatchObserver,
@@ -14,9 +13,9 @@ import { errorTypeOf } from './failure-facts.js';
 import type { RunMeter } from './metering.js';
 import type { ProcessSpan } from './process-span.js';
 
-/** What becomes of the calls that settle a run. */
+/** Creates observers for the calls that settle a run. */
 export interface SettlingCalls {
-  /** Undefined where nobody asks. */
+  /** Undefined if acknowledgements are not observed. */
   readonly acknowledge: ((run: ObservedRun) => CallObserver | undefined) | undefined;
   readonly transaction: (run: ObservedRun, call: TransactionCall) => CallObserver;
 }

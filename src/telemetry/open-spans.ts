@@ -1,4 +1,4 @@
-// The spans that are recording and have not ended: whatever ends, each of them does, at the latest when the runtime closes.
+// Tracks recording spans, so that all of them end by the time the runtime closes.
 import type { Span } from '@opentelemetry/api';
 import { UNFINISHED } from './semconv.js';
 
@@ -9,17 +9,17 @@ export class OpenSpans {
     if (span.isRecording()) this.#spans.add(span);
   }
 
-  /** False when it had ended, or never recorded: nothing more is worth setting on it. */
+  /** False if the span has ended or is not recording. */
   has(span: Span): boolean {
     return this.#spans.has(span);
   }
 
-  /** Once, however often it is called. */
+  /** Idempotent. */
   end(span: Span): void {
     if (this.#spans.delete(span)) span.end();
   }
 
-  /** @throws what ending one of them threw, once all have been told: a span processor may throw. */
+  /** Ends every span. @throws AggregateError afterwards if a span processor threw. */
   endAll(): void {
     const errors: unknown[] = [];
     for (const span of this.#spans) {

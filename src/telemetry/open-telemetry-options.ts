@@ -1,4 +1,4 @@
-// What a user may set of the OpenTelemetry binding. All problems are reported at once; unknown names are refused.
+// OpenTelemetry options and their validation.
 import type { MeterProvider, TextMapPropagator, TracerProvider } from '@opentelemetry/api';
 import { describeValue } from '../core/errors.js';
 import { OptionChecker, withoutAbsent } from '../core/options.js';
@@ -7,19 +7,19 @@ import { checkRedact } from '../core/redaction.js';
 
 export interface OpenTelemetryOptions {
   /**
-   * How a handler's span belongs to the span that published its message; a link to it is always there. `parent`: it is its
-   * child, so that one trace holds the whole journey, as Java's agent and client do it. `link`: it begins a trace of its own,
-   * for fan-outs whose one trace would be too large to look at, and to sample receivers apart from senders.
+   * How a handler's span relates to the publish span, to which it is always linked. `parent` makes it a child in the
+   * same trace, like the Java agent and client. `link` starts a new trace, which suits large fan-outs and independent
+   * sampling.
    * @default 'parent'
    */
   readonly traceMode?: 'parent' | 'link' | undefined;
   /**
-   * Version of the messaging conventions whose names are used. They differ in one: `messaging.system` up to 1.44,
-   * `messaging.system.name` from 1.45 on; `dup` writes both, for the time of a move.
+   * The messaging conventions version: 1.44 uses `messaging.system` and 1.45 uses `messaging.system.name`. `dup` writes
+   * both during a migration.
    * @default '1.44'
    */
   readonly semconv?: '1.44' | '1.45' | 'dup' | undefined;
-  /** Spans `ack <topic>` below those of the handlers: of each acknowledgement, or of those that fail. @default 'off' */
+  /** Adds `ack <topic>` child spans for all acknowledgements, or only for failed ones. @default 'off' */
   readonly settleSpans?: 'off' | 'errors' | 'all' | undefined;
   /**
    * Also measures acknowledgements in `messaging.client.operation.duration`. It costs as much as measuring the handler
@@ -29,19 +29,20 @@ export interface OpenTelemetryOptions {
   /** Adds `messaging.message.body.size` (bytes) to spans. @default false */
   readonly payloadSize?: boolean | undefined;
   /**
-   * How many pairs of handler and topic, and how many topics published to, metrics tell apart. Further ones are counted
-   * together as `_other`: a backend pays for each series. Spans have the real names. @default 100
+   * Limits metric cardinality: the number of handler and topic pairs, and of publish topics. Further ones are reported
+   * as `_other`. Spans keep the real names.
+   * @default 100
    */
   readonly maxHandlers?: number | undefined;
   /** `server.address` of spans and metrics: the host of the service URL. @default none */
   readonly serverAddress?: string | undefined;
   /** `server.port`, with `serverAddress`. @default none */
   readonly serverPort?: number | undefined;
-  /** Keeps secrets out of error texts on spans; the same as of dead letters. @default nothing is redacted */
+  /** Redacts error text on spans, in the same way as for dead letters. @default nothing is redacted */
   readonly redact?: Redact | undefined;
-  /** @default the global one, as it is at `Runtime.start` */
+  /** @default the global provider at the time of `Runtime.start` */
   readonly tracerProvider?: TracerProvider | undefined;
-  /** @default the global one, as it is at `Runtime.start` */
+  /** @default the global provider at the time of `Runtime.start` */
   readonly meterProvider?: MeterProvider | undefined;
   /** Reads and writes the context in message properties. @default the global one, usually W3C's */
   readonly propagator?: TextMapPropagator | undefined;

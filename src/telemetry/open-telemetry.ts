@@ -1,4 +1,4 @@
-// OpenTelemetry behind the telemetry port: looks at start for what records, and makes spans and numbers only for that.
+// Implements Telemetry with OpenTelemetry. Creates spans and metrics only if it finds an SDK at startup.
 import type { Attributes } from '@opentelemetry/api';
 import { metrics, propagation, trace } from '@opentelemetry/api';
 import { toError } from '../core/errors.js';
@@ -35,9 +35,11 @@ import { Tracing } from './tracing.js';
 import { WorkflowMetering } from './workflow-metering.js';
 
 /**
- * Traces and metrics of one runtime: `Runtime.start({ telemetry: openTelemetry(), ... })`. An SDK must be registered
- * before that; without one nothing is traced or measured, at no cost, and a warning says so.
- * @throws ConfigurationError that lists every wrong or unknown option.
+ * Creates tracing and metrics for one runtime. Register an OpenTelemetry SDK before starting the runtime. Without one,
+ * it logs a warning and records nothing.
+ * @throws ConfigurationError if an option is invalid or unknown.
+ * @example
+ * const runtime = await Runtime.start({ transport, handlers, telemetry: openTelemetry() });
  */
 export function openTelemetry(options: OpenTelemetryOptions = {}): Telemetry {
   return new OpenTelemetry(resolveOpenTelemetryOptions(options));
@@ -74,7 +76,7 @@ class OpenTelemetry implements Telemetry {
     this.#now = () => runtime.clock.now();
     this.#failed = (hook, error) => runtime.logger.error('telemetry failed', { hook, error: toError(error) });
     this.#drainStartedMs = undefined;
-    // Numbers first: a propagator may throw.
+    // Set up metrics first, because a propagator may throw.
     this.#metering = this.#newMetering(runtime);
     this.#tracing = this.#newTracing(runtime);
     if (this.#tracing === undefined && this.#metering === undefined) {
@@ -85,13 +87,13 @@ class OpenTelemetry implements Telemetry {
 
   startRun(start: RunStart): RunObserver | undefined {
     if (this.#tracing === undefined && this.#metering === undefined) return undefined;
-    const span = this.#made('startRun', () => this.#tracing?.startRun(start));
+    const span = this.#tryCreate('startRun', () => this.#tracing?.startRun(start));
     return new ObservedRun(start, span, this.#metering?.runStarted(start), this.#settling);
   }
 
   startBatch(start: BatchStart): BatchObserver | undefined {
     if (this.#tracing === undefined && this.#metering === undefined) return undefined;
-    const spans = this.#made('startBatch', () => this.#tracing?.startBatch(start));
+    const spans = this.#tryCreate('startBatch', () => this.#tracing?.startBatch(start));
     const runs = start.deliveries.map(
       (delivery, i) => new ObservedRun(delivery, spans?.runs[i], this.#metering?.runStarted(delivery), this.#settling),
     );
@@ -102,7 +104,7 @@ class OpenTelemetry implements Telemetry {
     if (this.#tracing === undefined && this.#metering === undefined) return undefined;
     const { topic, message, run } = start;
     const follows = run instanceof ObservedRun ? run.span : undefined;
-    const span = this.#made('startPublish', () => this.#tracing?.startPublish(start, follows));
+    const span = this.#tryCreate('startPublish', () => this.#tracing?.startPublish(start, follows));
     const metering = this.#metering;
     const startedMs = this.#now();
     return {
@@ -128,7 +130,7 @@ class OpenTelemetry implements Telemetry {
 
   startActivation(start: ActivationStart): ActivationObserver | undefined {
     const ended = this.#workflows?.activationStarted(start.workflow);
-    const span = this.#made('startActivation', () => this.#tracing?.workflows.startActivation(start));
+    const span = this.#tryCreate('startActivation', () => this.#tracing?.workflows.startActivation(start));
     return ended === undefined ? span : withEnd(span, ended);
   }
 
@@ -155,8 +157,8 @@ class OpenTelemetry implements Telemetry {
     tracing?.close();
   }
 
-  /** Spans that a sampler or a span processor throws at are not there; the numbers are all the same. */
-  #made<T>(hook: string, make: () => T | undefined): T | undefined {
+  /** If a sampler or span processor throws, the span is skipped but metrics are still recorded. */
+  #tryCreate<T>(hook: string, make: () => T | undefined): T | undefined {
     try {
       return make();
     } catch (error) {
@@ -201,7 +203,7 @@ class OpenTelemetry implements Telemetry {
     const tracing = span === undefined || settleSpans === 'off' ? undefined : this.#tracing;
     const startedMs = this.#now();
     const open = (at?: number): CallSpan | undefined =>
-      span && this.#made('startAcknowledge', () => tracing?.startAcknowledge(start, span, at));
+      span && this.#tryCreate('startAcknowledge', () => tracing?.startAcknowledge(start, span, at));
     const made = settleSpans === 'all' ? open() : undefined;
     const measure = (error: Error | undefined): void => {
       if (acknowledgeDuration) meter?.acknowledged(startedMs, error);
@@ -219,7 +221,7 @@ class OpenTelemetry implements Telemetry {
   }
 
   #startTransaction({ start, span, meter }: ObservedRun, call: TransactionCall): CallObserver {
-    const made = span && this.#made('startTransaction', () => this.#tracing?.startTransaction(call, start, span));
+    const made = span && this.#tryCreate('startTransaction', () => this.#tracing?.startTransaction(call, start, span));
     return {
       done: () => {
         meter?.transactionCall(call, undefined);
@@ -233,7 +235,7 @@ class OpenTelemetry implements Telemetry {
   }
 }
 
-/** The number first: a span processor may throw. */
+/** Records the metric first, because a span processor may throw. */
 function withEnd(span: ActivationObserver | undefined, ended: () => void): ActivationObserver {
   return {
     propertiesOf: (properties) => span?.propertiesOf(properties) ?? properties,

@@ -1,4 +1,4 @@
-// The span of one run: from the handler's start to the end of its settlement, or to the first call of it that fails.
+// The span of one run, from the start of the handler until settlement finishes or first fails.
 import type { Attributes, Context, Span } from '@opentelemetry/api';
 import { SpanStatusCode, context as contextApi, isSpanContextValid } from '@opentelemetry/api';
 import { errorMessage } from '../core/failure-report.js';
@@ -11,7 +11,7 @@ import * as names from './semconv.js';
 
 export interface ProcessSpanParts {
   readonly span: Span;
-  /** With the span in it, and the baggage the message came with. */
+  /** Contains the span and the message's baggage. */
   readonly context: Context;
   readonly openSpans: OpenSpans;
   readonly redact: Redact | undefined;
@@ -30,7 +30,7 @@ export class ProcessSpan {
     parts.openSpans.add(parts.span);
   }
 
-  /** The names that OpenTelemetry gives them in logs. Also of a span that is not sampled: its caller's may be. */
+  /** Standard log correlation fields. Included for unsampled spans too, because the parent may be sampled. */
   get logFields(): LogFields | undefined {
     const { traceId, spanId } = this.#span.spanContext();
     if (this.#logFields === undefined && isSpanContextValid(this.#span.spanContext()))
@@ -50,7 +50,7 @@ export class ProcessSpan {
     this.#end();
   }
 
-  /** Its settlement goes on, perhaps for hours: the run itself is over. */
+  /** Ends the span now, because settlement retries can continue for hours. */
   settlementFailed(call: string, error: Error, report: SettlementReport, errorType: string | undefined): void {
     if (!this.#isOpen) return;
     this.#span.addEvent('pulsework.settlement_failed', {
@@ -96,7 +96,7 @@ function outcomeAttributes({ outcome, settlement, strategy, delayMs, cause }: Se
   };
 }
 
-/** What the broker is told, in the words of Java's client; undefined where it is told nothing (yet). */
+/** The acknowledgement type as the Java client names it. Undefined if nothing is sent to the broker yet. */
 function acknowledgmentType(
   settlement: SettlementReport['settlement'],
   strategy: SettlementReport['strategy'],

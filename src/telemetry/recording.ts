@@ -1,8 +1,8 @@
-// Whether an SDK is there, found out once at start: without one, the work for spans and numbers would go nowhere.
+// Detects an OpenTelemetry SDK at startup, to avoid wasted work without one.
 import type { Meter, Tracer } from '@opentelemetry/api';
 import { ROOT_CONTEXT, TraceFlags, context, createContextKey, createNoopMeter, trace } from '@opentelemetry/api';
 
-/** Not sampled: the usual samplers then drop the probe too. One that takes everything exports one short span. */
+/** Unsampled, so that parent-based samplers drop the probe. An always-on sampler exports one short span. */
 const PROBE_PARENT = {
   traceId: '70726f6265206f662070756c73617221',
   spanId: '70726f6265000001',
@@ -10,7 +10,7 @@ const PROBE_PARENT = {
   isRemote: true,
 };
 
-/** Without an SDK a span is its parent: there is nothing that makes ids. */
+/** Without an SDK, a new span reuses its parent's id. */
 export function makesSpans(tracer: Tracer): boolean {
   const probe = tracer.startSpan('pulsework probe', {}, trace.setSpanContext(ROOT_CONTEXT, PROBE_PARENT));
   probe.end();
@@ -21,7 +21,7 @@ export function makesMetrics(meter: Meter): boolean {
   return meter !== createNoopMeter();
 }
 
-/** Whether what is active follows a call: without a context manager nothing is ever active. */
+/** Whether a context manager is registered. */
 export function carriesContext(): boolean {
   const probe = ROOT_CONTEXT.setValue(createContextKey('pulsework probe'), true);
   return context.with(probe, () => context.active() === probe);

@@ -1,7 +1,7 @@
-// Names of OpenTelemetry's messaging conventions, copied: the package that has them says not to import what is not stable,
-// and they are not. Names under `pulsework.` are our own, for what the conventions have no word for.
+// Attribute names from OpenTelemetry's messaging conventions, defined here because the official package advises against
+// importing unstable names. Names under `pulsework.` are specific to this library.
 
-/** v1.44 and everything in the field: Java's agent, its client, kafkajs. */
+/** Used by v1.44, the Java agent and client, and kafkajs. */
 export const MESSAGING_SYSTEM = 'messaging.system';
 /** v1.45 renamed it. */
 export const MESSAGING_SYSTEM_NAME = 'messaging.system.name';
@@ -19,7 +19,7 @@ export const BATCH_MESSAGE_COUNT = 'messaging.batch.message_count';
 export const ERROR_TYPE = 'error.type';
 export const SERVER_ADDRESS = 'server.address';
 export const SERVER_PORT = 'server.port';
-/** Of Pulsar's Java client (PIP-446), for queries that see both. */
+/** Matches Pulsar's Java client (PIP-446), so that one query covers both. */
 export const ACKNOWLEDGMENT_TYPE = 'messaging.pulsar.acknowledgment.type';
 
 export const HANDLER = 'pulsework.handler';
@@ -38,9 +38,9 @@ export const PAUSE_REASON = 'pulsework.pause.reason';
 export const STALL_KIND = 'pulsework.stall.kind';
 export const OUTBOX_STORE = 'pulsework.outbox.store';
 
-/** Where a bound on distinct values is reached, all further ones share this one. */
+/** Replaces values beyond a cardinality limit. */
 export const OTHER = '_other';
-/** The same for error types, as the conventions spell it. */
+/** The conventions' overflow value for error types. */
 export const OTHER_ERROR = '_OTHER';
 
 /** Seconds; the conventions advise these for every messaging duration. */

@@ -1,14 +1,13 @@
-// The attributes that spans start with. Samplers see these; they are the same for each message of a handler and topic, so
-// they are made once, and a message that is not sampled costs no object.
+// Initial span attributes, visible to samplers. Cached per handler and topic, so unsampled messages allocate none.
 import type { Attributes } from '@opentelemetry/api';
 import type { BatchStart, PublishKind, RunStart, TransactionCall } from '../ports/telemetry.js';
 import type { ResolvedOptions } from './open-telemetry-options.js';
 import * as names from './semconv.js';
 
-/** Topics can be made up at run time: what is remembered of them must not grow for ever. */
+/** Bounds the cache, because topic names can be generated at run time. */
 const MAX_REMEMBERED = 1_000;
 
-/** What every span and series has. */
+/** Attributes shared by all spans and metrics. */
 export function commonAttributes({ semconv, serverAddress, serverPort }: ResolvedOptions): Attributes {
   return {
     ...(semconv !== '1.45' && { [names.MESSAGING_SYSTEM]: names.PULSAR }),
@@ -20,7 +19,7 @@ export function commonAttributes({ semconv, serverAddress, serverPort }: Resolve
 
 export class SpanAttributes {
   readonly #common: Attributes;
-  /** By handler, topic and partition (from -1, so one more). */
+  /** By handler, topic and partition + 1. */
   readonly #runs = new Map<string, Map<string, Attributes[]>>();
   readonly #publishes = new Map<string, Attributes>();
 
@@ -28,7 +27,7 @@ export class SpanAttributes {
     this.#common = commonAttributes(options);
   }
 
-  /** Attempt included: a sampler may keep every one that is not the first. */
+  /** Includes the attempt number, so that a sampler can keep all retries. */
   run(start: RunStart): Attributes {
     const { handler, topic, attempt } = start;
     const partitions = remembered(remembered(this.#runs, handler, newMap), topic, newList);
@@ -82,7 +81,7 @@ export class SpanAttributes {
   }
 }
 
-/** Of the topic that the span names; a letter has the partition of its own topic. */
+/** Returns -1 for a retry letter, whose partition belongs to a different topic. */
 function partitionOf({ topic, id }: RunStart): number {
   return id.partition >= 0 && id.topic.startsWith(`${topic}-partition-`) ? id.partition : -1;
 }

@@ -1,4 +1,4 @@
-// Makes the spans: of runs, batches, publishes, acknowledgements and transactions, each with its parent and its links.
+// Creates spans for runs, batches, publishes, acknowledgements and transactions.
 import type { Attributes, Context, Link, SpanContext, Tracer } from '@opentelemetry/api';
 import { ROOT_CONTEXT, SpanKind, context as contextApi, isSpanContextValid, trace } from '@opentelemetry/api';
 import { formatMessageId } from '../core/message-id.js';
@@ -44,9 +44,9 @@ export class Tracing {
   }
 
   /**
-   * Its parent is where the message was created, never what is active here: handlers are called from the runtime's own
-   * loop, and a span that is active there belongs to whatever started the runtime, or published on the embedded broker.
-   * @param batch of the span that the handler runs in, where it takes several deliveries at once.
+   * The parent comes from the message. The active span is unrelated: it belongs to the code that started the runtime or
+   * published to the embedded broker.
+   * @param batch the batch span, for a batch handler.
    */
   startRun(start: RunStart, batch?: SpanContext): ProcessSpan {
     const created = this.#carrier.extract(start.properties);
@@ -60,7 +60,7 @@ export class Tracing {
     return new ProcessSpan({ span, context: trace.setSpan(parent, span), openSpans: this.#openSpans, redact });
   }
 
-  /** One span in which the handler runs, linked to where each message was created, and one of each delivery. */
+  /** Creates a batch span linked to each message's publish span, and one span per delivery. */
   startBatch(start: BatchStart): BatchSpans {
     const { deliveries } = start;
     const created = deliveries.map(({ properties }) => validSpanOf(this.#carrier.extract(properties)));
@@ -74,11 +74,11 @@ export class Tracing {
     return { batch, runs: deliveries.map((delivery) => this.startRun(delivery, span.spanContext())) };
   }
 
-  /** @param run of which the message follows. Undefined where tracing is suppressed: the message goes as it is. */
+  /** Returns undefined if tracing is suppressed. @param run the run that produced the message. */
   startPublish(start: PublishStart, run: ProcessSpan | undefined): PublishSpan | undefined {
     const { kind, topic, message, isRelayed = false } = start;
     const parent = run?.context ?? this.#parentOutsideRuns(start);
-    // Of what is relayed it is the parent.
+    // A relayed message's context is already the parent.
     const links = isRelayed ? [] : linksTo(this.#carrier.carriedBy(message.properties));
     const attributes = this.#attributes.publish(topic, kind);
     const span = this.#tracer.startSpan(`send ${topic}`, { kind: SpanKind.PRODUCER, attributes, links }, parent);
@@ -105,21 +105,18 @@ export class Tracing {
     return this.#call(this.#tracer.startSpan(`${call} transaction`, options, run.context), run.context);
   }
 
-  /** Ends what is still open. */
+  /** Ends all open spans. */
   close(): void {
     this.#openSpans.endAll();
   }
 
-  /**
-   * A letter without a run (a process died, a drain began) belongs to its message; what is relayed, to where it was recorded;
-   * what users publish, to what is active.
-   */
+  /** Letters without a run and relayed messages use their stored context. User publishes use the active context. */
   #parentOutsideRuns({ kind, message: { properties }, isRelayed = false }: PublishStart): Context {
     if (isRelayed) return this.#carrier.extract(properties);
     return kind === 'message' ? contextApi.active() : this.#parentOf(this.#carrier.extract(properties));
   }
 
-  /** Where a message was created, or that context's baggage alone. */
+  /** In `link` mode, keeps only the baggage. */
   #parentOf(created: Context): Context {
     return this.#options.traceMode === 'parent' ? created : trace.deleteSpan(created);
   }
@@ -128,7 +125,7 @@ export class Tracing {
     return new CallSpan(span, trace.setSpan(parent, span), this.#openSpans, this.#options.redact);
   }
 
-  /** What samplers need not see. */
+  /** Per-message attributes, added after sampling. */
   #ofMessage({ id, redeliveryCount, properties, payloadBytes }: RunStart): Attributes {
     const correlationId = properties[CORRELATION_ID];
     return {

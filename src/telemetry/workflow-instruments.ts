@@ -1,4 +1,4 @@
-// Every metric of workflows by name, unit and meaning. docs/observability.md has the same list; a test compares the two.
+// Workflow metric names, units and descriptions. A test compares them with docs/reference/telemetry.md.
 import type { Meter, MetricOptions } from '@opentelemetry/api';
 
 interface Description {
@@ -28,7 +28,7 @@ const STEP_BOUNDARIES: readonly number[] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25,
 const WORKFLOW_BOUNDARIES: readonly number[] = [
   0.1, 1, 10, 60, 600, 3_600, 21_600, 86_400, 604_800, 2_592_000, 31_536_000,
 ];
-/** On time, within a scan, and what tells of a process that was away. */
+/** Distinguishes on-time timers, scan delays and worker downtime. */
 const LATENESS_BOUNDARIES: readonly number[] = [0.005, 0.01, 0.05, 0.1, 0.5, 1, 2.5, 5, 10, 30, 60, 600, 3_600];
 
 export type WorkflowInstruments = ReturnType<typeof makeWorkflowInstruments>;

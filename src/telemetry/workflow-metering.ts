@@ -1,5 +1,4 @@
-// What is counted and measured of workflows. Each thing is recorded once where it happens: next to the write that goes before it,
-// an instrument costs nothing.
+// Workflow metrics. They are recorded directly, because the cost is negligible next to the store write.
 import type { Attributes, Meter } from '@opentelemetry/api';
 import type { WorkflowCount, WorkflowProgress } from '../ports/workflow-progress.js';
 import { BoundedWords } from './metric-series.js';
@@ -8,14 +7,14 @@ import type { WorkflowInstruments } from './workflow-instruments.js';
 import { makeWorkflowInstruments } from './workflow-instruments.js';
 import * as names from './workflow-semconv.js';
 
-/** All of those that have not ended; one that nobody is in any more reads 0. */
+/** Statuses of unfinished workflows. A status with no workflows reports 0. */
 const OPEN_STATUSES = ['running', 'stuck', 'blocked'] as const;
 
 export class WorkflowMetering {
   readonly #instruments: WorkflowInstruments;
-  /** A method may make up names of steps. */
+  /** Bounded, because workflows can generate step names. */
   readonly #steps: BoundedWords;
-  /** Of all names that were ever counted. */
+  /** Every workflow name counted so far. */
   readonly #counted = new Set<string>();
 
   constructor(meter: Meter, { maxHandlers }: { readonly maxHandlers: number }) {
@@ -23,7 +22,7 @@ export class WorkflowMetering {
     this.#steps = new BoundedWords(maxHandlers, OTHER);
   }
 
-  /** @returns what is called when it is over */
+  /** Returns the function to call when the activation ends. */
   activationStarted(workflow: string): () => void {
     const attributes = { [names.WORKFLOW_NAME]: workflow };
     this.#instruments.active.add(1, attributes);
@@ -55,7 +54,7 @@ export class WorkflowMetering {
       }
   }
 
-  /** What is no attempt, such as the end of a sleep, is left out. */
+  /** Ignores events that are not step attempts, such as the end of a sleep. */
   #attempt(
     progress: Extract<WorkflowProgress, { kind: 'attempt-failed' | 'completed' | 'failed' | 'stuck' }>,
     outcome: string,

@@ -1,4 +1,4 @@
-// Names of attributes of workflows: the conventions have none for them. docs/observability.md lists them; a test compares the two.
+// Workflow attributes, which the conventions do not cover. A test compares them with docs/reference/telemetry.md.
 
 export const WORKFLOW_NAME = 'pulsework.workflow.name';
 export const WORKFLOW_ID = 'pulsework.workflow.id';

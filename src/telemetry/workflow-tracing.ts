@@ -1,5 +1,5 @@
-// Spans of workflows: one of each activation, below it one of each attempt of a step. All of a workflow are in one trace, however
-// long it takes and whichever processes work on it: their parent is the context that is kept with the workflow.
+// Creates a span per activation, with a child per step attempt. Their parent context is stored with the workflow, so
+// one trace covers it across processes and restarts.
 import type { Attributes, Context, Link, Span, Tracer } from '@opentelemetry/api';
 import { SpanKind, SpanStatusCode, context as contextApi, trace } from '@opentelemetry/api';
 import { cutStack } from '../core/failure-report.js';
@@ -29,7 +29,7 @@ export interface WorkflowTracingParts {
   readonly redact: Redact | undefined;
 }
 
-/** Ends with which something is wrong. */
+/** Results that mark the span as an error. */
 const ERRORS: ReadonlySet<string> = new Set(['failed', 'blocked', 'stuck', 'retry']);
 
 export class WorkflowTracing {
@@ -39,7 +39,7 @@ export class WorkflowTracing {
     this.#parts = parts;
   }
 
-  /** Of the run that is active; without a context manager nothing is, and what the message carries has to do. */
+  /** Uses the active run's context, or the message's if there is no context manager. */
   contextOf(properties: MessageProperties): MessageProperties {
     const { carrier } = this.#parts;
     const active = contextApi.active();
