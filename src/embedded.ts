@@ -1,4 +1,4 @@
-// Entry point `pulsework/embedded`: the broker in this process and the transport on it.
+// Entry point `pulsework/embedded`: the in-process broker and its transport.
 import { memoryMetadataStore } from './stores/memory/memory-metadata-store.js';
 import { embedded as embeddedOn } from './transports/embedded/embedded-transport.js';
 import type { EmbeddedOptions, EmbeddedTransport } from './transports/embedded/embedded-transport.js';
@@ -23,7 +23,12 @@ export type { EmbeddedOptions, EmbeddedPublisherOptions } from './transports/emb
 export type { EmbeddedPublisher } from './transports/embedded/embedded-publisher.js';
 export type { EmbeddedSubscription } from './transports/embedded/embedded-subscription.js';
 
-/** A transport on an embedded broker in this process, with transactions. @throws ConfigurationError. */
+/**
+ * Creates a transport backed by an in-process broker, with transaction support.
+ * @throws ConfigurationError if an option is invalid or unknown.
+ * @example
+ * const runtime = await Runtime.start({ transport: embedded(), handlers: [billing] });
+ */
 export function embedded(options: EmbeddedOptions = {}): EmbeddedTransport {
   return embeddedOn(options, memoryMetadataStore);
 }

@@ -1,4 +1,4 @@
-// Entry point `pulsework/file`: stores in files. Apart from the main one, which needs no file system.
+// Entry point `pulsework/file`: file-based stores. Separate so that the main entry point needs no file system.
 import { checkFileAttemptStoreOptions, FileAttemptStore } from './stores/file/file-attempt-store.js';
 import type { FileAttemptStoreOptions } from './stores/file/file-attempt-store.js';
 import type { AttemptStore } from './ports/attempt-store.js';
@@ -7,9 +7,11 @@ import { systemProcessTable } from './system/process-table.js';
 export type { FileAttemptStoreOptions } from './stores/file/file-attempt-store.js';
 
 /**
- * Attempts in an append-only file: they survive the death of this process, not that of the machine. Opened and closed by
- * the runtimes that are given it. In one thread of a process only.
- * @throws ConfigurationError on a wrong or unknown option.
+ * Stores attempt counts in an append-only file. They survive a process crash, but not a machine crash. The runtime
+ * opens and closes the store. Use it from one thread only.
+ * @throws ConfigurationError if an option is invalid or unknown.
+ * @example
+ * const store = fileAttemptStore({ path: 'attempts.log' });
  */
 export function fileAttemptStore(options: FileAttemptStoreOptions): AttemptStore {
   checkFileAttemptStoreOptions(options);

@@ -1,4 +1,4 @@
-// The public API of `pulsework`: words, decisions, ports and the runtime. Named exports only.
+// The public API of `pulsework`. Named exports only.
 
 // outcomes
 export {
@@ -154,7 +154,7 @@ export type {
   MemoryIdempotencyStoreOptions,
 } from './stores/memory/memory-idempotency-store.js';
 
-// effects in a database, and messages that follow from them
+// transactional inbox and outbox
 export { effects } from './runtime/effects.js';
 export type { Effects, EffectsOptions } from './runtime/effects.js';
 export type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from './ports/effect-store.js';

@@ -1,5 +1,4 @@
-// Entry point `pulsework/plugins`: plugins that are ready for use. They know only ports; here they get what this system
-// has for them.
+// Entry point `pulsework/plugins`: the built-in plugins, connected to their system dependencies.
 import type { DrainOnSignalsOptions } from './plugins/drain-on-signals.js';
 import { drainOnSignals as drainOnSignalsOf } from './plugins/drain-on-signals.js';
 import type { Plugin } from './ports/plugin.js';
@@ -17,9 +16,12 @@ export type { SlowHandlerWarningOptions } from './plugins/slow-handler-warning.j
 export type { ProcessSignals } from './ports/process-signals.js';
 
 /**
- * Drains the runtime at the first SIGTERM or SIGINT and closes it at once at the second; a third has its usual effect. It
- * never ends the process: that ends by itself when nothing is left to do, or where `runtime.closed` is awaited.
- * @throws ConfigurationError on an option that is unknown or wrong, such as a signal that nobody can listen for.
+ * Creates a plugin that shuts down gracefully on the first SIGTERM or SIGINT, and closes immediately on the second. A
+ * third signal has its default effect. The plugin never exits the process; await `runtime.closed` to do that.
+ * @throws ConfigurationError if an option is invalid or unknown.
+ * @example
+ * const runtime = await Runtime.start({ transport, handlers, plugins: [drainOnSignals()] });
+ * await runtime.closed;
  */
 export function drainOnSignals(options: DrainOnSignalsOptions = {}): Plugin {
   return drainOnSignalsOf(options, systemProcessSignals);

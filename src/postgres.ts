@@ -1,4 +1,4 @@
-// Entry point `pulsework/postgres`: stores in a PostgreSQL database, by the pool of the user.
+// Entry point `pulsework/postgres`: PostgreSQL stores that use your connection pool.
 import type { AttemptStore } from './ports/attempt-store.js';
 import type { EffectStore } from './ports/effect-store.js';
 import type { IdempotencyStore } from './ports/idempotency-store.js';
@@ -37,19 +37,21 @@ export type {
 export type { AsyncOutbox } from './runtime/outbox/outbox.js';
 
 /**
- * Attempts in PostgreSQL, for all processes that share the schema. They survive the death of a process at once, and that of the
- * server but for its last second. One connection of the pool is held while the store is open: who it belongs to is alive. So it must
- * lead to the server itself, or through a proxy that keeps connections (sessions) together.
- * @throws ConfigurationError on a wrong or unknown option.
+ * Stores attempt counts in PostgreSQL for all processes that share the schema. They survive a worker crash; a server
+ * crash can lose the last second. The open store holds one connection to show that its process is alive, so connect
+ * directly or through a proxy in session mode.
+ * @throws ConfigurationError if an option is invalid or unknown.
  */
 export function postgresAttemptStore(options: PostgresAttemptOptions): AttemptStore {
   return new PostgresAttemptStore(resolvePostgresAttemptOptions(options, systemClock));
 }
 
 /**
- * Keys and outcomes in PostgreSQL: of all processes that share the schema one at a time works on a key. Leases and times to live
- * go by the clock of the server. A claim that was given and an outcome that was recorded are on its disk.
- * @throws ConfigurationError on a wrong or unknown option.
+ * Stores idempotency keys and outcomes durably in PostgreSQL. Among processes that share the schema, one at a time
+ * holds a key. Leases and TTLs use the server's clock.
+ * @throws ConfigurationError if an option is invalid or unknown.
+ * @example
+ * const store = postgresIdempotencyStore({ pool });
  */
 export function postgresIdempotencyStore(options: PostgresStoreOptions): IdempotencyStore {
   const { database, schema } = resolvePostgresOptions('postgresIdempotencyStore', options, systemClock);
@@ -57,10 +59,10 @@ export function postgresIdempotencyStore(options: PostgresStoreOptions): Idempot
 }
 
 /**
- * Messages that are written in your own transactions: `await outbox.add(client, ...)` with the client of `pg` that has one open. One
- * of the runtimes that have the outbox relays them, and holds one connection of its pool meanwhile, which must lead to the server
- * itself, or through a proxy that keeps connections (sessions) together.
- * @throws ConfigurationError on a wrong or unknown option.
+ * Creates a transactional outbox. Call `await outbox.add(client, ...)` with a `pg` client that has an open transaction.
+ * One runtime with this outbox relays the messages. It holds one connection, so connect directly or through a proxy in
+ * session mode.
+ * @throws ConfigurationError if an option is invalid or unknown.
  */
 export function postgresOutbox(options: PostgresOutboxOptions): AsyncOutbox<PostgresQuerier> {
   const settings = resolvePostgresOutboxOptions(options, systemClock);
@@ -68,21 +70,24 @@ export function postgresOutbox(options: PostgresOutboxOptions): AsyncOutbox<Post
 }
 
 /**
- * Transactions for handlers with `effects({ store })`: `effects.transaction(delivery)` is a client of the pool with one open. A run
- * holds one connection until it has ended, so the pool needs as many as handlers run at once, and one for the outbox. A commit is
- * answered when it is on the disk of the server: `synchronous_commit = off` is `on` in these transactions.
- * @throws ConfigurationError on a wrong or unknown option.
+ * Creates the store for `effects({ store })`. `effects.transaction(delivery)` returns a client with an open
+ * transaction. Size the pool for one connection per concurrent run, plus one for the outbox. Commits are durable: these
+ * transactions override `synchronous_commit = off`.
+ * @throws ConfigurationError if an option is invalid or unknown.
  */
 export function postgresEffects(options: PostgresStoreOptions): EffectStore<PostgresQuerier> {
   return new PostgresEffectStore(resolvePostgresOptions('postgresEffects', options, systemClock));
 }
 
 /**
- * Workflows in PostgreSQL, for all processes that share the schema: any of them goes on with what another one left. A call that
- * resolved is committed: it survives what `synchronous_commit` of the pool's user says, by default a crash of the server.
- * Leases go by the clocks of the processes: keep them within a second or so of each other. Clocks that differ by more cost repeated
- * steps, never a write by two. `Workflows.start` opens the store and closes it with the runtime; the pool stays open.
- * @throws ConfigurationError on a wrong or unknown option.
+ * Stores workflows in PostgreSQL, so that any process sharing the schema can resume them. Durability follows the
+ * connection's `synchronous_commit`; by default, writes survive a server crash.
+ *
+ * Leases use the workers' clocks, so keep them within about a second. More skew can repeat steps, but never allows two
+ * writers. `Workflows.start` opens the store and closes it with the runtime. The pool stays open.
+ * @throws ConfigurationError if an option is invalid or unknown.
+ * @example
+ * const store = postgresWorkflowStore({ pool });
  */
 export function postgresWorkflowStore(options: PostgresStoreOptions): WorkflowStore {
   const { database, schema } = resolvePostgresOptions('postgresWorkflowStore', options, systemClock);

@@ -1,4 +1,4 @@
-// Entry point `pulsework/sqlite`: stores in SQLite files, by a driver that the user has or brings.
+// Entry point `pulsework/sqlite`: SQLite stores that use an installed or user-supplied driver.
 import type { AttemptStore } from './ports/attempt-store.js';
 import type { DurableBrokerStore } from './ports/broker-store.js';
 import type { EffectStore } from './ports/effect-store.js';
@@ -63,47 +63,49 @@ export type {
 } from './ports/metadata-store.js';
 
 /**
- * Metadata in a SQLite file. A call that resolved survives the process and the machine: it was forced to the disk. Several
- * processes of one machine may use the file, unless one has it by `exclusive`. Open it before the first use.
- * @throws ConfigurationError on a wrong or unknown option.
+ * Stores metadata in a SQLite file. Writes are synced to disk and survive a machine crash. Processes on one machine can
+ * share the file unless `exclusive` is set. Call `open()` before use.
+ * @throws ConfigurationError if an option is invalid or unknown.
  */
 export function sqliteMetadataStore(options: SqliteMetadataStoreOptions): MetadataStore {
   return new SqliteMetadataStore(resolveSqliteMetadataStoreOptions(options, systemClock));
 }
 
 /**
- * The topics of an embedded broker in one SQLite file of a folder: `embedded({ store: sqliteStore({ dir }) })`. A receipt of a
- * publish or of an acknowledgement means that it was forced to the disk. The folder is for one process at a time: another
- * one is refused with STORE_LOCKED, and the lock goes with the process, however that ends.
- * @throws ConfigurationError on a wrong or unknown option.
+ * Persists an embedded broker in a SQLite file. Publishes and acknowledgements are synced to disk before they are
+ * confirmed. A second process that opens the directory gets STORE_LOCKED. The lock is released on exit or crash.
+ * @throws ConfigurationError if an option is invalid or unknown.
+ * @example
+ * const transport = embedded({ store: sqliteStore({ dir: 'data' }) });
  */
 export function sqliteStore(options: SqliteStoreOptions): DurableBrokerStore {
   return new SqliteBrokerStore(resolveSqliteStoreOptions(options, systemClock));
 }
 
 /**
- * Attempts in a SQLite file or in a database of yours, for one process at a time. With `path` they survive the death of this
- * process, not that of the machine; with `database` what its settings say. In one thread of a process only.
- * @throws ConfigurationError on a wrong or unknown option.
+ * Stores attempt counts in SQLite, for one thread of one process at a time. With `path`, they survive a process crash
+ * but not a machine crash. With `database`, durability depends on its settings.
+ * @throws ConfigurationError if an option is invalid or unknown.
  */
 export function sqliteAttemptStore(options: SqliteAttemptOptions): AttemptStore {
   return new SqliteAttemptStore(resolveSqliteAttemptOptions(options, systemProcessTable, systemClock));
 }
 
 /**
- * Keys and outcomes in a SQLite file or in a database of yours, for all processes of this machine that open it. With `path` a
- * claim that was given and an outcome that was recorded are on the disk; with `database` what its settings say. Opened with the first
- * call.
- * @throws ConfigurationError on a wrong or unknown option.
+ * Stores idempotency keys and outcomes in SQLite, shared by processes on this machine. With `path`, writes are synced
+ * to disk. With `database`, durability depends on its settings. Opens on first use.
+ * @throws ConfigurationError if an option is invalid or unknown.
+ * @example
+ * const store = sqliteIdempotencyStore({ path: 'keys.db' });
  */
 export function sqliteIdempotencyStore(options: SqliteTableOptions): SqliteIdempotencyStore {
   return new SqliteIdempotencyKeys(resolveSqliteTableOptions('sqliteIdempotencyStore', options, systemClock));
 }
 
 /**
- * Messages that are written in your own transactions: `outbox.add(database, ...)` between BEGIN and COMMIT, or inside
- * `database.transaction(() => ...)`. One of the runtimes of this machine that have the outbox relays them.
- * @throws ConfigurationError on a wrong or unknown option.
+ * Creates a transactional outbox. Call `outbox.add(database, ...)` between BEGIN and COMMIT, or inside
+ * `database.transaction(() => ...)`. One runtime on this machine with this outbox relays the messages.
+ * @throws ConfigurationError if an option is invalid or unknown.
  */
 export function sqliteOutbox(options: SqliteUserDatabaseOptions): SyncOutbox<SqliteDatabase> {
   const settings = resolveSqliteUserDatabaseOptions('sqliteOutbox', options, systemClock);
@@ -112,10 +114,11 @@ export function sqliteOutbox(options: SqliteUserDatabaseOptions): SyncOutbox<Sql
 }
 
 /**
- * Transactions for handlers with `effects({ store })`: `effects.transaction(delivery)` is the database, with one open. Runs take turns,
- * each from its begin to its end. The connection is for these handlers alone: whatever else is written on it meanwhile is part of
- * the transaction, and what is written by others waits for its end. A commit is answered when it is on the disk.
- * @throws ConfigurationError on a wrong or unknown option.
+ * Creates the store for `effects({ store })`. `effects.transaction(delivery)` returns the database with an open
+ * transaction. Handlers run one at a time, and commits are synced to disk.
+ *
+ * Use a dedicated connection: any other write on it joins the open transaction. Writes on other connections wait.
+ * @throws ConfigurationError if an option is invalid or unknown.
  */
 export function sqliteEffects(options: SqliteUserDatabaseOptions): EffectStore<SqliteDatabase> {
   const settings = resolveSqliteUserDatabaseOptions('sqliteEffects', options, systemClock);
@@ -123,10 +126,12 @@ export function sqliteEffects(options: SqliteUserDatabaseOptions): EffectStore<S
 }
 
 /**
- * Workflows in a SQLite file or in a database of yours, for all processes of this machine that open it: they survive crashes and
- * restarts. With `path` a call that resolved was forced to the disk; with `database` what its settings say. `Workflows.start` opens
- * it, and closes it with the runtime: make one for each.
- * @throws ConfigurationError on a wrong or unknown option.
+ * Stores workflows in SQLite, shared by processes on this machine. With `path`, writes are synced to disk. With
+ * `database`, durability depends on its settings. `Workflows.start` opens the store and closes it with the runtime, so
+ * create one per runtime.
+ * @throws ConfigurationError if an option is invalid or unknown.
+ * @example
+ * const store = sqliteWorkflowStore({ path: 'workflows.db' });
  */
 export function sqliteWorkflowStore(options: SqliteTableOptions): WorkflowStore {
   return new SqliteWorkflowStore(resolveSqliteTableOptions('sqliteWorkflowStore', options, systemClock));

@@ -1,4 +1,4 @@
-// Entry point `pulsework/testing`: what tests of services and of transports need.
+// Entry point `pulsework/testing`: utilities for testing services and transports.
 export { FakeClock, settlePromises } from './testing/fake-clock.js';
 export type { AdvanceUntilOptions } from './testing/fake-clock.js';
 export { FAULTS, FaultyTransport } from './testing/faulty-transport.js';
