@@ -122,7 +122,7 @@ describe('a limit', () => {
   it('of a handler that is not there fails the start, and names those that are', async () => {
     control.subscriptions = [health({ handler: 'billing' }), health({ handler: 'mail' })];
     await expect(control.start(rateLimit({ perSecond: 1, handlers: ['biling'] }))).rejects.toMatchObject({
-      problems: ['rateLimit: no handler is named "biling"; there are billing, mail'],
+      problems: ['rateLimit: no handler is named "biling"; the handlers are billing, mail'],
     });
   });
 
