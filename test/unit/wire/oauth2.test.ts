@@ -172,7 +172,7 @@ describe('a request', () => {
     const { failure } = await start({}, () => ({ body: 'x'.repeat(2 * 1024 * 1024) }));
 
     await expect(failure()).resolves.toMatchObject({
-      message: expect.stringMatching(/longer than 1048576 bytes/) as unknown,
+      message: expect.stringMatching(/larger than 1048576 bytes/) as unknown,
     });
   });
 
