@@ -22,7 +22,7 @@ it('one of another broker is refused by publish and acknowledge, and takes nothi
   const received = await orders.receive(AbortSignal.timeout(5_000));
   if (received === undefined) throw new Error('nothing came');
 
-  const refused = { code: 'CONFIGURATION_INVALID', message: expect.stringContaining('of another broker') as string };
+  const refused = { code: 'CONFIGURATION_INVALID', message: expect.stringContaining('to another broker') as string };
   const inForeign = { transaction: foreign };
   await expect(publisher.publish(message, publisher.nextSequenceId(), inForeign)).rejects.toMatchObject(refused);
   await expect(orders.acknowledge([received.id], inForeign)).rejects.toMatchObject(refused);
