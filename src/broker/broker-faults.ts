@@ -88,7 +88,7 @@ export class BrokerFaults {
 
 /** The error of everything that is lost on purpose. */
 export function lostOnPurpose(what: string): TransportError {
-  return new TransportError('CONNECTION_LOST', `${what}: the connection was lost on purpose`, { retriable: true });
+  return new TransportError('CONNECTION_LOST', `${what}: simulated connection loss`, { retriable: true });
 }
 
 class Injection {

@@ -49,7 +49,7 @@ export class BrokerLife {
     if (this.#isOpen) return;
     if (this.#closing !== undefined) throw closed();
     const store = this.#durable?.name ?? '';
-    throw new PulseworkError('ILLEGAL_STATE', `the broker on ${store} is not open; it needs await broker.open() first`);
+    throw new PulseworkError('ILLEGAL_STATE', `the broker on ${store} is not open; call await broker.open() first`);
   }
 
   changed(change: BrokerChange): void {

@@ -121,8 +121,8 @@ export function checkParts({ clock, store, pendingAcks }: Parts, check: OptionCh
   const { now, setTimer } = (clock as Partial<Clock> | null | undefined) ?? {};
   if (typeof now !== 'function' || typeof setTimer !== 'function')
     check.problem(`"clock" must be a Clock, got ${describeValue(clock)}`);
-  check.methods('store', store, ['append', 'acknowledge'], 'leave it out for memory alone');
-  check.methods('pendingAcks', pendingAcks, ['open'], 'leave it out for no transactions');
+  check.methods('store', store, ['append', 'acknowledge'], 'omit it to keep all data in memory');
+  check.methods('pendingAcks', pendingAcks, ['open'], 'omit it to disable transactions');
 }
 
 /**

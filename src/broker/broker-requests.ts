@@ -67,8 +67,8 @@ export function checkConsumerRequest(request: Unchecked<ConsumerRequest>, sink: 
 function checkConsumerFields(request: Unchecked<ConsumerRequest>, check: OptionChecker): void {
   check.unknownOptions(request, CONSUMER_FIELDS);
   check.required(request, {
-    subscription: 'a text that is not empty',
-    consumerName: 'a text that is not empty',
+    subscription: 'a non-empty string',
+    consumerName: 'a non-empty string',
     type: `one of ${SUBSCRIPTION_TYPES.join(', ')}`,
     initialPosition: 'one of earliest, latest',
   });
@@ -78,7 +78,7 @@ function checkConsumerFields(request: Unchecked<ConsumerRequest>, check: OptionC
   check.oneOf('initialPosition', request.initialPosition, ['earliest', 'latest']);
   const { priority } = request;
   if (priority !== undefined && !(Number.isSafeInteger(priority) && Number(priority) >= 0)) {
-    check.problem(`"priority" must be a whole number of 0 or more, got ${describeValue(priority)}`);
+    check.problem(`"priority" must be a non-negative integer, got ${describeValue(priority)}`);
   }
   for (const problem of keySharedProblems(request)) check.problem(problem);
 }
@@ -89,7 +89,7 @@ function keySharedProblems({ type, stickyRanges, allowOutOfOrder }: Unchecked<Co
     problems.push(`"allowOutOfOrder" must be true or false, got ${describeValue(allowOutOfOrder)}`);
   }
   if (type !== 'key-shared' && (stickyRanges !== undefined || allowOutOfOrder !== undefined)) {
-    problems.push('"stickyRanges" and "allowOutOfOrder" are for key-shared only');
+    problems.push('"stickyRanges" and "allowOutOfOrder" require a key-shared subscription');
   }
   return problems;
 }
@@ -135,7 +135,7 @@ export function checkExpiry(subscription: unknown, olderThanMs: unknown): void {
 export function checkOrigin(origin: EntryOrigin | null): void {
   const { producerName, sequenceId } = (origin ?? {}) as Unchecked<EntryOrigin>;
   if (typeof producerName !== 'string' || producerName === '') {
-    const rule = `"origin" needs the name of a producer, got ${describeValue(producerName)}`;
+    const rule = `"origin" must include a producer name, got ${describeValue(producerName)}`;
     throw new PulseworkError('CONFIGURATION_INVALID', rule);
   }
   checkSequenceId(sequenceId);
@@ -149,13 +149,13 @@ export function checkChunk(chunk: Unchecked<ChunkOrigin>, bytes: number): void {
     check.unknownOptions(chunk, ['uuid', 'index', 'count', 'totalBytes']);
     check.nonEmptyString('uuid', uuid ?? null);
     if (!isWhole(count) || count < 2) {
-      check.problem(`"count" must be a whole number of 2 or more, got ${describeValue(count)}`);
+      check.problem(`"count" must be an integer of 2 or more, got ${describeValue(count)}`);
     }
     if (!isWhole(index) || index < 0 || (isWhole(count) && index >= count)) {
-      check.problem(`"index" must be a whole number from 0 to "count" - 1, got ${describeValue(index)}`);
+      check.problem(`"index" must be an integer from 0 to "count" - 1, got ${describeValue(index)}`);
     }
     if (!isWhole(totalBytes) || totalBytes < bytes) {
-      check.problem(`"totalBytes" must be a whole number of ${bytes} or more, got ${describeValue(totalBytes)}`);
+      check.problem(`"totalBytes" must be an integer of ${bytes} or more, got ${describeValue(totalBytes)}`);
     }
   }
   check.throwIfAny();

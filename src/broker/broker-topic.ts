@@ -146,7 +146,7 @@ export class BrokerTopic {
     const { length } = known.consumers;
     if (length === 0 || force) return;
     const whose = `subscription "${subscription}" of topic "${this.name}"`;
-    throw stillInUse(`${whose} has ${length} connected consumers; "force" disconnects them`);
+    throw stillInUse(`${whose} has ${length} connected consumers; close them first or set "force"`);
   }
 
   /** Removes it, and whoever is connected: what was kept for it alone can go. */
@@ -180,7 +180,7 @@ export class BrokerTopic {
 
   /** Takes no more messages (G-13). Doing it again changes nothing. @returns the last message; undefined when it has none. */
   terminate(): MessageId | undefined {
-    if (this.isVolatile) throw notSupported(`"${this.name}" is not persistent, it cannot be terminated`);
+    if (this.isVolatile) throw notSupported(`cannot terminate non-persistent topic "${this.name}"`);
     this.#terminated = true;
     this.#facts.store.changed?.({ kind: 'topic-terminated', topic: this.name });
     for (const subscription of this.#subscriptions.values()) subscription.topicTerminated();

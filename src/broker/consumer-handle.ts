@@ -112,7 +112,7 @@ export class ConsumerHandle {
     const given = new Set(this.#placesOf(returned).map(({ position }) => position));
     const both = returned.find((id) => failed.has(this.#placeOf(id)?.position ?? -1));
     if (both !== undefined) {
-      const rule = `entry ${formatMessageId({ ...both, batchIndex: -1 })} is negatively acknowledged and returned at once`;
+      const rule = `entry ${formatMessageId({ ...both, batchIndex: -1 })} cannot be both negatively acknowledged and returned in one request`;
       throw new PulseworkError('MESSAGE_ID_INVALID', rule);
     }
     // No answer is given: over a connection that the broker closed nothing is asked, and all of it comes again anyway.

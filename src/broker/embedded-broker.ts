@@ -272,7 +272,7 @@ export class EmbeddedBroker {
   createSubscription(name: string, subscription: string): void {
     checkSubscriptionName('createSubscription', subscription);
     const full = this.fullName(name);
-    if (isVolatileName(full)) throw notSupported(`"${full}" is not persistent and keeps nothing for a subscription`);
+    if (isVolatileName(full)) throw notSupported(`cannot create a durable subscription on non-persistent topic "${full}"`);
     for (const partition of this.partitionsOf(name))
       this.#topics.open(partition).subscription(subscription, 'earliest');
   }
@@ -364,7 +364,7 @@ export class EmbeddedBroker {
   #single(name: string, call: string): BrokerTopic {
     const full = this.fullName(name);
     if (this.#topics.partitions(full) > 0) {
-      throw notSupported(`topic "${full}" is partitioned: ${call} to its partitions`);
+      throw notSupported(`topic "${full}" is partitioned: ${call} to one of its partitions instead`);
     }
     return this.#topics.open(full);
   }

@@ -37,11 +37,11 @@ export class EntryMaker {
 
   /** The messages of a producer batch. @throws ConfigurationError; TransportError PUBLISH_REFUSED: none, or delayed ones (Y-01). */
   batch(messages: readonly EncodedMessage[]): readonly StoredMessage[] {
-    if (!isList(messages)) throw publishRefused(`a batch must be a list of messages, got ${describeValue(messages)}`);
+    if (!isList(messages)) throw publishRefused(`a batch must be an array of messages, got ${describeValue(messages)}`);
     if (messages.length === 0) throw publishRefused('a batch must hold at least one message');
     const stored = messages.map((message) => this.message(message));
     if (stored.some(({ deliverAtMs }) => deliverAtMs !== undefined)) {
-      throw publishRefused('a batch holds no delayed messages');
+      throw publishRefused('a batch cannot contain delayed messages; send them individually');
     }
     return stored;
   }
@@ -75,7 +75,7 @@ export class EntryMaker {
   #checkSize(bytes: number, topic: string): void {
     const { maxMessageBytes } = this.#options;
     if (bytes <= maxMessageBytes) return;
-    const text = `a message of ${bytes} bytes is larger than the ${maxMessageBytes} bytes that topic "${topic}" takes`;
+    const text = `a message of ${bytes} bytes is larger than the ${maxMessageBytes} bytes allowed on topic "${topic}"`;
     throw new TransportError('MESSAGE_TOO_LARGE', text, { retriable: false });
   }
 }

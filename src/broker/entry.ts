@@ -64,7 +64,7 @@ export class Entry {
   messageAt(index: number): EncodedMessage {
     const content = this.#content;
     const message = isBatch(content) ? content[index] : content;
-    if (message === undefined) throw new RangeError(`the entry has no message ${index}`);
+    if (message === undefined) throw new RangeError(`the entry has no message at batch index ${index}`);
     return message;
   }
 

@@ -81,14 +81,14 @@ export function resolveFaults(options: FaultOptions): ResolvedFaults {
     check.unknownOptions(options, ['seed', 'topics', 'subscriptions', ...FAULT_NAMES]);
     const { seed } = options;
     if (seed !== undefined && !Number.isSafeInteger(seed))
-      check.problem(`"seed" must be a whole number, got ${describeValue(seed)}`);
+      check.problem(`"seed" must be an integer, got ${describeValue(seed)}`);
     for (const name of ['topics', 'subscriptions']) checkNames(name, options[name], check);
     for (const name of FAULT_NAMES) {
       const fault = options[name] === undefined ? undefined : resolveFault(name, options[name], check);
       if (fault !== undefined) faults.set(name, fault);
     }
     if (FAULT_NAMES.every((name) => options[name] === undefined))
-      check.problem(`nothing is to go wrong: give one of ${FAULT_NAMES.join(', ')}`);
+      check.problem(`no fault is configured; set at least one of ${FAULT_NAMES.join(', ')}`);
   }
   check.throwIfAny();
   const { seed = 1, topics, subscriptions } = options;
@@ -115,7 +115,7 @@ function timeOf(name: FaultName, rule: Record<string, unknown>, check: OptionChe
   const time = TIMES[name];
   if (time === undefined) return [0, 0];
   const ms = rangeOf(rule[time.name] ?? time.ms);
-  if (ms === undefined) check.problem(`"${name}.${time.name}" must be whole milliseconds, or [least, most] of them`);
+  if (ms === undefined) check.problem(`"${name}.${time.name}" must be an integer number of milliseconds or a [min, max] range`);
   return ms ?? time.ms;
 }
 
@@ -134,5 +134,5 @@ function checkNames(name: string, value: unknown, check: OptionChecker): void {
   if (value === undefined) return;
   const isName = (item: unknown): boolean => typeof item === 'string' && item.trim() !== '';
   if (Array.isArray(value) && value.length > 0 && value.every(isName)) return;
-  check.problem(`"${name}" must be a list of at least one name, got ${describeValue(value)}`);
+  check.problem(`"${name}" must be a non-empty array of names, got ${describeValue(value)}`);
 }

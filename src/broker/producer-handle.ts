@@ -144,7 +144,7 @@ export class ProducerHandle {
   #checkChunk(chunk: ChunkOrigin, { payload }: StoredMessage): void {
     checkChunk(chunk, payload?.length ?? 0);
     const { name, isVolatile } = this.#parts.topic;
-    if (isVolatile) throw notSupported(`"${name}" is not persistent: chunks get lost one by one`);
+    if (isVolatile) throw notSupported(`chunking is not supported on non-persistent topic "${name}"`);
   }
 
   async #joined(transaction: string): Promise<void> {
@@ -168,11 +168,11 @@ export class ProducerHandle {
     const subject = `producer "${this.producerName}" of topic "${this.topic}"`;
     switch (this.#producer.state) {
       case 'fenced':
-        return producerFenced(`${subject} was shut out by a newer one`);
+        return producerFenced(`${subject} was fenced by a newer producer`);
       case 'closed':
         return new TransportError('ALREADY_CLOSED', `${subject} is closed`, { retriable: false });
       case 'waiting':
-        return producerBusy(`${subject} waits for exclusive access`);
+        return producerBusy(`${subject} is still waiting for exclusive access`);
       case 'attached':
       case 'disconnected': {
         const text = `${subject} was disconnected by the broker and must connect again`;

@@ -44,7 +44,7 @@ export function restoreAcknowledged(
 function restoredEntry(stored: StoredEntry): Entry {
   const { messages, batchSize, chunk, transaction, producerName, sequenceId, publishTimeMs, bytes } = stored;
   const [only] = messages;
-  if (only === undefined) throw new RangeError('an entry holds at least one message');
+  if (only === undefined) throw new RangeError('a stored entry must contain at least one message');
   const content = batchSize > 0 ? messages : only;
   const [facts, origin] = [
     { publishTimeMs, bytes },

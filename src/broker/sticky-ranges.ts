@@ -45,17 +45,17 @@ export class StickyRanges<Owner extends { readonly name: string }> implements Ke
 /** What is wrong with ranges that a consumer asks for. */
 export function stickyRangeProblems(ranges: unknown): string[] {
   if (!Array.isArray(ranges) || ranges.length === 0) {
-    return [`"stickyRanges" must be a list of at least one { start, end }, got ${describeValue(ranges)}`];
+    return [`"stickyRanges" must be a non-empty array of { start, end }, got ${describeValue(ranges)}`];
   }
   const problems = ranges
     .filter((range) => !isSlotRange(range))
-    .map((range) => `"stickyRanges" must lie within 0 to ${RANGE_SLOTS - 1} with start up to end, got ${shown(range)}`);
+    .map((range) => `"stickyRanges" must lie within 0 to ${RANGE_SLOTS - 1} with start <= end, got ${shown(range)}`);
   if (problems.length > 0) return problems;
   const sorted = (ranges as SlotRange[]).toSorted((a, b) => a.start - b.start);
   return sorted
     .slice(1)
     .filter((range, i) => range.start <= (sorted[i]?.end ?? -1))
-    .map((range) => `"stickyRanges" must not overlap, got ${rangeText(range)} beside one that reaches into it`);
+    .map((range) => `"stickyRanges" must not overlap, got ${rangeText(range)}, which overlaps another range`);
 }
 
 function isSlotRange(range: unknown): range is SlotRange {

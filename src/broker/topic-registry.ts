@@ -89,11 +89,11 @@ export class TopicRegistry {
 
   /** @throws TransportError NOT_SUPPORTED when the topic exists. */
   createPartitioned(full: string, partitions: number): void {
-    if (isSegmentTopic(full)) throw notSupported(`"${full}" is a segment, it cannot have partitions`);
-    if (partitionOf(full) >= 0) throw notSupported(`"${full}" names a partition, it cannot have partitions itself`);
-    if (this.#partitioned.has(full)) throw notSupported(`topic "${full}" exists already`);
+    if (isSegmentTopic(full)) throw notSupported(`"${full}" is a segment and cannot be partitioned`);
+    if (partitionOf(full) >= 0) throw notSupported(`"${full}" is a partition and cannot itself be partitioned`);
+    if (this.#partitioned.has(full)) throw notSupported(`topic "${full}" already exists`);
     if (this.#topics.has(full))
-      throw notSupported(`topic "${full}" exists already, without partitions; make it before anybody connects to it`);
+      throw notSupported(`topic "${full}" already exists without partitions; create the partitioned topic before any client connects`);
     this.#partitioned.set(full, { partitions, turn: 0 });
     this.#parts.changed({ kind: 'partitions', topic: full, partitions });
     for (const name of this.parts(full)) this.open(name);
@@ -106,7 +106,7 @@ export class TopicRegistry {
       throw notSupported(`topic "${full}" ${this.#topics.has(full) ? 'is not partitioned' : 'does not exist'}`);
     const { partitions: before } = known;
     if (partitions < before) {
-      throw notSupported(`topic "${full}" has ${before} partitions and cannot have less: ${partitions}`);
+      throw notSupported(`topic "${full}" has ${before} partitions and cannot be reduced to ${partitions}`);
     }
     known.partitions = partitions;
     this.#parts.changed({ kind: 'partitions', topic: full, partitions });
@@ -151,7 +151,7 @@ export class TopicRegistry {
     const topics = this.loaded(full);
     const connected = topics.reduce((sum, topic) => sum + topic.clients, 0);
     if (connected > 0 && !force) {
-      throw stillInUse(`topic "${full}" has ${connected} connected producers or consumers; "force" disconnects them`);
+      throw stillInUse(`topic "${full}" has ${connected} connected producers or consumers; close them first or set "force"`);
     }
     // Gone before anyone is told, so that who comes again makes it anew.
     this.#fullNames.clear();

@@ -119,7 +119,7 @@ export class FaultyTransport implements Transport {
 
   async newTransaction(options?: TransactionOptions): Promise<Transaction> {
     const begin = this.#inner.newTransaction?.bind(this.#inner);
-    if (begin === undefined) throw new Error(`${this.#inner.name} has no transactions`);
+    if (begin === undefined) throw new Error(`${this.#inner.name} does not support transactions`);
     const inner = await this.#call('begin', () => begin(options));
     return new FaultyTransaction(inner, (call, run) => this.#call(call, run));
   }
@@ -227,5 +227,5 @@ function within(where: InTransaction | undefined): InTransaction | undefined {
 }
 
 function lost({ sent }: { readonly sent: boolean } = { sent: true }): TransportError {
-  return new TransportError('CONNECTION_LOST', 'the connection was lost on purpose', { retriable: true, sent });
+  return new TransportError('CONNECTION_LOST', 'simulated connection loss', { retriable: true, sent });
 }

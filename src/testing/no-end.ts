@@ -40,9 +40,9 @@ export function noEndText(
 ): string {
   const warned = warning === undefined ? '' : `; the last warning was: ${warning}`;
   if (record === undefined)
-    return `there is no workflow ${keyOf(key)}: it was not started, or its start was refused${warned}`;
+    return `there is no workflow ${keyOf(key)}: it was not started, or its start was rejected${warned}`;
   const { status, error, waits } = record;
-  const state = `the workflow is ${status} and does not end`;
+  const state = `the workflow is ${status} and cannot finish`;
   if (error !== undefined) return `${state}: ${error.message}`;
   const what = waits.map((wait) => waitText(wait, ranHere)).join(', ');
   return `${state}${what === '' ? '' : `: it waits for ${what}`}${warned}`;
@@ -52,6 +52,6 @@ function waitText({ command, name }: WorkflowWait, ranHere: (step: string) => bo
   const what = commandText({ kind: command, name });
   if (command !== 'step' && command !== 'compensate') return what;
   return ranHere(command === 'step' ? name : `undo ${name}`)
-    ? `${what}, which awaits something that virtual time does not bring`
-    : `${what}, to which no handler has answered by stepResult or stepFailure`;
+    ? `${what}, which awaits a promise that advancing the fake clock does not resolve`
+    : `${what}, which no handler has answered with stepResult or stepFailure`;
 }

@@ -72,18 +72,18 @@ function madeBy(
     for (const name of names) check.boolean(name, options[name]);
   }
   if (typeof (newPlugin as unknown) !== 'function')
-    check.problem(`it takes a function that makes the plugin, () => new MyPlugin(), got ${describeValue(newPlugin)}`);
+    check.problem(`expected a plugin factory such as () => new MyPlugin(), got ${describeValue(newPlugin)}`);
   if (check.problems.length > 0) return { problems: check.problems };
   try {
     const plugin = newPlugin();
     if (typeof (plugin as unknown) !== 'object' || (plugin as unknown) === null)
-      return { problems: [`the function must give a plugin, got ${describeValue(plugin)}`] };
+      return { problems: [`the factory must return a plugin, got ${describeValue(plugin)}`] };
     const { after } = plugin;
     const others = Array.isArray(after) ? after.map((name: string) => ({ name })) : [];
     const { problems } = orderPlugins([...others, plugin]);
     return problems.length > 0 ? { problems } : { plugin };
   } catch (error) {
-    return { problems: [`making the plugin throws: ${toError(error).message}`] };
+    return { problems: [`the plugin factory threw: ${toError(error).message}`] };
   }
 }
 
@@ -100,5 +100,5 @@ async function leftBehind(newPlugin: () => Plugin, options: PluginCheckOptions):
   for (let turn = 0; turn < 10; turn += 1) await settlePromises();
   return [...processActivity()]
     .filter(([kind, count]) => count - (before.get(kind) ?? 0) >= LEAK_ROUNDS)
-    .map(([kind]) => `after onClose, something of the process is left open each time: ${kind}`);
+    .map(([kind]) => `after onClose, the plugin leaks a resource on every run: ${kind}`);
 }

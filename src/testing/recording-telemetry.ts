@@ -119,7 +119,7 @@ export class RecordingTelemetry implements Telemetry {
   }
 
   #check(what: string): void {
-    if (this.#started === 0) this.problems.push(`${what} outside of the runtime's life`);
+    if (this.#started === 0) this.problems.push(`${what} was reported while no runtime was running`);
   }
 }
 

@@ -32,7 +32,7 @@ export async function replayHistory(
   const check = new OptionChecker('replayHistory');
   const unbound = readDefinitions([definition], options.resolve !== undefined, check);
   for (const { name, options: own } of unbound) {
-    if (name !== record.name) check.problem(`the history is of workflow ${JSON.stringify(record.name)}`);
+    if (name !== record.name) check.problem(`the history belongs to workflow ${JSON.stringify(record.name)}`);
     else if (own.version !== record.version) check.problem(otherVersion(record.version, own.version));
   }
   check.throwIfAny();
@@ -60,7 +60,7 @@ async function compareEnds(execution: Execution, journal: readonly JournalEntry[
   const end = ending?.kind === 'completed' ? await resultOf(execution, ending.value) : { plain: undefined };
   if ('problem' in end) throw end.problem;
   const now = ending === undefined ? 'none' : endText(ending.kind, end.plain);
-  if (was !== now) throw new WorkflowError('WORKFLOW_DIVERGED', `recorded the end ${was}, now ${now}`);
+  if (was !== now) throw new WorkflowError('WORKFLOW_DIVERGED', `the history ended with ${was}, but the replay ended with ${now}`);
 }
 
 function endText(kind: string, value: unknown): string {
@@ -69,16 +69,16 @@ function endText(kind: string, value: unknown): string {
 
 /** A workflow goes on under the version that it began with. */
 function otherVersion(recorded: number, given: number): string {
-  return `the history is of version ${recorded}, the definition of version ${given}; replay it with the definition of its own version`;
+  return `the history has version ${recorded}, but the definition has version ${given}; replay it with the matching definition`;
 }
 
 function historyOf(history: unknown): WorkflowHistory {
   const { format, v } = (history ?? {}) as { readonly format?: unknown; readonly v?: unknown };
   if (format === 'pulsework-workflow-history' && v === 1) return history as WorkflowHistory;
   if (typeof history === 'string')
-    throw new ConfigurationError(['replayHistory() takes a history, got a text; give it JSON.parse(text)']);
+    throw new ConfigurationError(['replayHistory() expects a history object, got a string; pass JSON.parse(text)']);
   const what = format === 'pulsework-workflow-history' ? `version ${describeValue(v)}` : describeValue(history);
-  throw new PulseworkError('STORE_FORMAT_UNKNOWN', `replayHistory() takes a history of version 1, got ${what}`);
+  throw new PulseworkError('STORE_FORMAT_UNKNOWN', `replayHistory() expects history format version 1, got ${what}`);
 }
 
 function turn(): Promise<void> {

@@ -23,7 +23,7 @@ export class StepLedger {
   ran(run: StepRunRecord): void {
     this.runs.push(run);
     if (this.#ended.has(run.idempotencyKey))
-      this.violations.push(`${run.step} of ${run.workflow} ${run.id} ran again after its end had been recorded`);
+      this.violations.push(`${run.step} of ${run.workflow} ${run.id} ran again after its result had been recorded`);
   }
 
   /** `store`, watched: what it has really taken, whatever answer came of it. */

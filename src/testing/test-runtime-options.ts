@@ -37,7 +37,7 @@ export function planTest(given: unknown, kit: Omit<RuntimeOptions, 'handlers' | 
   const known = RUNTIME_OPTION_NAMES.filter((name) => !KIT_OWNS.includes(name));
   check.unknownOptions(options, [...known, 'partitions', ...KIT_OWNS], '', [...known, 'partitions']);
   for (const name of KIT_OWNS)
-    if (options[name] !== undefined) check.problem(`"${name}" is the kit's own; leave it out`);
+    if (options[name] !== undefined) check.problem(`"${name}" is set by testRuntime; remove it`);
   const own = Object.fromEntries(known.map((name) => [name, options[name]]));
   const plugins = withPlugin(own['plugins'], plugin);
   const runtimeOptions = { ...kit, ...withoutAbsent(own), plugins } as RuntimeOptions;
@@ -51,8 +51,8 @@ export function planTest(given: unknown, kit: Omit<RuntimeOptions, 'handlers' | 
 function givenOptions(given: unknown, check: OptionChecker): Readonly<Record<string, unknown>> {
   if (Array.isArray(given)) return { handlers: given };
   if (typeof given !== 'object' || given === null)
-    check.problem(`it takes a list of handlers, or options with one, got ${describeValue(given)}`);
-  else if ('handle' in given) check.problem('it takes a list of handlers, got one handler; put it in brackets');
+    check.problem(`expected an array of handlers or an options object with "handlers", got ${describeValue(given)}`);
+  else if ('handle' in given) check.problem('expected an array of handlers, got a single handler; wrap it in an array');
   check.throwIfAny();
   return given as Readonly<Record<string, unknown>>;
 }
@@ -86,7 +86,7 @@ function resolvedPartitions(
     if (plan === undefined) continue;
     const full = fullNameOf(name, plan, check);
     if (full === undefined) continue;
-    if (partitions.has(full)) check.problem(`"partitions.${name}": topic ${full} is there twice`);
+    if (partitions.has(full)) check.problem(`"partitions.${name}": topic ${full} is listed twice`);
     else if (!plan.plans.some((handler) => knows(handler, full))) check.problem(unread(name, full, plan.plans));
     partitions.set(full, count as number);
   }
@@ -110,5 +110,5 @@ function knows({ spec, retry, publishes }: HandlerPlan, topic: string): boolean 
 function unread(name: string, topic: string, plans: readonly HandlerPlan[]): string {
   const sources = plans.flatMap(({ spec }) => (spec.pattern === undefined ? spec.topics : [String(spec.pattern)]));
   const listened = [...new Set(sources)].join(', ');
-  return `"partitions.${name}": no handler takes from ${topic}, or says that it publishes there; handlers listen to ${listened}`;
+  return `"partitions.${name}": no handler subscribes to ${topic} or lists it in "publishes"; handlers listen to ${listened}`;
 }

@@ -264,7 +264,7 @@ export class WorkflowTest implements AsyncDisposable {
     const replacedNothing = Object.keys(steps).filter((step) => !this.steps.includes(step));
     const ranAsTheyAre = [...new Set(this.steps)].filter((step) => !Object.hasOwn(steps, step));
     if (replacedNothing.length > 0 && ranAsTheyAre.length > 0)
-      logger.warn('testWorkflow: some of "steps" replaced nothing, and other steps ran as they are', {
+      logger.warn('testWorkflow: some stubs in "steps" matched no step while other steps ran unstubbed; check the names', {
         replacedNothing: replacedNothing.join(', '),
         ranAsTheyAre: ranAsTheyAre.join(', '),
       });
@@ -319,7 +319,7 @@ export class WorkflowTest implements AsyncDisposable {
         if (typeof value !== 'function') return value;
         return (...args: unknown[]): unknown => {
           if (this.#isCut)
-            return Promise.reject(new PulseworkError('STORE_FAILED', 'the store is cut off, for a test'));
+            return Promise.reject(new PulseworkError('STORE_FAILED', 'simulated store outage'));
           return (value as (...given: unknown[]) => unknown).apply(target, args);
         };
       },
@@ -332,7 +332,7 @@ export class WorkflowTest implements AsyncDisposable {
 
   get #running(): { readonly runtime: Runtime; readonly workflows: Workflows } {
     if (this.#process === undefined)
-      throw new PulseworkError('ILLEGAL_STATE', 'the process of this test has ended; restart() it first');
+      throw new PulseworkError('ILLEGAL_STATE', 'the simulated worker has stopped; call restart() first');
     return this.#process;
   }
 

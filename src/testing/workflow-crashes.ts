@@ -82,7 +82,7 @@ export async function* workflowCrashes<S extends CrashScenario>(
 ): AsyncGenerator<{ readonly scenario: S; readonly run: CrashedRun }, void> {
   const check = new OptionChecker('workflowCrashes');
   if (typeof (newScenario as unknown) !== 'function')
-    check.problem(`takes a function that makes the scenario, got ${describeValue(newScenario)}`);
+    check.problem(`expected a function that returns the scenario, got ${describeValue(newScenario)}`);
   check.options(options, ['faults', 'calls']);
   check.throwIfAny();
   const first = newScenario();
@@ -102,7 +102,7 @@ function checkScenario(scenario: CrashScenario): void {
   if (check.object('scenario', scenario, '{ definitions: [order], events: [...] }'))
     for (const name of ['definitions', 'events'])
       if (!Array.isArray(scenario[name]))
-        check.problem(`"${name}" of the scenario must be a list, got ${describeValue(scenario[name])}`);
+        check.problem(`"${name}" of the scenario must be an array, got ${describeValue(scenario[name])}`);
   check.throwIfAny();
 }
 

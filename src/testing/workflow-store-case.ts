@@ -42,6 +42,6 @@ export function writeOf(
 export async function begun(store: WorkflowStore, key: WorkflowKey = KEY, nowMs = 0): Promise<AcquiredWorkflow> {
   await store.start(key, NEW, nowMs);
   const acquired = await store.acquire(key, { ...LEASE, nowMs });
-  if (acquired === undefined) throw new Error('a workflow that was just begun could not be acquired');
+  if (acquired === undefined) throw new Error('could not acquire the lease of a newly created workflow');
   return acquired;
 }

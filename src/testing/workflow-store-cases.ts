@@ -46,7 +46,7 @@ const INBOX_CASES: readonly WorkflowStoreCase[] = [
       );
       expectThat(
         all.every(({ seq }, i) => seq > (all[i - 1]?.seq ?? 0)),
-        'numbers rise',
+        'sequence numbers increase',
       );
       equal((await store.inbox(KEY, all[1]?.seq ?? 0)).length, 1);
     },

@@ -1,7 +1,7 @@
 // How cases of workflow stores say what they expected: without a test framework, so that any can run them.
 
 export function expectThat(holds: boolean, what: string): void {
-  if (!holds) throw new Error(`it must hold that ${what}`);
+  if (!holds) throw new Error(`expected that ${what}`);
 }
 
 /** Fields that are undefined count as absent. */
@@ -12,7 +12,7 @@ export function equal(got: unknown, expected: unknown): void {
 
 export async function rejectsWith(code: string, call: Promise<unknown>): Promise<void> {
   const error: unknown = await call.then(
-    (value) => ({ code: `an answer, ${JSON.stringify(value)}` }),
+    (value) => ({ code: `the result ${JSON.stringify(value)}` }),
     (thrown: unknown) => thrown,
   );
   const got = (error as { readonly code?: unknown } | null)?.code;

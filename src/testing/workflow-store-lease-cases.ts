@@ -15,7 +15,7 @@ export const LEASE_CASES: readonly WorkflowStoreCase[] = [
       equal(all.filter((held) => held !== undefined).length, 1);
       equal(await store.acquire(KEY, { ...LEASE, nowMs: 999 }), undefined);
       const next = await store.acquire(KEY, { ...LEASE, owner: 'two', nowMs: 1_000 });
-      expectThat((next?.epoch ?? 0) > (all.find((held) => held !== undefined)?.epoch ?? 0), 'the epoch rises');
+      expectThat((next?.epoch ?? 0) > (all.find((held) => held !== undefined)?.epoch ?? 0), 'the lease epoch increases');
     },
   },
   {
@@ -39,7 +39,7 @@ export const LEASE_CASES: readonly WorkflowStoreCase[] = [
       const { seed } = NEW;
       const known = await store.acquire(KEY, { ...LEASE, known: { seed, writeVersion } });
       equal([known?.writeVersion, known?.record.status], [writeVersion, 'running']);
-      expectThat([0, 2].includes(known?.journal.length ?? -1), 'the journal is left out, or whole');
+      expectThat([0, 2].includes(known?.journal.length ?? -1), 'the journal is either omitted or complete');
       const older = { seed, writeVersion: writeVersion - 1 };
       equal((await store.acquire(KEY, { ...LEASE, nowMs: 5_000, known: older }))?.journal, entries);
       const other = { seed: 'another', writeVersion };

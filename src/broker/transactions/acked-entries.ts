@@ -53,7 +53,7 @@ export function ackedEntries(parts: readonly EntryPart[], ids: Ids): readonly Ac
 export function ackedPlace({ position, batchIndex }: MessagePlace, ids: Ids): AckedEntry {
   const indexes = batchIndex < 0 ? undefined : Array.from({ length: batchIndex + 1 }, (_, index) => index);
   const [entry] = ackedEntries([{ position, indexes }], ids);
-  if (entry === undefined) throw new RangeError('one part gives one entry');
+  if (entry === undefined) throw new RangeError('internal error: an acknowledgement did not resolve to an entry');
   return entry;
 }
 

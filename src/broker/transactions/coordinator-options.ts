@@ -48,5 +48,5 @@ function checkOptions(check: OptionChecker, options: CoordinatorOptions): void {
   check.durationMs('retentionMs', options.retentionMs);
   const { maxActiveTransactions: max } = options;
   if (max === undefined || (Number.isSafeInteger(max) && max >= 0)) return;
-  check.problem(`"maxActiveTransactions" must be a whole number from 0, got ${describeValue(max)}`);
+  check.problem(`"maxActiveTransactions" must be a non-negative integer, got ${describeValue(max)}`);
 }

@@ -58,12 +58,12 @@ export function pendingAckStoreClosed(): PulseworkError {
 }
 
 export function transactionEnding(key: string): TransportError {
-  const text = `Transaction ${transactionText(parseTransactionKey(key))} is being ended`;
+  const text = `Transaction ${transactionText(parseTransactionKey(key))} is being committed or aborted`;
   return new TransportError('TRANSACTION_ENDED', text, { retriable: false });
 }
 
 export function transactionNotOpen(id: TransactionId, state: TransactionState): TransportError {
-  const text = `Transaction ${transactionText(id)} is ${state}: nothing can be acknowledged in it`;
+  const text = `Transaction ${transactionText(id)} is ${state} and no longer accepts acknowledgements`;
   return new TransportError('TRANSACTION_ENDED', text, { retriable: false });
 }
 

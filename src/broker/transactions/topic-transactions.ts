@@ -65,7 +65,7 @@ export class TopicTransactions {
    */
   async join(transaction: string): Promise<void> {
     const { name } = this.#topic;
-    if (this.#isVolatile) throw notSupported(`"${name}" is not persistent: nothing on it can wait for a transaction`);
+    if (this.#isVolatile) throw notSupported(`transactions are not supported on non-persistent topic "${name}"`);
     if (this.#buffers === undefined) throw noTransactions();
     this.#buffer ??= this.#buffers.open(this.#topic);
     await this.#buffer.join(transaction);

@@ -33,14 +33,14 @@ export function unsupportedAction(id: TransactionId, action: unknown): Transport
 
 /** Somebody else's (T-47). */
 export function notTheOwner(id: TransactionId, who: string | null): TransportError {
-  const name = who === null ? 'a client without a name' : `client "${who}"`;
+  const name = who === null ? 'an unnamed client' : `client "${who}"`;
   return final('NOT_ALLOWED', `${name} is not the owner of transaction ${transactionText(id)}`);
 }
 
 /** Pulsar's ReachMaxActiveTxn (T-06). When others have ended, it can be had. */
 export function tooManyActive(coordinator: number, max: number): TransportError {
   const text = `transaction coordinator ${coordinator} has ${max} open transactions, as many as "maxActiveTransactions"`;
-  return new TransportError('BROKER_ERROR', `${text} allows; end some first`, { retriable: true });
+  return new TransportError('BROKER_ERROR', `${text} allows; commit or abort some first`, { retriable: true });
 }
 
 /** Pulsar's NotAllowed `… already <STATE> — TxnConflict` (T-44): nothing can be published in it. */
@@ -51,7 +51,7 @@ export function notOpenOnTopic(key: string, topic: string): TransportError {
 
 /** The topic was unloaded or deleted meanwhile. */
 export function bufferClosed(): TransportError {
-  return new TransportError('BROKER_ERROR', 'the topic is being loaded again; its transactions come with it', {
+  return new TransportError('BROKER_ERROR', 'the topic and its transactions are being reloaded; try again', {
     retriable: true,
   });
 }

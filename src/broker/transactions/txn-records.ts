@@ -88,7 +88,7 @@ export function decodeRecord(path: string, value: Uint8Array): object {
   const { formatVersion, ...fields } = parsed(path, value);
   if (formatVersion === FORMAT_VERSION) return fields;
   const found = formatVersion === undefined ? 'no format version' : `format version ${describeValue(formatVersion)}`;
-  throw unknownFormat(path, `it has ${found}, this program reads ${FORMAT_VERSION}; use the version that wrote it`);
+  throw unknownFormat(path, `it has ${found}, but only version ${FORMAT_VERSION} is supported; use the Pulsework release that wrote it`);
 }
 
 function parsed(path: string, value: Uint8Array): Readonly<Record<string, unknown>> {
@@ -96,9 +96,9 @@ function parsed(path: string, value: Uint8Array): Readonly<Record<string, unknow
     const record: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(value));
     if (typeof record === 'object' && record !== null) return record as Readonly<Record<string, unknown>>;
   } catch (cause) {
-    throw unknownFormat(path, 'it is no JSON', cause);
+    throw unknownFormat(path, 'invalid JSON', cause);
   }
-  throw unknownFormat(path, 'it is no JSON object');
+  throw unknownFormat(path, 'not a JSON object');
 }
 
 function unknownFormat(path: string, why: string, cause?: unknown): PulseworkError {

@@ -16,7 +16,7 @@ const FENCING: ConformanceRule = 'G-14: fencing ends the owner and the line for 
 
 /** Each from a client of its own, as from another process. */
 async function open(world: ConformanceWorld, topic: string, mode: AccessMode): Promise<Publisher> {
-  return world.until(world.publisherAs(topic, mode), `a publisher that is ${mode}`);
+  return world.until(world.publisherAs(topic, mode), `opening a publisher with access mode ${mode}`);
 }
 
 function publish(publisher: Publisher, text: string): Promise<unknown> {
@@ -28,12 +28,12 @@ function publish(publisher: Publisher, text: string): Promise<unknown> {
 async function expectWaiting(world: ConformanceWorld, opening: Promise<Publisher>, who: string): Promise<void> {
   // Looked at later, or not at all when the case has failed before.
   opening.catch(() => undefined);
-  expectTrue(!(await world.comes(opening, QUIET_MS)), `${who} must wait in line`);
+  expectTrue(!(await world.comes(opening, QUIET_MS)), `${who} must wait for exclusive access`);
 }
 
 async function expectStored(world: ConformanceWorld, topic: string, texts: readonly string[]): Promise<void> {
   const subscription = await world.subscribe(topic);
-  expectEqual(textsOf(await subscription.take(texts.length)), texts, 'what is stored');
+  expectEqual(textsOf(await subscription.take(texts.length)), texts, 'the stored messages');
   await subscription.expectQuiet();
 }
 
@@ -46,12 +46,12 @@ const refusals: readonly ConformanceCase[] = [
     async run(world) {
       const topic = await world.newTopic();
       const shared = await open(world, topic, 'shared');
-      await expectRefused(open(world, topic, 'exclusive'), 'PRODUCER_FENCED', 'beside a shared one');
-      await world.until(publish(shared, 'a'), 'the receipt of who was there');
+      await expectRefused(open(world, topic, 'exclusive'), 'PRODUCER_FENCED', 'opening a publisher while a shared publisher is connected');
+      await world.until(publish(shared, 'a'), 'the receipt of the existing publisher');
       await shared.close();
       const owner = await open(world, topic, 'exclusive');
-      await world.until(publish(owner, 'b'), 'the receipt of the owner');
-      await expectRefused(open(world, topic, 'exclusive'), 'PRODUCER_FENCED', 'beside another that has it');
+      await world.until(publish(owner, 'b'), 'the receipt of the exclusive publisher');
+      await expectRefused(open(world, topic, 'exclusive'), 'PRODUCER_FENCED', 'opening a second exclusive publisher');
       await owner.close();
       await open(world, topic, 'exclusive');
       await expectStored(world, topic, ['a', 'b']);
@@ -67,7 +67,7 @@ const refusals: readonly ConformanceCase[] = [
       // A client may ask again for some time before it gives the refusal on.
       const early = world.publisherAs(topic, 'shared');
       early.catch(() => undefined);
-      if (await world.comes(early, QUIET_MS)) await expectRefused(early, 'PRODUCER_BUSY', 'beside the owner');
+      if (await world.comes(early, QUIET_MS)) await expectRefused(early, 'PRODUCER_BUSY', 'using the topic while another publisher has exclusive access');
       await owner.close();
       await world.until(publish(await open(world, topic, 'shared'), 'a'), 'the receipt');
     },
@@ -79,14 +79,14 @@ const refusals: readonly ConformanceCase[] = [
     async run(world) {
       const topic = await world.newTopic(3);
       const ofOne = await open(world, `${topic}-partition-1`, 'shared');
-      await expectRefused(open(world, topic, 'exclusive'), 'PRODUCER_FENCED', 'beside a shared one on one partition');
+      await expectRefused(open(world, topic, 'exclusive'), 'PRODUCER_FENCED', 'opening a publisher while one partition has a shared publisher');
       await ofOne.close();
       const owner = await open(world, topic, 'exclusive');
       for (const partition of [0, 1, 2]) {
         const other = open(world, `${topic}-partition-${partition}`, 'exclusive');
         await expectRefused(other, 'PRODUCER_FENCED', `partition ${partition}`);
       }
-      await world.until(publish(owner, 'a'), 'the receipt of the owner');
+      await world.until(publish(owner, 'a'), 'the receipt of the exclusive publisher');
     },
   },
 ];
@@ -100,7 +100,7 @@ const lines: readonly ConformanceCase[] = [
       const topic = await world.newTopic();
       const owner = await open(world, topic, 'wait-for-exclusive');
       await world.until(publish(owner, 'a'), 'the receipt');
-      await expectRefused(open(world, topic, 'exclusive'), 'PRODUCER_FENCED', 'beside who waited for it');
+      await expectRefused(open(world, topic, 'exclusive'), 'PRODUCER_FENCED', 'opening a publisher after a waiting publisher gained exclusive access');
     },
   },
   {
@@ -111,17 +111,17 @@ const lines: readonly ConformanceCase[] = [
       const topic = await world.newTopic();
       const shared = await open(world, topic, 'shared');
       const first = world.publisherAs(topic, 'wait-for-exclusive');
-      await expectWaiting(world, first, 'the first');
+      await expectWaiting(world, first, 'the first publisher');
       const second = world.publisherAs(topic, 'wait-for-exclusive');
-      await expectWaiting(world, second, 'the second');
-      await expectRefused(open(world, topic, 'exclusive'), 'PRODUCER_FENCED', 'past those in line');
+      await expectWaiting(world, second, 'the second publisher');
+      await expectRefused(open(world, topic, 'exclusive'), 'PRODUCER_FENCED', 'opening a publisher while others wait for exclusive access');
       await shared.close();
-      const owner = await world.until(first, 'the turn of the first');
-      await world.until(publish(owner, 'a'), 'the receipt of the first');
-      await expectWaiting(world, second, 'the second, while the first has it,');
+      const owner = await world.until(first, 'exclusive access for the first publisher');
+      await world.until(publish(owner, 'a'), 'the receipt of the first publisher');
+      await expectWaiting(world, second, 'the second publisher, while the first is connected,');
       await owner.close();
-      const next = await world.until(second, 'the turn of the second');
-      await world.until(publish(next, 'b'), 'the receipt of the second');
+      const next = await world.until(second, 'exclusive access for the second publisher');
+      await world.until(publish(next, 'b'), 'the receipt of the second publisher');
       await expectStored(world, topic, ['a', 'b']);
     },
   },
@@ -134,13 +134,13 @@ const lines: readonly ConformanceCase[] = [
       const owner = await open(world, topic, 'exclusive');
       const transport = await world.newTransport();
       const leaving = world.publisherAs(topic, 'wait-for-exclusive', transport);
-      await expectWaiting(world, leaving, 'the first');
+      await expectWaiting(world, leaving, 'the first publisher');
       const second = world.publisherAs(topic, 'wait-for-exclusive');
-      await expectWaiting(world, second, 'the second');
-      await world.until(transport.close(), 'closing a transport that waits');
-      await expectRefused(world.until(leaving, 'the end of the wait'), 'ALREADY_CLOSED', 'who was closed in line');
+      await expectWaiting(world, second, 'the second publisher');
+      await world.until(transport.close(), 'closing a transport with a waiting publisher');
+      await expectRefused(world.until(leaving, 'the end of the wait for exclusive access'), 'ALREADY_CLOSED', 'the publisher that was closed while waiting');
       await owner.close();
-      await world.until(publish(await world.until(second, 'the turn of the second'), 'a'), 'the receipt');
+      await world.until(publish(await world.until(second, 'exclusive access for the second publisher'), 'a'), 'the receipt');
     },
   },
   {
@@ -150,7 +150,7 @@ const lines: readonly ConformanceCase[] = [
     realTime: {
       only: 'never',
       reason:
-        'Pulsar 4.0.7 gives the topic to whoever comes back first, and shuts the owner out when that is who waited',
+        'Pulsar 4.0.7 grants access to the first producer that reconnects, so a waiting producer can fence the owner',
     },
     async run(world) {
       const topic = await world.newTopic();
@@ -159,9 +159,9 @@ const lines: readonly ConformanceCase[] = [
       await expectWaiting(world, waiting, 'another');
       await world.unload(topic);
       await world.until(publish(owner, 'a'), 'the receipt after the unload');
-      await expectWaiting(world, waiting, 'another, after the unload,');
+      await expectWaiting(world, waiting, 'another publisher, after the unload,');
       await owner.close();
-      await world.until(publish(await world.until(waiting, 'its turn'), 'b'), 'the receipt of who waited');
+      await world.until(publish(await world.until(waiting, 'exclusive access for the waiting publisher'), 'b'), 'the receipt of the waiting publisher');
       await expectStored(world, topic, ['a', 'b']);
     },
   },
@@ -175,16 +175,16 @@ const fencing: readonly ConformanceCase[] = [
     async run(world) {
       const topic = await world.newTopic();
       const owner = await open(world, topic, 'exclusive');
-      await world.until(publish(owner, 'a'), 'the receipt of the owner');
+      await world.until(publish(owner, 'a'), 'the receipt of the exclusive publisher');
       const waiting = world.publisherAs(topic, 'wait-for-exclusive');
       await expectWaiting(world, waiting, 'another');
       const newer = await open(world, topic, 'exclusive-with-fencing');
-      await expectRefused(world.until(publish(owner, 'lost'), 'a refusal'), 'PRODUCER_FENCED', 'the owner');
-      await expectRefused(world.until(waiting, 'the end of the wait'), 'PRODUCER_FENCED', 'who waited');
-      await world.until(publish(newer, 'b'), 'the receipt of the newer one');
+      await expectRefused(world.until(publish(owner, 'lost'), 'the publish to be rejected'), 'PRODUCER_FENCED', 'the exclusive publisher');
+      await expectRefused(world.until(waiting, 'the end of the wait for exclusive access'), 'PRODUCER_FENCED', 'the waiting publisher');
+      await world.until(publish(newer, 'b'), 'the receipt of the newer publisher');
       await newer.close();
-      await expectRefused(world.until(publish(owner, 'lost'), 'a refusal'), 'PRODUCER_FENCED', 'the owner of before');
-      await world.until(publish(await open(world, topic, 'shared'), 'c'), 'the receipt of another');
+      await expectRefused(world.until(publish(owner, 'lost'), 'the publish to be rejected'), 'PRODUCER_FENCED', 'the fenced publisher');
+      await world.until(publish(await open(world, topic, 'shared'), 'c'), 'the receipt of another publisher');
       await expectStored(world, topic, ['a', 'b', 'c']);
     },
   },
@@ -196,8 +196,8 @@ const fencing: readonly ConformanceCase[] = [
       const topic = await world.newTopic();
       const first = await open(world, topic, 'exclusive-with-fencing');
       const second = await open(world, topic, 'exclusive-with-fencing');
-      await expectRefused(world.until(publish(first, 'lost'), 'a refusal'), 'PRODUCER_FENCED', 'the first');
-      await world.until(publish(second, 'a'), 'the receipt of the second');
+      await expectRefused(world.until(publish(first, 'lost'), 'the publish to be rejected'), 'PRODUCER_FENCED', 'the first publisher');
+      await world.until(publish(second, 'a'), 'the receipt of the second publisher');
       await expectStored(world, topic, ['a']);
     },
   },
@@ -208,14 +208,14 @@ const fencing: readonly ConformanceCase[] = [
     async run(world) {
       const topic = await world.newTopic();
       const shared = await open(world, topic, 'shared');
-      await world.until(publish(shared, 'a'), 'the receipt of the shared one');
+      await world.until(publish(shared, 'a'), 'the receipt of the shared publisher');
       const owner = await open(world, topic, 'exclusive-with-fencing');
       // A client may ask again for some time before it gives the refusal on.
       const early = publish(shared, 'b');
       early.catch(() => undefined);
       const isAnswered = await world.comes(early, QUIET_MS);
-      if (isAnswered) await expectRefused(early, 'PRODUCER_BUSY', 'beside the owner');
-      await world.until(publish(owner, 'c'), 'the receipt of the owner');
+      if (isAnswered) await expectRefused(early, 'PRODUCER_BUSY', 'using the topic while another publisher has exclusive access');
+      await world.until(publish(owner, 'c'), 'the receipt of the exclusive publisher');
       await owner.close();
       if (isAnswered) await world.until(publish(shared, 'b'), 'the receipt once the topic is free');
       else await world.until(early, 'the receipt once the topic is free');

@@ -53,7 +53,7 @@ async function reclaim(
   const isDone = (text: string): boolean => handler.names.includes(`${text}1`) || textsOf(taken).includes(`"${text}"`);
   await world.eventually(() => FILLERS.every(isDone), 'the remaining messages are handled');
   await handler.drain();
-  expectEqual(handler.names.length, new Set(handler.names).size, 'runs, and names of runs');
+  expectEqual(handler.names.length, new Set(handler.names).size, 'the number of runs and of distinct runs');
   await expectSettled(world, topic);
   return { taken, afterMs };
 }
@@ -71,7 +71,7 @@ const asked: readonly ConformanceCase[] = [
       const { taken, afterMs } = await reclaim(world, { ackTimeoutMs: TIMEOUT_MS }, (topic) =>
         world.publish(topic, json('slow')),
       );
-      expectTrue(afterMs >= TIMEOUT_MS, `it was asked back after ${afterMs} ms, before its ${TIMEOUT_MS} ms`);
+      expectTrue(afterMs >= TIMEOUT_MS, `the message was redelivered after ${afterMs} ms, expected at least ${TIMEOUT_MS} ms`);
       expectEqual(taken.at(-1)?.redeliveryCount, 1, 'the redelivery count');
     },
   },
@@ -82,7 +82,7 @@ const asked: readonly ConformanceCase[] = [
     async run(world) {
       const options = { ackTimeoutMs: TIMEOUT_MS, ackTimeoutBackoff: fixedBackoff(700) };
       const { afterMs } = await reclaim(world, options, (topic) => world.publish(topic, json('slow')));
-      expectTrue(afterMs >= TIMEOUT_MS + 700, `it was asked back after ${afterMs} ms, before its 1,700 ms`);
+      expectTrue(afterMs >= TIMEOUT_MS + 700, `the message was redelivered after ${afterMs} ms, expected at least 1,700 ms`);
     },
   },
 ];

@@ -180,7 +180,7 @@ const others: readonly ConformanceCase[] = [
       const first = await world.subscribe(topic);
       const { id } = await first.takeOne();
       const foreign = { ...id, topic: await world.newTopic() };
-      await expectRefused(first.port.acknowledge([id, foreign]), 'MESSAGE_ID_INVALID', 'a foreign id');
+      await expectRefused(first.port.acknowledge([id, foreign]), 'MESSAGE_ID_INVALID', 'using a message id from another topic');
       await first.close();
       const second = await world.subscribe(topic);
       await second.expectTexts('a');
@@ -197,7 +197,7 @@ const others: readonly ConformanceCase[] = [
       const { port } = first;
       for (const wrong of [undefined, 5, [a?.id, null], [a?.id, 'b']] as never[]) {
         await expectRefused(port.acknowledge(wrong), 'MESSAGE_ID_INVALID', `acknowledging ${String(wrong)}`);
-        await expectRefused(port.redeliver(wrong), 'MESSAGE_ID_INVALID', `asking back ${String(wrong)}`);
+        await expectRefused(port.redeliver(wrong), 'MESSAGE_ID_INVALID', `requesting redelivery of ${String(wrong)}`);
       }
       await expectRefused(port.receive(undefined as never), 'CONFIGURATION_INVALID', 'receiving without a signal');
       await first.close();
@@ -215,7 +215,7 @@ const others: readonly ConformanceCase[] = [
       await first.acknowledge(...messages.filter((_, i) => i % 40 !== 7));
       await first.close();
       const second = await world.subscribe(topic);
-      expectEqual(textsOf(await second.take(3)), ['7', '47', '87'], 'what was left');
+      expectEqual(textsOf(await second.take(3)), ['7', '47', '87'], 'the remaining messages');
       await second.expectQuiet();
     },
   },

@@ -27,11 +27,11 @@ const termination: readonly ConformanceCase[] = [
       }
       const transport = await world.newTransport();
       for (let i = 0; i < 3; i++) {
-        await expectRefused(world.publish(topic, 'late'), 'TOPIC_TERMINATED', `publish ${i} after the end`);
+        await expectRefused(world.publish(topic, 'late'), 'TOPIC_TERMINATED', `publish ${i} after topic termination`);
       }
       const opening = transport.publisher(topic).then((late) => late.publish(message('late'), late.nextSequenceId()));
-      const error = await expectRefused(world.until(opening, 'the refusal'), 'TOPIC_TERMINATED', 'a new publisher');
-      expectTrue('retriable' in error && error.retriable === false, 'a terminated topic stays terminated');
+      const error = await expectRefused(world.until(opening, 'the rejection'), 'TOPIC_TERMINATED', 'a new publisher');
+      expectTrue('retriable' in error && error.retriable === false, 'the error for a terminated topic must not be retryable');
     },
   },
   {
@@ -74,9 +74,9 @@ const growth: readonly ConformanceCase[] = [
         await world.until(publisher.publish(message(text), publisher.nextSequenceId()), 'a receipt');
       await world.elapse(GROWTH_SEEN_MS);
       const came = await subscription.take(3);
-      expectEqual(textsOf(came).sort(), texts, 'what came');
+      expectEqual(textsOf(came).sort(), texts, 'the received messages');
       const partitions = came.map(({ id }) => id.partition);
-      expectEqual(partitions.sort(), [0, 1, 2], 'the partitions that it came from');
+      expectEqual(partitions.sort(), [0, 1, 2], 'the partitions of the received messages');
       await subscription.acknowledge(...came);
       await subscription.expectQuiet();
     },
@@ -107,7 +107,7 @@ const expiry: readonly ConformanceCase[] = [
       await subscription.redeliver(a);
       await world.publish(topic, 'new');
       const came = textsOf(await subscription.takeThrough('new'));
-      expectTrue(!came.includes('a'), 'what has expired came again when it was asked for');
+      expectTrue(!came.includes('a'), 'an expired message was redelivered');
       await other.expectTexts('a', 'b', 'c', 'd', 'new');
     },
   },
@@ -186,7 +186,7 @@ const repetitions: readonly ConformanceCase[] = [
       await (await world.subscribe(topic)).expectTexts(text, text);
       expectTrue(
         first !== undefined && second !== undefined && compareMessageIds(first, second) < 0,
-        'the second receipt names a later message',
+        'the second receipt must have a later message id',
       );
     },
   },
@@ -202,10 +202,10 @@ const repetitions: readonly ConformanceCase[] = [
       for (const offset of [0, 1, 1, 0, 5, 3, 5, 6]) {
         const [receipt] = await publishWith(world, topic, [start + offset]);
         if (receipt?.ledgerId !== -1) stored.push(String(start + offset));
-        else expectEqual(receipt.entryId, -1, 'the entry that the receipt of a repetition names');
+        else expectEqual(receipt.entryId, -1, 'the entry id in the receipt of a duplicate');
       }
       const wanted = [0, 1, 5, 6].map((offset) => String(start + offset));
-      expectEqual(stored, wanted, 'what was confirmed as stored');
+      expectEqual(stored, wanted, 'the messages confirmed as stored');
       await subscription.expectTexts(...wanted);
       await subscription.expectQuiet();
     },
@@ -246,11 +246,11 @@ const deletion: readonly ConformanceCase[] = [
       const first = await world.subscribe(topic);
       const [a] = await first.expectTexts('a', 'b');
       await first.acknowledge(a);
-      expectEqual(await world.deleteSubscription(topic), false, 'whether it was deleted with a consumer');
+      expectEqual(await world.deleteSubscription(topic), false, 'whether the subscription was deleted with a consumer');
       await world.publish(topic, 'c');
       await first.expectTexts('c');
       await first.close();
-      expectEqual(await world.deleteSubscription(topic), true, 'whether it was deleted without consumers');
+      expectEqual(await world.deleteSubscription(topic), true, 'whether the subscription was deleted without consumers');
       const second = await world.subscribe(topic);
       await second.expectTexts('a', 'b', 'c');
     },

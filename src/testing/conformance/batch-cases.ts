@@ -26,7 +26,7 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       expectEqual(
         left.map(({ id }) => [id.batchIndex, id.batchSize]),
         expected.map((text) => [Number(text), 10]),
-        'index and size of what was left',
+        'batch index and size of the remaining messages',
       );
     },
   }),
@@ -128,7 +128,7 @@ const others: readonly ConformanceCase[] = [
       const received = await subscription.expectTexts('a', 'b', 'c');
       const shown = received.map(({ id }) => [id.ledgerId, id.entryId, id.partition, id.batchIndex, id.topic]);
       const wanted = published.map((id) => [id.ledgerId, id.entryId, -1, id.batchIndex, topic]);
-      expectEqual(shown, wanted, 'the ids that came');
+      expectEqual(shown, wanted, 'the received message ids');
       expectEqual(
         received.map(({ id }) => id.batchIndex),
         [0, 1, 2],
@@ -179,7 +179,7 @@ const others: readonly ConformanceCase[] = [
           ['k', { one: '1' }, 1_000],
           [undefined, { two: '2' }, undefined],
         ],
-        'what the messages carry',
+        'the message metadata',
       );
     },
   },

@@ -51,8 +51,8 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       const id = await publishChunked(world, topic, LARGE, content);
       await world.publish(topic, 'next');
       const [large] = await subscription.expectTexts(LARGE, 'next');
-      expectTrue(large !== undefined && sameMessageId(large.id, id), 'the id is not that of the receipt');
-      expectEqual([large.key, large.properties, large.eventTimeMs], Object.values(content), 'what came with it');
+      expectTrue(large !== undefined && sameMessageId(large.id, id), 'the message id differs from the id in the receipt');
+      expectEqual([large.key, large.properties, large.eventTimeMs], Object.values(content), 'the metadata of the chunked message');
       await backlogIs(world, topic, CHUNKS + 1);
     },
   }),
@@ -86,7 +86,7 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       await world.unload(topic);
       const again = await subscription.expectTexts(LARGE);
       expectEqual(countsOf(again), [0], 'redelivery counts');
-      expectEqual(again[0]?.id, first.id, 'its id');
+      expectEqual(again[0]?.id, first.id, 'the message id');
       await subscription.acknowledge(...again);
       await backlogIs(world, topic, 0);
     },
@@ -181,7 +181,7 @@ const shared: readonly ConformanceCase[] = [
       const texts = Array.from({ length: 20 }, (_, index) => largeText(index));
       await Promise.all(texts.map((text, index) => publishChunked(world, topic, text, { key: `k${index}` })));
       const taken = await takeFromAny(world, consumers, texts.length);
-      expectEqual(textsOf(taken.flat()).sort(), [...texts].sort(), 'the messages that came');
+      expectEqual(textsOf(taken.flat()).sort(), [...texts].sort(), 'the received messages');
       for (const [index, consumer] of consumers.entries()) await consumer.acknowledge(...(taken[index] ?? []));
       await backlogIs(world, topic, 0);
     },
@@ -201,7 +201,7 @@ const shared: readonly ConformanceCase[] = [
       await second.expectQuiet();
       first.port.resume();
       const [toFirst = []] = await takeFromAny(world, [first, second], 2);
-      expectTrue(textsOf(toFirst).includes(LARGE), 'its consumer did not get the message in chunks');
+      expectTrue(textsOf(toFirst).includes(LARGE), 'the consumer did not receive the chunked message');
     },
   },
   {
@@ -217,7 +217,7 @@ const shared: readonly ConformanceCase[] = [
       await Promise.all([first, ...others].map((consumer) => consumer.expectQuiet()));
       await first.close();
       const taken = await takeFromAny(world, others, 1);
-      expectEqual(textsOf(taken.flat()), [LARGE], 'what comes once it has left');
+      expectEqual(textsOf(taken.flat()), [LARGE], 'the messages received after the consumer closed');
     },
   },
   {
@@ -244,7 +244,7 @@ async function withTwoChunks(world: ConformanceWorld, topic: string, type: Subsc
   await world.eventually(permitsAre(2), 'the first consumer has two permits');
   first.port.pause();
   await publishChunked(world, topic, LARGE, { key: 'k' });
-  await world.eventually(permitsAre(0), 'two chunks have come');
+  await world.eventually(permitsAre(0), 'two chunks have arrived');
   return first;
 }
 

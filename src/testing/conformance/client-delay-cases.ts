@@ -38,7 +38,7 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       await handler.drain();
       handler.expectRuns('late1');
       const earlyMs = deliverAtMs - handler.atMs('late1');
-      expectTrue(earlyMs <= 0, `it ran ${earlyMs} ms early`);
+      expectTrue(earlyMs <= 0, `the handler ran ${earlyMs} ms early`);
       expectEqual(await world.readDeadLetters(topic, 'billing'), [], 'the dead letters');
       await expectSettled(world, topic, { type });
     },
@@ -91,7 +91,7 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       await first.until('ready1');
       const deliverAtMs = world.clock.now() + 5_000;
       await world.publish(topic, delayed('late', deliverAtMs));
-      await world.eventually(() => first.waiting === 1, 'it waits');
+      await world.eventually(() => first.waiting === 1, 'the message is waiting for its delay');
       await first.drain();
       const second = await WatchedHandler.start(world, topic, options(type));
       await second.until('late1');
@@ -99,7 +99,7 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       first.expectRuns('ready1');
       second.expectRuns('late1');
       const earlyMs = deliverAtMs - second.atMs('late1');
-      expectTrue(earlyMs <= 0, `it ran ${earlyMs} ms early`);
+      expectTrue(earlyMs <= 0, `the handler ran ${earlyMs} ms early`);
       await expectSettled(world, topic, { type });
     },
   }),
@@ -122,8 +122,8 @@ const onSingleActive: readonly ConformanceCase[] = forTypes(['exclusive', 'failo
     await handler.drain();
     expectEqual(handler.names, ['now1', 'late1'], 'the order of the runs');
     const earlyMs = deliverAtMs - handler.atMs('late1');
-    expectTrue(earlyMs <= 0, `it ran ${earlyMs} ms early`);
-    expectEqual(handler.runs[1]?.delivery.redeliveryCount, 0, "the broker's count: nothing was asked for");
+    expectTrue(earlyMs <= 0, `the handler ran ${earlyMs} ms early`);
+    expectEqual(handler.runs[1]?.delivery.redeliveryCount, 0, "the broker's redelivery count");
     const next = await world.subscribe(topic, { type, subscription: SUBSCRIPTION });
     await next.expectTexts('"never"');
     await next.expectQuiet();

@@ -91,7 +91,7 @@ export class ConformanceWorld {
   /** Of the transport of the world. Only for cases that need 'transactions'. */
   async begin(options?: TransactionOptions): Promise<Transaction> {
     const transport = await this.transport();
-    if (transport.newTransaction === undefined) throw new ConformanceFailure('a case with transactions must need them');
+    if (transport.newTransaction === undefined) throw new ConformanceFailure('a case that uses transactions must list them in "needs"');
     return this.until(transport.newTransaction(options), 'a new transaction');
   }
 
@@ -142,7 +142,7 @@ export class ConformanceWorld {
   /** Publishes the message in chunks. Only for cases that need 'producer-chunks'. */
   publishChunked(topic: string, message: TestMessage, maxChunkBytes: number): Promise<MessageId> {
     const publishing = this.#able('publishChunked')(topic, encoded(message), maxChunkBytes);
-    return this.until(publishing, 'the receipt of a message in chunks');
+    return this.until(publishing, 'the receipt of a chunked message');
   }
 
   /** Only for cases that need 'statistics'. */
@@ -162,7 +162,7 @@ export class ConformanceWorld {
 
   /** Only for cases that need 'grow'. */
   async grow(topic: string, partitions: number): Promise<void> {
-    await this.until(this.#able('grow')(topic, partitions), 'more partitions');
+    await this.until(this.#able('grow')(topic, partitions), 'adding partitions');
   }
 
   /** Only for cases that need 'deduplicate'. */
@@ -224,7 +224,7 @@ export class ConformanceWorld {
   /** What `promise` gives. @throws ConformanceFailure naming `what` when it does not come in time. */
   async until<T>(promise: Promise<T>, what: string, withinMs = PATIENCE_MS): Promise<T> {
     if (await this.comes(promise, withinMs)) return promise;
-    throw new ConformanceFailure(`${what}: nothing within ${withinMs} ms`);
+    throw new ConformanceFailure(`${what}: timed out after ${withinMs} ms`);
   }
 
   /** Whether `promise` settles within `withinMs`. */
@@ -247,7 +247,7 @@ export class ConformanceWorld {
     const begunMs = this.clock.now();
     while (!(await look())) {
       if (this.clock.now() - begunMs > PATIENCE_MS)
-        throw new ConformanceFailure(`${what}: not within ${PATIENCE_MS} ms`);
+        throw new ConformanceFailure(`${what}: condition not met within ${PATIENCE_MS} ms`);
       await this.elapse(STEP_MS);
     }
   }
@@ -255,7 +255,7 @@ export class ConformanceWorld {
   /** What of the harness a case must have named in `needs`. */
   #able<K extends OptionalMember>(member: K): NonNullable<ConformanceHarness[K]> {
     const able = this.#harness[member];
-    if (able === undefined) throw new ConformanceFailure(`a case that uses ${member} must need it`);
+    if (able === undefined) throw new ConformanceFailure(`a case that uses ${member} must list the matching ability in "needs"`);
     return able;
   }
 

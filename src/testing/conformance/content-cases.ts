@@ -57,7 +57,7 @@ const payloads: readonly ConformanceCase[] = [
       const [message] = await (await world.subscribe(topic)).take(2);
       const received = message?.payload ?? bytes();
       const same = received.length === payload.length && payload.every((byte, i) => byte === received[i]);
-      expectTrue(same, `the payload came changed, ${received.length} of ${payload.length} bytes`);
+      expectTrue(same, `the payload was altered: received ${received.length} of ${payload.length} bytes`);
     },
   },
   {
@@ -70,11 +70,11 @@ const payloads: readonly ConformanceCase[] = [
       const large = { payload: new Uint8Array(maxMessageBytes + 1), properties: {} };
       const publishing = publisher.publish(large, publisher.nextSequenceId());
       const error = await expectRefused(
-        world.until(publishing, 'the refusal'),
+        world.until(publishing, 'the rejection'),
         'MESSAGE_TOO_LARGE',
-        'one byte too many',
+        'publishing one byte over the size limit',
       );
-      expectTrue('retriable' in error && error.retriable === false, 'a message that is too large stays too large');
+      expectTrue('retriable' in error && error.retriable === false, 'the error for an oversized message must not be retryable');
       await world.publish(topic, 'after');
       await (await world.subscribe(topic)).expectTexts('after');
     },
@@ -89,7 +89,7 @@ const payloads: readonly ConformanceCase[] = [
       const payload = new Uint8Array(maxMessageBytes - 1_000);
       const large = { payload, properties: { text: 'x'.repeat(1_001) } };
       const publishing = publisher.publish(large, publisher.nextSequenceId());
-      await expectRefused(world.until(publishing, 'the refusal'), 'MESSAGE_TOO_LARGE', 'properties beyond the limit');
+      await expectRefused(world.until(publishing, 'the rejection'), 'MESSAGE_TOO_LARGE', 'properties beyond the limit');
     },
   },
   {
@@ -105,7 +105,7 @@ const payloads: readonly ConformanceCase[] = [
       properties.name = 'after';
       await world.until(publishing, 'the receipt');
       const message = await (await world.subscribe(topic)).takeOne();
-      expectEqual([message.payload, message.properties], [bytes(1, 2, 3), { name: 'before' }], 'what arrived');
+      expectEqual([message.payload, message.properties], [bytes(1, 2, 3), { name: 'before' }], 'the received messages');
     },
   },
   {
@@ -118,7 +118,7 @@ const payloads: readonly ConformanceCase[] = [
       const first = await subscription.takeOne();
       first.payload?.fill(9);
       await subscription.redeliver(first);
-      expectEqual((await subscription.takeOne()).payload, bytes(1, 2, 3), 'the payload that came again');
+      expectEqual((await subscription.takeOne()).payload, bytes(1, 2, 3), 'the redelivered payload');
     },
   },
 ];
@@ -222,7 +222,7 @@ const properties: readonly ConformanceCase[] = [
         expectTrue(within, `publish time ${publishTimeMs} is not between ${beforeMs} and now`);
         expectTrue((producerName ?? '') !== '', 'the name of the producer is missing');
       }
-      expectEqual(messages[0]?.producerName, messages[1]?.producerName, 'the producer of both');
+      expectEqual(messages[0]?.producerName, messages[1]?.producerName, 'the producer name of both messages');
     },
   },
 ];
@@ -237,7 +237,7 @@ const receipts: readonly ConformanceCase[] = [
       const messages = await (await world.subscribe(topic)).take(3);
       for (const [i, id] of ids.entries()) {
         const arrived = messages[i]?.id;
-        expectTrue(arrived !== undefined && sameMessageId(id, arrived), `receipt ${i} names another message`);
+        expectTrue(arrived !== undefined && sameMessageId(id, arrived), `receipt ${i} has the wrong message id`);
         expectEqual(id.topic, topic, 'the topic of a receipt');
       }
     },

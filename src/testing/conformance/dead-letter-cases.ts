@@ -80,7 +80,7 @@ const letters: readonly ConformanceCase[] = [
       const handler = await WatchedHandler.start(world, topic, options, () => poison('wrong'));
       await world.publish(topic, json('a'));
       await world.eventually(() => watched.calls.length > 1, 'the second publish of the dead letter');
-      expectEqual(watched.calls.includes('acknowledged'), false, 'whether the original went before');
+      expectEqual(watched.calls.includes('acknowledged'), false, 'whether the original was acknowledged too early');
       watched.failing = false;
       await world.eventually(() => watched.calls.includes('acknowledged'), 'the acknowledgement of the original');
       await handler.drain();
@@ -108,7 +108,7 @@ const limits: readonly ConformanceCase[] = [
       handler.expectRuns('a1');
       const [letter] = await world.readDeadLetters(topic, SUBSCRIPTION);
       const cause = letter?.properties['pulsework-cause'];
-      expectEqual([cause, letter?.properties['pulsework-attempt']], ['redeliveries-exhausted', '1'], 'why it died');
+      expectEqual([cause, letter?.properties['pulsework-attempt']], ['redeliveries-exhausted', '1'], 'the dead-letter reason');
       await expectSettled(world, topic, { type });
     },
   })),
@@ -131,7 +131,7 @@ const limits: readonly ConformanceCase[] = [
       await handler.drain();
       const dead = await world.readDeadLetters(topic, SUBSCRIPTION);
       expectEqual([textsOf(dead), handler.runs.length], [['"a"'], 1], 'dead letters and runs');
-      expectEqual(handler.runs[0]?.delivery.redeliveryCount, 4, "the broker's count");
+      expectEqual(handler.runs[0]?.delivery.redeliveryCount, 4, "the broker's redelivery count");
       await expectSettled(world, topic, { type });
     },
   })),
@@ -152,7 +152,7 @@ const kept: readonly ConformanceCase[] = [
       }
       // A subscription that did not exist would begin after them.
       const desk = await world.subscribe(topic, { subscription: 'desk', initialPosition: 'latest' });
-      expectEqual([...textsOf(await desk.take(4))].sort(), texts, 'what was kept');
+      expectEqual([...textsOf(await desk.take(4))].sort(), texts, 'the retained messages');
     },
   })),
   {

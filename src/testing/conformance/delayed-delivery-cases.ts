@@ -119,7 +119,7 @@ const onSingleActive: readonly ConformanceCase[] = forTypes(['exclusive', 'failo
     const deliverAtMs = world.clock.now() + 60_000;
     await world.publish(topic, { payload: new TextEncoder().encode('a'), deliverAtMs }, 'b');
     const [message] = await subscription.expectTexts('a', 'b');
-    expectEqual(message?.deliverAtMs, deliverAtMs, 'the delivery time, for who wants to wait');
+    expectEqual(message?.deliverAtMs, deliverAtMs, 'the delivery time of the received message');
   },
 }));
 

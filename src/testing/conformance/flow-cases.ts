@@ -54,10 +54,10 @@ const bounds: readonly ConformanceCase[] = [
       await world.publish(topic, ...numbers(100));
       const taken = await takeFromAny(world, [one, two], 100);
       const sorted = textsOf(taken.flat()).sort((a, b) => Number(a) - Number(b));
-      expectEqual(sorted, numbers(100), 'what both got');
+      expectEqual(sorted, numbers(100), 'the messages received by both consumers');
       expectTrue(
         taken.every((messages) => messages.length > 0),
-        'each of two consumers with equal permits gets some',
+        'each of two consumers with equal permits must receive messages',
       );
     },
   },
@@ -112,7 +112,7 @@ const pauses: readonly ConformanceCase[] = [
       await world.elapse(100);
       subscription.port.pause();
       const granted = (await subscription.takeUntilQuiet()).length;
-      expectTrue(granted <= 8, `at most twice the prefetch had been granted, got ${granted} after pause()`);
+      expectTrue(granted <= 8, `expected at most twice the prefetch after pause(), got ${granted}`);
       subscription.port.resume();
       await subscription.take(11 - granted);
     },
@@ -172,7 +172,7 @@ const endings: readonly ConformanceCase[] = [
       await subscription.expectQuiet(50);
       await world.publish(topic, 'a', 'b');
       await subscription.expectTexts('a', 'b');
-      expectEqual(await subscription.port.receive(AbortSignal.abort()), undefined, 'a receive that was aborted before');
+      expectEqual(await subscription.port.receive(AbortSignal.abort()), undefined, 'receive() with an already aborted signal');
     },
   },
   {
@@ -183,7 +183,7 @@ const endings: readonly ConformanceCase[] = [
       const subscription = await world.subscribe(topic);
       const receiving = subscription.port.receive(new AbortController().signal);
       await subscription.close();
-      expectEqual(await world.until(receiving, 'the end of receive'), undefined, 'what receive gave');
+      expectEqual(await world.until(receiving, 'the pending receive() call'), undefined, 'the result of receive()');
     },
   },
 ];

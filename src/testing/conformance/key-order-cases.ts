@@ -80,9 +80,9 @@ export const keyOrderCases: readonly ConformanceCase[] = [
       await free.takeOne();
       await world.publish(topic, ...new Array<typeof aside>(BEYOND_LOOK_AHEAD - 1_000).fill(aside), late);
       await free.expectQuiet(1_000);
-      expectEqual(textsOf(await full.take(1_000)).length, 1_000, 'messages of the full consumer');
+      expectEqual(textsOf(await full.take(1_000)).length, 1_000, 'messages for the consumer that had no permits');
       const passed = await free.takeOne();
-      expectTrue(passed.properties['late'] === 'yes', 'what was read no further came when there was room');
+      expectTrue(passed.properties['late'] === 'yes', 'the remaining messages must arrive once the consumer has permits');
     },
   },
   {
@@ -116,7 +116,7 @@ export const keyOrderCases: readonly ConformanceCase[] = [
         expectEqual(
           own,
           [...early, ...late].map((round) => `${key}:${round}`),
-          `what came of ${key}`,
+          `the messages received for ${key}`,
         );
       }
       await c1.expectTexts('C:1');

@@ -69,9 +69,9 @@ const steady: readonly ConformanceCase[] = [
       const taken = await takeFromAny(world, all, 100);
       taken.forEach(expectInOrder);
       const [one = [], two = [], three = []] = taken;
-      expectApart(one, two, 'without any change');
-      expectApart(two, three, 'without any change');
-      expectApart(one, three, 'without any change');
+      expectApart(one, two, 'with a stable set of consumers');
+      expectApart(two, three, 'with a stable set of consumers');
+      expectApart(one, three, 'with a stable set of consumers');
     },
   },
   {
@@ -129,10 +129,10 @@ const steady: readonly ConformanceCase[] = [
       const texts = Array.from({ length: 60 }, (_, i) => String(i).padStart(2, '0'));
       await world.publish(topic, ...texts);
       const taken = await takeFromAny(world, all, 60);
-      expectEqual(textsOf(taken.flat()).sort(), texts, 'what both got');
+      expectEqual(textsOf(taken.flat()).sort(), texts, 'the messages received by both consumers');
       expectTrue(
         taken.every((messages) => messages.length > 0),
-        'each consumer gets some of 60 messages without a key',
+        'each consumer must receive some of 60 messages without a key',
       );
     },
   },
@@ -204,11 +204,11 @@ const changes: readonly ConformanceCase[] = [
       await publishRounds(world, topic, keys(20), [1]);
       await c2.expectQuiet();
       const stayed = [await c1.takeOne(), ...(await c1.takeUntilQuiet())];
-      expectTrue(stayed.length > 0 && stayed.length < 20, `of 20 keys some move, ${stayed.length} stayed`);
+      expectTrue(stayed.length > 0 && stayed.length < 20, `expected some of 20 keys to move to the new consumer, but ${stayed.length} stayed`);
       await c1.acknowledge(...held);
       const [late = [], moved = []] = await takeFromAny(world, [c1, c2], 20 - stayed.length);
       stayed.push(...late);
-      expectTrue(moved.length > 0, 'no key moved');
+      expectTrue(moved.length > 0, 'no key moved to the new consumer');
       expectApart(stayed, moved, 'in the second round');
       expectEqual(keysOf([...stayed, ...moved]), keys(20).sort(), 'keys of the second round');
     },
@@ -225,7 +225,7 @@ const changes: readonly ConformanceCase[] = [
       await publishRounds(world, topic, keys(20), [1]);
       const [one = [], two = []] = await takeFromAny(world, [c1, c2], 20);
       expectApart(one, two, 'after the second consumer joined');
-      expectTrue(one.length > 0 && two.length > 0, `both get some of 20 keys: ${one.length} and ${two.length}`);
+      expectTrue(one.length > 0 && two.length > 0, `both consumers must receive some of 20 keys, got ${one.length} and ${two.length}`);
     },
   },
   {
@@ -264,7 +264,7 @@ const changes: readonly ConformanceCase[] = [
       await c1.redeliver(a);
       // Asking back gives up the order of the key (K-13), so either may come first.
       const moved = (await c2.take(2)).map((message) => `${textOf(message)} count ${message.redeliveryCount}`);
-      expectEqual(moved.sort(), ['A:0 count 1', 'A:1 count 0'], 'what the new consumer got');
+      expectEqual(moved.sort(), ['A:0 count 1', 'A:1 count 0'], 'the messages received by the new consumer');
       await c1.expectQuiet();
     },
   },

@@ -33,7 +33,7 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       await handler.drain();
       handler.expectRuns(...names);
       const waitedMs = handler.atMs('0-2') - handler.atMs('0-1');
-      expectTrue(waitedMs >= 600, `it came back after ${waitedMs} ms, before its 600 ms`);
+      expectTrue(waitedMs >= 600, `the message was redelivered after ${waitedMs} ms, expected at least 600 ms`);
     },
   }),
   (type) => ({
@@ -81,7 +81,7 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       await handler.drain();
       for (const i of indexes) {
         const waitedMs = handler.atMs(`${i}-2`) - handler.atMs(`${i}-1`);
-        expectTrue(waitedMs >= waitOf(i), `message ${i} ran again after ${waitedMs} ms, before its ${waitOf(i)} ms`);
+        expectTrue(waitedMs >= waitOf(i), `message ${i} ran again after ${waitedMs} ms, expected at least ${waitOf(i)} ms`);
       }
     },
   }),
@@ -109,7 +109,7 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       const topic = await world.newTopic();
       const handler = await WatchedHandler.start(world, topic, { type }, () => retryAfter(FOREVER_MS));
       await world.publish(topic, json('a'));
-      await world.eventually(() => handler.waiting === 1, 'it waits');
+      await world.eventually(() => handler.waiting === 1, 'the message is waiting for its delay');
       await handler.drain();
       const next = await world.subscribe(topic, { type, subscription: SUBSCRIPTION });
       expectEqual(countsOf([await next.takeOne()]), [0], 'the redelivery count');
@@ -147,8 +147,8 @@ const onMulti: readonly ConformanceCase[] = forTypes(
       await handler.until('a2');
       await handler.drain();
       const waitedMs = handler.atMs('a2') - handler.atMs('a1');
-      expectTrue(waitedMs >= 2_200, `it ran again after ${waitedMs} ms, before its 2,200 ms`);
-      expectEqual(handler.runs[1]?.delivery.redeliveryCount, 1, "the broker's count: one request");
+      expectTrue(waitedMs >= 2_200, `the handler ran again after ${waitedMs} ms, expected at least 2,200 ms`);
+      expectEqual(handler.runs[1]?.delivery.redeliveryCount, 1, "the broker's redelivery count after one request");
     },
   }),
   (type) => ({

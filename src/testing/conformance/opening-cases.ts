@@ -44,7 +44,7 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       const again = await second.expectTexts('a', 'b', 'c');
       expectTrue(
         countsOf(again).every((count) => count === 0),
-        `closing was counted: ${countsOf(again).join(', ')}`,
+        `closing must not increase redelivery counts: ${countsOf(again).join(', ')}`,
       );
     },
   }),
@@ -63,7 +63,7 @@ const forExclusive: readonly ConformanceCase[] = [
         'CONSUMER_BUSY',
         'a second exclusive consumer',
       );
-      expectTrue('retriable' in error && error.retriable === true, 'a busy subscription can be tried again later');
+      expectTrue('retriable' in error && error.retriable === true, 'the error for a busy subscription must be retryable');
       await world.publish(topic, 'a');
       await first.expectTexts('a');
     },
@@ -155,7 +155,7 @@ const others: readonly ConformanceCase[] = [
         const messages = await subscription.expectTexts('a', 'b');
         expectTrue(
           messages.every(({ id }) => id.topic === topic),
-          'an id names its topic in full',
+          'the full topic name in the message id',
         );
       }
     },
@@ -210,7 +210,7 @@ const others: readonly ConformanceCase[] = [
       await billing.redeliver(await billing.takeOne());
       const [again] = await billing.expectTexts('a');
       const [other] = await shipping.expectTexts('a');
-      expectTrue(again?.redeliveryCount === 1 && other?.redeliveryCount === 0, 'the counts must be 1 and 0');
+      expectTrue(again?.redeliveryCount === 1 && other?.redeliveryCount === 0, 'the redelivery counts must be 1 and 0');
     },
   },
 ];

@@ -149,7 +149,7 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       await world.elapse(200);
       if (id !== undefined) await subscription.port.redeliver([id]);
       const messages = await subscription.take(2);
-      expectEqual([...textsOf(messages)].sort(), ['b', 'c'], 'the messages that came');
+      expectEqual([...textsOf(messages)].sort(), ['b', 'c'], 'the received messages');
       await subscription.expectQuiet();
     },
   }),
@@ -175,7 +175,7 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       const ids = await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type });
       await subscription.takeOne();
-      await world.eventually(async () => (await world.figures(topic)).unacknowledged === 3, 'all are in the client');
+      await world.eventually(async () => (await world.figures(topic)).unacknowledged === 3, 'the client has prefetched all messages');
       await world.until(subscription.port.redeliver(ids), 'a request for redelivery');
       expectEqual(countsOf(await subscription.expectTexts('a', 'b', 'c')), [1, 1, 1], 'redelivery counts');
       await subscription.expectQuiet();
@@ -234,7 +234,7 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       // A copy that was on its way when it was asked back may come beside the new one.
       const messages = [await subscription.takeOne()];
       while (new Set(textsOf(messages)).size < ids.length) messages.push(await subscription.takeOne());
-      expectEqual([...new Set(textsOf(messages))].sort(), ['a', 'b', 'c', 'd'], 'the messages that came');
+      expectEqual([...new Set(textsOf(messages))].sort(), ['a', 'b', 'c', 'd'], 'the received messages');
       await subscription.acknowledge(...messages);
       await world.publish(topic, 'last');
       await subscription.takeThrough('last');
@@ -283,7 +283,7 @@ const others: readonly ConformanceCase[] = [
       await subscription.redeliver(a);
       await world.eventually(
         async () => (await world.figures(topic)).unacknowledged === 1,
-        'one message less is unacknowledged',
+        'the unacknowledged count drops by one',
       );
     },
   },

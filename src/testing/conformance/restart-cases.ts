@@ -4,7 +4,7 @@ import type { ConformanceCase, RealTimeLimit } from './conformance-case.js';
 import { forTypes } from './conformance-case.js';
 import { countsOf, expectEqual, expectTrue, textsOf } from './expectations.js';
 
-const realTime: RealTimeLimit = { only: 'campaign', reason: 'stops the broker that all cases of the gate share' };
+const realTime: RealTimeLimit = { only: 'campaign', reason: 'restarts the broker that other cases share' };
 /** Longer than a broker takes to start. */
 const LATE_MS = 40_000;
 
@@ -29,7 +29,7 @@ const subscriptions: readonly ConformanceCase[] = forTypes(SUBSCRIPTION_TYPES, (
     await world.restart();
     for (const subscription of subscriptions) {
       const again = await subscription.take(2);
-      expectEqual(textsOf(again), ['a', 'b'], 'what came again');
+      expectEqual(textsOf(again), ['a', 'b'], 'the redelivered messages');
       expectEqual(countsOf(again), [0, 0], 'redelivery counts');
       await subscription.expectQuiet();
     }
@@ -47,9 +47,9 @@ const others: readonly ConformanceCase[] = [
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic);
       await subscription.redeliver(await subscription.takeOne());
-      expectEqual(countsOf(await subscription.expectTexts('a')), [1], 'the count before');
+      expectEqual(countsOf(await subscription.expectTexts('a')), [1], 'the redelivery count before reconnecting');
       await world.restart();
-      expectEqual(countsOf(await subscription.expectTexts('a')), [0], 'the count after');
+      expectEqual(countsOf(await subscription.expectTexts('a')), [0], 'the redelivery count after reconnecting');
     },
   },
   {
@@ -63,9 +63,9 @@ const others: readonly ConformanceCase[] = [
       const [before] = await world.publish(topic, 'a');
       await world.restart();
       const [after] = await world.publish(topic, 'b');
-      expectTrue((after?.ledgerId ?? 0) > (before?.ledgerId ?? Infinity), 'the ledger is the one of before');
+      expectTrue((after?.ledgerId ?? 0) > (before?.ledgerId ?? Infinity), 'the broker did not start a new ledger');
       const came = [...(await subscription.takeThrough('b')), ...(await subscription.takeUntilQuiet())];
-      expectEqual([...new Set(textsOf(came))].sort(), ['a', 'b'], 'the messages that came');
+      expectEqual([...new Set(textsOf(came))].sort(), ['a', 'b'], 'the received messages');
     },
   },
   {

@@ -64,7 +64,7 @@ const cases: readonly ConformanceCase[] = forTypes(
         ['a2', 'a3'],
       ] as const) {
         const waitedMs = handler.atMs(next) - handler.atMs(one);
-        expectTrue(waitedMs >= DELAY_MS, `${next} began ${waitedMs} ms after ${one}, before its ${DELAY_MS} ms`);
+        expectTrue(waitedMs >= DELAY_MS, `${next} began ${waitedMs} ms after ${one}, expected at least ${DELAY_MS} ms`);
       }
     },
   }),
@@ -95,7 +95,7 @@ const cases: readonly ConformanceCase[] = forTypes(
         const wanted = ['"a"', String(index + 1), String(DELAY_MS), topic, originId, 'acme'];
         expectEqual(shown, wanted, `retry letter ${index + 1}`);
         const waitMs = (letter.deliverAtMs ?? 0) - handler.atMs(`a${index + 1}`);
-        expectTrue(waitMs >= DELAY_MS, `letter ${index + 1} is due ${waitMs} ms after its run began`);
+        expectTrue(waitMs >= DELAY_MS, `retry message ${index + 1} is due ${waitMs} ms after its run began`);
       }
     },
   }),
@@ -132,8 +132,8 @@ const cases: readonly ConformanceCase[] = forTypes(
         attempt === 1 ? retry() : success(),
       );
       await world.publish(topic, json('a'));
-      await world.eventually(() => watched.calls.length > 1, 'the second publish of the letter');
-      expectEqual(watched.calls.includes('acknowledged'), false, 'whether the original went before');
+      await world.eventually(() => watched.calls.length > 1, 'the second publish of the retry message');
+      expectEqual(watched.calls.includes('acknowledged'), false, 'whether the original was acknowledged too early');
       watched.failing = false;
       await handler.until('a2');
       await handler.drain();

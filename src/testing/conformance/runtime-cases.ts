@@ -108,7 +108,7 @@ const others: readonly ConformanceCase[] = [
         [Uint8Array.of(0xff, 0x7b), 'undecodable'],
         'the dead letter',
       );
-      expectEqual(seen, ['fine'], 'what the handler saw');
+      expectEqual(seen, ['fine'], 'the payloads passed to the handler');
       await expectSettled(world, topic);
     },
   },
@@ -130,7 +130,7 @@ const others: readonly ConformanceCase[] = [
       await drain(world, runtime);
       expectEqual([textsOf([message]), message.key, runs], [['{"order":"a"}'], 'k', 1], 'text, key and runs');
       const origin = `${id?.ledgerId}:${id?.entryId}:-1`;
-      expectEqual(message.properties['pulsework-message-id'], `${origin}/billing/0`, 'the id of what follows');
+      expectEqual(message.properties['pulsework-message-id'], `${origin}/billing/0`, 'the id of the outgoing message');
       await expectSettled(world, orders);
     },
   },
@@ -213,13 +213,13 @@ const others: readonly ConformanceCase[] = [
       await world.eventually(() => begun === 2, 'two runs at a time');
       const draining = runtime.drain({ deadlineMs: 10_000 });
       release();
-      const report = await world.until(draining, 'the end of the runtime');
-      expectEqual([report.complete, finished.sort()], [true, [0, 1]], 'whether it was complete, and what finished');
+      const report = await world.until(draining, 'runtime shutdown');
+      expectEqual([report.complete, finished.sort()], [true, [0, 1]], 'whether shutdown completed, and the finished runs');
       const rest = await world.subscribe(topic, { subscription: 'billing' });
       const messages = await rest.take(8);
       expectTrue(
         messages.every(({ redeliveryCount }) => redeliveryCount === 0),
-        'what was given back was counted',
+        'shutdown increased the redelivery count of returned messages',
       );
       await rest.expectQuiet();
     },
@@ -243,7 +243,7 @@ const others: readonly ConformanceCase[] = [
         return payload === 'again' && attempt === 1 ? retry() : success();
       };
       const runtime = await startHandler(world, topic, handle);
-      await world.eventually(() => runs.includes('again2'), 'the second run of the one that failed');
+      await world.eventually(() => runs.includes('again2'), 'the retry of the failed message');
       await drain(world, runtime);
       expectEqual(runs.sort(), ['again1', 'again2', 'fine1', 'fine1', 'poison1'], 'the runs');
       expectEqual(textsOf(await world.readDeadLetters(topic, 'billing')), ['"poison"'], 'the dead letters');

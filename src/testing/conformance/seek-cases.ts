@@ -190,7 +190,7 @@ const effects: readonly ConformanceCase[] = [
       await takeFromAny(world, [one, two], 40);
       await one.seek('earliest');
       const again = await takeFromAny(world, [one, two], 40);
-      expectEqual(textsOf(again.flat()).sort(), texts, 'what both got after the seek');
+      expectEqual(textsOf(again.flat()).sort(), texts, 'the messages received by both consumers after the seek');
       await world.publish(topic, ...texts);
       await takeFromAny(world, [one, two], 40);
     },
@@ -221,7 +221,7 @@ const effects: readonly ConformanceCase[] = [
       const subscription = await world.subscribe(topic);
       await subscription.acknowledge(...(await subscription.take(3)));
       await subscription.seek('earliest');
-      expectEqual(textsOf(await subscription.take(3)).sort(), ['a', 'b', 'c'], 'what came again');
+      expectEqual(textsOf(await subscription.take(3)).sort(), ['a', 'b', 'c'], 'the redelivered messages');
     },
   },
   {
@@ -240,7 +240,7 @@ const effects: readonly ConformanceCase[] = [
       expectEqual(
         again.map(({ key }) => key),
         ['a', 'a'],
-        'keys of what came again',
+        'the keys of the redelivered messages',
       );
       await subscription.expectQuiet();
     },

@@ -59,7 +59,7 @@ const endings: readonly ConformanceCase[] = forTypes(
       const handler = await WatchedHandler.start(world, orders, options, () => success(receipt.message('done')));
       await world.publish(orders, json('a'));
       await world.eventually(() => watched.calls.length > 1, 'the second publish');
-      expectEqual(watched.calls.includes('acknowledged'), false, 'whether the message went before');
+      expectEqual(watched.calls.includes('acknowledged'), false, 'whether the message was acknowledged too early');
       watched.failing = false;
       await world.eventually(() => watched.calls.includes('acknowledged'), 'the acknowledgement');
       await handler.drain();
@@ -81,7 +81,7 @@ const endings: readonly ConformanceCase[] = forTypes(
       await handler.until('a2');
       await handler.drain();
       const waitedMs = handler.atMs('a2') - handler.atMs('a1');
-      expectTrue(waitedMs >= PUT_OFF_MS, `it ran again after ${waitedMs} ms, before its ${PUT_OFF_MS} ms`);
+      expectTrue(waitedMs >= PUT_OFF_MS, `the handler ran again after ${waitedMs} ms, expected at least ${PUT_OFF_MS} ms`);
       handler.expectRuns('a1', 'a2');
     },
   }),
@@ -127,7 +127,7 @@ const once: readonly ConformanceCase[] = [
       await world.publish(orders, json('a'));
       await reader.expectTexts('"a"');
       await world.publish(orders, json('a'), json('b'));
-      expectEqual(textsOf(await reader.take(2)).sort(), ['"a"', '"b"'], 'what followed');
+      expectEqual(textsOf(await reader.take(2)).sort(), ['"a"', '"b"'], 'the outgoing messages');
       await handler.drain();
       handler.expectRuns('a1', 'b1');
       await expectSettled(world, orders);

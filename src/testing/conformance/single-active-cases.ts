@@ -78,7 +78,7 @@ const rewinds: readonly ConformanceCase[] = forTypes(
     rules: ['S-23: the epoch filters messages sent before'],
     realTime: {
       only: 'never',
-      reason: 'Pulsar 4.0.7 passes over entries when a rewind meets a read under way; they come at the next rewind',
+      reason: 'Pulsar 4.0.7 skips entries if a rewind happens during a read; the next rewind delivers them',
     },
     async run(world) {
       const topic = await world.newTopic();
@@ -111,7 +111,7 @@ const rewinds: readonly ConformanceCase[] = forTypes(
 
 /** The subscription that gets what is published now, and the others. */
 async function activeOf(world: ConformanceWorld, topic: string, all: readonly TestSubscription[]): Promise<number> {
-  await world.publish(topic, 'who is active');
+  await world.publish(topic, 'the active consumer');
   const taken = await takeFromAny(world, all, 1);
   const index = taken.findIndex((messages) => messages.length === 1);
   await all[index]?.acknowledge(taken[index]?.[0]);
@@ -184,7 +184,7 @@ const failover: readonly ConformanceCase[] = [
       standby.port.onState(({ state }) => states.splice(1, 1, state));
       await world.eventually(() => states[0] === 'active' && states[1] === 'standby', 'states active and standby');
       await active.close();
-      await world.eventually(() => states[1] === 'active', 'the one that stood by is active');
+      await world.eventually(() => states[1] === 'active', 'the standby consumer becomes active');
     },
   },
   {
@@ -236,7 +236,7 @@ const failover: readonly ConformanceCase[] = [
       expectEqual(
         [textsOf(ofFirst), textsOf(ofSecond)],
         [toFirst, toSecond],
-        'messages of the first and of the second',
+        'messages of the first and second consumers',
       );
     },
   },

@@ -23,7 +23,7 @@ export class TestSubscription {
   /** The next message. */
   async takeOne(): Promise<ReceivedMessage> {
     const [message] = await this.take(1);
-    if (message === undefined) throw new ConformanceFailure('no message came');
+    if (message === undefined) throw new ConformanceFailure('no message was received');
     return message;
   }
 
@@ -63,7 +63,7 @@ export class TestSubscription {
   /** Checks that exactly these texts come, in this order. Gives the messages. */
   async expectTexts(...texts: readonly string[]): Promise<readonly ReceivedMessage[]> {
     const messages = await this.take(texts.length);
-    expectEqual(textsOf(messages), texts, 'the messages that came');
+    expectEqual(textsOf(messages), texts, 'the received messages');
     return messages;
   }
 
@@ -141,7 +141,7 @@ export async function takeFromAny(
 
 function idsOf(messages: readonly (ReceivedMessage | undefined)[]): MessageId[] {
   return messages.map((message) => {
-    if (message === undefined) throw new ConformanceFailure('a message that the case relies on did not come');
+    if (message === undefined) throw new ConformanceFailure('a message required by this case was not received');
     return message.id;
   });
 }

@@ -35,7 +35,7 @@ const partitioned: readonly ConformanceCase[] = [
       const perPartition = [0, 1, 2].map((partition) => ids.filter((id) => id.partition === partition).length);
       expectEqual(perPartition, [3, 3, 3], 'messages per partition');
       const subscription = await world.subscribe(topic);
-      expectEqual(textsOf(await subscription.take(9)).sort(), texts, 'what arrived');
+      expectEqual(textsOf(await subscription.take(9)).sort(), texts, 'the received messages');
     },
   },
   {
@@ -71,7 +71,7 @@ const partitioned: readonly ConformanceCase[] = [
       expectEqual(again?.redeliveryCount, 1, 'the redelivery count');
       await first.close();
       const second = await world.subscribe(topic);
-      expectEqual(textsOf(await second.take(2)).sort(), ['c', 'd'], 'what was left');
+      expectEqual(textsOf(await second.take(2)).sort(), ['c', 'd'], 'the remaining messages');
       await second.expectQuiet();
     },
   },
@@ -100,7 +100,7 @@ const partitioned: readonly ConformanceCase[] = [
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
       const [message] = await subscription.take(4);
       await subscription.redeliver(message);
-      expectEqual(textsOf(await subscription.take(4)).sort(), ['a', 'b', 'c', 'd'], 'what came again');
+      expectEqual(textsOf(await subscription.take(4)).sort(), ['a', 'b', 'c', 'd'], 'the redelivered messages');
       await subscription.expectQuiet();
     },
   },
@@ -121,7 +121,7 @@ const partitioned: readonly ConformanceCase[] = [
     async run(world) {
       const topic = await world.newTopic(2);
       const opening = world.subscribe(`${topic}-partition-7`);
-      await expectRefused(world.until(opening, 'the refusal'), 'TOPIC_NOT_FOUND', 'partition 7 of 2');
+      await expectRefused(world.until(opening, 'the rejection'), 'TOPIC_NOT_FOUND', 'partition 7 of 2');
     },
   },
   {
@@ -150,7 +150,7 @@ const several: readonly ConformanceCase[] = [
       await world.publish(two, keyed('a'));
       const messages = await subscription.take(2);
       const topics = Object.fromEntries(messages.map((message) => [textsOf([message])[0] ?? '', message.id.topic]));
-      expectEqual(topics, { one, a: `${two}-partition-1` }, 'topics by text');
+      expectEqual(topics, { one, a: `${two}-partition-1` }, 'the topic of each payload');
     },
   },
   {
@@ -189,7 +189,7 @@ const several: readonly ConformanceCase[] = [
       await expectRefused(
         world.subscribe([free, taken], { type: 'exclusive', transport }),
         'CONSUMER_BUSY',
-        'a list with a topic that is taken',
+        'subscribing to several topics when one has an exclusive consumer',
       );
       await world.subscribe(free, { type: 'exclusive', transport });
       await holder.expectQuiet();
@@ -257,7 +257,7 @@ const closing: readonly ConformanceCase[] = [
       const receiving = subscription.port.receive(new AbortController().signal);
       await world.until(transport.close(), 'closing the transport');
       await world.until(transport.close(), 'closing it again');
-      expectEqual(await world.until(receiving, 'the end of receive'), undefined, 'what receive gave');
+      expectEqual(await world.until(receiving, 'the pending receive() call'), undefined, 'the result of receive()');
       const publishing = publisher.publish({ payload: textBytes('a'), properties: {} }, publisher.nextSequenceId());
       await expectRefused(publishing, 'ALREADY_CLOSED', 'publish after close');
       await expectRefused(world.subscribe(topic, { transport }), 'ALREADY_CLOSED', 'subscribe after close');

@@ -95,7 +95,7 @@ const visibility: readonly ConformanceCase[] = [
       await world.publishIn(committed, single, 'one');
       await subscription.expectQuiet();
       await world.commit(committed);
-      expectEqual(textsOf(await subscription.take(7)).toSorted(), ['0', '1', '2', '3', '4', '5', 'one'], 'what came');
+      expectEqual(textsOf(await subscription.take(7)).toSorted(), ['0', '1', '2', '3', '4', '5', 'one'], 'the received messages');
       await subscription.expectQuiet();
     },
   },
@@ -105,7 +105,7 @@ const visibility: readonly ConformanceCase[] = [
     needs: NEEDS,
     realTime: {
       only: 'never',
-      reason: 'Pulsar 4.0.7 stores what comes without a transaction past what one producer sent in one before',
+      reason: 'Pulsar 4.0.7 can store a non-transactional message ahead of earlier transactional ones from the same producer',
     },
     async run(world) {
       const topic = await world.newTopic();
@@ -186,8 +186,8 @@ const ends: readonly ConformanceCase[] = [
       await world.publish(topic, 'behind');
       await subscription.expectTexts('behind');
       expectEqual(transaction.state, 'timed-out', 'the state of the transaction');
-      await expectRefused(transaction.commit(), 'TRANSACTION_ENDED', 'a commit that is late');
-      await expectRefused(world.publishIn(transaction, topic, 'x'), 'TRANSACTION_ENDED', 'a publish that is late');
+      await expectRefused(transaction.commit(), 'TRANSACTION_ENDED', 'a commit after the transaction timed out');
+      await expectRefused(world.publishIn(transaction, topic, 'x'), 'TRANSACTION_ENDED', 'a publish after the transaction timed out');
     },
   },
   {

@@ -63,8 +63,8 @@ const multi: readonly ConformanceCase[] = forTypes(['shared', 'key-shared'], (ty
     await subscription.expectQuiet();
     await world.abort(transaction);
     const again = await subscription.take(2);
-    expectEqual(textsOf(again).toSorted(), ['a', 'c'], 'what came again');
-    expectEqual(countsOf(again), [1, 1], 'its redelivery counts');
+    expectEqual(textsOf(again).toSorted(), ['a', 'c'], 'the redelivered messages');
+    expectEqual(countsOf(again), [1, 1], 'the redelivery counts');
     await subscription.acknowledge(...again);
     await subscription.expectQuiet();
   },
@@ -152,9 +152,9 @@ const conflicts: readonly ConformanceCase[] = [
       const [one, other] = [await world.begin(), await world.begin()];
       await subscription.acknowledgeIn(one, a);
       await subscription.acknowledgeIn(other, b);
-      await expectRefused(subscription.acknowledgeIn(other, a), 'TRANSACTION_CONFLICT', 'the second one');
-      await expectRefused(other.commit(), 'TRANSACTION_ABORTED', 'its commit');
-      expectEqual(other.state, 'aborted', 'its state');
+      await expectRefused(subscription.acknowledgeIn(other, a), 'TRANSACTION_CONFLICT', 'acknowledging in a second transaction');
+      await expectRefused(other.commit(), 'TRANSACTION_ABORTED', 'committing the conflicting transaction');
+      expectEqual(other.state, 'aborted', 'the state of the conflicting transaction');
       await subscription.expectTexts('b');
       await world.commit(one);
       await subscription.expectQuiet();
@@ -171,9 +171,9 @@ const conflicts: readonly ConformanceCase[] = [
       const [a, b] = await subscription.take(2);
       const [one, other] = [await world.begin(), await world.begin()];
       await subscription.acknowledgeIn(one, a);
-      await expectRefused(subscription.acknowledgeIn(one, a), 'TRANSACTION_CONFLICT', 'the second time');
+      await expectRefused(subscription.acknowledgeIn(one, a), 'TRANSACTION_CONFLICT', 'acknowledging twice in one transaction');
       await subscription.acknowledge(b);
-      await expectRefused(subscription.acknowledgeIn(other, b), 'TRANSACTION_CONFLICT', 'what is acknowledged');
+      await expectRefused(subscription.acknowledgeIn(other, b), 'TRANSACTION_CONFLICT', 'acknowledging an already acknowledged message');
       await world.abort(one);
       await world.abort(other);
       await subscription.expectTexts('a');
@@ -190,7 +190,7 @@ const conflicts: readonly ConformanceCase[] = [
       const [a, b] = await subscription.take(2);
       const [one, list, third] = [await world.begin(), await world.begin(), await world.begin()];
       await subscription.acknowledgeIn(one, b);
-      await expectRefused(subscription.acknowledgeIn(list, a, b), 'TRANSACTION_CONFLICT', 'the list');
+      await expectRefused(subscription.acknowledgeIn(list, a, b), 'TRANSACTION_CONFLICT', 'acknowledging a list with a conflicting id');
       await subscription.acknowledgeIn(third, a);
       await world.commit(third);
       await world.abort(list);
@@ -260,18 +260,18 @@ const refusals: readonly ConformanceCase[] = [
       const [a, b] = await subscription.take(2);
       const [ended, open, other] = [await world.begin(), await world.begin(), await world.begin()];
       await world.abort(ended);
-      const late = await expectRefused(subscription.acknowledgeIn(ended, a), 'TRANSACTION_ENDED', 'after the end');
-      expectEqual(sentOf(late), false, 'after the end: whether it was sent');
+      const late = await expectRefused(subscription.acknowledgeIn(ended, a), 'TRANSACTION_ENDED', 'acknowledging in a finished transaction');
+      expectEqual(sentOf(late), false, 'acknowledging in a finished transaction: whether it was sent');
       await subscription.acknowledgeIn(open, a);
-      const twice = await expectRefused(subscription.acknowledgeIn(other, a), 'TRANSACTION_CONFLICT', 'in two of them');
-      expectEqual(sentOf(twice), true, 'in two of them: whether it was sent');
+      const twice = await expectRefused(subscription.acknowledgeIn(other, a), 'TRANSACTION_CONFLICT', 'acknowledging in two transactions');
+      expectEqual(sentOf(twice), true, 'acknowledging in two transactions: whether it was sent');
       await subscription.close();
-      const closed = await expectRefused(subscription.acknowledgeIn(open, b), 'ALREADY_CLOSED', 'when it is closed');
-      expectEqual(sentOf(closed), false, 'when it is closed: whether it was sent');
+      const closed = await expectRefused(subscription.acknowledgeIn(open, b), 'ALREADY_CLOSED', 'acknowledging after close');
+      expectEqual(sentOf(closed), false, 'acknowledging after close: whether it was sent');
       await world.abort(open);
       await world.abort(other);
       const next = await world.subscribe(topic);
-      expectEqual(textsOf(await next.take(2)).toSorted(), ['a', 'b'], 'what is unacknowledged');
+      expectEqual(textsOf(await next.take(2)).toSorted(), ['a', 'b'], 'the unacknowledged messages');
     },
   },
 ];
@@ -295,14 +295,14 @@ const loaded: readonly ConformanceCase[] = [
       const [c] = await subscription.expectTexts('c');
       await subscription.expectQuiet();
       const other = await world.begin();
-      await expectRefused(subscription.acknowledgeIn(other, a), 'TRANSACTION_CONFLICT', 'what is pending');
+      await expectRefused(subscription.acknowledgeIn(other, a), 'TRANSACTION_CONFLICT', 'acknowledging a message with a pending acknowledgement');
       await world.abort(other);
       await world.commit(committed);
       await world.abort(aborted);
       const [again] = await subscription.expectTexts('b');
       const last = await world.begin();
       await subscription.acknowledgeIn(last, again, c);
-      await expectRefused(subscription.acknowledgeIn(last, a), 'TRANSACTION_CONFLICT', 'what is committed');
+      await expectRefused(subscription.acknowledgeIn(last, a), 'TRANSACTION_CONFLICT', 'acknowledging a message with a committed acknowledgement');
       await world.abort(last);
     },
   },

@@ -34,8 +34,8 @@ const ports: readonly ConformanceCase[] = forTypes(SUBSCRIPTION_TYPES, (type) =>
     await subscription.expectQuiet();
     const lost = states.findIndex(({ state }) => state === 'lost');
     const before = states[lost - 1]?.connection ?? Infinity;
-    expectTrue(lost > 0, 'the subscription did not say that it lost its connection');
-    for (const { connection } of again) expectTrue(connection > before, 'what came again bears the old connection');
+    expectTrue(lost > 0, 'the subscription did not report that it lost its connection');
+    for (const { connection } of again) expectTrue(connection > before, 'a redelivered message has the old connection number');
     await world.publish(topic, 'd');
     await subscription.expectTexts('d');
   },
@@ -51,10 +51,10 @@ const others: readonly ConformanceCase[] = [
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic, { type });
       await subscription.redeliver(await subscription.takeOne());
-      expectEqual(countsOf(await subscription.expectTexts('a')), [1], 'the count before');
+      expectEqual(countsOf(await subscription.expectTexts('a')), [1], 'the redelivery count before reconnecting');
       await world.unload(topic);
       const [a] = await subscription.expectTexts('a');
-      expectEqual(a?.redeliveryCount, 0, 'the count after');
+      expectEqual(a?.redeliveryCount, 0, 'the redelivery count after reconnecting');
       await subscription.redeliver(a);
       expectEqual(countsOf(await subscription.expectTexts('a')), [1], 'the count of the next request');
     },
@@ -69,9 +69,9 @@ const others: readonly ConformanceCase[] = [
       const [before] = await world.publish(topic, 'a');
       await world.unload(topic);
       const [after] = await world.publish(topic, 'b');
-      expectTrue((after?.ledgerId ?? 0) > (before?.ledgerId ?? Infinity), 'the ledger is the one of before');
+      expectTrue((after?.ledgerId ?? 0) > (before?.ledgerId ?? Infinity), 'the broker did not start a new ledger');
       const came = [...(await subscription.takeThrough('b')), ...(await subscription.takeUntilQuiet())];
-      expectEqual([...new Set(textsOf(came))].sort(), ['a', 'b'], 'the messages that came');
+      expectEqual([...new Set(textsOf(came))].sort(), ['a', 'b'], 'the received messages');
     },
   },
   {
@@ -136,7 +136,7 @@ const others: readonly ConformanceCase[] = [
       );
       await world.publishBatch(topic, json('a'), json('b'), json('c'));
       await handler.until('a1', 'b1', 'c1');
-      await world.eventually(() => handler.waiting === 1, 'one of them waits');
+      await world.eventually(() => handler.waiting === 1, 'one message is waiting for its retry');
       await unloadAndGoOn(world, topic, handler);
       await handler.until('b2');
       await expectNothingLeft(world, topic, handler, 'shared');
@@ -226,13 +226,13 @@ const registry: readonly ConformanceCase[] = forTypes(
       );
       await world.publish(topic, json('a', { key: 'a' }));
       await handler.until('a1');
-      await world.eventually(() => handler.waiting === 1, 'it waits');
+      await world.eventually(() => handler.waiting === 1, 'the message is waiting for its delay');
       await unloadAndGoOn(world, topic, handler);
       await handler.until('a3');
       await expectNothingLeft(world, topic, handler, type);
       handler.expectRuns('a1', 'after1', 'a2', 'a3');
       const waitedMs = handler.atMs('a2') - handler.atMs('a1');
-      expectTrue(waitedMs >= 2_000, `it ran again after ${waitedMs} ms, before its 2,000 ms`);
+      expectTrue(waitedMs >= 2_000, `the handler ran again after ${waitedMs} ms, expected at least 2,000 ms`);
     },
   }),
   (type) => ({

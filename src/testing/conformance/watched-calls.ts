@@ -50,7 +50,7 @@ export class WatchedCalls {
       publish: async (message, sequenceId) => {
         if (this.failing) {
           this.calls.push('failed');
-          throw new TransportError('CONNECTION_LOST', 'the publish was made to fail', { retriable: true });
+          throw new TransportError('CONNECTION_LOST', 'simulated publish failure', { retriable: true });
         }
         const receipt = await inner.publish(message, sequenceId);
         this.calls.push('published');

@@ -44,7 +44,7 @@ export async function startHandler(
 }
 
 export async function drain(world: ConformanceWorld, runtime: Runtime): Promise<void> {
-  await world.until(runtime.drain({ deadlineMs: 5_000 }), 'the end of the runtime');
+  await world.until(runtime.drain({ deadlineMs: 5_000 }), 'runtime shutdown');
 }
 
 /** Checks that the subscription holds nothing any more. */

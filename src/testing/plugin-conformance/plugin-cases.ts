@@ -60,7 +60,7 @@ export const pluginCases: readonly PluginCase[] = [
     title: 'a publish fails once',
     async run(world) {
       await world.start({ handle: ({ payload }) => success(outbox.message(payload)) });
-      world.publishFailure = new Error('the broker is away');
+      world.publishFailure = new Error('the broker is unavailable');
       await world.publish('a');
       await world.eventually(() => world.reports.length > 0 || world.publishFailure === undefined, 'a failed run');
       world.publishFailure = undefined;
@@ -81,7 +81,7 @@ export const pluginCases: readonly PluginCase[] = [
       await world.publish('a', 'b', 'c', 'd');
       await world.allSettled(4);
       if (most < 4 && world.options.holdsBack !== true && world.options.replaces !== true)
-        world.problem(`it lets ${most} of 4 runs go on at a time`);
+        world.problem(`the plugin allows only ${most} of 4 concurrent handler runs`);
     },
   },
   {
@@ -121,7 +121,7 @@ export const pluginCases: readonly PluginCase[] = [
       await world.publish('a');
       await world.eventually(() => begun || world.options.replaces === true, 'the start of a run');
       const report = await world.until(runtime.drain(), 'the drain');
-      if (!report.complete) world.problem('the drain does not end before its deadline');
+      if (!report.complete) world.problem('graceful shutdown did not finish before its deadline');
     },
   },
   {

@@ -101,7 +101,7 @@ export class PluginWorld {
       drainDeadlineMs: 60_000,
       callTimeoutMs: 60_000,
     });
-    this.#runtime = await this.until(starting, 'the start');
+    this.#runtime = await this.until(starting, 'runtime startup');
     return this.#runtime;
   }
 

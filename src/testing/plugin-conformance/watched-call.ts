@@ -19,7 +19,7 @@ export class WatchedCall {
 
   /** What the hook gets as its `next`. */
   next<T>(call: () => T): T {
-    if (this.#over) this.#problem(`${this.#hook} calls next() after it has ended`);
+    if (this.#over) this.#problem(`${this.#hook} calls next() after the hook has returned`);
     else if (this.#calls > 0) this.#problem(`${this.#hook} calls next() more than once`);
     this.#calls += 1;
     try {
@@ -44,20 +44,20 @@ export class WatchedCall {
       const how = 'error' in returned ? `, by throwing ${shown(returned.error)}` : '';
       return this.#problem(`${this.#hook} ends without calling next()${how}`);
     }
-    if (given === undefined) return this.#problem(`${this.#hook} does not wait for what next() promises`);
+    if (given === undefined) return this.#problem(`${this.#hook} does not await next()`);
     if (excused) return;
     if ('error' in given) return this.#compareError(given.error, returned);
     if ('error' in returned) this.#problem(`${this.#hook} throws although next() succeeded: ${shown(returned.error)}`);
     else if (returned.value !== given.value)
       this.#problem(
-        `${this.#hook} does not return what next() gave: ${shown(returned.value)} in place of ${shown(given.value)}`,
+        `${this.#hook} does not return the result of next(): got ${shown(returned.value)}, expected ${shown(given.value)}`,
       );
   }
 
   #compareError(error: unknown, returned: Ended): void {
     if (!('error' in returned)) this.#problem(`${this.#hook} swallows the error of next()`);
     else if (returned.error !== error)
-      this.#problem(`${this.#hook} throws another error than next() did: ${shown(returned.error)}`);
+      this.#problem(`${this.#hook} replaces the error from next() with a different one: ${shown(returned.error)}`);
   }
 
   async #watch(result: Promise<unknown>): Promise<unknown> {

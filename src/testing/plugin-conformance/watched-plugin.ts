@@ -70,7 +70,7 @@ export class WatchedPlugin {
     const call = new WatchedCall('aroundPublish', problem);
     const pass = (passed: PublishRequest): Promise<void> => {
       if (!isPublishRequest(passed))
-        problem(`aroundPublish must give next() a topic and a message, got ${shown(passed)}`);
+        problem(`aroundPublish must call next() with a topic and a message, got ${shown(passed)}`);
       const failure = publishFailure();
       return failure === undefined ? next(passed) : Promise.reject(failure);
     };

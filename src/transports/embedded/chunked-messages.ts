@@ -67,7 +67,7 @@ export class ChunkedMessages {
     }
     const { ledgerId, entryId, partition } = id;
     const position = { ledgerId, entryId, partition };
-    const verdict = this.#joiner.add(position, chunk, payload ?? NO_BYTES, unreadableChunk(part, of, 'it is a chunk'));
+    const verdict = this.#joiner.add(position, chunk, payload ?? NO_BYTES, unreadableChunk(part, of, 'internal error: the entry has no chunk metadata'));
     if (verdict.kind === 'joined') return this.#joined(part, chunk, verdict);
     if (verdict.kind === 'needless') this.#parts.discard([id]);
     if (verdict.kind === 'ask-back') this.#parts.askBack(verdict.entries.map((one) => this.#idOf(one)));

@@ -98,10 +98,10 @@ export function embedded(options: EmbeddedOptions = {}, metadata?: () => Metadat
     throw new ConfigurationError([`embedded: "broker" must be an EmbeddedBroker, got ${describeValue(broker)}`]);
   }
   if (clock !== undefined && clock !== broker.clock) {
-    throw new ConfigurationError(['embedded: "clock" must be the clock of "broker"; leave it out']);
+    throw new ConfigurationError(['embedded: "clock" differs from the clock of "broker"; omit "clock"']);
   }
   if (store !== undefined || options.options !== undefined || transactions !== undefined) {
-    const rule = '"store", "options" and "transactions" are for a broker that is made here; give them to "broker"';
+    const rule = '"store", "options" and "transactions" cannot be combined with "broker"; pass them to new EmbeddedBroker()';
     throw new ConfigurationError([`embedded: ${rule}`]);
   }
   return new EmbeddedTransport(broker, logger);
@@ -158,7 +158,7 @@ export class EmbeddedTransport implements Transport {
     const { transactions } = this.broker;
     if (transactions === undefined)
       throw transactionsUnavailable(
-        'this embedded broker has none; give it a store for them, the option "transactions"',
+        'transactions are disabled on this embedded broker; set its "transactions" option',
       );
     const forget = (ended: OpenTransaction): void => void this.#transactions.delete(ended);
     const transaction = await beginOn(transactions, { clock: this.clock, timeoutMs, forget });
@@ -259,10 +259,10 @@ function checkedSource(broker: EmbeddedBroker, spec: SubscriptionSpec): TopicSou
   check.unknownOptions(spec, SUBSCRIPTION_FIELDS);
   checkSubscriptionFields(spec, check);
   if (spec.orderedNegativeAck === 'required' && spec.type !== 'key-shared')
-    check.problem('"orderedNegativeAck" of "required" needs the type "key-shared"');
+    check.problem('"orderedNegativeAck" can be "required" only on a "key-shared" subscription');
   check.throwIfAny();
   if (spec.orderedNegativeAck === 'required' && !broker.options.keySharedNegativeAckOrdering)
-    throw notSupported(`${sourceText(spec)}: "orderedNegativeAck" is "required", and its broker does not have it`);
+    throw notSupported(`${sourceText(spec)}: "orderedNegativeAck" is "required", but the broker does not support it`);
   const { pattern, topics, subscription } = spec;
   if (pattern === undefined) return new NamedTopics(broker, topics);
   const parsed = topicPattern(pattern, subscription, undefined);

@@ -96,7 +96,7 @@ export class TopicAttachment implements LinkOwner {
   /** @throws TransportError CONNECTION_LOST. */
   connectedLink(): TopicLink {
     if (this.#link !== undefined) return this.#link;
-    const text = `subscription "${this.#request.subscription}" lost its connection to ${this.topic} and waits to connect again`;
+    const text = `subscription "${this.#request.subscription}" lost its connection to ${this.topic} and is waiting to reconnect`;
     throw new TransportError('CONNECTION_LOST', text, { retriable: true });
   }
 
