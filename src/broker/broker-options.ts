@@ -4,21 +4,33 @@ import { OptionChecker, seconds } from '../core/options.js';
 import type { Clock } from '../ports/clock.js';
 
 export interface BrokerOptions {
-  /** Entries after which a ledger is full and may be trimmed once everyone has passed it, at most 16,777,216. @default 10,000 */
+  /**
+   * Entries per ledger, at most 16,777,216. A full ledger can be trimmed once all subscriptions have passed it.
+   * @default 10,000
+   */
   readonly maxLedgerEntries?: number | undefined;
-  /** The same in bytes. @default 16 MiB */
+  /** Maximum ledger size in bytes. @default 16 MiB */
   readonly maxLedgerBytes?: number | undefined;
   /** Largest message, or producer batch: payload, properties and keys. @default 5 MiB, as Pulsar's maxMessageSize */
   readonly maxMessageBytes?: number | undefined;
-  /** From a change of the active Failover consumer to its first message, milliseconds (S-03). @default 1 second */
+  /** Delay before a newly active Failover consumer receives messages, in milliseconds (S-03). @default 1 second */
   readonly activeConsumerFailoverDelayMs?: number | undefined;
-  /** Unacknowledged messages at which a Shared or Key_Shared consumer gets no more, until half (S-12). @default 50,000 */
+  /**
+   * Unacknowledged message limit of a Shared or Key_Shared consumer. Delivery resumes at half the limit (S-12).
+   * @default 50,000
+   */
   readonly maxUnackedPerConsumer?: number | undefined;
-  /** Unacknowledged messages at which a Shared or Key_Shared subscription reads no new ones, until half (S-12). @default 200,000 */
+  /**
+   * Unacknowledged message limit of a Shared or Key_Shared subscription. Reading resumes at half the limit (S-12).
+   * @default 200,000
+   */
   readonly maxUnackedPerSubscription?: number | undefined;
-  /** Entries that Key_Shared may put aside for consumers that cannot take them, per consumer (K-14). @default 2,000 */
+  /**
+   * Key_Shared look-ahead limit per consumer: entries queued for consumers that cannot accept them yet (K-14). @default
+   * 2,000
+   */
   readonly keySharedLookAheadPerConsumer?: number | undefined;
-  /** The same per subscription. @default 20,000 */
+  /** Key_Shared look-ahead limit per subscription. @default 20,000 */
   readonly keySharedLookAheadPerSubscription?: number | undefined;
   /** Messages that a Shared consumer gets before it is the next one's turn (S-04). @default 20 */
   readonly roundRobinChunk?: number | undefined;
@@ -28,29 +40,28 @@ export interface BrokerOptions {
    */
   readonly keySharedConsistentHashing?: boolean | undefined;
   /**
-   * Whether an ordered Key_Shared sends nothing later of a key than a message that failed, until that is acknowledged
-   * (PIP-493, K-24); false: such negative acknowledgements are ignored, as today's brokers do.
-   * @default true, as keySharedNegativeAckOrderingEnabled
+   * Whether ordered Key_Shared blocks a key until its nacked message is acknowledged (PIP-493, K-24). If false, these
+   * nacks are ignored, as on current brokers. @default true, as keySharedNegativeAckOrderingEnabled
    */
   readonly keySharedNegativeAckOrdering?: boolean | undefined;
   /**
-   * Failed entries of a Key_Shared subscription at which it sends nothing but what these wait for (K-31).
-   * @default 50,000, as keySharedNegativeAckMaxRetryingPositionsPerSubscription
+   * Limit of retrying entries per Key_Shared subscription. At the limit, only entries needed to finish those retries
+   * are sent (K-31). @default 50,000, as keySharedNegativeAckMaxRetryingPositionsPerSubscription
    */
   readonly keySharedMaxRetryingPositions?: number | undefined;
   /**
-   * Whether topics keep the highest sequence id of each producer name and drop what was published before: the receipt of a
-   * repetition is -1:-1 (S-44). @default false, as brokerDeduplicationEnabled
+   * Whether topics drop duplicates by producer name and sequence id. A duplicate gets the receipt -1:-1 (S-44).
+   * @default false, as brokerDeduplicationEnabled
    */
   readonly deduplication?: boolean | undefined;
   /**
-   * Milliseconds after which a message counts as acknowledged in every subscription, looked at every 5 minutes (S-29), by a
-   * timer that keeps the process alive; 0 for never, without a timer. @default 0, as ttlDurationDefaultInSeconds
+   * Message TTL in milliseconds. A timer checks it every 5 minutes and keeps the process alive (S-29). 0 disables
+   * expiry and the timer. @default 0, as ttlDurationDefaultInSeconds
    */
   readonly messageTtlMs?: number | undefined;
   /**
-   * How far ahead a delivery time may lie, in milliseconds: a publish beyond it fails with NOT_ALLOWED (Y-08); 0 for any.
-   * @default 0, as delayedDeliveryMaxDelayInMillis
+   * Maximum delivery delay in milliseconds, or 0 for no limit. Longer delays fail with NOT_ALLOWED (Y-08). @default 0,
+   * as delayedDeliveryMaxDelayInMillis
    */
   readonly maxDeliveryDelayMs?: number | undefined;
   /**
@@ -105,7 +116,7 @@ const DURATIONS: readonly string[] = [
   'delayedDeliveryTickMs',
 ];
 
-/** What a store can number with a ledger in one integer of JavaScript. */
+/** Lets a store pack the ledger id and entry id into one safe integer. */
 const MAX_LEDGER_ENTRIES = 2 ** 24;
 
 const OPTION_NAMES = Object.keys(DEFAULT_BROKER_OPTIONS) as (keyof BrokerOptions)[];
@@ -116,7 +127,7 @@ interface Parts {
   readonly pendingAcks?: unknown;
 }
 
-/** What of a broker's options is no number or switch; `transactions` are checked by those. */
+/** Validates the object-valued options. The contents of `transactions` are validated separately. */
 export function checkParts({ clock, store, pendingAcks }: Parts, check: OptionChecker): void {
   const { now, setTimer } = (clock as Partial<Clock> | null | undefined) ?? {};
   if (typeof now !== 'function' || typeof setTimer !== 'function')

@@ -1,4 +1,4 @@
-// What clients ask the broker for when they connect, and what is wrong with it: all of it at once.
+// Producer and consumer requests, with validation that reports all problems at once.
 import type { AccessMode } from '../core/access-mode.js';
 import { ACCESS_MODES } from '../core/access-mode.js';
 import { PulseworkError, describeValue } from '../core/errors.js';
@@ -26,7 +26,10 @@ export interface ConsumerRequest {
    * took wait. @default the broker divides the slots
    */
   readonly stickyRanges?: readonly SlotRange[] | undefined;
-  /** Key_Shared only: a key that moves to another consumer does not wait until the one before has settled it (K-15). @default false */
+  /**
+   * Key_Shared only: deliver a reassigned key without waiting for its previous consumer to settle it (K-15). @default
+   * false
+   */
   readonly allowOutOfOrder?: boolean | undefined;
 }
 
@@ -39,9 +42,9 @@ export interface ProducerRequest {
   readonly accessMode?: AccessMode | undefined;
 }
 
-/** Of a topic, or of a subscription, that is to go. */
+/** Options for deleting a topic or subscription. */
 export interface ForceOption {
-  /** Disconnects whoever is connected; without it the call is refused then. @default false */
+  /** Disconnects connected clients. Without it, deletion fails while clients are connected. @default false */
   readonly force?: boolean | undefined;
 }
 

@@ -1,5 +1,5 @@
-// A connected consumer as its client holds it: what Pulsar's protocol lets a consumer ask of the broker. After the broker
-// disconnected it (seek, unload) its calls fail with CONNECTION_LOST, permits are void.
+// The client's handle to a connected consumer. After a seek or unload disconnects it, calls fail with CONNECTION_LOST
+// and permits are ignored.
 import { PulseworkError, TransportError, describeValue } from '../core/errors.js';
 import type { MessageId } from '../core/message-id.js';
 import { checkMessageId, checkMessageIdList, formatMessageId } from '../core/message-id.js';
@@ -54,7 +54,7 @@ export class ConsumerHandle {
     this.#subscription.wake();
   }
 
-  /** Undefined when it is stored already. Ids that are acknowledged or unknown here are ignored (A-15). */
+  /** Acknowledges messages. Returns undefined if no write is pending. Ignores unknown or acknowledged ids (A-15). */
   acknowledge(ids: readonly MessageId[]): Stored {
     this.#checkConnected();
     const stored: Stored[] = [];
@@ -67,10 +67,11 @@ export class ConsumerHandle {
   }
 
   /**
-   * In a transaction, which is named by its key: all of them or none. They are not sent again while it is open, count once it
-   * commits, and are redelivered after an abort (T-10 to T-17).
-   * @throws TransportError TRANSACTION_CONFLICT; TRANSACTION_ENDED; NOT_ALLOWED where the broker has no transactions;
-   *   BROKER_ERROR, retriable. What the store throws may have happened: then abort.
+   * Acknowledges all messages or none in the transaction with this key. They are withheld while it is open,
+   * acknowledged on commit and redelivered on abort (T-10 to T-17). After a store error the result is unknown, so
+   * abort.
+   * @throws TransportError TRANSACTION_CONFLICT; TRANSACTION_ENDED; NOT_ALLOWED if transactions are disabled;
+   * BROKER_ERROR (retriable).
    */
   async acknowledgeIn(transaction: string, ids: readonly MessageId[]): Promise<void> {
     this.#checkConnected();
@@ -79,7 +80,10 @@ export class ConsumerHandle {
     await this.#connection.receipt(this.#subscription.acknowledgeIn(transaction, places));
   }
 
-  /** The same of everything up to and including this message (T-12). @throws TransportError as both. */
+  /**
+   * Acknowledges cumulatively in a transaction (T-12).
+   * @throws TransportError as for cumulative and transactional acknowledgements.
+   */
   async acknowledgeCumulativeIn(transaction: string, id: MessageId): Promise<void> {
     this.#checkCumulative();
     const place = this.#pendingPlaceOf(transaction, id);
@@ -102,9 +106,10 @@ export class ConsumerHandle {
   }
 
   /**
-   * `nacked` failed: they stay pending here, and an ordered Key_Shared sends nothing later of their keys until they are
-   * acknowledged. `returned` come again uncounted (PIP-493, K-26 and K-27). Whole entries; ids not pending here are ignored.
-   * @throws PulseworkError MESSAGE_ID_INVALID for an entry in both lists (K-22).
+   * `nacked` entries stay pending, and ordered Key_Shared blocks their keys until they are acknowledged. `returned`
+   * entries are redelivered with an unchanged count (PIP-493, K-26 and K-27). Applies to whole entries and ignores ids
+   * not pending on this consumer.
+   * @throws PulseworkError MESSAGE_ID_INVALID for an entry in both arrays (K-22).
    */
   negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
     this.#checkOpen();
@@ -115,21 +120,21 @@ export class ConsumerHandle {
       const rule = `entry ${formatMessageId({ ...both, batchIndex: -1 })} cannot be both negatively acknowledged and returned in one request`;
       throw new PulseworkError('MESSAGE_ID_INVALID', rule);
     }
-    // No answer is given: over a connection that the broker closed nothing is asked, and all of it comes again anyway.
+    // This command has no response. After a disconnect, everything is redelivered anyway.
     if (!this.#consumer.connected) return;
     this.#connection.gaveBack(returned);
     this.#subscription.negativeAcknowledgeOrdered(this.#consumer, failed, given);
   }
 
-  /** Everything this consumer holds, what its client has not handed on included (A-20). */
+  /** Redelivers all unacknowledged messages of this consumer, including prefetched ones (A-20). */
   redeliverAll(): void {
     this.#checkConnected();
     this.#subscription.redeliver(this.#consumer, [...this.#consumer.pending.keys()]);
   }
 
   /**
-   * Starts the subscription over from there; disconnects consumers, this one included (S-28).
-   * @throws PulseworkError MESSAGE_ID_INVALID for what is no target.
+   * Resets the subscription to the target and disconnects consumers, including this one (S-28).
+   * @throws PulseworkError MESSAGE_ID_INVALID for an invalid target.
    */
   seek(to: MessageId | Date | 'earliest' | 'latest'): void {
     this.#checkConnected();
@@ -154,7 +159,7 @@ export class ConsumerHandle {
     this.#broker.deleteSubscription(name);
   }
 
-  /** What it holds goes back to the subscription, uncounted. */
+  /** Closes the consumer. Its unacknowledged messages are redelivered with unchanged redelivery counts. */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -170,7 +175,7 @@ export class ConsumerHandle {
     throw new TransportError('NOT_SUPPORTED', rule, { retriable: false });
   }
 
-  /** What is not kept any more was acknowledged by everybody (T-10). */
+  /** A trimmed entry was acknowledged by every subscription (T-10). */
   #pendingPlaceOf(transaction: string, id: MessageId): MessagePlace {
     const place = this.#placeOf(id);
     if (place !== undefined) return place;
@@ -185,7 +190,7 @@ export class ConsumerHandle {
     return this.#placeOf(to) ?? { position: log.nearestPositionOf(to.ledgerId, to.entryId), batchIndex: -1 };
   }
 
-  /** All of them before anything is done about one: a wrong id fails the call as a whole. */
+  /** Validates all ids first, so that one invalid id fails the whole call. */
   #placesOf(ids: readonly MessageId[]): readonly MessagePlace[] {
     checkMessageIdList(ids);
     return ids.map((id) => this.#placeOf(id)).filter((place) => place !== undefined);

@@ -1,5 +1,4 @@
-// The embedded Pulsar broker: topics and partitions in this process, on a clock that is passed in. Everything that
-// happens follows from calls and timers in their order, so a test with a FakeClock always sees the same.
+// An in-process Pulsar broker. Only calls and timers drive it, so it is deterministic with a FakeClock.
 import type { EncodedMessage } from '../core/message.js';
 import type { MessageId } from '../core/message-id.js';
 import type { StoredBroker } from '../ports/broker-store.js';
@@ -46,9 +45,14 @@ import { isVolatileName, placeless } from './volatile-topic.js';
 
 export interface EmbeddedBrokerOptions extends BrokerOptions {
   readonly clock: Clock;
-  /** Where topics are kept beyond memory. One that is durable, as `sqliteStore()`, needs `open()` and `close()`. @default memory alone */
+  /**
+   * Storage for topics. A durable store such as `sqliteStore()` requires `open()` and `close()`. @default memory only
+   */
   readonly store?: BrokerStore | undefined;
-  /** Where what is to be known of them is kept. @default the `metadata` of a durable store; else there are no transactions */
+  /**
+   * Transaction storage and settings. @default the `metadata` of a durable store; without one, transactions are
+   * disabled
+   */
   readonly transactions?: BrokerTransactionOptions | undefined;
   /** Only for acknowledgements in transactions that somebody else coordinates. @default those of `transactions` */
   readonly pendingAcks?: PendingAckStoreProvider | undefined;
@@ -58,10 +62,10 @@ export class EmbeddedBroker {
   readonly options: ResolvedBrokerOptions;
   readonly clock: Clock;
   readonly #store: BrokerStore;
-  /** Undefined where there are none. */
+  /** Undefined if transactions are disabled. */
   readonly transactions: BrokerTransactions | undefined;
   readonly #pendingAcks: PendingAckStoreProvider | undefined;
-  /** One broker at a time has what it keeps, and with it what is known of transactions: those of earlier ones are nobody's. */
+  /** Only one broker uses a store at a time, so transactions from earlier brokers have no owner. */
   readonly #isAlone: boolean;
   readonly #turn = new Turn();
   readonly #faults = new BrokerFaults();
@@ -100,39 +104,43 @@ export class EmbeddedBroker {
     startMessageExpiry(this.clock, this.options.messageTtlMs, () => this.#registry.all());
   }
 
-  /** False while what a durable store keeps is not known yet, and once it is closed: then nothing else can be done. */
+  /** False until the durable store is loaded, and after close. Other operations fail while it is false. */
   get isOpen(): boolean {
     return this.#life.isOpen;
   }
 
   /**
-   * Gets from a durable store what the last broker left. `embedded()` does so by itself. More calls than one are allowed.
-   * @throws what the store's `open` does, such as PulseworkError STORE_LOCKED; TransportError ALREADY_CLOSED.
+   * Loads the durable store. `embedded()` calls this automatically. Idempotent.
+   * @throws Errors from the store's `open`, such as PulseworkError STORE_LOCKED; TransportError ALREADY_CLOSED.
    */
   open(): Promise<void> {
     return this.#life.open();
   }
 
-  /** Once all that was done so far, also by the calls that give no promise, would survive; undefined when it would already. */
+  /** Resolves when all changes so far, including synchronous calls, are durable. Undefined if they already are. */
   written(): Stored {
     return this.#life.written();
   }
 
-  /** Waits for what is being stored, and lets go of a durable store. More calls than one are allowed. */
+  /** Waits for pending writes and releases the durable store. Idempotent. */
   close(): Promise<void> {
     return this.#life.close();
   }
 
-  /** Short or full name. @throws TransportError NOT_SUPPORTED when the topic exists. */
+  /**
+   * Creates a partitioned topic from a short or full name.
+   * @throws TransportError NOT_SUPPORTED if the topic exists.
+   */
   createPartitionedTopic(name: string, partitions: number): void {
     checkPartitions('createPartitionedTopic', partitions);
     this.#topics.createPartitioned(this.fullName(name), partitions);
   }
 
   /**
-   * Gives a partitioned topic more partitions; as many as it has change nothing. New ones have the subscriptions of the
-   * first one, from their first message on. Publishers and subscriptions of clients take them within 60 s (S-43); a key may
-   * go to another partition from then on. @throws TransportError NOT_SUPPORTED for less, or without partitions.
+   * Increases the partition count. Passing the current count does nothing. New partitions inherit the first partition's
+   * subscriptions, starting at the earliest message. Clients find them within 60 s (S-43), and keys may then route
+   * differently.
+   * @throws TransportError NOT_SUPPORTED for a lower count or a non-partitioned topic.
    */
   growPartitions(name: string, partitions: number): void {
     checkPartitions('growPartitions', partitions);
@@ -154,7 +162,10 @@ export class EmbeddedBroker {
     return this.#topics.has(this.fullName(name));
   }
 
-  /** Calls `changed` soon after topics came or went. @returns ends it. */
+  /**
+   * Calls `changed` soon after topics are created or deleted.
+   * @returns A function that stops watching.
+   */
   watchTopics(changed: TopicsChanged): () => void {
     return this.#topics.watch(changed);
   }
@@ -172,9 +183,9 @@ export class EmbeddedBroker {
   }
 
   /**
-   * Deletes a topic, partitions included, with its subscriptions and all that they have not acknowledged. Whoever is
-   * disconnected by it and connects again makes it anew, partitions one by one as topics without a parent.
-   * @throws TransportError TOPIC_NOT_FOUND; NOT_ALLOWED while consumers or producers are connected, unless `force`.
+   * Deletes a topic with its partitions, subscriptions and backlog. Clients that reconnect recreate it, with each
+   * partition as a standalone topic.
+   * @throws TransportError TOPIC_NOT_FOUND; NOT_ALLOWED while clients are connected, unless `force` is set.
    */
   deleteTopic(name: string, options: ForceOption = {}): void {
     checkForce('deleteTopic', options);
@@ -182,9 +193,9 @@ export class EmbeddedBroker {
   }
 
   /**
-   * The topic takes no more messages, for good: publishes fail with TOPIC_TERMINATED, and consumers are told of its end once
-   * all is acknowledged (G-13). Doing it again changes nothing.
-   * @returns the last message by full name, with its partition; undefined where it has none.
+   * Terminates the topic. Publishes fail with TOPIC_TERMINATED, and consumers are notified once everything is
+   * acknowledged (G-13). Idempotent.
+   * @returns The last message id by full partition name, or undefined for an empty partition.
    * @throws TransportError TOPIC_NOT_FOUND.
    */
   terminate(name: string): ReadonlyMap<string, MessageId | undefined> {
@@ -193,10 +204,10 @@ export class EmbeddedBroker {
   }
 
   /**
-   * Stores one message without a producer, whose rules it need not keep; on a partitioned topic by its key, else in turn.
-   * Resolves with the receipt, -1:-1 for a repetition by `origin` where the broker deduplicates (S-44).
-   * @throws ConfigurationError for what is no message; TransportError MESSAGE_TOO_LARGE, NOT_SUPPORTED, TOPIC_TERMINATED, NOT_ALLOWED, PRODUCER_BUSY
-   *   while a producer has the topic for itself; PulseworkError TOPIC_NAME_INVALID.
+   * Publishes one message without creating a producer. Routes by key, or round-robin without one. The receipt is -1:-1
+   * if deduplication finds a duplicate by `origin` (S-44).
+   * @throws ConfigurationError for an invalid message; TransportError MESSAGE_TOO_LARGE, NOT_SUPPORTED,
+   * TOPIC_TERMINATED, NOT_ALLOWED, PRODUCER_BUSY if there is an exclusive producer; PulseworkError TOPIC_NAME_INVALID.
    */
   async publish(topic: string, message: EncodedMessage, origin?: EntryOrigin): Promise<MessageId> {
     const copy = this.#entries.message(message);
@@ -266,8 +277,8 @@ export class EmbeddedBroker {
   }
 
   /**
-   * A subscription that begins at the earliest message, on each partition; one that is there already stays as it is.
-   * The topic is created when it does not exist. @throws TransportError NOT_SUPPORTED where nothing is kept for one.
+   * Creates a subscription at the earliest message of each partition, unless it exists. Creates the topic if needed.
+   * @throws TransportError NOT_SUPPORTED for a non-persistent topic.
    */
   createSubscription(name: string, subscription: string): void {
     checkSubscriptionName('createSubscription', subscription);
@@ -278,9 +289,9 @@ export class EmbeddedBroker {
   }
 
   /**
-   * Deletes a subscription, on each partition. Whoever is disconnected by it and subscribes again makes it anew, where its
-   * `initialPosition` says. @throws TransportError TOPIC_NOT_FOUND, also for the subscription; NOT_ALLOWED while consumers
-   *   are connected, unless `force`.
+   * Deletes a subscription on every partition. A consumer that reconnects recreates it at its `initialPosition`.
+   * @throws TransportError TOPIC_NOT_FOUND for an unknown topic or subscription; NOT_ALLOWED while consumers are
+   * connected, unless `force` is set.
    */
   deleteSubscription(name: string, subscription: string, options: ForceOption = {}): void {
     checkForce('deleteSubscription', options);
@@ -291,8 +302,8 @@ export class EmbeddedBroker {
   }
 
   /**
-   * What was published longer ago than `olderThanMs` counts as acknowledged in this subscription, whoever holds it, as when
-   * its time to live is over (S-29); on each partition. @throws TransportError TOPIC_NOT_FOUND, also for the subscription.
+   * Expires the subscription's messages older than `olderThanMs` on every partition, including delivered ones (S-29).
+   * @throws TransportError TOPIC_NOT_FOUND for an unknown topic or subscription.
    */
   expireMessages(name: string, subscription: string, olderThanMs: number): void {
     checkExpiry(subscription, olderThanMs);
@@ -301,23 +312,25 @@ export class EmbeddedBroker {
   }
 
   /**
-   * Unloads the topic, or all its partitions, and loads it again, as brokers do when they balance their load: consumers
-   * are disconnected and may subscribe again, what they held comes again uncounted, redelivery counts begin anew (A-19).
-   * Entries, delivery times and acknowledgements stay, but those of single messages of a batch; producers go on, those in
-   * line for a topic keep their place (G-14). @throws TransportError TOPIC_NOT_FOUND.
+   * Unloads and reloads the topic or all its partitions, as load balancing does. Consumers are disconnected,
+   * unacknowledged messages are redelivered and redelivery counts reset (A-19). Entries, delivery times and
+   * acknowledgements survive, except batch index acknowledgements. Producers continue, and waiting producers keep their
+   * order (G-14).
+   * @throws TransportError TOPIC_NOT_FOUND.
    */
   unload(name: string): void {
     for (const topic of this.#topics.loaded(this.fullName(name))) topic.unload();
   }
 
-  /** The broker stops and comes back: what an unload does, to all topics at once. */
+  /** Simulates a broker restart by unloading all topics. */
   restart(): void {
     for (const topic of this.#topics.all()) topic.unload();
   }
 
   /**
-   * Makes things go wrong on purpose, for tests: what is delivered, acknowledged and published from now on. Nothing stored
-   * is ever lost. Several injections add up. @throws ConfigurationError.
+   * Injects faults into later deliveries, acknowledgements and publishes. Stored messages are never lost. Multiple
+   * injections combine.
+   * @throws ConfigurationError.
    */
   inject(faults: FaultOptions): InjectedFaults {
     return this.#faults.inject(faults, (name) => this.fullName(name));
@@ -342,7 +355,7 @@ export class EmbeddedBroker {
 
   #restore(stored: StoredBroker): void {
     this.#ledgerIds.begunUpTo(stored.lastLedgerId);
-    // Names of an earlier broker must not come again: their sequence ids would be known, and its chunks be taken for parts.
+    // Reusing a name from an earlier broker would collide with its sequence ids and chunks.
     this.#lastProducerId = this.#ledgerIds.next();
     this.#ownProducerName = `embedded-broker-${this.#lastProducerId}`;
     this.#registry.restore(stored);

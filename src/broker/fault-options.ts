@@ -1,45 +1,44 @@
-// What may go wrong on purpose in an embedded broker, how often and for whom; and what is wrong with such a wish.
+// Fault injection options of the embedded broker, and their validation.
 import { describeValue } from '../core/errors.js';
 import { MAX_DURATION_MS, OptionChecker, seconds } from '../core/options.js';
 
-/** Whole milliseconds, up to 100 years, or a range of which each occasion draws one, both ends included. */
+/** Integer milliseconds up to 100 years, or an inclusive range to sample each time. */
 export type FaultTime = number | readonly [minMs: number, maxMs: number];
 
-/** How often. A number in place of the object is its `probability`. */
+/** How often a fault occurs. A plain number is shorthand for `probability`. */
 export interface FaultRule {
-  /** Of each occasion, 0 to 1. @default 1 */
+  /** The probability per operation, from 0 to 1. @default 1 */
   readonly probability?: number | undefined;
-  /** At most so many times; with probability 1: the first ones. @default Infinity */
+  /** The maximum number of occurrences. With probability 1, the first operations are affected. @default Infinity */
   readonly times?: number | undefined;
 }
 
-/** What is absent does not happen. A stored message is never lost: whatever is, comes again. */
+/** The faults to inject. Omitted faults do not occur. Stored messages are never lost. */
 export interface FaultOptions {
-  /** Decides every draw: equal seeds and equal calls do the same. @default 1 */
+  /** The random seed. The same seed and calls produce the same faults. @default 1 */
   readonly seed?: number | undefined;
   /** Short or full names; a partitioned topic stands for its partitions. @default all, letter topics included */
   readonly topics?: readonly string[] | undefined;
-  /** Whose consumers are hit; publishes are of no subscription. @default all */
+  /** The subscriptions whose consumers are affected. Does not apply to publishes. @default all */
   readonly subscriptions?: readonly string[] | undefined;
   /**
-   * A delivery is lost on its way, and so is what follows it over the same connection, which looks alive until it is given
-   * up after `silentMs`: then everything unacknowledged comes again, uncounted (A-18).
-   * @default silentMs 30 s, the keep-alive interval of Pulsar
+   * Silently drops a delivery and all later ones on its connection. After `silentMs` the connection closes and
+   * unacknowledged messages are redelivered with unchanged counts (A-18). @default silentMs 30 s, Pulsar's keep-alive
+   * interval
    */
   readonly drop?: number | (FaultRule & { readonly silentMs?: FaultTime | undefined }) | undefined;
-  /** A delivery takes `ms` longer; what follows over the same connection waits behind it. @default ms 1 to 1,000 */
+  /** Delays a delivery by `ms`. Later deliveries on the connection wait behind it. @default ms 1 to 1,000 */
   readonly delay?: number | (FaultRule & { readonly ms?: FaultTime | undefined }) | undefined;
   /**
-   * A message comes a second time without being asked for, as after a broker that died before it kept an acknowledgement:
-   * uncounted (A-18), `afterMs` after the first arrival, acknowledged or not. A runtime knows a message again for its
-   * `duplicateWindowMs`; later copies are handled again. @default afterMs 0
+   * Delivers a message again after `afterMs` with an unchanged count, even if acknowledged, as after a broker crash
+   * (A-18). The runtime detects duplicates within `duplicateWindowMs` and handles later ones again. @default afterMs 0
    */
   readonly duplicate?: number | (FaultRule & { readonly afterMs?: FaultTime | undefined }) | undefined;
-  /** The connection ends right after a delivery: everything unacknowledged comes again, uncounted (A-18). */
+  /** Disconnects right after a delivery. Unacknowledged messages are redelivered with unchanged counts (A-18). */
   readonly disconnect?: number | FaultRule | undefined;
   /**
-   * A publish of a transport fails with CONNECTION_LOST, before the message was stored or after; one by `broker.publish`
-   * itself, the test's own, does not. @default stored either, evenly
+   * Fails a transport's publish with CONNECTION_LOST before or after the message is stored. Does not affect
+   * `broker.publish`. @default stored is chosen at random
    */
   readonly failPublish?: number | (FaultRule & { readonly stored?: boolean | undefined }) | undefined;
   /** The receipt of an acknowledgement comes `ms` late; CONNECTION_LOST if its connection ends before. @default ms 1 to 1,000 */
@@ -65,7 +64,7 @@ export interface ResolvedFaults {
   readonly faults: ReadonlyMap<FaultName, ResolvedFault>;
 }
 
-/** Under which name each fault has its time, and what it is without one. */
+/** The name and default of each fault's duration option. */
 const TIMES: Readonly<Partial<Record<FaultName, { readonly name: string; readonly ms: readonly [number, number] }>>> = {
   drop: { name: 'silentMs', ms: [seconds(30), seconds(30)] },
   delay: { name: 'ms', ms: [1, seconds(1)] },
@@ -125,7 +124,7 @@ function rangeOf(value: unknown): readonly [number, number] | undefined {
   return least >= 0 && least <= most && most <= MAX_DURATION_MS ? [least, most] : undefined;
 }
 
-/** What is drawn is whole: of a range between fractions it could lie outside. */
+/** Samples are integers, so they could fall outside a range with fractional bounds. */
 function isWhole(value: unknown): value is number {
   return Number.isSafeInteger(value);
 }

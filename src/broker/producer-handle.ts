@@ -1,4 +1,4 @@
-// A connected producer as its client holds it: what Pulsar's protocol lets a producer ask of the broker.
+// The client's handle to a connected producer.
 import { TransportError } from '../core/errors.js';
 import type { EncodedMessage } from '../core/message.js';
 import type { MessageId } from '../core/message-id.js';
@@ -44,7 +44,7 @@ export class ProducerHandle {
     return this.#producer.state === 'attached';
   }
 
-  /** Whether the broker closed it and it may come again, as another one. */
+  /** Whether the broker disconnected this producer. The client may connect a new one. */
   get isDisconnected(): boolean {
     return this.#producer.state === 'disconnected';
   }
@@ -59,14 +59,15 @@ export class ProducerHandle {
   }
 
   /**
-   * Resolves with the receipt, which for a repetition names no message but -1:-1 (S-44).
-   * @param sequenceId a whole number of 0 or more.
-   * @param transaction the key of the one that it is a part of: readers see it once that is committed (T-07). The first one of a
-   *   transaction on the topic waits, see `join`.
-   * @param chunk the message is this part of a larger one. All parts have the sequence id of the whole, and a broker that
-   *   deduplicates looks at the last one only (S-44). Consumers of `embedded()` join them.
-   * @throws ConfigurationError for what is no message, or no part of one; TransportError MESSAGE_TOO_LARGE, TOPIC_TERMINATED, NOT_ALLOWED,
-   *   ALREADY_CLOSED, CONNECTION_LOST once the broker closed it, PRODUCER_FENCED, PRODUCER_BUSY while it waits; TRANSACTION_ENDED.
+   * Publishes a message and resolves with its receipt, which is -1:-1 for a duplicate (S-44).
+   * @param sequenceId A non-negative integer.
+   * @param transaction A transaction key. The message becomes visible on commit (T-07). The transaction's first publish
+   * to the topic waits for `join`.
+   * @param chunk Marks the message as a chunk. All chunks share a sequence id, and deduplication checks only the last
+   * (S-44). Consumers from `embedded()` reassemble them.
+   * @throws ConfigurationError for an invalid message or chunk; TransportError MESSAGE_TOO_LARGE, TOPIC_TERMINATED,
+   * NOT_ALLOWED, ALREADY_CLOSED, CONNECTION_LOST after a disconnect, PRODUCER_FENCED, PRODUCER_BUSY while waiting for
+   * access, TRANSACTION_ENDED.
    */
   async publish(
     message: EncodedMessage,
@@ -89,7 +90,7 @@ export class ProducerHandle {
   }
 
   /**
-   * The message as it is now, checked, for a `publish` that comes later, by whichever producer of this broker.
+   * Validates and snapshots a message for a later `publish` by any producer of this broker.
    * @throws ConfigurationError
    */
   copyOf(message: EncodedMessage, sequenceId: number): StoredMessage {
@@ -97,8 +98,8 @@ export class ProducerHandle {
   }
 
   /**
-   * The same for a producer batch, whose messages have consecutive sequence ids from this one on.
-   * @throws also TransportError PUBLISH_REFUSED for no batch.
+   * Publishes a batch with consecutive sequence ids.
+   * @throws The errors of `publish`, and TransportError PUBLISH_REFUSED for an invalid batch.
    */
   async publishBatch(
     messages: readonly EncodedMessage[],
@@ -119,7 +120,7 @@ export class ProducerHandle {
     return messages.map((_, batchIndex) => ({ ...id, batchIndex }));
   }
 
-  /** Whether what is published in the transaction goes straight to the topic. */
+  /** Whether the topic has joined the transaction, so that publishes need not wait. */
   hasJoined(transaction: string): boolean {
     return this.#parts.topic.transactions.hasJoined(transaction);
   }
@@ -133,7 +134,7 @@ export class ProducerHandle {
     return this.#parts.topic.transactions.join(transaction);
   }
 
-  /** Its name is free again. Calling it twice is allowed. */
+  /** Closes the producer and frees its name. Idempotent. */
   close(): void {
     const { state } = this.#producer;
     if (state === 'attached' || state === 'waiting') this.#parts.topic.detach(this.#producer);

@@ -1,4 +1,4 @@
-// What the broker tells about a topic: backlog, permits, counts. Used by tests and operators.
+// Topic statistics: backlog, permits and counters.
 import type { AccessMode } from '../core/access-mode.js';
 import type { SubscriptionType } from '../core/subscription-spec.js';
 import type { BrokerTopic } from './broker-topic.js';
@@ -7,19 +7,19 @@ import type { TopicSubscription } from './topic-subscription.js';
 
 export interface ConsumerStats {
   readonly name: string;
-  /** Messages it may get; below zero after a batch. */
+  /** Available permits. Can be negative after a batch. */
   readonly permits: number;
   /** Messages it holds unacknowledged. */
   readonly unacked: number;
-  /** True when it holds too many and gets no more for now. */
+  /** Whether the consumer is blocked by its unacknowledged message limit. */
   readonly blocked: boolean;
   /** False for a Failover consumer that stands by. */
   readonly active: boolean;
   /** Messages sent to it since it connected. */
   readonly delivered: number;
-  /** Messages that it asked back since it connected, each time anew. */
+  /** Redeliveries requested since the consumer connected, including repeats. */
   readonly redelivered: number;
-  /** Messages per second that it asked back in the last full minute, as Pulsar's msgRateRedeliver. */
+  /** Redeliveries requested per second in the last full minute, like Pulsar's msgRateRedeliver. */
   readonly redeliveryRate: number;
 }
 
@@ -37,13 +37,13 @@ export interface SubscriptionStats {
   readonly delayed: number;
   /** Redelivery requests counted for entries that are still unacknowledged. */
   readonly redeliveries: number;
-  /** Messages per second that its consumers asked back in the last full minute, as Pulsar's msgRateRedeliver. */
+  /** Redeliveries requested per second by all consumers in the last full minute, like Pulsar's msgRateRedeliver. */
   readonly redeliveryRate: number;
   /** True when too much is unacknowledged and no new entries are read. */
   readonly blocked: boolean;
   /** Key hashes whose old owner still holds entries (Key_Shared). */
   readonly drainingHashes: number;
-  /** Key hashes of which nothing later than a failed entry is sent, as Pulsar's retryingHashesCount (K-31). */
+  /** Key hashes blocked by a failed entry, like Pulsar's retryingHashesCount (K-31). */
   readonly retryingHashes: number;
   /** Failed entries that they wait for, as Pulsar's retryingPositionsCount (K-31). */
   readonly retryingPositions: number;
@@ -65,7 +65,7 @@ export interface TopicStats {
   /** Entries that are kept, acknowledged or not. */
   readonly entries: number;
   readonly subscriptions: ReadonlyMap<string, SubscriptionStats>;
-  /** Of each partition those that may publish. */
+  /** The active producers of every partition. */
   readonly producers: readonly ProducerStats[];
   /** Producers in line for exclusive access. */
   readonly waitingProducers: number;

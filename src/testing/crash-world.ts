@@ -1,5 +1,5 @@
-// A world in which one call of a service goes wrong, perhaps with the end of its process: an embedded broker and stores
-// that survive, virtual time, and runtimes that are started again on what is left. Equal cuts do the same.
+// Runs a service in virtual time with one failing call, optionally crashing the process at that call. The embedded
+// broker and the stores survive, so a new runtime can recover from them. Runs are deterministic.
 import { EmbeddedBroker } from '../broker/embedded-broker.js';
 import type { ReceivedMessage } from '../core/message.js';
 import type { Transport } from '../ports/transport.js';
@@ -12,19 +12,21 @@ import { FaultyTransport } from './faulty-transport.js';
 import { MortalClock } from './mortal-clock.js';
 import { readTopic } from './read-topic.js';
 
-/** Which call goes wrong, counted from 1 over the first process (0: none), and how. */
+/** Selects which call of the first process fails (1-based, 0 for none) and how it fails. */
 export interface Cut {
   readonly at: number;
   readonly fault: Fault;
 }
 
-/** Starts the service on a transport, whose clock is that of the process; `store` wraps a store so that its calls are cut too. */
+/**
+ * Starts the service. The transport carries the process's clock. `store` wraps a store so that its calls can fail too.
+ */
 export type StartService = (
   transport: Transport,
   store: <S extends object>(store: S, methods: readonly (keyof S)[]) => S,
 ) => Promise<Runtime>;
 
-/** Longer than a call may take, a drain and a subscription's return. */
+/** Longer than a call timeout, a graceful shutdown and a resubscribe. */
 const DRAIN_MS = 120_000;
 
 export class CrashWorld {
@@ -39,7 +41,7 @@ export class CrashWorld {
   #restarted = false;
   #readers = 0;
 
-  /** @param onGone told when the process ends: stores that know their owner let go. */
+  /** @param onGone Called when the process crashes, so that stores can release its ownership. */
   constructor(cut: Cut, start: StartService, onGone: () => void = () => undefined) {
     this.#cut = cut;
     this.#start = start;
@@ -51,12 +53,12 @@ export class CrashWorld {
     return this.#faulty?.counted ?? 0;
   }
 
-  /** The call that went wrong; undefined when fewer were made. */
+  /** The call that failed, or undefined if it was never reached. */
   get hit(): CountedCall | undefined {
     return this.#faulty?.hit;
   }
 
-  /** Whether the first process ended in the middle. */
+  /** Whether the first process crashed. */
   get crashed(): boolean {
     return this.#gone;
   }
@@ -76,7 +78,7 @@ export class CrashWorld {
     this.#runtime = await this.#start(faulty, (store, methods) => faulty.store(store, methods));
   }
 
-  /** Lets `ms` pass; where the process has ended in that time, another one takes over for as long again. */
+  /** Advances time by `ms`. If the process crashed meanwhile, starts a new one and advances by `ms` again. */
   async pass(ms: number): Promise<void> {
     await this.clock.advanceBy(ms);
     if (!this.#gone || this.#restarted) return;
@@ -84,19 +86,19 @@ export class CrashWorld {
     await this.clock.advanceBy(ms);
   }
 
-  /** Another process on what is left, in which nothing goes wrong. */
+  /** Starts a new process on the surviving state, without faults. */
   async restart(): Promise<void> {
     this.#restarted = true;
     this.#runtime = await this.#start(embedded({ broker: this.broker }), (store) => store);
   }
 
-  /** Drains the process; undefined where it is not running, or ends before its drain does. */
+  /** Shuts the process down gracefully. Returns undefined if it is not running or crashes during shutdown. */
   async drain(deadlineMs?: number): Promise<DrainReport | undefined> {
     const runtime = this.#runtime;
     if (runtime?.state !== 'running') return undefined;
     const draining = runtime.drain({ deadlineMs });
     await this.clock.advanceBy(DRAIN_MS);
-    // A process that ended in its drain never reports.
+    // A process that crashes during shutdown never returns a report.
     return this.#gone && !this.#restarted ? undefined : draining;
   }
 
@@ -106,7 +108,7 @@ export class CrashWorld {
     return this.broker.stats(topic).subscriptions.get(subscription)?.backlog ?? 0;
   }
 
-  /** Everything a topic holds, in order; nothing is taken away. */
+  /** Returns all messages of a topic in order, without removing them. */
   read(topic: string): Promise<readonly ReceivedMessage[]> {
     return readTopic(this.broker, this.clock, topic, `crash-world-reader-${++this.#readers}`);
   }

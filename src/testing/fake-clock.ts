@@ -1,5 +1,4 @@
-// A clock that stands still until a test moves it. Timers run in the order of their due times, and between two of
-// them all promises that can settle do, so a test sees what production would see at each moment.
+// A clock that advances only when a test tells it to. Timers run in due order, and promises settle between timers.
 import { OptionChecker, minutes } from '../core/options.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import { systemClock } from '../system/system-clock.js';
@@ -10,16 +9,20 @@ interface FakeTimer {
 }
 
 export interface AdvanceUntilOptions {
-  /** Milliseconds of virtual time that pass per millisecond that the real event loop is given. @default 100 */
+  /** Virtual milliseconds to advance per real millisecond. @default 100 */
   readonly stepMs?: number | undefined;
-  /** Milliseconds of virtual time after which the condition is given up. @default 60 minutes */
+  /** Timeout in virtual milliseconds. @default 60 minutes */
   readonly maxMs?: number | undefined;
 }
 
 /**
- * Everything that handlers, plugins and stores await must be in memory: `advanceBy` cannot wait for real I/O (files, sockets,
- * databases, timers of Node), so time runs past it and ends in CALL_TIMED_OUT. Stores in memory are `memoryAttemptStore` of
- * `pulsework/testing` and `memoryIdempotencyStore` of `pulsework`. Where a test needs real I/O, it moves time by `advanceUntil`.
+ * A virtual clock for tests. `advanceBy` does not wait for real I/O (files, sockets, databases, Node timers), so such
+ * calls fail with CALL_TIMED_OUT. Use `advanceUntil` for real I/O, or use in-memory stores: `memoryAttemptStore` from
+ * `pulsework/testing` and `memoryIdempotencyStore` from `pulsework`.
+ * @example
+ * const clock = new FakeClock();
+ * const transport = embedded({ clock });
+ * await clock.advanceBy(60_000);
  */
 export class FakeClock implements Clock {
   #nowMs: number;
@@ -61,9 +64,9 @@ export class FakeClock implements Clock {
   }
 
   /**
-   * Moves time forward by `ms`, running what becomes due on the way. It does not wait for real I/O.
-   * @param ms milliseconds, 0 or more; 0 runs what needs no time.
-   * @throws ConfigurationError when time would stand on its head.
+   * Advances time and runs the timers that become due. Does not wait for real I/O.
+   * @param ms Non-negative milliseconds. 0 runs only work that is already due.
+   * @throws ConfigurationError if `ms` is not a valid duration.
    */
   async advanceBy(ms: number): Promise<void> {
     const check = new OptionChecker('advanceBy');
@@ -81,7 +84,7 @@ export class FakeClock implements Clock {
     this.#nowMs = targetMs;
   }
 
-  /** Moves to the next due time and runs what is due then. False when no timer is set. */
+  /** Advances to the next due time and runs its timers. Returns false if no timer is set. */
   async advanceToNextTimer(): Promise<boolean> {
     await settlePromises();
     const next = this.#timers[0];
@@ -91,10 +94,9 @@ export class FakeClock implements Clock {
   }
 
   /**
-   * Moves time forward until `condition` holds, for tests in which something does real I/O: before each step of `stepMs` the
-   * real event loop runs for a millisecond, so what answers within 300 ms is in time for a limit of 30 s. Waits of hours
-   * need a larger `stepMs`.
-   * @throws Error when `maxMs` of virtual time have passed; what `condition` throws; ConfigurationError.
+   * Advances time until `condition` is true, for tests with real I/O. The real event loop runs for 1 ms before each
+   * step, so by default I/O that takes under 300 ms meets a 30 s timeout. Raise `stepMs` for waits of hours.
+   * @throws Error after `maxMs` of virtual time; any error from `condition`; ConfigurationError.
    */
   async advanceUntil(condition: () => boolean | Promise<boolean>, options: AdvanceUntilOptions = {}): Promise<void> {
     const check = new OptionChecker('advanceUntil');
@@ -129,7 +131,7 @@ export class FakeClock implements Clock {
   }
 }
 
-/** Lets I/O that is under way go on. */
+/** Lets pending I/O make progress. */
 function realMillisecond(): Promise<void> {
   return new Promise((resolve) => {
     systemClock.setTimer(1, resolve);

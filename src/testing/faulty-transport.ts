@@ -1,5 +1,4 @@
-// A transport with one bad moment: the n-th call to the broker goes wrong in a chosen way, everything else works.
-// Walking n over all calls of a scenario shows what each of them can do to a message.
+// A transport wrapper that fails the nth broker call. Repeating a scenario for each n tests every failure point.
 import { TransportError } from '../core/errors.js';
 import type { Clock } from '../ports/clock.js';
 import type { InTransaction, Transaction, TransactionOptions } from '../ports/transaction.js';
@@ -7,10 +6,14 @@ import type { Publisher, PublisherRequest, Subscription, Transport, TransportObs
 import { subscriptionWith } from './subscription-with.js';
 
 /**
- * How the call goes wrong. `throws`: at once, nothing done, and the error says that nothing was sent. `rejects-late`: after 5 s, nothing done. `answer-lost`: done,
- * but the answer is an error. `hangs`: never answers, nothing done. `hangs-done`: done, but never answers.
- * `process-gone`: nothing done, and `onGone` is called: the test ends the process there. `process-gone-done`: the same
- * after it was done.
+ * How the call fails:
+ * - `throws`: fails immediately with no effect. The error says that nothing was sent.
+ * - `rejects-late`: fails after 5 s with no effect.
+ * - `answer-lost`: takes effect but reports an error.
+ * - `hangs`: never settles and has no effect.
+ * - `hangs-done`: takes effect but never settles.
+ * - `process-gone`: has no effect and calls `onGone`, where the test simulates a crash.
+ * - `process-gone-done`: takes effect, then calls `onGone`.
  */
 export type Fault =
   | 'throws'
@@ -30,7 +33,7 @@ export const FAULTS: readonly Fault[] = [
   'process-gone-done',
 ];
 
-/** The calls that are counted: those that tell the broker, or a store, something. */
+/** The broker and store calls that are counted and can be made to fail. */
 export type CountedCall =
   | 'publisher'
   | 'publish'
@@ -42,13 +45,13 @@ export type CountedCall =
   | 'store';
 
 export interface FaultPlan {
-  /** The call that goes wrong, counted from 1; 0 for none. */
+  /** The 1-based number of the call that fails, or 0 for none. */
   readonly at: number;
   readonly fault: Fault;
   readonly clock: Clock;
-  /** Told of each counted call, before it is made. */
+  /** Called before each counted call. */
   readonly onCall?: ((call: CountedCall) => void) | undefined;
-  /** Called where the process is to end. */
+  /** Called when the process should crash. */
   readonly onGone?: (() => void) | undefined;
 }
 
@@ -79,12 +82,12 @@ export class FaultyTransport implements Transport {
     return this.#inner.maxMessageBytes;
   }
 
-  /** Calls counted so far: the range to walk over. */
+  /** The number of calls counted so far. */
   get counted(): number {
     return this.#counted;
   }
 
-  /** The call that went wrong; undefined when the scenario made fewer. */
+  /** The call that failed, or undefined if it was never reached. */
   get hit(): CountedCall | undefined {
     return this.#hit;
   }
@@ -95,7 +98,7 @@ export class FaultyTransport implements Transport {
       acknowledge: (ids, where) => this.#call('acknowledge', () => inner.acknowledge(ids, within(where))),
       acknowledgeCumulative: (id) => this.#call('acknowledge', () => inner.acknowledgeCumulative(id)),
       redeliver: (ids) => this.#call('redeliver', () => inner.redeliver(ids)),
-      // It has no answer that could go wrong; of a process that is gone it reaches nobody.
+      // This call has no response that could fail. It is dropped after a crash.
       ...(inner.negativeAcknowledgeOrdered !== undefined && {
         negativeAcknowledgeOrdered: (nacked, returned) => {
           if (!this.#gone) inner.negativeAcknowledgeOrdered?.(nacked, returned);
@@ -106,7 +109,7 @@ export class FaultyTransport implements Transport {
 
   async publisher(topic: string, options?: PublisherRequest): Promise<Publisher> {
     const open = (): Promise<Publisher> => this.#inner.publisher(topic, options);
-    // One whose confirmation never came is gone with its connection, and its name is free.
+    // If the confirmation is lost, the connection closes and frees the name.
     const inner = await this.#call('publisher', open, (lostOne) => void lostOne.close());
     return {
       topic: inner.topic,
@@ -136,7 +139,7 @@ export class FaultyTransport implements Transport {
     return this.#inner.close();
   }
 
-  /** `store` with the calls of these methods counted too: they go wrong as those to the broker do. */
+  /** Wraps `store` so that calls to these methods are counted and fail like broker calls. */
   store<S extends object>(store: S, methods: readonly (keyof S)[]): S {
     return new Proxy(store, {
       get: (target, name) => {
@@ -149,9 +152,9 @@ export class FaultyTransport implements Transport {
     });
   }
 
-  /** @param forget what was done and nobody will ever hear of. */
+  /** @param forget Cleans up a result that the caller never receives. */
   #call<T>(call: CountedCall, run: () => Promise<T>, forget?: (done: T) => void): Promise<T> {
-    // Of a process that is gone nothing reaches anybody.
+    // Calls from a crashed process have no effect.
     if (this.#gone) return new Promise(() => undefined);
     this.#counted += 1;
     this.#plan.onCall?.(call);

@@ -23,13 +23,16 @@ export class MemoryOutbox extends SyncOutbox<MemoryOutboxTransaction> {
     return this.store.begin();
   }
 
-  /** Records of what was done, committed in the transactions of this outbox: for `effects({ store })`. */
+  /** The transactional inbox for `effects({ store })`. Its records commit with this outbox's transactions. */
   effects(): EffectStore<MemoryOutboxTransaction> {
     return new MemoryEffectStore(() => this.begin(), this.#clock);
   }
 }
 
-/** @param options `clock`: that of the runtime, e.g. a FakeClock. @default the clock of the system */
+/**
+ * Creates an in-memory outbox.
+ * @param options `clock` should be the runtime's clock. Defaults to the system clock.
+ */
 export function memoryOutbox(options: { readonly clock?: Clock | undefined } = {}): MemoryOutbox {
   const check = new OptionChecker('memoryOutbox');
   if (check.object('options', options)) check.unknownOptions(options, ['clock']);

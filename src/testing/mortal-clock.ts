@@ -1,4 +1,4 @@
-// The clock of one process among several of a test: its timers end with it.
+// The clock of a simulated process. Its timers stop when the process crashes.
 import type { Clock, Timer } from '../ports/clock.js';
 
 export class MortalClock implements Clock {

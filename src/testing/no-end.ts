@@ -1,15 +1,15 @@
-// Why a workflow of a test does not end, as its author reads it: what it waits for, who has to bring that, and what was warned of.
+// Explains why a workflow under test cannot finish, from its pending waits and the last logged warning.
 import type { WorkflowWait } from '../core/workflow-journal.js';
 import type { LogFields, Logger } from '../ports/logger.js';
 import type { WorkflowKey, WorkflowRecord } from '../ports/workflow-store.js';
 import { commandText } from '../workflow/command.js';
 import { keyOf } from '../workflow/workflow-errors.js';
 
-/** The last warning of a process. The cause of what does not happen often stands in the log only, which is silent in tests. */
+/** Keeps the last warning. Logs are silent in tests, but often hold the only explanation of a stall. */
 export class LastWarning {
   text: string | undefined;
 
-  /** `logger`, overheard. */
+  /** Wraps `logger` to capture its warnings. */
   of(logger: Logger): Logger {
     const heard = (level: 'warn' | 'error') => (message: string, fields?: LogFields) => {
       this.text = textOf(message, fields);

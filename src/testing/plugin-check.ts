@@ -1,5 +1,4 @@
-// `checkPlugin`: what an author of a plugin runs to find out whether it stands what runtimes do to it. It needs no broker
-// and knows no test runner: what is wrong comes back as sentences.
+// Checks a plugin against the runtime's contract. Needs no external broker or test runner.
 import { describeValue, toError } from '../core/errors.js';
 import { OptionChecker } from '../core/options.js';
 import type { Plugin } from '../ports/plugin.js';
@@ -11,15 +10,16 @@ import { pluginCases } from './plugin-conformance/plugin-cases.js';
 import type { PluginCheckOptions } from './plugin-conformance/plugin-world.js';
 import { NeverEnded, PluginWorld } from './plugin-conformance/plugin-world.js';
 
-/** A runtime that leaves something open does so each time; something else in the process does so by chance. */
+/** A real leak shows on every run. Repeating filters out unrelated activity in the process. */
 const LEAK_ROUNDS = 3;
 
 /**
- * Runs the plugin in runtimes on an embedded broker, in virtual time: with handlers that succeed, fail and throw, with
- * batches, publishes that fail, drains, and a start that fails.
- * @param newPlugin makes the plugin; called for each runtime anew, as a program does at each start.
- * @returns one sentence for each problem; an empty list for a plugin that stands all of it. The first thing that never ends
- *   is the last problem. Never throws or rejects.
+ * Tests a plugin on an embedded broker in virtual time. Covers handlers that succeed, fail and throw, batches, failed
+ * publishes, graceful shutdown and failed startup.
+ * @param newPlugin Creates the plugin. Called once per runtime.
+ * @returns One message per problem, or an empty array. The check stops at the first hang. Never throws or rejects.
+ * @example
+ * expect(await checkPlugin(() => new MyPlugin())).toEqual([]);
  */
 export async function checkPlugin(
   newPlugin: () => Plugin,
@@ -28,7 +28,7 @@ export async function checkPlugin(
   const made = madeBy(newPlugin, options);
   if ('problems' in made) return made.problems;
   const problems = new Set<string>();
-  // The one that was made to be looked at is used too: making a plugin may have taken something.
+  // Also run the instance created for validation, because it may have acquired resources.
   let plugin: Plugin | undefined = made.plugin;
   for (const pluginCase of pluginCases) {
     const ended = await runCase(pluginCase, plugin ?? newPlugin(), options, problems);
@@ -39,7 +39,7 @@ export async function checkPlugin(
   return [...problems];
 }
 
-/** False when something in it never ended. */
+/** Returns false if the case hung. */
 async function runCase(
   { title, run }: PluginCase,
   plugin: Plugin,
@@ -60,7 +60,7 @@ async function runCase(
   return ended;
 }
 
-/** What is wrong with the plugin before anything is done with it. */
+/** Validates the plugin without running it. */
 function madeBy(
   newPlugin: () => Plugin,
   options: PluginCheckOptions,
@@ -92,11 +92,11 @@ async function leftBehind(newPlugin: () => Plugin, options: PluginCheckOptions):
   const before = processActivity();
   for (let round = 0; round < LEAK_ROUNDS; round += 1) {
     const world = new PluginWorld(newPlugin(), options, () => undefined);
-    // What goes wrong has been said by the cases.
+    // The cases have already reported this error.
     await world.start().catch(() => undefined);
     await world.end().catch(() => undefined);
   }
-  // What is closed is gone some turns later.
+  // Closed resources disappear after a few event loop turns.
   for (let turn = 0; turn < 10; turn += 1) await settlePromises();
   return [...processActivity()]
     .filter(([kind, count]) => count - (before.get(kind) ?? 0) >= LEAK_ROUNDS)

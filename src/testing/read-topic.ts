@@ -1,12 +1,12 @@
-// Everything an embedded broker's topic holds, for looking at what a test has left behind.
+// Reads all messages of an embedded topic for test assertions.
 import type { EmbeddedBroker } from '../broker/embedded-broker.js';
 import type { ReceivedMessage } from '../core/message.js';
 import { embedded } from '../transports/embedded/embedded-transport.js';
 import type { FakeClock } from './fake-clock.js';
 
 /**
- * In order; nothing is taken away.
- * @param subscription made for this reading: a new name each time.
+ * Returns the messages in order without removing them.
+ * @param subscription A new subscription name for each call.
  */
 export async function readTopic(
   broker: EmbeddedBroker,

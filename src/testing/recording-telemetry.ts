@@ -1,4 +1,4 @@
-// Telemetry that writes down what it is told: for tests of handlers, and for tests that each run ends exactly once.
+// Telemetry that records every call, for testing handlers and checking that each run ends exactly once.
 import { formatMessageId } from '../core/message-id.js';
 import type { RuntimeView } from '../ports/runtime-view.js';
 import type {
@@ -15,7 +15,7 @@ import type {
   TransactionCall,
 } from '../ports/telemetry.js';
 
-/** One run, as it was told. */
+/** One recorded handler run. */
 export interface RecordedRun {
   readonly start: RunStart;
   /** `running` until it was settled or dropped. */
@@ -23,9 +23,9 @@ export interface RecordedRun {
   readonly report: SettlementReport | undefined;
   /** Calls of its settlement that failed. */
   readonly failedCalls: readonly string[];
-  /** What was asked of the coordinator of its transactions: `begin`, `commit`, `abort`, with ` failed` behind those that did. */
+  /** Transaction coordinator calls: `begin`, `commit` or `abort`. Failed calls have the suffix ` failed`. */
   readonly transactionCalls: readonly string[];
-  /** What followed from it, by kind and topic. */
+  /** The run's outgoing messages, by kind and topic. */
   readonly published: readonly RecordedPublish[];
 }
 
@@ -42,12 +42,12 @@ export interface RecordingTelemetryOptions {
 
 export class RecordingTelemetry implements Telemetry {
   readonly runs: RecordedRun[] = [];
-  /** What was published outside handlers. */
+  /** Messages published outside handlers. */
   readonly published: RecordedPublish[] = [];
   readonly reports: SettlementReport[] = [];
   /** Deliveries of each batch. */
   readonly batches: number[] = [];
-  /** What was told too often, too late or to nobody: empty where the runtime keeps the contract. */
+  /** Duplicate, late or unexpected telemetry calls. Empty if the runtime follows the contract. */
   readonly problems: string[] = [];
   readonly #marksMessages: boolean;
   #runtime: RuntimeView | undefined;

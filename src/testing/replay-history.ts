@@ -1,4 +1,4 @@
-// The check for a safe deploy: an exported history against the code as it is now. Nothing is run but the method itself.
+// Checks before a deploy that the current code can replay an exported history. Steps are not executed.
 import { ConfigurationError, PulseworkError, describeValue } from '../core/errors.js';
 import { OptionChecker } from '../core/options.js';
 import type { JournalEntry } from '../core/workflow-journal.js';
@@ -19,9 +19,10 @@ export interface ReplayHistoryOptions {
 }
 
 /**
- * Resolves when the code takes the way that the history tells of, to the same end where there is one.
- * @param history as `workflows.history` gave it, also through JSON
- * @throws WorkflowError WORKFLOW_DIVERGED with what differs; PulseworkError STORE_FORMAT_UNKNOWN; ConfigurationError
+ * Resolves if the workflow code follows the recorded history and, if the workflow finished, reaches the same result.
+ * @param history The result of `workflows.history`, optionally after a JSON round trip.
+ * @throws WorkflowError WORKFLOW_DIVERGED describing the difference; PulseworkError STORE_FORMAT_UNKNOWN;
+ * ConfigurationError
  */
 export async function replayHistory(
   definition: GivenDefinition,
@@ -54,7 +55,7 @@ export async function replayHistory(
 async function compareEnds(execution: Execution, journal: readonly JournalEntry[]): Promise<void> {
   const { ending } = execution;
   const ended = journal.find((entry) => entry.kind === 'ended');
-  // One that was terminated may stand anywhere; one that goes on has no end to compare.
+  // A terminated workflow can stop anywhere, and a running one has no result to compare.
   if (ended === undefined || ended.status === 'terminated') return;
   const was = endText(ended.status, ended.value);
   const end = ending?.kind === 'completed' ? await resultOf(execution, ending.value) : { plain: undefined };

@@ -1,4 +1,4 @@
-// What a test knows of steps from outside the workflow: which ran, and which of their results the store has taken.
+// Tracks which workflow steps ran and which results the store recorded.
 import type { WorkflowKey, WorkflowStore, WorkflowWrite, WriteAnswer } from '../ports/workflow-store.js';
 
 /** One run of a step's work. */
@@ -7,17 +7,17 @@ export interface StepRunRecord {
   readonly id: string;
   readonly step: string;
   readonly attempt: number;
-  /** As the step got it: the same in each attempt. */
+  /** The value passed to the step. It is the same for every attempt. */
   readonly idempotencyKey: string;
 }
 
 export class StepLedger {
   readonly runs: StepRunRecord[] = [];
-  /** What must never happen, a sentence each. */
+  /** One message per violated invariant. */
   readonly violations: string[] = [];
-  /** How many entries of journals the store has taken. */
+  /** The number of journal entries stored. */
   entries = 0;
-  /** Idempotency keys of steps whose end is written down. */
+  /** Idempotency keys of steps with a recorded result. */
   readonly #ended = new Set<string>();
 
   ran(run: StepRunRecord): void {
@@ -26,7 +26,7 @@ export class StepLedger {
       this.violations.push(`${run.step} of ${run.workflow} ${run.id} ran again after its result had been recorded`);
   }
 
-  /** `store`, watched: what it has really taken, whatever answer came of it. */
+  /** Wraps `store` to track successful writes, even if the caller loses the response. */
   watching(store: WorkflowStore): WorkflowStore {
     return new Proxy(store, {
       get: (target, name) => {

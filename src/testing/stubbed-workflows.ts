@@ -13,7 +13,7 @@ export function stubbedOptions(
   const workFor: StepStubs = ({ name, id }, command) => {
     const step = stepText(command);
     const own = Object.hasOwn(stubs, step) ? stubs[step] : undefined;
-    // What a handler is to do is sent to it.
+    // Steps that a handler executes are still sent to that handler.
     const work = own ?? command.step?.run;
     if (work === undefined) return undefined;
     return (context) => {

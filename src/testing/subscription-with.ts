@@ -1,5 +1,4 @@
-// A subscription with some of its methods replaced: what a test puts between a runtime and its transport. What only health
-// asks for is left out.
+// Wraps a subscription and overrides some methods. Members used only by health checks are omitted.
 import type { Subscription } from '../ports/transport.js';
 
 export function subscriptionWith(inner: Subscription, change: Partial<Subscription>): Subscription {

@@ -1,4 +1,4 @@
-// What a test may read of what happened: outcomes, dead letters and messages, decoded as the handlers of their topics would.
+// Exposes outcomes, dead letters and messages to tests, decoded with the codecs of their handlers.
 import type { Codec } from '../core/codec.js';
 import { jsonCodec } from '../core/codec.js';
 import type { DeadLetterCause } from '../core/dead-letter.js';
@@ -12,14 +12,14 @@ import type { SettlementReport } from '../ports/telemetry.js';
 import type { HandlerPlan } from '../runtime/handler-plan.js';
 import type { RecordedMessage, TopicRecord } from './topic-record.js';
 
-/** What became of one delivery: the report of its settlement, and what was delivered. */
+/** The settlement report of one delivery, with the delivered message. */
 export interface TestOutcome extends SettlementReport {
-  /** As the topic's codec reads it, before its schema; the text where the codec cannot. Undefined where nothing was stored. */
+  /** The decoded payload before schema validation, or a string if decoding fails. Undefined if nothing was stored. */
   readonly payload: unknown;
 }
 
 export interface TestMessage {
-  /** As the topic's codec reads it, before its schema; the text where the codec cannot. */
+  /** The decoded payload before schema validation, or a string if decoding fails. */
   readonly payload: unknown;
   readonly key: MessageKey | undefined;
   readonly properties: MessageProperties;
@@ -32,7 +32,7 @@ export interface TestDeadLetter extends TestMessage {
   /** Deliveries to the handler, the last one included. */
   readonly attempts: number;
   readonly handler: string;
-  /** Of the letter itself: the original ones, and all that says why. */
+  /** All properties of the dead letter: the original ones plus the failure details. */
   readonly letterProperties: MessageProperties;
 }
 
@@ -75,7 +75,7 @@ export class TestReading {
     }));
   }
 
-  /** That of a handler which takes from the topic, else JSON. */
+  /** The codec of a handler that subscribes to the topic, or JSON. */
   codecOf(topic: string): Codec {
     const [plan] = this.#handlersOf(topic);
     return (plan?.readers.get(topic) ?? plan?.patternReader)?.codec ?? jsonCodec;
@@ -95,7 +95,7 @@ export class TestReading {
     };
   }
 
-  /** The message that a letter is of, as it came first; undefined where somebody wrote something else into the letter. */
+  /** The original of a retry or dead-letter message. Undefined if its origin properties do not identify one. */
   #originalOf(properties: MessageProperties): EncodedMessage | undefined {
     const { ORIGIN_MESSAGE_ID: origin, REAL_TOPIC: topic } = properties;
     if (origin === undefined || topic === undefined || !/^\d+:\d+:-?\d+/.test(origin)) return undefined;

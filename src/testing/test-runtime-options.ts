@@ -1,5 +1,4 @@
-// What a test may give to `testRuntime`, and what is wrong with it: all of it at once, together with what `Runtime.start`
-// says of the rest.
+// Validates `testRuntime` options and reports their problems together with those from `Runtime.start`.
 import { ConfigurationError, describeValue, toError } from '../core/errors.js';
 import { OptionChecker, withoutAbsent } from '../core/options.js';
 import { takesFrom } from '../core/topic-pattern.js';
@@ -9,10 +8,12 @@ import { RUNTIME_OPTION_NAMES } from '../runtime/runtime-options.js';
 import type { StartPlan } from '../runtime/start-checks.js';
 import { planStart } from '../runtime/start-checks.js';
 
-/** Those of `Runtime.start` without a transport and a clock. Without a `logger` nothing is logged; `random` gives 0.5. */
+/**
+ * The options of `Runtime.start` without transport and clock. By default nothing is logged and `random` returns 0.5.
+ */
 export interface TestRuntimeOptions extends Omit<RuntimeOptions, 'transport' | 'clock'> {
   /**
-   * How many partitions topics have, by name: topics that handlers take from, or say that they publish to. Others are made by
+   * Partition counts for topics that handlers subscribe to or list in `publishes`. Create other partitioned topics with
    * `kit.broker.createPartitionedTopic`. @default none
    */
   readonly partitions?: Readonly<Record<string, number>> | undefined;
@@ -47,7 +48,7 @@ export function planTest(given: unknown, kit: Omit<RuntimeOptions, 'handlers' | 
   return { ...plan, runtimeOptions, partitions };
 }
 
-/** @throws ConfigurationError for what has no options to look at. */
+/** @throws ConfigurationError unless the argument is a handler array or an options object. */
 function givenOptions(given: unknown, check: OptionChecker): Readonly<Record<string, unknown>> {
   if (Array.isArray(given)) return { handlers: given };
   if (typeof given !== 'object' || given === null)
@@ -57,13 +58,13 @@ function givenOptions(given: unknown, check: OptionChecker): Readonly<Record<str
   return given as Readonly<Record<string, unknown>>;
 }
 
-/** What is no list is left for the start to refuse. */
+/** Leave non-arrays for startup validation to reject. */
 function withPlugin(plugins: unknown, plugin: object): unknown {
   const given = plugins ?? [];
   return Array.isArray(given) ? [...(given as readonly unknown[]), plugin] : given;
 }
 
-/** Undefined where the start refuses it; its problems are added. */
+/** Returns undefined and collects the problems if startup validation fails. */
 function planned(options: RuntimeOptions, check: OptionChecker): StartPlan | undefined {
   try {
     return planStart(options);

@@ -1,5 +1,5 @@
-// The test kit for handlers: a runtime on an embedded broker and a clock that stands still until the test moves it. Equal
-// tests do the same in each run. Handlers must await nothing but memory and this clock: see FakeClock.
+// The handler test kit: a deterministic runtime on an embedded broker and a FakeClock. Handlers must not await real
+// I/O.
 import { EmbeddedBroker } from '../broker/embedded-broker.js';
 import type { MessageOptions } from '../core/message.js';
 import type { MessageId } from '../core/message-id.js';
@@ -22,18 +22,24 @@ import type { TestRuntimeOptions } from './test-runtime-options.js';
 import { planTest } from './test-runtime-options.js';
 import { TopicRecord } from './topic-record.js';
 
-/** Turns of the event loop in which nothing happens, after which nothing more will: a handler may wait for one or two. */
+/** Idle event loop turns after which the runtime counts as settled. A handler may wait for one or two. */
 const QUIET_TURNS = 3;
 
-/** A close takes its steps so that what answers within 30 real milliseconds is in time, whatever the limit of a call is. */
+/** Closing advances time slowly enough that calls under 30 real milliseconds never time out. */
 const STEPS_PER_CALL = 30;
 /** More calls than a close waits for one after the other. */
 const CALLS_OF_CLOSE = 30;
 
 /**
- * Starts a runtime with these handlers on an embedded broker and a `FakeClock`.
- * @param given the handlers, or options of `Runtime.start` with them.
- * @throws ConfigurationError and PulseworkError as `Runtime.start`.
+ * Starts a runtime on an embedded broker and a `FakeClock`.
+ * @param given An array of handlers, or `Runtime.start` options that include them.
+ * @throws ConfigurationError and PulseworkError, like `Runtime.start`.
+ * @example
+ * const kit = await testRuntime([billing]);
+ * await kit.publish('orders', { id: 'o-1' });
+ * await kit.settled();
+ * expect(kit.deadLetters('orders')).toEqual([]);
+ * await kit.close();
  */
 export async function testRuntime(given: RuntimeOptions['handlers'] | TestRuntimeOptions): Promise<TestRuntime> {
   const clock = new FakeClock();
@@ -62,7 +68,7 @@ interface TestRuntimeParts {
 
 export class TestRuntime implements AsyncDisposable {
   readonly clock: FakeClock;
-  /** For what the kit has no word for: `inject`, `unload`, `stats`, batches. */
+  /** The underlying broker, for `inject`, `unload`, `stats` and batches. */
   readonly broker: EmbeddedBroker;
   readonly runtime: Runtime;
   readonly #parts: TestRuntimeParts;
@@ -76,20 +82,20 @@ export class TestRuntime implements AsyncDisposable {
   }
 
   /**
-   * Publishes as another service does: past the runtime, its plugins and injected faults; also to topics without handlers.
-   * A `topic()` checks the payload by its schema. To a name anything goes that its codec (of a handler of the topic, else
-   * JSON) can write: what others send may be wrong. Handlers begin at once: look at what they did after `settled`.
+   * Publishes to any topic as an external service would, bypassing the runtime, plugins and injected faults. A
+   * `topic()` validates the payload against its schema. A topic name accepts anything that the handler's codec (or
+   * JSON) can encode, so you can test invalid input. Await `settled` before checking results.
    * @throws PulseworkError PUBLISH_REFUSED; TransportError.
    */
   publish(topic: string, payload: unknown, options?: MessageOptions): Promise<MessageId>;
-  publish<In>(topic: Topic<In>, payload: In, options?: MessageOptions): Promise<MessageId>; // last: the compiler explains that one
+  publish<In>(topic: Topic<In>, payload: In, options?: MessageOptions): Promise<MessageId>; // Keep last: compiler errors describe the last overload.
   async publish(topic: string | Topic<never>, payload: unknown, options: MessageOptions = {}): Promise<MessageId> {
     const name = this.#fullName(topic);
     const target = isTopic(topic) ? topic : topicNamed(topic, { codec: this.#parts.reading.codecOf(name) });
     return this.broker.publish(name, await encodeMessage({ topic: target, payload, options }, this.clock));
   }
 
-  /** Resolves when nothing more can happen before the clock moves: what was sent has arrived, and what runs waits for time. */
+  /** Resolves when no more work can happen without advancing the clock. */
   async settled(): Promise<void> {
     const { activity } = this.#parts;
     for (let quiet = 0; quiet < QUIET_TURNS; quiet++) {
@@ -99,14 +105,18 @@ export class TestRuntime implements AsyncDisposable {
     }
   }
 
-  /** Lets `ms` pass, and all that is due in that time happen. @param ms milliseconds, 0 or more. @throws ConfigurationError */
+  /**
+   * Advances time and runs all work that becomes due.
+   * @param ms Non-negative milliseconds.
+   * @throws ConfigurationError
+   */
   async advanceBy(ms: number): Promise<void> {
     await this.settled();
     await this.clock.advanceBy(ms);
     await this.settled();
   }
 
-  /** What became of each delivery so far, in the order of settlement; a failed one that waits for its next time is there too. */
+  /** The outcome of each delivery so far, in settlement order. Includes failures that are waiting for a retry. */
   outcomes(): readonly TestOutcome[] {
     return this.#parts.reports.map((report) => this.#parts.reading.outcome(report));
   }
@@ -120,16 +130,16 @@ export class TestRuntime implements AsyncDisposable {
   }
 
   /**
-   * All messages that a topic has ever held: what handlers have sent, and what was published to it.
-   * @throws ConfigurationError when nothing was published to the topic, and no handler takes from it or says that it `publishes` there.
+   * All messages ever published to the topic, by handlers or by the test.
+   * @throws ConfigurationError if the topic has no messages and no handler subscribes to it or lists it in `publishes`.
    */
   published(topic: string | Topic<never>): readonly TestMessage[] {
     return this.#parts.reading.published(this.#fullName(topic), isTopic(topic) ? topic.codec : undefined);
   }
 
   /**
-   * Ends the runtime; what still runs is interrupted. Time goes on meanwhile: what never closes is waited for, each for the
-   * runtime's `callTimeoutMs` of virtual time. Calling it twice is allowed.
+   * Closes the runtime and interrupts running handlers. Waits up to `callTimeoutMs` of virtual time for each resource
+   * that hangs while closing. Idempotent.
    */
   async close(): Promise<void> {
     let closed = false;

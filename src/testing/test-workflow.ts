@@ -1,5 +1,5 @@
-// The test kit for workflows: a runtime on an embedded broker, a store in memory and a clock that stands still. Sleeps of weeks
-// take no time, steps can be replaced, and a process can be killed and started again, with other code too.
+// The workflow test kit, with an embedded broker, an in-memory store and virtual time. Tests can skip long sleeps, stub
+// steps, and crash and restart the worker with different code.
 import { EmbeddedBroker } from '../broker/embedded-broker.js';
 import { PulseworkError } from '../core/errors.js';
 import { OptionChecker, days, hours, minutes, seconds } from '../core/options.js';
@@ -33,29 +33,29 @@ import type { StepRunRecord } from './step-ledger.js';
 import { StepLedger } from './step-ledger.js';
 import { stubbedOptions } from './stubbed-workflows.js';
 
-/** What a step does instead, by its name, a compensation as `undo NAME`. `undefined` as a result is one. */
+/** Step stubs by step name. Name a compensation `undo NAME`. `undefined` is a valid result. */
 export type WorkflowStepStubs = Readonly<Record<string, (context: StepContext) => unknown>>;
 
 export interface TestWorkflowOptions {
   /** As for `Workflows.start`. @default `new WorkflowClass()` */
   readonly resolve?: HandlerResolver | undefined;
-  /** In place of the work of steps of these names. One that no step has had is warned of at the end. @default their own */
+  /** Stubs that replace the named steps. Unused stubs produce a warning on close. @default none */
   readonly steps?: WorkflowStepStubs | undefined;
-  /** Beside the workflows. @default none */
+  /** Handlers to run alongside the workflows. @default none */
   readonly handlers?: RuntimeOptions['handlers'] | undefined;
   /** As for `Runtime.start`. @default none */
   readonly telemetry?: Telemetry | undefined;
   /** As for `Workflows.start`. @default 'block' */
   readonly determinismGuard?: DeterminismGuard | undefined;
-  /** @default nothing but what is wrong with the test is logged */
+  /** @default only problems with the test itself are logged */
   readonly logger?: Logger | undefined;
 }
 
-/** Longer than any lease, call and scan: what a process left behind is found by then. */
+/** Longer than any lease, call timeout or scan interval, so recovery has happened by then. */
 const TAKE_OVER_MS = minutes(2);
-/** What becomes due in between has a timer: only so is a sleep of a year short. */
+/** Work due between scans has its own timer. Rare scans keep long sleeps fast. */
 const SCAN_MS = hours(12);
-/** From one renewal of a lease to the next, a virtual day: a step that has brought nothing by then will not. */
+/** A virtual day of lease renewals. A step that has not finished by then is considered hung. */
 const MAX_LOOKS_FOR_NOTHING = 3_000;
 /** Workflows of a test, of which some wait may end by itself. */
 const MAX_LOOKED_AT = 1_000;
@@ -65,8 +65,9 @@ const MAX_SKIPPED_MS = days(3_660);
 const KNOWN = ['resolve', 'steps', 'handlers', 'telemetry', 'determinismGuard', 'logger'];
 
 /**
- * @param definitions one, or several that work together
- * @throws ConfigurationError for options that do not exist, and for steps that are not replaced by a function.
+ * Starts a workflow test in virtual time.
+ * @param definitions One workflow definition, or several that work together.
+ * @throws ConfigurationError for unknown options and for stubs that are not functions.
  */
 export async function testWorkflow(
   definitions: GivenDefinition | readonly GivenDefinition[],
@@ -97,7 +98,7 @@ export class WorkflowTest implements AsyncDisposable {
   #options: TestWorkflowOptions = {};
   #readers = 0;
 
-  /** For what the kit has no word for. */
+  /** Direct access for operations that the kit does not wrap. */
   get workflows(): Workflows {
     return this.#running.workflows;
   }
@@ -116,7 +117,7 @@ export class WorkflowTest implements AsyncDisposable {
     return this.runs.map(({ step }) => step);
   }
 
-  /** What must never happen and did, such as a step that ran again after its result was recorded. */
+  /** Violated invariants, such as a step that ran again after its result was recorded. */
   get violations(): readonly string[] {
     return this.#ledger.violations;
   }
@@ -158,7 +159,9 @@ export class WorkflowTest implements AsyncDisposable {
     return this.#while(this.workflows.handle(workflow, id).result());
   }
 
-  /** Skips time until the workflow has ended; undefined when it is blocked, stuck, or waits for what no time brings. */
+  /**
+   * Skips time until the workflow finishes. Returns undefined if it is blocked, stuck or waiting for external input.
+   */
   async ended(workflow: WorkflowReference, id: string): Promise<WorkflowRecord | undefined> {
     const untilMs = this.clock.now() + MAX_SKIPPED_MS;
     let known = this.#ledger.entries;
@@ -202,7 +205,7 @@ export class WorkflowTest implements AsyncDisposable {
     return messages.map(({ payload }) => JSON.parse(new TextDecoder().decode(payload ?? undefined)) as unknown);
   }
 
-  /** Why events of a workflow were given up, in order. */
+  /** The reasons why workflow events were dead-lettered, in order. */
   async deadLetters(workflow: WorkflowReference): Promise<readonly string[]> {
     const topic = `${eventTopicName(referencedName(workflow) ?? '')}-${EVENT_SUBSCRIPTION}-DLQ`;
     if (!this.broker.topics().includes(this.broker.fullName(topic))) return [];
@@ -210,7 +213,7 @@ export class WorkflowTest implements AsyncDisposable {
     return messages.map(({ properties }) => properties['pulsework-reason'] ?? '');
   }
 
-  /** Lets what needs no time happen. */
+  /** Runs pending work without advancing time. */
   async settled(): Promise<void> {
     for (let turns = 0; turns < 10; turns++) await this.clock.advanceBy(0);
   }
@@ -221,15 +224,15 @@ export class WorkflowTest implements AsyncDisposable {
     await this.settled();
   }
 
-  /** Ends the process in the middle of whatever it does: nothing is finished, given back or closed. */
+  /** Simulates a crash. Nothing is finished, released or closed. */
   kill(): void {
     this.#process?.end();
     this.#process = undefined;
   }
 
   /**
-   * Another process on what is left, perhaps with other code, as after a crash (`kill` first) or a deploy. It has taken over
-   * when this resolves.
+   * Starts a new worker on the same broker and store, optionally with new code. Simulates a deploy, or crash recovery
+   * after `kill`. Resolves once the new worker has taken over.
    */
   async restart(
     definitions: GivenDefinition | readonly GivenDefinition[] = this.#definitions,
@@ -244,8 +247,8 @@ export class WorkflowTest implements AsyncDisposable {
   }
 
   /**
-   * Cuts this process off from the store: its calls fail, as in a network partition, while it goes on running.
-   * @returns what ends the cut
+   * Simulates a network partition: store calls fail while the worker keeps running.
+   * @returns A function that restores access.
    */
   isolateStore(): () => void {
     this.#isCut = true;
@@ -336,7 +339,7 @@ export class WorkflowTest implements AsyncDisposable {
     return this.#process;
   }
 
-  /** Time goes on a little while something is waited for that needs a turn of the clock. */
+  /** Advances time in small steps while waiting for work that depends on a timer. */
   async #while<T>(work: Promise<T>): Promise<T> {
     const state = { isDone: false };
     const watched = work.finally(() => (state.isDone = true));
@@ -347,7 +350,7 @@ export class WorkflowTest implements AsyncDisposable {
   }
 }
 
-/** Equal tests do the same in each run; ids still differ from each other. */
+/** Deterministic, while still producing distinct ids. */
 function seededRandom(): () => number {
   const values = new SeededValues('workflow test');
   return () => values.next(0) / 2 ** 32;

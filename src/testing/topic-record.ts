@@ -1,5 +1,5 @@
-// Everything that the topics of an embedded broker have ever held, noted where it is stored: a test reads it without a
-// subscription that would change what it looks at, and also what is long acknowledged.
+// Records every message that an embedded broker stores, so tests can read even acknowledged messages without creating a
+// subscription.
 import type { BrokerStore, EntryAddress } from '../broker/broker-store.js';
 import type { ChunkOrigin, Entry } from '../broker/entry.js';
 import type { EncodedMessage } from '../core/message.js';

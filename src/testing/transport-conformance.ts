@@ -1,5 +1,4 @@
-// The conformance suite for transports, as data: the same cases for every adapter of the port `Transport`, whatever
-// runs them. `conformanceCases` are the cases, `runConformanceCase` runs one on a harness.
+// The conformance suite for `Transport` implementations. It works with any test runner.
 import { accessModeCases } from './conformance/access-mode-cases.js';
 import { ackTimeoutCases } from './conformance/ack-timeout-cases.js';
 import { acknowledgementCases } from './conformance/acknowledgement-cases.js';
@@ -62,8 +61,8 @@ export const conformanceCases: readonly ConformanceCase[] = [
 ];
 
 /**
- * Runs one case and closes what it opened, also when it fails.
- * @throws ConformanceFailure saying what was expected and what came; what the transport itself throws is passed on.
+ * Runs one case and always closes the resources it opened.
+ * @throws ConformanceFailure with the expected and actual values. Transport errors are rethrown.
  */
 export async function runConformanceCase(conformanceCase: ConformanceCase, harness: ConformanceHarness): Promise<void> {
   const world = new ConformanceWorld(harness, await harness.brokerBehaviour?.());

@@ -1,5 +1,4 @@
-// Workflows in a world in which one call goes wrong: each call to the broker and to the store, one after the other, in each
-// way, the end of the process among them. What is left is taken over by another process.
+// Tests workflow recovery by injecting each fault, including a crash, at each broker and store call in turn.
 import { jsonCodec } from '../core/codec.js';
 import { describeValue } from '../core/errors.js';
 import { OptionChecker, minutes, seconds } from '../core/options.js';
@@ -26,23 +25,23 @@ import { StepLedger } from './step-ledger.js';
 import { stubbedOptions } from './stubbed-workflows.js';
 import type { WorkflowStepStubs } from './test-workflow.js';
 
-/** What somebody outside does to a workflow, so long after the last such thing. */
+/** An external action on a workflow, timed relative to the previous event. */
 export type CrashEvent = { readonly afterMs: number; readonly workflow: WorkflowReference; readonly id: string } & (
   | { readonly start: unknown }
   | { readonly signal: string; readonly payload?: unknown }
   | { readonly cancel: true }
 );
 
-/** Everything of it is made anew for each run: what a workflow changes outside must not outlive the run. */
+/** A scenario to test. Create it anew for each run, so that side effects do not carry over. */
 export interface CrashScenario {
   readonly definitions: readonly GivenDefinition[];
   /** For each process. @default `new WorkflowClass()` */
   readonly resolve?: (() => HandlerResolver) | undefined;
   readonly steps?: WorkflowStepStubs | undefined;
-  /** Beside the workflows, such as those that do the work of steps; for each process. @default none */
+  /** Handlers to run alongside the workflows, such as step workers. Created for each process. @default none */
   readonly handlers?: RuntimeOptions['handlers'] | undefined;
   readonly events: readonly CrashEvent[];
-  /** How long everything takes at most after the last event, crash and take-over included. @default 10 minutes */
+  /** The maximum time needed after the last event, including crash recovery. @default 10 minutes */
   readonly lastsMs?: number | undefined;
 }
 
@@ -51,24 +50,24 @@ export interface CrashedRun {
   readonly cut: Cut | undefined;
   /** The call that went wrong. */
   readonly hit: CountedCall | undefined;
-  /** Of all workflows, as they stand in the end. */
+  /** The final state of every workflow. */
   readonly workflows: readonly WorkflowRecord[];
   readonly runs: readonly StepRunRecord[];
-  /** Such as a step that ran again after its end was recorded. */
+  /** Violated invariants, such as a step that ran again after its result was recorded. */
   readonly violations: readonly string[];
   /** Ids of the messages on a topic, each once, in order. */
   messageIds(topic: string): Promise<readonly string[]>;
 }
 
 export interface CrashOptions {
-  /** Ways of going wrong. @default all */
+  /** The faults to inject. @default all */
   readonly faults?: readonly Fault[] | undefined;
-  /** Which of the calls, counted from 1. @default each */
+  /** Selects the calls to fail by their 1-based number. @default all */
   readonly calls?: ((count: number) => readonly number[]) | undefined;
 }
 
 const LASTS_MS = minutes(10);
-/** Seldom: each scan is a call that can go wrong, and what is left behind must not need one to be found soon. */
+/** Scan rarely: each scan adds a failure point, and prompt recovery must not depend on scans. */
 const SCAN_MS = minutes(60);
 
 /**
@@ -122,7 +121,7 @@ async function runWith(
     const store = wrap<WorkflowStore>(kept, WORKFLOW_STORE_METHODS);
     const { definitions, resolve } = scenario;
     const given = { runtime, store, definitions, resolve: resolve?.(), scanIntervalMs: SCAN_MS };
-    // A process that ends in its start never comes to its end.
+    // Startup never resolves if the process crashes during it.
     void Workflows.start(stubbedOptions(given, scenario.steps, ledger)).catch(() => undefined);
     return runtime;
   });

@@ -1,4 +1,4 @@
-// The shape of a case of workflow stores, and what cases begin with.
+// The type of a workflow store conformance case, and shared fixtures.
 import type { JournalEntry } from '../core/workflow-journal.js';
 import type {
   AcquiredWorkflow,
@@ -11,7 +11,10 @@ import type {
 
 export interface WorkflowStoreCase {
   readonly title: string;
-  /** Rejects with a sentence when the store does not hold to it. @param store open, and holding nothing */
+  /**
+   * Rejects if the store violates the contract.
+   * @param store An open, empty store.
+   */
   readonly run: (store: WorkflowStore) => Promise<void>;
 }
 
@@ -38,7 +41,7 @@ export function writeOf(
   return { epoch, expectedVersion: writeVersion, nowMs: 0, ...none, change, ...parts };
 }
 
-/** A workflow that is there, and held. */
+/** Creates a workflow and acquires its lease. */
 export async function begun(store: WorkflowStore, key: WorkflowKey = KEY, nowMs = 0): Promise<AcquiredWorkflow> {
   await store.start(key, NEW, nowMs);
   const acquired = await store.acquire(key, { ...LEASE, nowMs });

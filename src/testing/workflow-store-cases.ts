@@ -1,5 +1,4 @@
-// What every WorkflowStore must hold to, as functions: an adapter runs each of them on a store that is open and empty.
-// All times are passed in, none is waited for.
+// Conformance cases for WorkflowStore. Run each on an open, empty store. Times are passed in, so no case sleeps.
 import type { JournalEntry } from '../core/workflow-journal.js';
 import { CONSUMED_IDS_KEPT } from '../ports/workflow-state.js';
 import type { AcquiredWorkflow } from '../ports/workflow-store.js';

@@ -1,4 +1,4 @@
-// How cases of workflow stores say what they expected: without a test framework, so that any can run them.
+// Assertions for workflow store cases, independent of any test framework.
 
 export function expectThat(holds: boolean, what: string): void {
   if (!holds) throw new Error(`expected that ${what}`);

@@ -1,4 +1,4 @@
-// Cases of workflow stores: who may write, who is woken when, and who sends what is to be sent.
+// Workflow store cases for leases, wake-ups and outgoing messages.
 import type { WorkflowStoreCase } from './workflow-store-case.js';
 import { KEEP, KEY, LEASE, NEW, begun, entry, signal, writeOf } from './workflow-store-case.js';
 import { equal, expectThat, rejectsWith } from './workflow-store-expectations.js';

@@ -1,4 +1,4 @@
-// Cases of workflow stores: what is found by what, and what is forgotten when.
+// Workflow store cases for queries and retention.
 import type { WorkflowStoreCase } from './workflow-store-case.js';
 import { KEEP, KEY, LEASE, NEW, begun, entry, signal, writeOf } from './workflow-store-case.js';
 import { equal } from './workflow-store-expectations.js';

@@ -1,21 +1,21 @@
-// How often a transaction coordinator looks after what nobody ended, and how long it remembers what has ended.
+// Sweep intervals, retention and limits of the transaction coordinator.
 import { describeValue } from '../../core/errors.js';
 import { OptionChecker, minutes } from '../../core/options.js';
 
 export interface CoordinatorOptions {
   /**
-   * How often transactions whose time is over are looked for and aborted, milliseconds: so much longer than its timeout one
-   * may live (T-37). @default 1 minute, as Pulsar's transactionCoordinatorScalableTopicsTimeoutSweepIntervalSeconds
+   * Milliseconds between sweeps that abort timed-out transactions. A transaction can outlive its timeout by this much
+   * (T-37). @default 1 minute, as Pulsar's transactionCoordinatorScalableTopicsTimeoutSweepIntervalSeconds
    */
   readonly sweepIntervalMs?: number | undefined;
   /** How often records of ended transactions are collected, milliseconds (T-37). @default 5 minutes, as Pulsar */
   readonly collectionIntervalMs?: number | undefined;
   /**
-   * How long an ended transaction is remembered at least, milliseconds (T-37): so long a commit whose answer was lost can be
-   * asked for again. @default 15 minutes, as Pulsar
+   * Minimum retention of finished transactions in milliseconds (T-37). A commit can be retried during this time.
+   * @default 15 minutes, as Pulsar
    */
   readonly retentionMs?: number | undefined;
-  /** Open transactions at which a coordinator begins no more (T-06); 0 for any number. @default 0, as Pulsar */
+  /** Maximum open transactions per coordinator, or 0 for no limit (T-06). @default 0, as Pulsar */
   readonly maxActiveTransactions?: number | undefined;
 }
 

@@ -1,5 +1,4 @@
-// The words of the conformance suite: what a case is, what a harness must supply, and why a transport may leave a case
-// out. Nothing here knows a test runner: a case passes when its promise resolves and fails when it rejects.
+// Types for conformance cases and harnesses. A case passes if its promise resolves, so any test runner works.
 import type { AccessMode } from '../../core/access-mode.js';
 import type { EncodedMessage, ReceivedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';
@@ -8,10 +7,10 @@ import type { Clock } from '../../ports/clock.js';
 import type { Capability, Publisher, Transport } from '../../ports/transport.js';
 import type { ConformanceWorld } from './conformance-world.js';
 
-/** A rule with its number in docs/semantics.md, e.g. `A-15: acknowledging again is no error`. */
+/** A numbered rule from docs/internals/broker-semantics.md, such as `A-15: acknowledging again is no error`. */
 export type ConformanceRule = `${'N' | 'A' | 'D' | 'K' | 'Y' | 'T' | 'S' | 'G'}-${number}: ${string}`;
 
-/** What a harness may be unable to do, whatever its transport can. */
+/** An optional harness feature, independent of the transport's capabilities. */
 export type HarnessAbility =
   | 'producer-batches'
   | 'producer-chunks'
@@ -29,9 +28,9 @@ export type HarnessAbility =
 export interface ConformanceCase {
   /** A sentence about behaviour; unique in the suite. */
   readonly title: string;
-  /** What it checks, by number; empty where the contract of the port `Transport` alone says it. */
+  /** The rules that the case checks. Empty if it checks only the `Transport` contract. */
   readonly rules: readonly ConformanceRule[];
-  /** Without these the case is left out, with that as the reason. @default none */
+  /** Required capabilities and abilities. The case is skipped without them. @default none */
   readonly needs?: readonly (Capability | HarnessAbility)[] | undefined;
   /** Where it runs against a broker in real time. On virtual time every case runs. @default 'gate' */
   readonly realTime?: RealTimeLimit | undefined;
@@ -39,7 +38,7 @@ export interface ConformanceCase {
   run(world: ConformanceWorld): Promise<void>;
 }
 
-/** `gate`: takes at most some seconds. Else where it runs instead, and why. */
+/** `gate` means that the case takes a few seconds at most. Other values say where it runs instead, and why. */
 export type RealTimeLimit = 'gate' | { readonly only: 'campaign' | 'never'; readonly reason: string };
 
 /** Behaviour that differs between brokers or depends on their settings. Cases expect the results that it implies. */
@@ -52,7 +51,7 @@ export interface BrokerBehaviour {
   readonly rewindsOnAbort: boolean;
 }
 
-/** What a case needs of the outside. One harness per case. */
+/** Connects a case to the broker and transport under test. Use one harness per case. */
 export interface ConformanceHarness {
   /** Another client of the same broker, as another process would have it. The case closes it. */
   newTransport(): Promise<Transport>;
@@ -64,51 +63,41 @@ export interface ConformanceHarness {
   newTopic(partitions: number): Promise<string>;
   /** Lets `ms` milliseconds pass, and everything that can happen in them happen. */
   elapse(ms: number): Promise<void>;
-  /** Stores the messages as one entry. Left out where nothing can: see 'producer-batches'. */
+  /** Publishes the messages as one entry. Provides the 'producer-batches' ability. */
   readonly publishBatch?:
     | ((topic: string, messages: readonly EncodedMessage[]) => Promise<readonly MessageId[]>)
     | undefined;
-  /**
-   * By a producer that cuts it into chunks of at most `maxChunkBytes` of payload. Left out where nothing can: see
-   * 'producer-chunks'.
-   */
+  /** Publishes a message in chunks of at most `maxChunkBytes` payload bytes. Provides 'producer-chunks'. */
   readonly publishChunked?:
     | ((topic: string, message: EncodedMessage, maxChunkBytes: number) => Promise<MessageId>)
     | undefined;
-  /** Of a topic without partitions. Left out where nobody tells: see 'statistics'. */
+  /** Returns subscription statistics for a non-partitioned topic. Provides 'statistics'. */
   readonly statistics?: ((topic: string, subscription: string) => Promise<SubscriptionFigures>) | undefined;
-  /** The broker closes the topic with all its partitions, and loads it again. Left out where nobody can: see 'unload'. */
+  /** Unloads and reloads the topic with all its partitions. Provides 'unload'. */
   readonly unload?: ((topic: string) => Promise<void>) | undefined;
-  /** The topic takes no further messages. Gives the id of its last one. Left out where nobody can: see 'terminate'. */
+  /** Terminates the topic and returns its last message id. Provides 'terminate'. */
   readonly terminate?: ((topic: string) => Promise<MessageId>) | undefined;
-  /** Gives a partitioned topic more partitions. Left out where nobody can: see 'grow'. */
+  /** Adds partitions to a partitioned topic. Provides 'grow'. */
   readonly grow?: ((topic: string, partitions: number) => Promise<void>) | undefined;
   /**
-   * From then on the topic, which has no partitions, drops what its producers repeat (S-44). It may hold messages of the
-   * harness afterwards. Left out where nobody can: see 'deduplicate'.
+   * Enables deduplication on a non-partitioned topic (S-44). May leave harness messages on it. Provides 'deduplicate'.
    */
   readonly deduplicate?: ((topic: string) => Promise<void>) | undefined;
-  /**
-   * Takes from the subscription what was published longer ago, in whole seconds, as a check of the time to live does (S-29).
-   * Left out where nobody can: see 'expire'.
-   */
+  /** Expires the subscription's messages older than the given age, in whole seconds (S-29). Provides 'expire'. */
   readonly expire?: ((topic: string, subscription: string, olderThanMs: number) => Promise<void>) | undefined;
-  /** False when consumers that are connected forbid it (S-30). Left out where nobody can: see 'delete-subscription'. */
+  /** Deletes the subscription, or returns false if consumers are connected (S-30). Provides 'delete-subscription'. */
   readonly deleteSubscription?: ((topic: string, subscription: string) => Promise<boolean>) | undefined;
-  /** Whoever is connected to it. Left out where nobody can: see 'delete-topic'. */
+  /** Deletes the topic even if clients are connected. Provides 'delete-topic'. */
   readonly deleteTopic?: ((topic: string) => Promise<void>) | undefined;
-  /**
-   * A publisher on `transport`, one of `newTransport`, that wants the topic as `mode` says. Left out where it has no such
-   * option: see 'access-modes'.
-   */
+  /** Opens a publisher with the given access mode on a transport from `newTransport`. Provides 'access-modes'. */
   readonly publisherAs?: ((transport: Transport, topic: string, mode: AccessMode) => Promise<Publisher>) | undefined;
-  /** The broker stops in order and comes back with what it has stored. Left out where nobody can: see 'restart'. */
+  /** Restarts the broker gracefully, keeping its data. Provides 'restart'. */
   readonly restart?: (() => Promise<void>) | undefined;
-  /** All that the dead letter topic of this topic and subscription holds, from the first on. */
+  /** Returns all dead letters of this topic and subscription, oldest first. */
   readDeadLetters(topic: string, subscription: string): Promise<readonly ReceivedMessage[]>;
 }
 
-/** What a broker tells about a subscription. */
+/** Subscription statistics from the broker. */
 export interface SubscriptionFigures {
   /** Entries that are not acknowledged; a producer batch is one. */
   readonly backlog: number;
@@ -126,7 +115,7 @@ export function forTypes<T extends SubscriptionType>(
   return types.flatMap((type) => cases.map((caseFor) => caseFor(type)));
 }
 
-/** What of a harness an ability is. */
+/** The harness member that provides each ability. */
 const MEMBER_OF = {
   'producer-batches': 'publishBatch',
   'producer-chunks': 'publishChunked',
@@ -142,7 +131,7 @@ const MEMBER_OF = {
   restart: 'restart',
 } as const satisfies Readonly<Record<HarnessAbility, keyof ConformanceHarness>>;
 
-/** What a harness may leave out. */
+/** The optional harness members. */
 export type OptionalMember = (typeof MEMBER_OF)[HarnessAbility];
 
 /** Why a case cannot run with this harness and a transport of these capabilities; undefined when it can. */

@@ -1,5 +1,4 @@
-// What a plugin must stand, as data: each case starts a runtime with it and makes something happen. What the plugin does
-// wrong on the way is seen by the world; a case says only what it alone can see.
+// The `checkPlugin` cases. The environment detects general violations, so each case checks only its own scenario.
 import type { Delivery } from '../../core/delivery.js';
 import type { Outcome } from '../../core/outcome.js';
 import { defer, poison, retry, skip, success } from '../../core/outcome.js';
@@ -7,9 +6,9 @@ import type { PluginWorld } from './plugin-world.js';
 import { outbox } from './plugin-world.js';
 
 export interface PluginCase {
-  /** What happens, as the beginning of a sentence; unique. */
+  /** A unique description of the scenario, used as the prefix of problem messages. */
   readonly title: string;
-  /** Rejects, or tells the world, when the plugin does not stand it. */
+  /** Rejects, or reports a problem to the world, if the plugin fails the case. */
   readonly run: (world: PluginWorld) => Promise<void>;
 }
 

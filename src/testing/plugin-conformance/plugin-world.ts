@@ -1,5 +1,4 @@
-// What the cases of the plugin check run in: an embedded broker on virtual time, a runtime with the plugin, and an end
-// that looks at what the plugin has left behind.
+// The environment of a plugin case: an embedded broker in virtual time, a runtime, and a final leak check.
 import { fixedBackoff } from '../../core/backoff.js';
 import { textCodec } from '../../core/codec.js';
 import type { BatchHandlerFunction } from '../../core/batch-handler.js';
@@ -18,20 +17,20 @@ import { WatchedPlugin } from './watched-plugin.js';
 
 export interface PluginCheckOptions {
   /**
-   * Whether the plugin puts its own outcomes or errors in place of a handler's, runs without the handler, or keeps
-   * messages from being published, on purpose. @default false: all of it is a problem
+   * Set if the plugin intentionally replaces outcomes or errors, skips the handler, or suppresses publishes. @default
+   * false
    */
   readonly replaces?: boolean | undefined;
-  /** Whether it lets fewer runs go on at a time than the handler's `concurrency`, on purpose. @default false */
+  /** Set if the plugin intentionally allows fewer concurrent runs than the handler's `concurrency`. @default false */
   readonly holdsBack?: boolean | undefined;
 }
 
-/** Virtual time passes in these steps; after each, what can happen does. */
+/** The step by which virtual time advances. */
 const STEP_MS = 100;
-/** What must happen may take so long by the runtime's clock, and by the real one for what waits on a socket or a file. */
+/** Timeouts in virtual time, and in real time for plugins that do I/O. */
 const PATIENCE_MS = 120_000;
 const REAL_PATIENCE_MS = 1_000;
-/** From then on real time passes too, 1 ms a step: most plugins need none. */
+/** After this point each step also waits 1 ms of real time. Most plugins need none. */
 const STEPS_WITHOUT_REAL_TIME = 20;
 
 export const inbox = topic('inbox', { codec: textCodec });
@@ -44,7 +43,7 @@ export interface HandlerUnderPlugin {
   readonly concurrency?: number;
 }
 
-/** Something waits for ever: what comes after it would only wait as long again. */
+/** An operation hung. Later cases are skipped because they would hang too. */
 export class NeverEnded extends Error {
   override readonly name = 'NeverEnded';
 }
@@ -89,7 +88,7 @@ export class PluginWorld {
       handleBatch === undefined
         ? defineHandler({ ...shared, handle: handle ?? never })
         : defineHandler({ ...shared, batch: { maxMessages: 3 }, handle: handleBatch });
-    // What it must stand after is there, and does nothing.
+    // Add no-op stand-ins for the plugins that this one must come after.
     const before = (this.#plugin.after ?? []).map((name) => ({ name }));
     const starting = Runtime.start({
       transport: embedded({ broker: this.#broker }),
@@ -119,7 +118,10 @@ export class PluginWorld {
     return new Promise((resolve) => void this.clock.setTimer(ms, resolve));
   }
 
-  /** What `work` gives. @throws NeverEnded, which names `what` when it does not come. */
+  /**
+   * Returns the result of `work`.
+   * @throws NeverEnded on timeout.
+   */
   async until<T>(work: Promise<T>, what: string): Promise<T> {
     let settled = false;
     const settle = (): void => void (settled = true);
@@ -128,7 +130,7 @@ export class PluginWorld {
     return work;
   }
 
-  /** @throws NeverEnded, which names `what` when `look` does not come to say true. */
+  /** @throws NeverEnded if `look` does not return true in time. */
   async eventually(look: () => boolean, what: string): Promise<void> {
     const begunMs = systemClock.now();
     await this.clock.advanceBy(0);
@@ -142,7 +144,7 @@ export class PluginWorld {
     }
   }
 
-  /** Until each of so many messages needs nothing more. */
+  /** Waits until this many messages are finished. */
   allSettled(count: number): Promise<void> {
     return this.eventually(
       () =>
@@ -152,7 +154,10 @@ export class PluginWorld {
     );
   }
 
-  /** Ends the runtime, and looks at what is left. @throws NeverEnded when a hook still goes on. */
+  /**
+   * Closes the runtime and checks for leaks.
+   * @throws NeverEnded if a hook is still running.
+   */
   async end(): Promise<void> {
     const runtime = this.#runtime;
     if (runtime?.state === 'running') await this.until(runtime.close(), 'closing');
@@ -165,5 +170,5 @@ export class PluginWorld {
 }
 
 function ignore(): void {
-  // The check says itself what is wrong.
+  // The check reports problems itself.
 }

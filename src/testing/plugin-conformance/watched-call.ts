@@ -1,4 +1,4 @@
-// One call of an `around*` hook, seen from both sides: what the hook got from `next` and what it made of it.
+// Observes one call of an `around*` hook and compares its result with the result of `next`.
 import { describeValue, isError } from '../../core/errors.js';
 import { errorMessage, errorName } from '../../core/failure-report.js';
 
@@ -71,7 +71,7 @@ export class WatchedCall {
     }
   }
 
-  /** A hook that does not wait must not end the process by an error that nobody handles. */
+  /** Avoid an unhandled rejection if the hook does not await the promise. */
   #seen(result: Promise<unknown>): Promise<unknown> {
     const seen = this.#watch(result);
     seen.catch(() => undefined);

@@ -1,4 +1,4 @@
-// A plugin with an eye on every hook: it does what the plugin does, and writes down what the plugin must not do.
+// Wraps every hook of a plugin and records contract violations.
 import type { Delivery } from '../../core/delivery.js';
 import { isOutcome } from '../../core/outcome.js';
 import type { Outcome } from '../../core/outcome.js';
@@ -7,11 +7,11 @@ import type { Ended } from './watched-call.js';
 import { WatchedCall, shown } from './watched-call.js';
 
 export interface Watch {
-  /** Takes a sentence; the same one may come often. */
+  /** Reports a problem. May be called repeatedly with the same message. */
   readonly problem: (sentence: string) => void;
   /** Whether the plugin may put its own results in place of those that `next` gives. */
   readonly replaces: boolean;
-  /** The publish that goes on now fails with this, in place of reaching the broker. */
+  /** The error with which the current publish fails instead of reaching the broker. */
   readonly publishFailure: () => Error | undefined;
 }
 
@@ -32,7 +32,7 @@ export class WatchedPlugin {
     return [...new Set(this.#open)];
   }
 
-  /** What a runtime gets in place of the plugin: with the hooks that it has, since each costs the runtime something. */
+  /** The wrapper passed to the runtime. It defines only the plugin's own hooks, because each hook adds work. */
   get watched(): Plugin {
     const plugin = this.#plugin;
     const { name, after } = plugin;
@@ -81,7 +81,7 @@ export class WatchedPlugin {
     if ('error' in returned) throw returned.error;
   }
 
-  /** What it throws is contained by the runtime all the same, and costs the plugin what it was about to do. */
+  /** The runtime contains the error, but the plugin's work is lost, so report it. */
   #observed(hook: string, call: () => unknown): void {
     this.called.push(hook);
     const failed = (error: unknown): void => this.#watch.problem(`${hook} throws ${shown(error)}`);

@@ -102,14 +102,14 @@ describe('K-50: a subscription that requires it', () => {
     const test = new TestTransport({ keySharedNegativeAckOrdering: false });
     await expect(subscribed(test, { orderedNegativeAck: 'required' })).rejects.toMatchObject({
       code: 'NOT_SUPPORTED',
-      message: `${TOPIC}: "orderedNegativeAck" is "required", and its broker does not have it`,
+      message: `${TOPIC}: "orderedNegativeAck" is "required", but the broker does not support it`,
     });
     expect(test.broker.topics()).toEqual([]);
   });
 
   it('is for key-shared', async () => {
     const opening = subscribed(new TestTransport(), { type: 'shared', orderedNegativeAck: 'required' });
-    await expect(opening).rejects.toThrow('"orderedNegativeAck" of "required" needs the type "key-shared"');
+    await expect(opening).rejects.toThrow('"orderedNegativeAck" can be "required" only on a "key-shared" subscription');
   });
 });
 

@@ -37,7 +37,7 @@ it('each call of each base program goes wrong in each way, exactly once', () => 
 });
 
 const SAYS: Readonly<Record<Mistake, RegExp>> = {
-  'forgets-results': /ran again after its end had been recorded|is blocked/,
+  'forgets-results': /ran again after its result had been recorded|is blocked/,
   'accepts-any-epoch': /was taken under epoch/,
   'swaps-compensations': /has undone release A, refund A; right: refund A|has undone refund A, release A; right/,
   'skips-a-compensation': /has undone (release A)?; right: (release A, )?refund A/,

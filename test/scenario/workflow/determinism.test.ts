@@ -108,7 +108,7 @@ it('the replay of an ended history compares how it ended', async () => {
 
   await expect(replayHistory(old, history)).resolves.toBeUndefined();
   await expect(replayHistory(other, history)).rejects.toThrow(
-    /recorded the end completed "ended", now completed "another end"/,
+    /the history ended with completed "ended", but the replay ended with completed "another end"/,
   );
 });
 

@@ -32,9 +32,9 @@ async function toldOf(
 
 it('it waits for a signal, and one that came was dropped', async () => {
   const run = (flow: Flow) => flow.signal('packed', { payload: z.object({ by: z.string() }) });
-  expect(await toldOf(run)).toBe('the workflow is running and does not end: it waits for signal "packed"');
+  expect(await toldOf(run)).toBe('the workflow is running and cannot finish: it waits for signal "packed"');
   expect(await toldOf(run, (test, job) => test.signal(job, '1', 'packed', { by: 7 }))).toBe(
-    'the workflow is running and does not end: it waits for signal "packed"; ' +
+    'the workflow is running and cannot finish: it waits for signal "packed"; ' +
       'the last warning was: workflow signal dropped: it does not match the schema (by: Invalid input: expected string, received number)',
   );
 });
@@ -42,15 +42,15 @@ it('it waits for a signal, and one that came was dropped', async () => {
 it('it waits for a handler that has not answered', async () => {
   const run = (flow: Flow) => flow.step('label', { topic: labels, input: 1 });
   expect(await toldOf(run, undefined, { handlers: [forgetful] })).toBe(
-    'the workflow is running and does not end: ' +
-      'it waits for step "label", to which no handler has answered by stepResult or stepFailure',
+    'the workflow is running and cannot finish: ' +
+      'it waits for step "label", which no handler has answered with stepResult or stepFailure',
   );
 });
 
 it('it waits for a child of a name that nobody here has defined', async () => {
   const told = await toldOf((flow) => flow.child('jobb', 1, { id: 'c' }));
   expect(told).toBe(
-    'the workflow is running and does not end: it waits for child "jobb"; the last warning was: ' +
+    'the workflow is running and cannot finish: it waits for child "jobb"; the last warning was: ' +
       'child workflow is not registered on this worker; its parent waits until another worker runs it',
   );
 });
@@ -58,7 +58,7 @@ it('it waits for a child of a name that nobody here has defined', async () => {
 it('it runs a step that does not end', async () => {
   const told = await toldOf((flow) => flow.step('read', hang));
   expect(told).toBe(
-    'the workflow is running and does not end: it waits for step "read", which awaits something that virtual time does not bring',
+    'the workflow is running and cannot finish: it waits for step "read", which awaits a promise that advancing the fake clock does not resolve',
   );
 });
 
@@ -98,20 +98,20 @@ it('a handler that gave the work up is named', async () => {
 
 it('of one that is blocked or stuck, why', async () => {
   expect(await toldOf(() => new Promise(() => undefined))).toMatch(
-    /^the workflow is blocked and does not end: the workflow method is awaiting/,
+    /^the workflow is blocked and cannot finish: the workflow method is awaiting/,
   );
   const stuck = async (flow: Flow) => {
     await flow.step('charge', () => 1, { compensate: () => poison('the bank is closed') });
     throw flow.failure('no');
   };
-  expect(await toldOf(stuck)).toBe('the workflow is stuck and does not end: the bank is closed');
+  expect(await toldOf(stuck)).toBe('the workflow is stuck and cannot finish: the bank is closed');
 });
 
 it('one that was never started is not there', async () => {
   const job = defineWorkflow({ name: 'job', version: 1, input: z.null(), run: () => Promise.resolve(1) });
   await using test = await testWorkflow(job);
   await expect(test.result(job, '2')).rejects.toThrow(
-    'there is no workflow "job" "2": it was not started, or its start was refused',
+    'there is no workflow "job" "2": it was not started, or its start was rejected',
   );
 });
 

@@ -38,7 +38,7 @@ describe('steps that are replaced', () => {
 
   it('a name that no step has is warned of, once, with the steps that ran as they are', async () => {
     expect(await warningsWith({ 'charge-crad': () => 1, 'book-hotel': () => 2 })).toEqual([
-      'testWorkflow: some of "steps" replaced nothing, and other steps ran as they are',
+      'testWorkflow: some stubs in "steps" matched no step while other steps ran unstubbed; check the names',
       { replacedNothing: 'charge-crad', ranAsTheyAre: 'charge-card' },
     ]);
   });
@@ -80,15 +80,15 @@ describe('a history', () => {
   it('is for the definition of its own version, and is no text', async () => {
     const history = await historyOf();
     await expect(replayHistory(booking(z.unknown(), 2), history)).rejects.toThrow(
-      'the history is of version 1, the definition of version 2; replay it with the definition of its own version',
+      'the history has version 1, but the definition has version 2; replay it with the matching definition',
     );
     await expect(replayHistory(booking(), JSON.stringify(history))).rejects.toThrow('give it JSON.parse(text)');
   });
 });
 
 it.each<[unknown, RegExp]>([
-  [{ definitions: [booking()], events: [] }, /takes a function that makes the scenario, got an object/],
-  [() => booking(), /"definitions" of the scenario must be a list, got undefined.*\n.*"events" of the scenario/s],
+  [{ definitions: [booking()], events: [] }, /expected a function that returns the scenario, got an object/],
+  [() => booking(), /"definitions" of the scenario must be an array, got undefined.*\n.*"events" of the scenario/s],
   [() => [booking()], /"scenario" must be an object/],
 ])('what is no scenario is said', async (given, message) => {
   const runs = workflowCrashes(given as Parameters<typeof workflowCrashes>[0]);

@@ -103,11 +103,11 @@ describe('G-09: sticky ranges', () => {
   });
 
   it.each([
-    [null, '"stickyRanges" must be a list of at least one { start, end }, got null'],
-    [[], '"stickyRanges" must be a list of at least one { start, end }'],
+    [null, '"stickyRanges" must be a non-empty array of { start, end }, got null'],
+    [[], '"stickyRanges" must be a non-empty array of { start, end }'],
     [
       [{ start: 5, end: 4 }],
-      '"stickyRanges" must lie within 0 to 65535 with start up to end, got { start: 5, end: 4 }',
+      '"stickyRanges" must lie within 0 to 65535 with start <= end, got { start: 5, end: 4 }',
     ],
     [[{ start: 0, end: 65_536 }], '"stickyRanges" must lie within 0 to 65535'],
     [[null], '"stickyRanges" must lie within 0 to 65535'],
@@ -116,7 +116,7 @@ describe('G-09: sticky ranges', () => {
         { start: 5, end: 9 },
         { start: 0, end: 5 },
       ],
-      '"stickyRanges" must not overlap, got [5, 9] beside one that reaches into it',
+      '"stickyRanges" must not overlap, got [5, 9], which overlaps another range',
     ],
   ])('%j are refused', async (ranges, problem) => {
     const test = new TestBroker();
@@ -127,7 +127,7 @@ describe('G-09: sticky ranges', () => {
 
   it('and `allowOutOfOrder` belong to Key_Shared', async () => {
     const asked = new TestBroker().connect('shared', 'x', { stickyRanges: LOWER, allowOutOfOrder: true });
-    await expect(asked).rejects.toThrow('"stickyRanges" and "allowOutOfOrder" are for key-shared only');
+    await expect(asked).rejects.toThrow('"stickyRanges" and "allowOutOfOrder" require a key-shared subscription');
   });
 });
 

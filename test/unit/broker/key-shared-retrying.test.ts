@@ -87,7 +87,7 @@ describe('K-22: no entry is negatively acknowledged and returned', () => {
     const entry = `${client.id('1@A').ledgerId}:0:-1`;
     await expect(client.fail(['1@A'], ['2@A'])).rejects.toMatchObject({
       code: 'MESSAGE_ID_INVALID',
-      message: `entry ${entry} is negatively acknowledged and returned at once`,
+      message: `entry ${entry} cannot be both negatively acknowledged and returned in one request`,
     });
     expect(test.stats()).toMatchObject({ retryingPositions: 0, unacked: 2 });
   });

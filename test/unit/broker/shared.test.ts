@@ -285,6 +285,6 @@ describe('delayed delivery', () => {
   it('Y-01: a batch with a delayed message is refused', async () => {
     const test = new TestBroker();
     const batch = test.broker.publishBatch(TOPIC, [message('x', { deliverAtMs: 5 })]);
-    await expect(batch).rejects.toThrow('a batch holds no delayed messages');
+    await expect(batch).rejects.toThrow('a batch cannot contain delayed messages; send them individually');
   });
 });

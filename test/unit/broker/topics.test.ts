@@ -169,7 +169,7 @@ describe('partitions', () => {
     const test = new TestBroker();
     await test.publish('1');
     expect(() => test.broker.createPartitionedTopic('t', 2)).toThrow(
-      'exists already, without partitions; make it before anybody connects to it',
+      'already exists, without partitions; make it before anybody connects to it',
     );
   });
 
@@ -197,7 +197,7 @@ describe('what is published', () => {
     await expect(publish).rejects.toMatchObject({
       code: 'MESSAGE_TOO_LARGE',
       retriable: false,
-      message: `a message of 11 bytes is larger than the 10 bytes that topic "${TOPIC}" takes`,
+      message: `a message of 11 bytes is larger than the 10 bytes allowed on topic "${TOPIC}"`,
     });
   });
 

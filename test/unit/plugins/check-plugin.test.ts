@@ -57,12 +57,12 @@ it.each<[string, Hooks, string]>([
   [
     'does not wait for next()',
     { aroundHandler: (_, next) => (void Promise.resolve(next()).catch(() => undefined), success()) },
-    'aroundHandler does not wait for what next() promises',
+    'aroundHandler does not await next()',
   ],
   [
     'gives another outcome',
     { aroundHandler: async (_, next) => (await next(), skip('by the plugin')) },
-    'aroundHandler does not return what next() gave: the outcome skip in place of the outcome success',
+    'aroundHandler does not return the result of next(): got the outcome skip, expected the outcome success',
   ],
   [
     'gives nothing',
@@ -77,14 +77,14 @@ it.each<[string, Hooks, string]>([
   [
     'wraps errors',
     { aroundHandler: async (_, next: Next) => Promise.resolve().then(next).catch(throwing) },
-    'aroundHandler throws another error than next() did: Error: of the plugin',
+    'aroundHandler replaces the error from next() with a different one: Error: of the plugin',
   ],
   [
     'throws after next()',
     { aroundHandler: async (_, next) => (await next(), throwing()) },
     'aroundHandler throws although next() succeeded: Error: of the plugin',
   ],
-  ['runs one after the other', oneByOne, 'it lets 1 of 4 runs go on at a time'],
+  ['runs one after the other', oneByOne, 'the plugin allows only 1 of 4 concurrent handler runs'],
   [
     'keeps on after the abort',
     { aroundHandler: (delivery, next) => Promise.resolve().then(next).catch(hangingOnceAborted(delivery)) },
@@ -99,7 +99,7 @@ it.each<[string, Hooks, string]>([
   [
     'does not wait for the publish',
     { aroundPublish: async (m, next) => void next(m).catch(() => undefined) },
-    'aroundPublish does not wait for what next() promises',
+    'aroundPublish does not await next()',
   ],
   [
     'swallows what a publish throws',
@@ -109,7 +109,7 @@ it.each<[string, Hooks, string]>([
   [
     'forgets the message',
     { aroundPublish: async (_, next) => next(undefined as never) },
-    'aroundPublish must give next() a topic and a message, got undefined',
+    'aroundPublish must call next() with a topic and a message, got undefined',
   ],
   ['throws in onSettled', { onSettled: throwing }, 'onSettled throws Error: of the plugin'],
   [
@@ -167,8 +167,8 @@ it('a plugin is found out that leaves timers and listeners of the process', { ti
   process.setMaxListeners(limit);
 
   expect(problems.toSorted()).toEqual([
-    'after onClose, something of the process is left open each time: listener SIGWINCH',
-    'after onClose, something of the process is left open each time: resource Timeout',
+    'after onClose, the plugin leaks a resource on every run: listener SIGWINCH',
+    'after onClose, the plugin leaks a resource on every run: resource Timeout',
   ]);
 });
 
@@ -206,10 +206,10 @@ it.each<[string, unknown, unknown, readonly string[]]>([
     'a plugin in place of a function',
     { name: 'p' },
     {},
-    ['checkPlugin: it takes a function that makes the plugin, () => new MyPlugin(), got an object'],
+    ['checkPlugin: expected a plugin factory such as () => new MyPlugin(), got an object'],
   ],
-  ['a function that throws', throwing, {}, ['making the plugin throws: of the plugin']],
-  ['a function that makes nothing', () => undefined, {}, ['the function must give a plugin, got undefined']],
+  ['a function that throws', throwing, {}, ['the plugin factory threw: of the plugin']],
+  ['a function that makes nothing', () => undefined, {}, ['the factory must return a plugin, got undefined']],
   [
     'a misspelt hook',
     () => ({ name: 'p', onSettld: () => undefined }),

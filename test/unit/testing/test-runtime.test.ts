@@ -238,7 +238,7 @@ describe('deadLetters', () => {
     expect(() => kit.deadLetters('order')).toThrow(
       'deadLetters: topic "persistent://public/default/order": no handler listens to it; handlers listen to persistent://public/default/orders',
     );
-    expect(() => kit.published('order')).toThrow(/nothing was published to it and no handler knows it/);
+    expect(() => kit.published('order')).toThrow(/nothing was published to it and no handler subscribes or publishes to it/);
   });
 });
 
@@ -287,7 +287,7 @@ describe('testRuntime', () => {
       'testRuntime: unknown option "partition", did you mean "partitions"?',
     );
     await expect(testRuntime(handlers[0] as never)).rejects.toThrow(
-      'testRuntime: it takes a list of handlers, got one handler; put it in brackets',
+      'testRuntime: expected an array of handlers, got a single handler; wrap it in an array',
     );
     await expect(testRuntime({ handlers, plugins: 5 } as never)).rejects.toThrow(/"plugins" must be a list/);
     await expect(testRuntime({ handlers, partitions: { orders: 0 } })).rejects.toThrow(
@@ -308,7 +308,7 @@ describe('testRuntime', () => {
     const names = { orders: 2, 'public/default/orders': 2, 'orders-partition-1': 1, 'a/b': 1 };
     await expect(testRuntime({ handlers, partitions: names })).rejects.toMatchObject({
       problems: [
-        expect.stringMatching(/"partitions.public.default.orders": topic .* is there twice/) as string,
+        expect.stringMatching(/"partitions.public.default.orders": topic .* is listed twice/) as string,
         expect.stringMatching(/"partitions.orders-partition-1": no handler takes from/) as string,
         expect.stringMatching(/"partitions.a.b": topic name "a.b" is not valid/) as string,
       ],

@@ -138,7 +138,7 @@ describe('what is recorded', () => {
 
   it.each([
     ['is not known', C, 'Transaction not found: (1,3)'],
-    ['has ended', A, 'Transaction (1,1) is COMMITTED: nothing can be acknowledged in it'],
+    ['has ended', A, 'Transaction (1,1) is COMMITTED and no longer accepts acknowledgements'],
   ])('is nothing of a transaction that %s, and nothing is pending (T-42)', async (_, transaction, message) => {
     const world = await SegmentWorld.with(A);
     const subscribed = await world.subscribed();

@@ -257,12 +257,12 @@ describe.each(Object.entries(metadataPlaces))('records in a metadata store (%s)'
       });
 
     await put(JSON.stringify({ ...OPEN, formatVersion: 2 }));
-    await refused(/"\/txn\/id\/0_7": it has format version 2, this program reads 1/);
+    await refused(/"\/txn\/id\/0_7": it has format version 2, but only version 1 is supported/);
     await put(JSON.stringify(OPEN));
     await refused(/no format version/);
     await put('{"formatVersion":');
-    await refused(/it is no JSON/);
+    await refused(/invalid JSON/);
     await put('7');
-    await refused(/it is no JSON object/);
+    await refused(/not a JSON object/);
   });
 });
