@@ -1,5 +1,4 @@
-// Which Failover consumer is the active one (S-02): on a partition by its number, elsewhere by a hash ring over the
-// topic name. Not the first to subscribe.
+// Chooses the active Failover consumer by partition index, or by a hash ring for non-partitioned topics (S-02).
 import type { BrokerConsumer } from './broker-consumer.js';
 import { partitionOf } from '../core/topic-name.js';
 import { murmur3 } from '../core/key-hash.js';

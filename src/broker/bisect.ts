@@ -1,4 +1,4 @@
-// Search in what is sorted.
+// Binary search.
 
 /** The first index of `length` items from which on `holds` is true; `length` when it is for none. */
 export function firstIndex(length: number, holds: (index: number) => boolean): number {

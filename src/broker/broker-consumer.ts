@@ -1,5 +1,5 @@
-// One consumer as the broker sees it: its permits, what it holds unacknowledged, and the limits that block it.
-// Permits count messages, deliveries are entries: a batch may take them below zero (S-11).
+// Broker-side consumer state: permits, unacknowledged entries and limits. Permits count messages but whole entries are
+// delivered, so a batch can make them negative (S-11).
 import type { AckSet } from './ack-set.js';
 import type { Entry } from './entry.js';
 import type { KeySharedSettings } from './key-selector.js';

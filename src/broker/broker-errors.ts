@@ -1,4 +1,4 @@
-// What the embedded broker refuses, in the codes that the wire client has for a broker's answer and in Pulsar's own words.
+// Broker errors, with the wire client's error codes and Pulsar's messages.
 import { TransportError } from '../core/errors.js';
 
 export function notSupported(message: string): TransportError {

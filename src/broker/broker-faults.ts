@@ -1,5 +1,4 @@
-// Faults on purpose: which occasion goes wrong, and how, by the draws of a seed. What a fault does to a connection is
-// ConsumerConnection's; a broker without injections asks nothing but whether there are any.
+// Seeded fault injection. Decides which operations fail. ConsumerConnection applies the connection faults.
 import { TransportError } from '../core/errors.js';
 import { withoutPartition } from '../core/topic-name.js';
 import type { FaultName, FaultOptions, ResolvedFault, ResolvedFaults } from './fault-options.js';

@@ -1,5 +1,4 @@
-// When a broker may be used: at once where nothing is kept beyond memory, else from when its store has given back what an
-// earlier broker kept, until it is closed.
+// The broker lifecycle. An in-memory broker is usable immediately, and a durable one once its store is loaded.
 import { PulseworkError, TransportError } from '../core/errors.js';
 import type { BrokerChange, BrokerStore, DurableBrokerStore, Stored, StoredBroker } from '../ports/broker-store.js';
 import { isDurable } from './broker-store.js';

@@ -1,4 +1,4 @@
-// One producer as its topic sees it: its name, how it shares the topic, and whether it still may publish.
+// Broker-side producer state: name, access mode and permission to publish.
 import type { AccessMode } from '../core/access-mode.js';
 
 export interface ProducerFacts {

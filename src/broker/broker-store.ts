@@ -1,4 +1,4 @@
-// The store of a broker that needs none, and how one that outlives its process is known. The seam itself is a port.
+// The no-op store of an in-memory broker, and detection of durable stores.
 import type { BrokerStore, DurableBrokerStore } from '../ports/broker-store.js';
 
 export type {

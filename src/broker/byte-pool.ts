@@ -1,5 +1,5 @@
-// Copies of small byte arrays, side by side in blocks: an array of its own costs about ten times as much to make, and 100
-// bytes beside its own. The block size is that of Node's own pool: a copy that is kept long keeps 8 KiB alive at most.
+// Pools copies of small byte arrays. A separate array is about ten times slower to allocate and adds 100 bytes. Blocks
+// are the size of Node's buffer pool, so a long-lived copy retains at most 8 KiB.
 
 const BLOCK_BYTES = 8 * 1024;
 /** Larger ones would waste too much of a block. */

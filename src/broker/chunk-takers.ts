@@ -1,5 +1,5 @@
-// Which consumer of a Shared subscription gets the chunks of a message: the one that got the first of them, until the last
-// one was sent (G-10). What has to wait for that consumer lies here, so that nobody looks at it in vain.
+// On Shared subscriptions, pins all chunks of a message to the consumer that received the first (G-10). Chunks waiting
+// for that consumer are queued here to avoid rescanning them.
 import type { BrokerConsumer } from './broker-consumer.js';
 import type { ChunkOrigin, Entry } from './entry.js';
 import { PositionSet } from './position-set.js';

@@ -1,5 +1,4 @@
-// The way from the broker to one consumer and back, on which deliveries and receipts may be late, lost or doubled on
-// purpose. Nothing passes what went before it: it is one connection. Without faults everything goes straight through.
+// A simulated, ordered connection to one consumer. Injected faults can delay, drop or duplicate its traffic.
 import type { EntryPosition } from '../core/message-id.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import { AckSet } from './ack-set.js';

@@ -1,5 +1,5 @@
-// What a subscription has acknowledged: everything up to the mark-delete position, single positions beyond it, and
-// single messages of producer batches (S-25, A-11). Positions count the entries of a topic from 0 over all ledgers.
+// A subscription's acknowledgements: the mark-delete position, individual positions after it, and batch indexes (S-25,
+// Positions number a topic's entries from 0 across all ledgers.
 import { AckSet } from './ack-set.js';
 import { passedPositions } from './passed-positions.js';
 import { PositionSet } from './position-set.js';

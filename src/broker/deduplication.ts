@@ -1,5 +1,4 @@
-// Deduplication of one topic (S-44): the highest sequence id of each producer name, and what that says of a message. What
-// is known belongs to the topic, so an unload and a restart keep it.
+// Deduplicates a topic by the highest sequence id per producer name (S-44). The state survives unloads and restarts.
 import { TransportError } from '../core/errors.js';
 import { hours } from '../core/options.js';
 import type { Clock } from '../ports/clock.js';

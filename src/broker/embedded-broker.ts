@@ -283,7 +283,8 @@ export class EmbeddedBroker {
   createSubscription(name: string, subscription: string): void {
     checkSubscriptionName('createSubscription', subscription);
     const full = this.fullName(name);
-    if (isVolatileName(full)) throw notSupported(`cannot create a durable subscription on non-persistent topic "${full}"`);
+    if (isVolatileName(full))
+      throw notSupported(`cannot create a durable subscription on non-persistent topic "${full}"`);
     for (const partition of this.partitionsOf(name))
       this.#topics.open(partition).subscription(subscription, 'earliest');
   }

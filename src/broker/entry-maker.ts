@@ -1,4 +1,4 @@
-// What is published becomes an entry: checked, copied so that it keeps no tie to the caller, and within the broker's limits.
+// Builds entries from published messages: validates them, copies them and enforces the broker's limits.
 import { TransportError, describeValue } from '../core/errors.js';
 import { messageProblem, publishProblem } from '../core/message-checks.js';
 import type { EncodedMessage } from '../core/message.js';

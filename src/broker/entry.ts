@@ -1,5 +1,5 @@
-// What a topic stores: an entry holds one message, or the messages of one producer batch. Brokers deliver, redeliver
-// and count whole entries; only acknowledgement looks inside. A backlog is made of these: each field counts.
+// An entry holds one message or one producer batch. Only acknowledgements address individual messages. Keep
+// entries small, because every field adds to the memory used by a backlog.
 import type { ChunkOrigin } from '../core/chunk-origin.js';
 import type { EncodedMessage } from '../core/message.js';
 import { murmur3 } from '../core/key-hash.js';

@@ -114,7 +114,8 @@ function timeOf(name: FaultName, rule: Record<string, unknown>, check: OptionChe
   const time = TIMES[name];
   if (time === undefined) return [0, 0];
   const ms = rangeOf(rule[time.name] ?? time.ms);
-  if (ms === undefined) check.problem(`"${name}.${time.name}" must be an integer number of milliseconds or a [min, max] range`);
+  if (ms === undefined)
+    check.problem(`"${name}.${time.name}" must be an integer number of milliseconds or a [min, max] range`);
   return ms ?? time.ms;
 }
 

@@ -1,8 +1,6 @@
-// What waits to be delivered again on Key_Shared: by hash slot in position order, and for each consumer the first of each
-// slot that it may take. So a consumer without permits costs the others nothing, a slot that nobody may take is passed
-// over, and a slot changes hands in one step however much waits in it. A consumer that can take empties what is its own
-// before anything new is read, so a waiting entry always precedes later ones of its key (K-12). In a slot that retries the
-// first one is there only up to the earliest that failed (K-25).
+// The Key_Shared replay queue, grouped by hash slot in position order. Each consumer indexes the first entry of each
+// slot it may receive, so blocked consumers and slots cost nothing and a slot moves in one step. Replay precedes new
+// reads, which preserves key order (K-12). A retrying slot is eligible only up to its earliest failed entry (K-25).
 import { MinHeap } from './min-heap.js';
 import { PositionSet } from './position-set.js';
 import { passedPositions } from './passed-positions.js';

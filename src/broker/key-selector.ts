@@ -1,5 +1,5 @@
-// How Key_Shared gives hash slots to consumers: the seam between its dispatcher and the consistent ring, the split of one
-// range, and ranges that consumers name themselves.
+// The interface that assigns Key_Shared hash slots to consumers: by consistent hashing, range splitting or sticky
+// ranges.
 import { HashRing } from './hash-ring.js';
 import { SplitRanges } from './split-ranges.js';
 import { StickyRanges } from './sticky-ranges.js';

@@ -1,6 +1,6 @@
-// Key_Shared: each key hash belongs to one consumer at a time. A hash that moves to another consumer is drained first:
-// its new messages wait until the old owner holds none of it (PIP-379: K-08 to K-14). A hash of which an entry failed sends
-// nothing later than that until it is acknowledged (PIP-493: K-20 to K-32). An entry has to pass both.
+// Key_Shared dispatch. Each key hash belongs to one consumer at a time. A reassigned hash is blocked until its previous
+// owner has no pending entries for it (PIP-379, K-08 to K-14). A failed entry also blocks later entries of its hash
+// until it is acknowledged (PIP-493, K-20 to K-32).
 import type { BrokerConsumer } from './broker-consumer.js';
 import type { DispatchContext, DispatcherStats } from './dispatcher.js';
 import { KeyReplay } from './key-replay.js';

@@ -1,4 +1,4 @@
-// Numbers of ledgers, unique in a broker and over the brokers of one process after the other.
+// Allocates ledger ids that stay unique across broker restarts.
 
 /** 2026-01-01T00:00:00Z, from which ledgers are numbered. */
 const LEDGERS_SINCE_MS = Date.UTC(2026, 0, 1);

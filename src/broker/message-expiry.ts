@@ -1,5 +1,4 @@
-// Time to live of messages (S-29): at an interval everything published too long ago counts as acknowledged, in each
-// subscription, whoever holds it. There is a timer only where messages expire.
+// Periodically acknowledges messages older than the TTL in every subscription (S-29). No timer runs without a TTL.
 import { minutes } from '../core/options.js';
 import type { Clock } from '../ports/clock.js';
 import type { BrokerTopic } from './broker-topic.js';

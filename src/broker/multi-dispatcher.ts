@@ -1,5 +1,5 @@
-// What Shared and Key_Shared have in common: many consumers, redelivery of single entries, the broker's redelivery
-// counts, the limits on what is unacknowledged, and delayed delivery. The order among consumers is the subclasses'.
+// The base of Shared and Key_Shared dispatch: individual redelivery, redelivery counts, unacknowledged message limits
+// and delayed delivery. Subclasses choose the consumer.
 import type { BrokerConsumer } from './broker-consumer.js';
 import { DelayedPositions } from './delayed-positions.js';
 import type { DispatchContext, Dispatcher, DispatcherStats } from './dispatcher.js';

@@ -1,5 +1,5 @@
-// Which of the positions that something is kept for lie in a range that was passed at once, by whichever way is shorter:
-// through the range or through what is kept. So a cumulative acknowledgement costs no more than the entries it passes.
+// Finds tracked positions in a range by scanning the range or the tracked set, whichever is smaller. This bounds the
+// cost of a cumulative acknowledgement by the number of entries it covers.
 
 /** @param from, to both included. */
 export function passedPositions(kept: ReadonlyMap<number, unknown>, from: number, to: number): number[] {

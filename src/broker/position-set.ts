@@ -1,5 +1,5 @@
-// A set of positions: bits in words of 32. Which words have a bit and which have all is itself such a set, so the next
-// position that is here and the next that is missing are found in a step or two per power of 32, however many are here.
+// A hierarchical bitset of positions. Non-empty and full 32-bit words are indexed recursively, so finding the next
+// present or missing position takes logarithmic time.
 
 const BITS = 32;
 const ALL = -1;

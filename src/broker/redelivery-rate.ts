@@ -1,5 +1,4 @@
-// How many messages were asked back, and how many per second in the last full minute, as Pulsar's msgRateRedeliver says
-// it. Without a timer: the minute ends when somebody next counts or looks.
+// Counts redeliveries and their rate in the last full minute, like Pulsar's msgRateRedeliver. Updated lazily.
 
 /** As Pulsar's statsUpdateFrequencyInSecs. */
 const PERIOD_SECONDS = 60;

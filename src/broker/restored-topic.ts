@@ -1,4 +1,4 @@
-// What an earlier broker kept becomes a topic again: entries that the broker delivers, and cursors.
+// Restores a topic's entries and cursors from the store.
 import type { StoredEntry, StoredLedger, StoredSubscription } from '../ports/broker-store.js';
 import type { Cursor } from './cursor.js';
 import { ChunkEntry, Entry, TransactionEntry } from './entry.js';

@@ -1,6 +1,5 @@
-// What failed on Key_Shared and is not acknowledged yet (PIP-493): while a hash slot has such entries, nothing later than
-// the earliest of them goes to anybody. Positions alone, of no consumer and of no range: they stay when their consumer
-// leaves and when the slot moves, and only an acknowledgement takes one out (K-23, K-28, K-29).
+// Tracks failed, unacknowledged Key_Shared entries (PIP-493). The earliest one in a slot blocks all later entries. The
+// state survives consumer and slot changes, and only an acknowledgement clears it (K-23, K-28, K-29).
 import { MinHeap } from './min-heap.js';
 import { passedPositions } from './passed-positions.js';
 

@@ -1,5 +1,4 @@
-// Which partition a message goes to. By the hash that Java's producers use unless told otherwise, so that a key lands
-// on the same partition whether it was published here or by a Java producer.
+// Routes messages with the Java client's default hash, so both clients send a key to the same partition.
 import { javaStringHash, keyText } from '../core/key-hash.js';
 import type { EncodedMessage } from '../core/message.js';
 

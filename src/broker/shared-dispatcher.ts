@@ -1,5 +1,5 @@
-// Shared: entries go round the consumers in lots; what waits to be delivered again goes first, to anyone (S-04, S-20). Only
-// the chunks of one message all go to one consumer (G-10).
+// Shared dispatch: round-robin in groups, with redeliveries first (S-04, S-20). All chunks of a message go to the same
+// consumer (G-10).
 import type { BrokerConsumer } from './broker-consumer.js';
 import { ChunkTakers } from './chunk-takers.js';
 import { MultiDispatcher } from './multi-dispatcher.js';

@@ -1,5 +1,5 @@
-// Exclusive and Failover: one consumer gets everything in order; a redelivery request sends all that is unacknowledged
-// again (S-23), and nothing is counted. On Failover others stand by.
+// Exclusive and Failover dispatch. The active consumer receives all messages in order. A redelivery request resends
+// every unacknowledged message (S-23) without increasing redelivery counts.
 import type { Timer } from '../ports/clock.js';
 import type { AckSet } from './ack-set.js';
 import { chooseActive } from './active-choice.js';

@@ -1,5 +1,4 @@
-// Copies what a publisher hands over, checked already: afterwards nothing the caller does to its buffers or objects can
-// change what is stored.
+// Copies a validated message, so that the caller cannot mutate stored data.
 import type { EncodedMessage, MessageKey } from '../core/message.js';
 import type { MessageProperties } from '../core/properties.js';
 import { NO_PROPERTIES, copyProperties } from '../core/properties.js';

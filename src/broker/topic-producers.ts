@@ -1,4 +1,4 @@
-// The producers of one topic: whose name is taken (S-45), who has the topic for itself, and who waits for that (G-14).
+// A topic's producers: unique names (S-45), exclusive access and the queue waiting for it (G-14).
 import { producerBusy, producerFenced } from './broker-errors.js';
 import type { BrokerProducer } from './broker-producer.js';
 

@@ -1,5 +1,4 @@
-// Which topics there are: their names, the partitioned ones and how many partitions those have, and who is told when
-// topics come and go.
+// Tracks topics and partition counts, and notifies watchers when topics are created or deleted.
 import type { EncodedMessage } from '../core/message.js';
 import type { BrokerChange, StoredBroker } from '../ports/broker-store.js';
 import { fullTopicName, partitionName, partitionOf, withoutPartition } from '../core/topic-name.js';
@@ -93,7 +92,9 @@ export class TopicRegistry {
     if (partitionOf(full) >= 0) throw notSupported(`"${full}" is a partition and cannot itself be partitioned`);
     if (this.#partitioned.has(full)) throw notSupported(`topic "${full}" already exists`);
     if (this.#topics.has(full))
-      throw notSupported(`topic "${full}" already exists without partitions; create the partitioned topic before any client connects`);
+      throw notSupported(
+        `topic "${full}" already exists without partitions; create the partitioned topic before any client connects`,
+      );
     this.#partitioned.set(full, { partitions, turn: 0 });
     this.#parts.changed({ kind: 'partitions', topic: full, partitions });
     for (const name of this.parts(full)) this.open(name);
@@ -151,7 +152,9 @@ export class TopicRegistry {
     const topics = this.loaded(full);
     const connected = topics.reduce((sum, topic) => sum + topic.clients, 0);
     if (connected > 0 && !force) {
-      throw stillInUse(`topic "${full}" has ${connected} connected producers or consumers; close them first or set "force"`);
+      throw stillInUse(
+        `topic "${full}" has ${connected} connected producers or consumers; close them first or set "force"`,
+      );
     }
     // Gone before anyone is told, so that who comes again makes it anew.
     this.#fullNames.clear();

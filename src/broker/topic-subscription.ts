@@ -1,5 +1,4 @@
-// One subscription of one topic: its cursor, the rules of who may connect, and the way of an acknowledgement through
-// cursor, dispatcher and store.
+// One subscription: admits consumers and applies acknowledgements to the cursor, dispatcher and store.
 import { TransportError } from '../core/errors.js';
 import type { SubscriptionType } from '../core/subscription-spec.js';
 import type { Clock } from '../ports/clock.js';

@@ -1,5 +1,4 @@
-// The broker's turns: what a call leaves to do runs afterwards, once for many calls, and never inside a call that a
-// client makes. So a publish returns before anything it causes, and a thousand publishes cause one dispatch.
+// Defers and coalesces broker work. A publish returns before its effects run, and many publishes trigger one dispatch.
 import type { Dispatcher } from './dispatcher.js';
 
 export class Turn {

@@ -1,5 +1,5 @@
-// What is different on a topic that is not persistent: each subscription sends a message at once to who has permits, or it
-// is gone. Nothing is stored, counted, delayed or known again, and no message has a place of its own.
+// Non-persistent topics deliver immediately to consumers with permits, or drop the message. They have no storage,
+// redelivery counts, delays, deduplication or distinct positions.
 import type { ConsumerSink } from './broker-consumer.js';
 import type { BrokerStore } from './broker-store.js';
 

@@ -61,7 +61,8 @@ async function compareEnds(execution: Execution, journal: readonly JournalEntry[
   const end = ending?.kind === 'completed' ? await resultOf(execution, ending.value) : { plain: undefined };
   if ('problem' in end) throw end.problem;
   const now = ending === undefined ? 'none' : endText(ending.kind, end.plain);
-  if (was !== now) throw new WorkflowError('WORKFLOW_DIVERGED', `the history ended with ${was}, but the replay ended with ${now}`);
+  if (was !== now)
+    throw new WorkflowError('WORKFLOW_DIVERGED', `the history ended with ${was}, but the replay ended with ${now}`);
 }
 
 function endText(kind: string, value: unknown): string {

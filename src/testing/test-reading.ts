@@ -67,7 +67,11 @@ export class TestReading {
     const messages = this.#record.messages(topic);
     const declared = this.#plans.some(({ publishes }) => publishes?.has(topic));
     if (messages === undefined && !declared && this.#handlersOf(topic).length === 0)
-      throw this.#unknown('published', topic, 'nothing was published to it and no handler subscribes or publishes to it');
+      throw this.#unknown(
+        'published',
+        topic,
+        'nothing was published to it and no handler subscribes or publishes to it',
+      );
     return (messages ?? []).map(({ payload, key, properties }) => ({
       payload: read(payload, codec ?? this.codecOf(topic)),
       key,

@@ -267,10 +267,13 @@ export class WorkflowTest implements AsyncDisposable {
     const replacedNothing = Object.keys(steps).filter((step) => !this.steps.includes(step));
     const ranAsTheyAre = [...new Set(this.steps)].filter((step) => !Object.hasOwn(steps, step));
     if (replacedNothing.length > 0 && ranAsTheyAre.length > 0)
-      logger.warn('testWorkflow: some stubs in "steps" matched no step while other steps ran unstubbed; check the names', {
-        replacedNothing: replacedNothing.join(', '),
-        ranAsTheyAre: ranAsTheyAre.join(', '),
-      });
+      logger.warn(
+        'testWorkflow: some stubs in "steps" matched no step while other steps ran unstubbed; check the names',
+        {
+          replacedNothing: replacedNothing.join(', '),
+          ranAsTheyAre: ranAsTheyAre.join(', '),
+        },
+      );
   }
 
   async #endProcess(): Promise<void> {
@@ -321,8 +324,7 @@ export class WorkflowTest implements AsyncDisposable {
         const value: unknown = Reflect.get(target, name);
         if (typeof value !== 'function') return value;
         return (...args: unknown[]): unknown => {
-          if (this.#isCut)
-            return Promise.reject(new PulseworkError('STORE_FAILED', 'simulated store outage'));
+          if (this.#isCut) return Promise.reject(new PulseworkError('STORE_FAILED', 'simulated store outage'));
           return (value as (...given: unknown[]) => unknown).apply(target, args);
         };
       },

@@ -15,7 +15,10 @@ export const LEASE_CASES: readonly WorkflowStoreCase[] = [
       equal(all.filter((held) => held !== undefined).length, 1);
       equal(await store.acquire(KEY, { ...LEASE, nowMs: 999 }), undefined);
       const next = await store.acquire(KEY, { ...LEASE, owner: 'two', nowMs: 1_000 });
-      expectThat((next?.epoch ?? 0) > (all.find((held) => held !== undefined)?.epoch ?? 0), 'the lease epoch increases');
+      expectThat(
+        (next?.epoch ?? 0) > (all.find((held) => held !== undefined)?.epoch ?? 0),
+        'the lease epoch increases',
+      );
     },
   },
   {

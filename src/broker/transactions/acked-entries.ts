@@ -1,5 +1,4 @@
-// Between the places that a client acknowledges, the parts of entries that are pending, and what is kept of them: places
-// count from the start of the topic's log, records name ledger and entry.
+// Converts between acknowledged log positions, pending entry parts, and stored records keyed by ledger and entry id.
 import type { MessagePlace } from '../topic-subscription.js';
 import type { AckedEntry } from './pending-ack-store.js';
 import type { EntryPart } from './pending-positions.js';

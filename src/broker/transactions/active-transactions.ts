@@ -1,5 +1,5 @@
-// Which transactions of one coordinator are open, as far as it knows: others may have ended some. Counts them against the
-// limit (T-06) and says when none is left.
+// Tracks a coordinator's open transactions to enforce the limit (T-06) and detect when none remain. Another coordinator
+// may already have ended some of them.
 import { tooManyActive } from './transaction-errors.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 

@@ -1,5 +1,5 @@
-// The transactions of one broker: the coordinator, and what keeps messages and acknowledgements until it is known how a
-// transaction ended, on one metadata store. Before the first transaction nothing is opened, watched or timed.
+// A broker's coordinator, transaction buffers and pending acknowledgements, on one metadata store. They start lazily
+// with the first transaction.
 import { toError } from '../../core/errors.js';
 import { OptionChecker } from '../../core/options.js';
 import type { TransactionId } from '../../core/transaction-id.js';

@@ -1,5 +1,5 @@
-// What is recorded of the messages that transactions published to one topic, so that the next broker knows what became of
-// them when their headers are gone: which ones were aborted, and up to where every outcome is in effect (T-45, T-46).
+// Persists a topic's aborted transactions and its watermark of applied outcomes, so that recovery works after
+// transaction headers are deleted (T-45, T-46).
 import type { Stored } from '../broker-store.js';
 import type { TopicLog } from '../topic-log.js';
 import { allDone } from './transaction-ending.js';

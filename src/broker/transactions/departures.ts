@@ -1,5 +1,4 @@
-// What is being closed or removed, by name: whoever opens something of the same name waits for it, since both work on the
-// same records.
+// Tracks closes and removals in progress by name. Reopening a name waits for them, because it uses the same records.
 
 export class Departures {
   readonly #leaving = new Map<string, Promise<void>>();

@@ -1,5 +1,4 @@
-// What an earlier broker left in the records of transactions for topics and subscriptions that are not there any more: it
-// died while it removed them, and nobody would open them again.
+// Handles transaction records orphaned by a crash during the deletion of a topic or subscription.
 import { removeRecordsOf } from './buffer-records.js';
 import type { PendingAckStoreProvider } from './pending-ack-store.js';
 import { allDone } from './transaction-ending.js';

@@ -1,5 +1,5 @@
-// Pending acknowledgements in a log of the subscription's own, as on topics before segments (T-43): whoever coordinates tells
-// it the end of each transaction, and a mark in the log keeps that.
+// Stores pending acknowledgements in a per-subscription log, as non-segment topics do (T-43). The coordinator reports
+// each outcome, which is appended as a marker.
 import { pendingAckStoreClosed } from './pending-ack-errors.js';
 import type { PendingAckLog, PendingAckRecord } from './pending-ack-log.js';
 import type { AckedEntry, PendingAckStore, PendingAckTarget } from './pending-ack-store.js';

@@ -1,5 +1,5 @@
-// The transactions that a participant takes for open, and how it learns that one has ended: by its header, whoever told or
-// did not tell. An event only says: read the headers of what you believe open, and so does every other occasion (T-38).
+// Tracks a participant's open transactions. The header is the source of truth for an outcome. Events and other
+// notifications only trigger a reread of the headers (T-38).
 import { toError } from '../../core/errors.js';
 import { transactionNotOpen } from './pending-ack-errors.js';
 import { transactionNotFound } from './transaction-errors.js';

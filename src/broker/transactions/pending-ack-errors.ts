@@ -1,5 +1,4 @@
-// What is refused of acknowledgements in transactions, in Pulsar's words and in the codes that the wire client has for the
-// same answers.
+// Errors for transactional acknowledgements, with the wire client's error codes and Pulsar's messages.
 import { PulseworkError, TransportError } from '../../core/errors.js';
 import type { TransactionId } from '../../core/transaction-id.js';
 import { transactionText } from '../../core/transaction-id.js';

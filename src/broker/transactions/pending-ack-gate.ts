@@ -1,5 +1,4 @@
-// Nothing is done about pending acknowledgements before what was kept of them is known again: calls that come earlier wait,
-// and start in their order (T-20).
+// Queues calls until pending acknowledgements are recovered, then runs them in order (T-20).
 import { containRejection } from '../../core/errors.js';
 import * as errors from './pending-ack-errors.js';
 import type { PendingAckStore } from './pending-ack-store.js';

@@ -1,5 +1,4 @@
-// The seam to a log for each subscription of what it acknowledged in transactions and how they ended, for topics of which
-// no metadata store knows it.
+// The per-subscription log of transactional acknowledgements and outcomes, used for non-segment topics.
 import type { MetadataStore } from '../../ports/metadata-store.js';
 import type { AckedEntry, PendingAckOwner } from './pending-ack-store.js';
 import { allDone } from './transaction-ending.js';

@@ -1,5 +1,5 @@
-// Where the pending acknowledgements of a subscription are kept: those of segments in the metadata store, all others in a
-// log of their own (T-43). Who has something pending the metadata store knows of both.
+// Selects the pending acknowledgement store: the metadata store for segments, and a log for other topics (T-43). Both
+// register their participation in the metadata store.
 import { LoggedPendingAckStore } from './logged-pending-ack-store.js';
 import { MetadataPendingAckStore } from './metadata-pending-ack-store.js';
 import type { PendingAckLogs } from './pending-ack-log.js';

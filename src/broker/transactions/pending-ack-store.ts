@@ -1,5 +1,4 @@
-// The seam behind which it is kept what a subscription acknowledged in transactions, and how they ended. What is
-// pending is also in memory, in `PendingAcks`; a store brings it back, and some stores find out by themselves what has ended.
+// The storage interface from which `PendingAcks` recovers its state. Some stores also detect transaction outcomes.
 import type { AckedOfBatch } from './txn-records.js';
 
 /** An acknowledged entry, or some messages of a batch. */

@@ -1,5 +1,5 @@
-// What one subscription acknowledged in transactions that are still open, and what their ends do to it: a commit
-// acknowledges, an abort frees (T-10 to T-20). Nothing happens before what was kept of it is known again.
+// A subscription's acknowledgements in open transactions. A commit applies them and an abort releases them (T-10 to
+// T-20). All operations wait for recovery.
 import type { Clock } from '../../ports/clock.js';
 import type { AckSet } from '../ack-set.js';
 import type { Stored } from '../broker-store.js';

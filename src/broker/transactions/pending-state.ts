@@ -1,6 +1,5 @@
-// What is pending on one subscription, without any waiting: which acknowledgement conflicts with which (T-10 to T-12), and
-// what may not be sent (T-15). An acknowledgement is reserved while it is being recorded: others conflict with it, but it
-// takes effect only when it is recorded.
+// Synchronous pending acknowledgement state: detects conflicts (T-10 to T-12) and blocks dispatch (T-15). An
+// acknowledgement being written already causes conflicts, but takes effect only after the write.
 import { AckSet } from '../ack-set.js';
 import type { Cursor } from '../cursor.js';
 import type { MessagePlace } from '../topic-subscription.js';

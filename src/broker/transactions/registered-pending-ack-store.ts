@@ -1,6 +1,5 @@
-// Pending acknowledgements that are kept somewhere else than in the metadata store: one operation there says which transactions
-// take part, so that the end of each reaches this subscription as it reaches those of segments, and its header stays for as
-// long as it is needed.
+// Registers externally stored pending acknowledgements in the metadata store. The subscription then learns outcomes as
+// segments do, and transaction headers are retained while it needs them.
 import type { SequenceWatch } from '../../ports/metadata-store.js';
 import { OpenTransactions } from './open-transactions.js';
 import type { AckedEntry, PendingAckOwner, PendingAckStore, PendingAckTarget } from './pending-ack-store.js';

@@ -1,4 +1,4 @@
-// Between a subscription of a topic and what is pending on it: positions and ids, and a new start after each unload.
+// Connects a subscription to its pending acknowledgements. Converts positions and ids, and recovers after each unload.
 import type { Clock } from '../../ports/clock.js';
 import type { AckSet } from '../ack-set.js';
 import type { Stored } from '../broker-store.js';

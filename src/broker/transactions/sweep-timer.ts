@@ -1,5 +1,5 @@
-// When sweeps run: at their intervals while a transaction is open or an outcome is not applied everywhere. Otherwise no
-// timer is set, since one would keep the process alive; what is left to collect waits for the next transaction.
+// Schedules sweeps while a transaction is open or an outcome is not fully applied. An idle timer would keep the process
+// alive, so remaining cleanup waits for the next transaction.
 import { toError } from '../../core/errors.js';
 import { seconds } from '../../core/options.js';
 import type { Clock, Timer } from '../../ports/clock.js';

@@ -1,5 +1,4 @@
-// What a topic has to do with transactions. A topic that has nothing to do with them costs nothing: its buffer is opened by the
-// first transaction that publishes to it, and after that with each loading of the topic.
+// Opens a topic's transaction buffer on the first transactional publish, and on every later load.
 import { toError } from '../../core/errors.js';
 import { noTransactions, notSupported } from '../broker-errors.js';
 import type { Stored } from '../broker-store.js';

@@ -1,6 +1,5 @@
-// The messages that transactions published to one topic: nobody sees them before they are committed, nor what came behind
-// the first one that is open (T-07), and those that are aborted are none. How a transaction ended its header says; what is not
-// known is not shown.
+// A topic's transaction buffer. Hides aborted messages and everything from the first open transaction onward (T-07).
+// Outcomes come from transaction headers. Messages with an unknown outcome stay hidden.
 import { toError } from '../../core/errors.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { SequenceWatch } from '../../ports/metadata-store.js';

@@ -1,6 +1,5 @@
-// A transaction coordinator as PIP-473 has it: it begins transactions and decides their outcome, in records that any number
-// of coordinators share. It knows no participants by itself: each leaves a record of what it did, which is how it is found
-// and told, so there is nothing to register beforehand (T-35).
+// A PIP-473 coordinator. It begins and decides transactions in records shared with other coordinators. It finds
+// participants through their operation records, so they need not register first (T-35).
 import { OptionChecker } from '../../core/options.js';
 import type { Clock } from '../../ports/clock.js';
 import { ActiveTransactions } from './active-transactions.js';

@@ -1,5 +1,4 @@
-// How a transaction ends: one write decides, and whoever has a part in it is told. Telling is repeated where it may have
-// failed; deciding never is.
+// Ends a transaction with one deciding write, then notifies the participants. Only notifications are retried.
 import type { Clock } from '../../ports/clock.js';
 import { invalidTransition, isVersionConflict, transactionNotFound } from './transaction-errors.js';
 import type { TransactionId } from '../../core/transaction-id.js';

@@ -1,4 +1,4 @@
-// What a coordinator refuses, in Pulsar's words and in the codes that the wire client has for the same answers.
+// Coordinator errors, with the wire client's error codes and Pulsar's messages.
 import { PulseworkError, TransportError } from '../../core/errors.js';
 import type { TransactionId } from '../../core/transaction-id.js';
 import { transactionText } from '../../core/transaction-id.js';

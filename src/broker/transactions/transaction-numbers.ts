@@ -1,5 +1,5 @@
-// The numbers that one coordinator gives its transactions: none twice, whoever else counts on the same record (T-35). They
-// are taken from it in blocks, so that a new transaction seldom waits for it; what is left of a block at the end is lost.
+// Allocates unique transaction numbers from a shared counter (T-35). Reserves blocks to avoid most waits. The unused
+// part of a block is discarded on close.
 import { isVersionConflict } from './transaction-errors.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 

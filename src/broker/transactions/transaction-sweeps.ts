@@ -1,6 +1,5 @@
-// What is done for transactions that nobody asks about any more: those whose time is over are aborted, participants that
-// missed an outcome are told again, and records that nobody needs go (T-37). Any number of sweepers may work at once: each
-// change is one write that only one of them makes, and what is told twice does no harm.
+// Aborts timed-out transactions, repeats missed notifications and deletes obsolete records (T-37). Concurrent sweeps
+// are safe, because only one wins each write and notifications are idempotent.
 import { isEnded } from './transaction-errors.js';
 import { allDone, endTransaction, tellParticipants } from './transaction-ending.js';
 import type { EndingParts } from './transaction-ending.js';

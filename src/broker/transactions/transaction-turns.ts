@@ -1,5 +1,5 @@
-// In which order things happen to one transaction at a participant: its end comes after what is being recorded of it, and
-// one end after the other. Nothing is recorded of a transaction that is being ended.
+// Orders a participant's work per transaction. Commits and aborts run one at a time after pending writes, and block new
+// writes.
 
 export class TransactionTurns {
   readonly #recording = new Map<string, Set<Promise<void>>>();

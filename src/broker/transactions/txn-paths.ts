@@ -41,7 +41,10 @@ export function parseTransactionKey(key: string): TransactionId {
   const match = /^(0|[1-9]\d*)_(0|[1-9]\d*)$/.exec(key);
   const [mostBits, leastBits] = [BigInt(match?.[1] ?? -1), BigInt(match?.[2] ?? -1)];
   if (match === null || mostBits > MAX_BITS || leastBits > MAX_BITS) {
-    throw new PulseworkError('STORE_FORMAT_UNKNOWN', `a transaction key must have the form <most>_<least>, got ${describeValue(key)}`);
+    throw new PulseworkError(
+      'STORE_FORMAT_UNKNOWN',
+      `a transaction key must have the form <most>_<least>, got ${describeValue(key)}`,
+    );
   }
   return { mostBits, leastBits };
 }

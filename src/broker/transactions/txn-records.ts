@@ -1,5 +1,4 @@
-// What the records of transactions hold, and how they are written: JSON with the version of its form. A version that is
-// not known is refused by name, never guessed at.
+// Transaction records and their versioned JSON encoding. Unknown versions are rejected.
 import { PulseworkError, describeValue } from '../../core/errors.js';
 import type { FinalState } from './txn-paths.js';
 
@@ -88,7 +87,10 @@ export function decodeRecord(path: string, value: Uint8Array): object {
   const { formatVersion, ...fields } = parsed(path, value);
   if (formatVersion === FORMAT_VERSION) return fields;
   const found = formatVersion === undefined ? 'no format version' : `format version ${describeValue(formatVersion)}`;
-  throw unknownFormat(path, `it has ${found}, but only version ${FORMAT_VERSION} is supported; use the Pulsework release that wrote it`);
+  throw unknownFormat(
+    path,
+    `it has ${found}, but only version ${FORMAT_VERSION} is supported; use the Pulsework release that wrote it`,
+  );
 }
 
 function parsed(path: string, value: Uint8Array): Readonly<Record<string, unknown>> {

@@ -1,5 +1,4 @@
-// Who may publish to a topic beside a publisher that wants it for itself: who is refused, who waits in line, whom fencing
-// shuts out.
+// Cases for producer access modes: rejection, waiting and fencing.
 import type { AccessMode } from '../../core/access-mode.js';
 import type { Publisher } from '../../ports/transport.js';
 import type { ConformanceCase, ConformanceRule } from './conformance-case.js';
@@ -46,7 +45,11 @@ const refusals: readonly ConformanceCase[] = [
     async run(world) {
       const topic = await world.newTopic();
       const shared = await open(world, topic, 'shared');
-      await expectRefused(open(world, topic, 'exclusive'), 'PRODUCER_FENCED', 'opening a publisher while a shared publisher is connected');
+      await expectRefused(
+        open(world, topic, 'exclusive'),
+        'PRODUCER_FENCED',
+        'opening a publisher while a shared publisher is connected',
+      );
       await world.until(publish(shared, 'a'), 'the receipt of the existing publisher');
       await shared.close();
       const owner = await open(world, topic, 'exclusive');
@@ -67,7 +70,8 @@ const refusals: readonly ConformanceCase[] = [
       // A client may ask again for some time before it gives the refusal on.
       const early = world.publisherAs(topic, 'shared');
       early.catch(() => undefined);
-      if (await world.comes(early, QUIET_MS)) await expectRefused(early, 'PRODUCER_BUSY', 'using the topic while another publisher has exclusive access');
+      if (await world.comes(early, QUIET_MS))
+        await expectRefused(early, 'PRODUCER_BUSY', 'using the topic while another publisher has exclusive access');
       await owner.close();
       await world.until(publish(await open(world, topic, 'shared'), 'a'), 'the receipt');
     },
@@ -79,7 +83,11 @@ const refusals: readonly ConformanceCase[] = [
     async run(world) {
       const topic = await world.newTopic(3);
       const ofOne = await open(world, `${topic}-partition-1`, 'shared');
-      await expectRefused(open(world, topic, 'exclusive'), 'PRODUCER_FENCED', 'opening a publisher while one partition has a shared publisher');
+      await expectRefused(
+        open(world, topic, 'exclusive'),
+        'PRODUCER_FENCED',
+        'opening a publisher while one partition has a shared publisher',
+      );
       await ofOne.close();
       const owner = await open(world, topic, 'exclusive');
       for (const partition of [0, 1, 2]) {
@@ -100,7 +108,11 @@ const lines: readonly ConformanceCase[] = [
       const topic = await world.newTopic();
       const owner = await open(world, topic, 'wait-for-exclusive');
       await world.until(publish(owner, 'a'), 'the receipt');
-      await expectRefused(open(world, topic, 'exclusive'), 'PRODUCER_FENCED', 'opening a publisher after a waiting publisher gained exclusive access');
+      await expectRefused(
+        open(world, topic, 'exclusive'),
+        'PRODUCER_FENCED',
+        'opening a publisher after a waiting publisher gained exclusive access',
+      );
     },
   },
   {
@@ -114,7 +126,11 @@ const lines: readonly ConformanceCase[] = [
       await expectWaiting(world, first, 'the first publisher');
       const second = world.publisherAs(topic, 'wait-for-exclusive');
       await expectWaiting(world, second, 'the second publisher');
-      await expectRefused(open(world, topic, 'exclusive'), 'PRODUCER_FENCED', 'opening a publisher while others wait for exclusive access');
+      await expectRefused(
+        open(world, topic, 'exclusive'),
+        'PRODUCER_FENCED',
+        'opening a publisher while others wait for exclusive access',
+      );
       await shared.close();
       const owner = await world.until(first, 'exclusive access for the first publisher');
       await world.until(publish(owner, 'a'), 'the receipt of the first publisher');
@@ -138,9 +154,16 @@ const lines: readonly ConformanceCase[] = [
       const second = world.publisherAs(topic, 'wait-for-exclusive');
       await expectWaiting(world, second, 'the second publisher');
       await world.until(transport.close(), 'closing a transport with a waiting publisher');
-      await expectRefused(world.until(leaving, 'the end of the wait for exclusive access'), 'ALREADY_CLOSED', 'the publisher that was closed while waiting');
+      await expectRefused(
+        world.until(leaving, 'the end of the wait for exclusive access'),
+        'ALREADY_CLOSED',
+        'the publisher that was closed while waiting',
+      );
       await owner.close();
-      await world.until(publish(await world.until(second, 'exclusive access for the second publisher'), 'a'), 'the receipt');
+      await world.until(
+        publish(await world.until(second, 'exclusive access for the second publisher'), 'a'),
+        'the receipt',
+      );
     },
   },
   {
@@ -161,7 +184,10 @@ const lines: readonly ConformanceCase[] = [
       await world.until(publish(owner, 'a'), 'the receipt after the unload');
       await expectWaiting(world, waiting, 'another publisher, after the unload,');
       await owner.close();
-      await world.until(publish(await world.until(waiting, 'exclusive access for the waiting publisher'), 'b'), 'the receipt of the waiting publisher');
+      await world.until(
+        publish(await world.until(waiting, 'exclusive access for the waiting publisher'), 'b'),
+        'the receipt of the waiting publisher',
+      );
       await expectStored(world, topic, ['a', 'b']);
     },
   },
@@ -179,11 +205,23 @@ const fencing: readonly ConformanceCase[] = [
       const waiting = world.publisherAs(topic, 'wait-for-exclusive');
       await expectWaiting(world, waiting, 'another');
       const newer = await open(world, topic, 'exclusive-with-fencing');
-      await expectRefused(world.until(publish(owner, 'lost'), 'the publish to be rejected'), 'PRODUCER_FENCED', 'the exclusive publisher');
-      await expectRefused(world.until(waiting, 'the end of the wait for exclusive access'), 'PRODUCER_FENCED', 'the waiting publisher');
+      await expectRefused(
+        world.until(publish(owner, 'lost'), 'the publish to be rejected'),
+        'PRODUCER_FENCED',
+        'the exclusive publisher',
+      );
+      await expectRefused(
+        world.until(waiting, 'the end of the wait for exclusive access'),
+        'PRODUCER_FENCED',
+        'the waiting publisher',
+      );
       await world.until(publish(newer, 'b'), 'the receipt of the newer publisher');
       await newer.close();
-      await expectRefused(world.until(publish(owner, 'lost'), 'the publish to be rejected'), 'PRODUCER_FENCED', 'the fenced publisher');
+      await expectRefused(
+        world.until(publish(owner, 'lost'), 'the publish to be rejected'),
+        'PRODUCER_FENCED',
+        'the fenced publisher',
+      );
       await world.until(publish(await open(world, topic, 'shared'), 'c'), 'the receipt of another publisher');
       await expectStored(world, topic, ['a', 'b', 'c']);
     },
@@ -196,7 +234,11 @@ const fencing: readonly ConformanceCase[] = [
       const topic = await world.newTopic();
       const first = await open(world, topic, 'exclusive-with-fencing');
       const second = await open(world, topic, 'exclusive-with-fencing');
-      await expectRefused(world.until(publish(first, 'lost'), 'the publish to be rejected'), 'PRODUCER_FENCED', 'the first publisher');
+      await expectRefused(
+        world.until(publish(first, 'lost'), 'the publish to be rejected'),
+        'PRODUCER_FENCED',
+        'the first publisher',
+      );
       await world.until(publish(second, 'a'), 'the receipt of the second publisher');
       await expectStored(world, topic, ['a']);
     },
@@ -214,7 +256,8 @@ const fencing: readonly ConformanceCase[] = [
       const early = publish(shared, 'b');
       early.catch(() => undefined);
       const isAnswered = await world.comes(early, QUIET_MS);
-      if (isAnswered) await expectRefused(early, 'PRODUCER_BUSY', 'using the topic while another publisher has exclusive access');
+      if (isAnswered)
+        await expectRefused(early, 'PRODUCER_BUSY', 'using the topic while another publisher has exclusive access');
       await world.until(publish(owner, 'c'), 'the receipt of the exclusive publisher');
       await owner.close();
       if (isAnswered) await world.until(publish(shared, 'b'), 'the receipt once the topic is free');

@@ -1,4 +1,4 @@
-// The ack timeout of a handler: when the broker is asked for a message whose run takes too long, and when it is not.
+// Cases for redelivery after a handler's acknowledgement timeout.
 import { fixedBackoff } from '../../core/backoff.js';
 import type { Delivery } from '../../core/delivery.js';
 import type { ReceivedMessage } from '../../core/message.js';
@@ -71,7 +71,10 @@ const asked: readonly ConformanceCase[] = [
       const { taken, afterMs } = await reclaim(world, { ackTimeoutMs: TIMEOUT_MS }, (topic) =>
         world.publish(topic, json('slow')),
       );
-      expectTrue(afterMs >= TIMEOUT_MS, `the message was redelivered after ${afterMs} ms, expected at least ${TIMEOUT_MS} ms`);
+      expectTrue(
+        afterMs >= TIMEOUT_MS,
+        `the message was redelivered after ${afterMs} ms, expected at least ${TIMEOUT_MS} ms`,
+      );
       expectEqual(taken.at(-1)?.redeliveryCount, 1, 'the redelivery count');
     },
   },
@@ -82,7 +85,10 @@ const asked: readonly ConformanceCase[] = [
     async run(world) {
       const options = { ackTimeoutMs: TIMEOUT_MS, ackTimeoutBackoff: fixedBackoff(700) };
       const { afterMs } = await reclaim(world, options, (topic) => world.publish(topic, json('slow')));
-      expectTrue(afterMs >= TIMEOUT_MS + 700, `the message was redelivered after ${afterMs} ms, expected at least 1,700 ms`);
+      expectTrue(
+        afterMs >= TIMEOUT_MS + 700,
+        `the message was redelivered after ${afterMs} ms, expected at least 1,700 ms`,
+      );
     },
   },
 ];

@@ -180,7 +180,11 @@ const others: readonly ConformanceCase[] = [
       const first = await world.subscribe(topic);
       const { id } = await first.takeOne();
       const foreign = { ...id, topic: await world.newTopic() };
-      await expectRefused(first.port.acknowledge([id, foreign]), 'MESSAGE_ID_INVALID', 'using a message id from another topic');
+      await expectRefused(
+        first.port.acknowledge([id, foreign]),
+        'MESSAGE_ID_INVALID',
+        'using a message id from another topic',
+      );
       await first.close();
       const second = await world.subscribe(topic);
       await second.expectTexts('a');

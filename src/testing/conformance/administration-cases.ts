@@ -1,5 +1,4 @@
-// What an administrator does to a topic, as its publishers and subscriptions see it: termination, growth, expiry,
-// deduplication.
+// Cases for topic administration: termination, added partitions, expiry and deduplication.
 import type { EncodedMessage } from '../../core/message.js';
 import { compareMessageIds } from '../../core/message-id.js';
 import type { MessageId } from '../../core/message-id.js';
@@ -31,7 +30,10 @@ const termination: readonly ConformanceCase[] = [
       }
       const opening = transport.publisher(topic).then((late) => late.publish(message('late'), late.nextSequenceId()));
       const error = await expectRefused(world.until(opening, 'the rejection'), 'TOPIC_TERMINATED', 'a new publisher');
-      expectTrue('retriable' in error && error.retriable === false, 'the error for a terminated topic must not be retryable');
+      expectTrue(
+        'retriable' in error && error.retriable === false,
+        'the error for a terminated topic must not be retryable',
+      );
     },
   },
   {
@@ -250,7 +252,11 @@ const deletion: readonly ConformanceCase[] = [
       await world.publish(topic, 'c');
       await first.expectTexts('c');
       await first.close();
-      expectEqual(await world.deleteSubscription(topic), true, 'whether the subscription was deleted without consumers');
+      expectEqual(
+        await world.deleteSubscription(topic),
+        true,
+        'whether the subscription was deleted without consumers',
+      );
       const second = await world.subscribe(topic);
       await second.expectTexts('a', 'b', 'c');
     },

@@ -1,4 +1,4 @@
-// Messages that their producer cut into chunks: one message to whoever takes it, several entries to the broker.
+// Cases for chunked messages, which span several broker entries.
 import { fixedBackoff } from '../../core/backoff.js';
 import type { EncodedMessage } from '../../core/message.js';
 import { sameMessageId } from '../../core/message-id.js';
@@ -51,8 +51,15 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       const id = await publishChunked(world, topic, LARGE, content);
       await world.publish(topic, 'next');
       const [large] = await subscription.expectTexts(LARGE, 'next');
-      expectTrue(large !== undefined && sameMessageId(large.id, id), 'the message id differs from the id in the receipt');
-      expectEqual([large.key, large.properties, large.eventTimeMs], Object.values(content), 'the metadata of the chunked message');
+      expectTrue(
+        large !== undefined && sameMessageId(large.id, id),
+        'the message id differs from the id in the receipt',
+      );
+      expectEqual(
+        [large.key, large.properties, large.eventTimeMs],
+        Object.values(content),
+        'the metadata of the chunked message',
+      );
       await backlogIs(world, topic, CHUNKS + 1);
     },
   }),

@@ -1,5 +1,4 @@
-// Delayed delivery by the client, for types and brokers that deliver at once whatever the message says: never early,
-// no attempt spent, nothing lost when the process that waits goes away.
+// Cases for client-side delays: delivery is never early, does not count as an attempt and survives a worker exit.
 import { retry, success } from '../../core/outcome.js';
 import { SUBSCRIPTION_TYPES } from '../../core/subscription-spec.js';
 import type { SubscriptionType } from '../../core/subscription-spec.js';

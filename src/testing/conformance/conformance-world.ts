@@ -1,5 +1,4 @@
-// What the cases of the conformance suite talk to: topics, publishers and subscriptions on a harness, waiting that works
-// in virtual and in real time alike, and an end that leaves nothing open.
+// The environment of a conformance case: topics, clients, waits that work in virtual and real time, and cleanup.
 import type { AccessMode } from '../../core/access-mode.js';
 import type { EncodedMessage, ReceivedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';
@@ -91,7 +90,8 @@ export class ConformanceWorld {
   /** Of the transport of the world. Only for cases that need 'transactions'. */
   async begin(options?: TransactionOptions): Promise<Transaction> {
     const transport = await this.transport();
-    if (transport.newTransaction === undefined) throw new ConformanceFailure('a case that uses transactions must list them in "needs"');
+    if (transport.newTransaction === undefined)
+      throw new ConformanceFailure('a case that uses transactions must list them in "needs"');
     return this.until(transport.newTransaction(options), 'a new transaction');
   }
 
@@ -255,7 +255,8 @@ export class ConformanceWorld {
   /** What of the harness a case must have named in `needs`. */
   #able<K extends OptionalMember>(member: K): NonNullable<ConformanceHarness[K]> {
     const able = this.#harness[member];
-    if (able === undefined) throw new ConformanceFailure(`a case that uses ${member} must list the matching ability in "needs"`);
+    if (able === undefined)
+      throw new ConformanceFailure(`a case that uses ${member} must list the matching ability in "needs"`);
     return able;
   }
 

@@ -1,4 +1,4 @@
-// What a message carries from publisher to subscriber, and what is refused.
+// Cases for message payloads, metadata and their validation.
 import { compareMessageIds, sameMessageId } from '../../core/message-id.js';
 import type { ConformanceCase } from './conformance-case.js';
 import { expectEqual, expectRefused, expectTrue } from './expectations.js';
@@ -74,7 +74,10 @@ const payloads: readonly ConformanceCase[] = [
         'MESSAGE_TOO_LARGE',
         'publishing one byte over the size limit',
       );
-      expectTrue('retriable' in error && error.retriable === false, 'the error for an oversized message must not be retryable');
+      expectTrue(
+        'retriable' in error && error.retriable === false,
+        'the error for an oversized message must not be retryable',
+      );
       await world.publish(topic, 'after');
       await (await world.subscribe(topic)).expectTexts('after');
     },

@@ -1,4 +1,4 @@
-// Dead letters: after how many runs, what they carry, that the original goes only after them, and that they are kept.
+// Cases for dead letters: attempt limits, content, publishing before acknowledging, and retention.
 import { formatMessageId } from '../../core/message-id.js';
 import { poison, retry, success } from '../../core/outcome.js';
 import { deadLetterTopicName } from '../../core/topic-name.js';
@@ -108,7 +108,11 @@ const limits: readonly ConformanceCase[] = [
       handler.expectRuns('a1');
       const [letter] = await world.readDeadLetters(topic, SUBSCRIPTION);
       const cause = letter?.properties['pulsework-cause'];
-      expectEqual([cause, letter?.properties['pulsework-attempt']], ['redeliveries-exhausted', '1'], 'the dead-letter reason');
+      expectEqual(
+        [cause, letter?.properties['pulsework-attempt']],
+        ['redeliveries-exhausted', '1'],
+        'the dead-letter reason',
+      );
       await expectSettled(world, topic, { type });
     },
   })),

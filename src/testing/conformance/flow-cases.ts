@@ -1,4 +1,4 @@
-// Flow: who gets how many messages, pauses, and what a waiting `receive` does at the end.
+// Cases for flow control: permits, pausing and ending a pending `receive`.
 import type { ConformanceCase } from './conformance-case.js';
 import { expectEqual, expectTrue, textsOf } from './expectations.js';
 import { takeFromAny } from './test-subscription.js';
@@ -172,7 +172,11 @@ const endings: readonly ConformanceCase[] = [
       await subscription.expectQuiet(50);
       await world.publish(topic, 'a', 'b');
       await subscription.expectTexts('a', 'b');
-      expectEqual(await subscription.port.receive(AbortSignal.abort()), undefined, 'receive() with an already aborted signal');
+      expectEqual(
+        await subscription.port.receive(AbortSignal.abort()),
+        undefined,
+        'receive() with an already aborted signal',
+      );
     },
   },
   {

@@ -1,4 +1,4 @@
-// Key_Shared at its edges: keys that share a slot, keys with messages put aside, and how far it reads ahead of them.
+// Key_Shared edge cases: slot collisions, queued messages and look-ahead limits.
 import type { ConformanceCase } from './conformance-case.js';
 import { expectEqual, expectTrue, textsOf } from './expectations.js';
 import { openKeyShared, publishRounds } from './key-shared-cases.js';
@@ -82,7 +82,10 @@ export const keyOrderCases: readonly ConformanceCase[] = [
       await free.expectQuiet(1_000);
       expectEqual(textsOf(await full.take(1_000)).length, 1_000, 'messages for the consumer that had no permits');
       const passed = await free.takeOne();
-      expectTrue(passed.properties['late'] === 'yes', 'the remaining messages must arrive once the consumer has permits');
+      expectTrue(
+        passed.properties['late'] === 'yes',
+        'the remaining messages must arrive once the consumer has permits',
+      );
     },
   },
   {

@@ -204,7 +204,10 @@ const changes: readonly ConformanceCase[] = [
       await publishRounds(world, topic, keys(20), [1]);
       await c2.expectQuiet();
       const stayed = [await c1.takeOne(), ...(await c1.takeUntilQuiet())];
-      expectTrue(stayed.length > 0 && stayed.length < 20, `expected some of 20 keys to move to the new consumer, but ${stayed.length} stayed`);
+      expectTrue(
+        stayed.length > 0 && stayed.length < 20,
+        `expected some of 20 keys to move to the new consumer, but ${stayed.length} stayed`,
+      );
       await c1.acknowledge(...held);
       const [late = [], moved = []] = await takeFromAny(world, [c1, c2], 20 - stayed.length);
       stayed.push(...late);
@@ -225,7 +228,10 @@ const changes: readonly ConformanceCase[] = [
       await publishRounds(world, topic, keys(20), [1]);
       const [one = [], two = []] = await takeFromAny(world, [c1, c2], 20);
       expectApart(one, two, 'after the second consumer joined');
-      expectTrue(one.length > 0 && two.length > 0, `both consumers must receive some of 20 keys, got ${one.length} and ${two.length}`);
+      expectTrue(
+        one.length > 0 && two.length > 0,
+        `both consumers must receive some of 20 keys, got ${one.length} and ${two.length}`,
+      );
     },
   },
   {

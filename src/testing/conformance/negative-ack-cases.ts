@@ -1,4 +1,4 @@
-// What a failed run waits for, and that nothing starves it: the delays of negative acknowledgement, seen from a handler.
+// Cases for negative acknowledgement delays and starvation, observed from a handler.
 import { exponentialBackoff, fixedBackoff } from '../../core/backoff.js';
 import { retry, retryAfter, success } from '../../core/outcome.js';
 import { SUBSCRIPTION_TYPES } from '../../core/subscription-spec.js';
@@ -81,7 +81,10 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       await handler.drain();
       for (const i of indexes) {
         const waitedMs = handler.atMs(`${i}-2`) - handler.atMs(`${i}-1`);
-        expectTrue(waitedMs >= waitOf(i), `message ${i} ran again after ${waitedMs} ms, expected at least ${waitOf(i)} ms`);
+        expectTrue(
+          waitedMs >= waitOf(i),
+          `message ${i} ran again after ${waitedMs} ms, expected at least ${waitOf(i)} ms`,
+        );
       }
     },
   }),

@@ -1,4 +1,4 @@
-// Where a subscription begins, who may connect to it, and what it keeps while nobody is connected.
+// Cases for initial positions, consumer admission and retention without consumers.
 import { SUBSCRIPTION_TYPES } from '../../core/subscription-spec.js';
 import type { ConformanceCase } from './conformance-case.js';
 import { forTypes } from './conformance-case.js';
@@ -63,7 +63,10 @@ const forExclusive: readonly ConformanceCase[] = [
         'CONSUMER_BUSY',
         'a second exclusive consumer',
       );
-      expectTrue('retriable' in error && error.retriable === true, 'the error for a busy subscription must be retryable');
+      expectTrue(
+        'retriable' in error && error.retriable === true,
+        'the error for a busy subscription must be retryable',
+      );
       await world.publish(topic, 'a');
       await first.expectTexts('a');
     },

@@ -175,7 +175,10 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       const ids = await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type });
       await subscription.takeOne();
-      await world.eventually(async () => (await world.figures(topic)).unacknowledged === 3, 'the client has prefetched all messages');
+      await world.eventually(
+        async () => (await world.figures(topic)).unacknowledged === 3,
+        'the client has prefetched all messages',
+      );
       await world.until(subscription.port.redeliver(ids), 'a request for redelivery');
       expectEqual(countsOf(await subscription.expectTexts('a', 'b', 'c')), [1, 1, 1], 'redelivery counts');
       await subscription.expectQuiet();

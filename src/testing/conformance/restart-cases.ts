@@ -1,4 +1,4 @@
-// The broker itself stops and comes back with what it has stored: all of its topics at once.
+// Cases for broker restarts.
 import { SUBSCRIPTION_TYPES } from '../../core/subscription-spec.js';
 import type { ConformanceCase, RealTimeLimit } from './conformance-case.js';
 import { forTypes } from './conformance-case.js';

@@ -1,5 +1,4 @@
-// Retry letters: a wait that is not held here goes to the retry letter topic and comes back from it, with attempt, due
-// time and origin. One message waits all the time, so that with `maxHeld` of 1 the next wait is published again.
+// Cases for retry topics. One message occupies the only `maxHeld` slot, so the next retry goes to the retry topic.
 import { fixedBackoff } from '../../core/backoff.js';
 import { formatMessageId } from '../../core/message-id.js';
 import type { Outcome } from '../../core/outcome.js';

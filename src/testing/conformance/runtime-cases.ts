@@ -214,7 +214,11 @@ const others: readonly ConformanceCase[] = [
       const draining = runtime.drain({ deadlineMs: 10_000 });
       release();
       const report = await world.until(draining, 'runtime shutdown');
-      expectEqual([report.complete, finished.sort()], [true, [0, 1]], 'whether shutdown completed, and the finished runs');
+      expectEqual(
+        [report.complete, finished.sort()],
+        [true, [0, 1]],
+        'whether shutdown completed, and the finished runs',
+      );
       const rest = await world.subscribe(topic, { subscription: 'billing' });
       const messages = await rest.take(8);
       expectTrue(

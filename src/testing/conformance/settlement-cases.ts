@@ -1,5 +1,4 @@
-// How runs end and what follows from it on a subscription: endings that no outcome says, waits that are floors, repeats that
-// are not run again, and what is refused before anything is opened.
+// Cases for settlement: invalid handler results, minimum delays, duplicates and startup validation.
 import type { Delivery } from '../../core/delivery.js';
 import type { HandlerOptions } from '../../core/handler-definition.js';
 import type { Outcome } from '../../core/outcome.js';
@@ -81,7 +80,10 @@ const endings: readonly ConformanceCase[] = forTypes(
       await handler.until('a2');
       await handler.drain();
       const waitedMs = handler.atMs('a2') - handler.atMs('a1');
-      expectTrue(waitedMs >= PUT_OFF_MS, `the handler ran again after ${waitedMs} ms, expected at least ${PUT_OFF_MS} ms`);
+      expectTrue(
+        waitedMs >= PUT_OFF_MS,
+        `the handler ran again after ${waitedMs} ms, expected at least ${PUT_OFF_MS} ms`,
+      );
       handler.expectRuns('a1', 'a2');
     },
   }),

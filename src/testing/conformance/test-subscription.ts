@@ -1,4 +1,4 @@
-// A subscription in the hands of a case: takes exactly as many messages as are wanted, and sees when none come.
+// A subscription wrapper that receives an exact number of messages or asserts that none arrive.
 import type { ReceivedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';
 import type { Transaction } from '../../ports/transaction.js';

@@ -1,5 +1,4 @@
-// What is published in transactions: shown all at once or never, and nothing behind it before that. What of a transaction
-// failed, or came too late.
+// Cases for transactional publishes: atomic visibility, ordering, failures and timeouts.
 import { SUBSCRIPTION_TYPES } from '../../core/subscription-spec.js';
 import type { ConformanceCase } from './conformance-case.js';
 import { forTypes } from './conformance-case.js';
@@ -95,7 +94,11 @@ const visibility: readonly ConformanceCase[] = [
       await world.publishIn(committed, single, 'one');
       await subscription.expectQuiet();
       await world.commit(committed);
-      expectEqual(textsOf(await subscription.take(7)).toSorted(), ['0', '1', '2', '3', '4', '5', 'one'], 'the received messages');
+      expectEqual(
+        textsOf(await subscription.take(7)).toSorted(),
+        ['0', '1', '2', '3', '4', '5', 'one'],
+        'the received messages',
+      );
       await subscription.expectQuiet();
     },
   },
@@ -105,7 +108,8 @@ const visibility: readonly ConformanceCase[] = [
     needs: NEEDS,
     realTime: {
       only: 'never',
-      reason: 'Pulsar 4.0.7 can store a non-transactional message ahead of earlier transactional ones from the same producer',
+      reason:
+        'Pulsar 4.0.7 can store a non-transactional message ahead of earlier transactional ones from the same producer',
     },
     async run(world) {
       const topic = await world.newTopic();
@@ -187,7 +191,11 @@ const ends: readonly ConformanceCase[] = [
       await subscription.expectTexts('behind');
       expectEqual(transaction.state, 'timed-out', 'the state of the transaction');
       await expectRefused(transaction.commit(), 'TRANSACTION_ENDED', 'a commit after the transaction timed out');
-      await expectRefused(world.publishIn(transaction, topic, 'x'), 'TRANSACTION_ENDED', 'a publish after the transaction timed out');
+      await expectRefused(
+        world.publishIn(transaction, topic, 'x'),
+        'TRANSACTION_ENDED',
+        'a publish after the transaction timed out',
+      );
     },
   },
   {

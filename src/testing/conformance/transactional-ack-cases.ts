@@ -1,5 +1,4 @@
-// What is acknowledged in transactions: not sent while they are open, done once they are committed, free after an abort; and
-// what is published and acknowledged in one, together.
+// Cases for transactional acknowledgements, alone and combined with publishes.
 import { TransportError } from '../../core/errors.js';
 import { SUBSCRIPTION_TYPES } from '../../core/subscription-spec.js';
 import type { ConformanceCase } from './conformance-case.js';
@@ -152,7 +151,11 @@ const conflicts: readonly ConformanceCase[] = [
       const [one, other] = [await world.begin(), await world.begin()];
       await subscription.acknowledgeIn(one, a);
       await subscription.acknowledgeIn(other, b);
-      await expectRefused(subscription.acknowledgeIn(other, a), 'TRANSACTION_CONFLICT', 'acknowledging in a second transaction');
+      await expectRefused(
+        subscription.acknowledgeIn(other, a),
+        'TRANSACTION_CONFLICT',
+        'acknowledging in a second transaction',
+      );
       await expectRefused(other.commit(), 'TRANSACTION_ABORTED', 'committing the conflicting transaction');
       expectEqual(other.state, 'aborted', 'the state of the conflicting transaction');
       await subscription.expectTexts('b');
@@ -171,9 +174,17 @@ const conflicts: readonly ConformanceCase[] = [
       const [a, b] = await subscription.take(2);
       const [one, other] = [await world.begin(), await world.begin()];
       await subscription.acknowledgeIn(one, a);
-      await expectRefused(subscription.acknowledgeIn(one, a), 'TRANSACTION_CONFLICT', 'acknowledging twice in one transaction');
+      await expectRefused(
+        subscription.acknowledgeIn(one, a),
+        'TRANSACTION_CONFLICT',
+        'acknowledging twice in one transaction',
+      );
       await subscription.acknowledge(b);
-      await expectRefused(subscription.acknowledgeIn(other, b), 'TRANSACTION_CONFLICT', 'acknowledging an already acknowledged message');
+      await expectRefused(
+        subscription.acknowledgeIn(other, b),
+        'TRANSACTION_CONFLICT',
+        'acknowledging an already acknowledged message',
+      );
       await world.abort(one);
       await world.abort(other);
       await subscription.expectTexts('a');
@@ -190,7 +201,11 @@ const conflicts: readonly ConformanceCase[] = [
       const [a, b] = await subscription.take(2);
       const [one, list, third] = [await world.begin(), await world.begin(), await world.begin()];
       await subscription.acknowledgeIn(one, b);
-      await expectRefused(subscription.acknowledgeIn(list, a, b), 'TRANSACTION_CONFLICT', 'acknowledging a list with a conflicting id');
+      await expectRefused(
+        subscription.acknowledgeIn(list, a, b),
+        'TRANSACTION_CONFLICT',
+        'acknowledging a list with a conflicting id',
+      );
       await subscription.acknowledgeIn(third, a);
       await world.commit(third);
       await world.abort(list);
@@ -260,13 +275,25 @@ const refusals: readonly ConformanceCase[] = [
       const [a, b] = await subscription.take(2);
       const [ended, open, other] = [await world.begin(), await world.begin(), await world.begin()];
       await world.abort(ended);
-      const late = await expectRefused(subscription.acknowledgeIn(ended, a), 'TRANSACTION_ENDED', 'acknowledging in a finished transaction');
+      const late = await expectRefused(
+        subscription.acknowledgeIn(ended, a),
+        'TRANSACTION_ENDED',
+        'acknowledging in a finished transaction',
+      );
       expectEqual(sentOf(late), false, 'acknowledging in a finished transaction: whether it was sent');
       await subscription.acknowledgeIn(open, a);
-      const twice = await expectRefused(subscription.acknowledgeIn(other, a), 'TRANSACTION_CONFLICT', 'acknowledging in two transactions');
+      const twice = await expectRefused(
+        subscription.acknowledgeIn(other, a),
+        'TRANSACTION_CONFLICT',
+        'acknowledging in two transactions',
+      );
       expectEqual(sentOf(twice), true, 'acknowledging in two transactions: whether it was sent');
       await subscription.close();
-      const closed = await expectRefused(subscription.acknowledgeIn(open, b), 'ALREADY_CLOSED', 'acknowledging after close');
+      const closed = await expectRefused(
+        subscription.acknowledgeIn(open, b),
+        'ALREADY_CLOSED',
+        'acknowledging after close',
+      );
       expectEqual(sentOf(closed), false, 'acknowledging after close: whether it was sent');
       await world.abort(open);
       await world.abort(other);
@@ -295,14 +322,22 @@ const loaded: readonly ConformanceCase[] = [
       const [c] = await subscription.expectTexts('c');
       await subscription.expectQuiet();
       const other = await world.begin();
-      await expectRefused(subscription.acknowledgeIn(other, a), 'TRANSACTION_CONFLICT', 'acknowledging a message with a pending acknowledgement');
+      await expectRefused(
+        subscription.acknowledgeIn(other, a),
+        'TRANSACTION_CONFLICT',
+        'acknowledging a message with a pending acknowledgement',
+      );
       await world.abort(other);
       await world.commit(committed);
       await world.abort(aborted);
       const [again] = await subscription.expectTexts('b');
       const last = await world.begin();
       await subscription.acknowledgeIn(last, again, c);
-      await expectRefused(subscription.acknowledgeIn(last, a), 'TRANSACTION_CONFLICT', 'acknowledging a message with a committed acknowledgement');
+      await expectRefused(
+        subscription.acknowledgeIn(last, a),
+        'TRANSACTION_CONFLICT',
+        'acknowledging a message with a committed acknowledgement',
+      );
       await world.abort(last);
     },
   },

@@ -1,5 +1,4 @@
-// A topic is unloaded and loaded again, as brokers do when they balance their load or restart: what a subscription sees,
-// and that the runtime handles each message once whatever state it was in.
+// Cases for topic unloads: the effect on subscriptions, and that the runtime handles each message once.
 import { fixedBackoff } from '../../core/backoff.js';
 import type { HandlerOptions } from '../../core/handler-definition.js';
 import { retry, success } from '../../core/outcome.js';
@@ -35,7 +34,8 @@ const ports: readonly ConformanceCase[] = forTypes(SUBSCRIPTION_TYPES, (type) =>
     const lost = states.findIndex(({ state }) => state === 'lost');
     const before = states[lost - 1]?.connection ?? Infinity;
     expectTrue(lost > 0, 'the subscription did not report that it lost its connection');
-    for (const { connection } of again) expectTrue(connection > before, 'a redelivered message has the old connection number');
+    for (const { connection } of again)
+      expectTrue(connection > before, 'a redelivered message has the old connection number');
     await world.publish(topic, 'd');
     await subscription.expectTexts('d');
   },

@@ -1,5 +1,4 @@
-// A transport whose publishes and acknowledgements are written down in the order in which they were made, whose publishes
-// to one topic can fail for a while, and whose acknowledgements can get lost.
+// A transport wrapper that records calls in order. It can fail publishes and drop acknowledgements.
 import { TransportError } from '../../core/errors.js';
 import type { Publisher, Subscription, Transport } from '../../ports/transport.js';
 import { subscriptionWith } from '../subscription-with.js';

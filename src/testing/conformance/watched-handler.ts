@@ -1,4 +1,4 @@
-// The runtime in the hands of a case: one handler, on subscription `billing`, whose runs are written down.
+// Runs one handler on the subscription `billing` and records its runs.
 import { fixedBackoff } from '../../core/backoff.js';
 import type { Delivery } from '../../core/delivery.js';
 import { defineHandler } from '../../core/handler-definition.js';

@@ -1,4 +1,4 @@
-// The messages of one topic that come in chunks: joined before they are handed on, and settled with all of their entries.
+// Reassembles a topic's chunked messages and settles all of their entries together.
 import { DEFAULT_CHUNK_LIMITS, joinableChunk } from '../../chunks/chunk.js';
 import { ChunkJoiner } from '../../chunks/chunk-joiner.js';
 import type { ChunkVerdict } from '../../chunks/chunk-joiner.js';
@@ -67,7 +67,12 @@ export class ChunkedMessages {
     }
     const { ledgerId, entryId, partition } = id;
     const position = { ledgerId, entryId, partition };
-    const verdict = this.#joiner.add(position, chunk, payload ?? NO_BYTES, unreadableChunk(part, of, 'internal error: the entry has no chunk metadata'));
+    const verdict = this.#joiner.add(
+      position,
+      chunk,
+      payload ?? NO_BYTES,
+      unreadableChunk(part, of, 'internal error: the entry has no chunk metadata'),
+    );
     if (verdict.kind === 'joined') return this.#joined(part, chunk, verdict);
     if (verdict.kind === 'needless') this.#parts.discard([id]);
     if (verdict.kind === 'ask-back') this.#parts.askBack(verdict.entries.map((one) => this.#idOf(one)));

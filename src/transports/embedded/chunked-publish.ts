@@ -1,4 +1,4 @@
-// Publishes a message that is larger than the broker takes: cut into chunks, one entry each, the same fields on each piece.
+// Publishes an oversized message as one entry per chunk, each with the same metadata.
 import { MAX_CHUNKS, chunkUuid, chunkedPlace } from '../../chunks/chunk.js';
 import type { EncodedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';

@@ -1,5 +1,4 @@
-// A subscription on the embedded broker, over one or several topics, each possibly partitioned: one receive queue, and
-// permits so that no more than `prefetch` messages lie here beyond those handed on.
+// An embedded subscription over one or more topics. They share a receive queue, which permits limit to `prefetch`.
 import { TransportError } from '../../core/errors.js';
 import type { ReceivedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';

@@ -1,5 +1,5 @@
-// Transactions of one client on the embedded broker: who publishes and acknowledges in them needs no registration first, and
-// how one ended the broker remembers, so that a repeated commit is answered as the first one (T-35, T-36).
+// Client transactions on the embedded broker. Participants need no registration, and commits are idempotent (T-35,
+// T-36).
 import type { Clock } from '../../ports/clock.js';
 import type { BrokerTransactions } from '../../broker/transactions/broker-transactions.js';
 import { EndedOtherwise, isEnded } from '../../broker/transactions/transaction-errors.js';

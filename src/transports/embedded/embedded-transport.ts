@@ -100,7 +100,8 @@ export function embedded(options: EmbeddedOptions = {}, metadata?: () => Metadat
     throw new ConfigurationError(['embedded: "clock" differs from the clock of "broker"; omit "clock"']);
   }
   if (store !== undefined || options.options !== undefined || transactions !== undefined) {
-    const rule = '"store", "options" and "transactions" cannot be combined with "broker"; pass them to new EmbeddedBroker()';
+    const rule =
+      '"store", "options" and "transactions" cannot be combined with "broker"; pass them to new EmbeddedBroker()';
     throw new ConfigurationError([`embedded: ${rule}`]);
   }
   return new EmbeddedTransport(broker, logger);
@@ -156,9 +157,7 @@ export class EmbeddedTransport implements Transport {
     if (!this.broker.isOpen) await this.#openBroker('newTransaction');
     const { transactions } = this.broker;
     if (transactions === undefined)
-      throw transactionsUnavailable(
-        'transactions are disabled on this embedded broker; set its "transactions" option',
-      );
+      throw transactionsUnavailable('transactions are disabled on this embedded broker; set its "transactions" option');
     const forget = (ended: OpenTransaction): void => void this.#transactions.delete(ended);
     const transaction = await beginOn(transactions, { clock: this.clock, timeoutMs, forget });
     this.#transactions.add(transaction);

@@ -1,5 +1,4 @@
-// One topic, or partition, of an embedded subscription over all its connections: when the broker closes the consumer it
-// connects again, and goes on trying where somebody else came first.
+// Keeps a subscription connected to one topic or partition. Reconnects after a disconnect and retries while it is busy.
 import { TransportError } from '../../core/errors.js';
 import type { ReceivedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';

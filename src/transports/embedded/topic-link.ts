@@ -1,5 +1,4 @@
-// One topic, or partition, of an embedded subscription over one connection: its consumer at the broker, how many
-// permits it may have, the messages that come in, and what settles them.
+// One connection of a subscription to a topic or partition: its consumer, permits, deliveries and settlements.
 import { containRejection } from '../../core/errors.js';
 import type { ReceivedMessage } from '../../core/message.js';
 import type { MessageId } from '../../core/message-id.js';

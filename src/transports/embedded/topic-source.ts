@@ -1,5 +1,4 @@
-// Which topics a subscription or a publisher has while the broker's come and go: those that are named, with the partitions
-// they get meanwhile, or those of a namespace that match a pattern.
+// Tracks the topics of a subscription or publisher as partitions are added and pattern matches change.
 import { minutes } from '../../core/options.js';
 import { partitionName } from '../../core/topic-name.js';
 import type { TopicPattern } from '../../core/topic-pattern.js';

@@ -105,10 +105,7 @@ describe('G-09: sticky ranges', () => {
   it.each([
     [null, '"stickyRanges" must be a non-empty array of { start, end }, got null'],
     [[], '"stickyRanges" must be a non-empty array of { start, end }'],
-    [
-      [{ start: 5, end: 4 }],
-      '"stickyRanges" must lie within 0 to 65535 with start <= end, got { start: 5, end: 4 }',
-    ],
+    [[{ start: 5, end: 4 }], '"stickyRanges" must lie within 0 to 65535 with start <= end, got { start: 5, end: 4 }'],
     [[{ start: 0, end: 65_536 }], '"stickyRanges" must lie within 0 to 65535'],
     [[null], '"stickyRanges" must lie within 0 to 65535'],
     [

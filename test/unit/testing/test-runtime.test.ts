@@ -238,7 +238,9 @@ describe('deadLetters', () => {
     expect(() => kit.deadLetters('order')).toThrow(
       'deadLetters: topic "persistent://public/default/order": no handler listens to it; handlers listen to persistent://public/default/orders',
     );
-    expect(() => kit.published('order')).toThrow(/nothing was published to it and no handler subscribes or publishes to it/);
+    expect(() => kit.published('order')).toThrow(
+      /nothing was published to it and no handler subscribes or publishes to it/,
+    );
   });
 });
 
