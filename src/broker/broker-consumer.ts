@@ -45,7 +45,7 @@ export class BrokerConsumer {
   readonly priority: number;
   readonly sink: ConsumerSink;
   readonly keyShared: KeySharedSettings | undefined;
-  /** Messages it asked back. */
+  /** Redeliveries requested by this consumer. */
   readonly redeliveries: RedeliveryRate;
   /** Position of each unacknowledged entry and how many of its messages are unacknowledged. */
   readonly pending = new Map<number, number>();

@@ -28,7 +28,7 @@ export function noTransactions(): TransportError {
   return new TransportError('NOT_ALLOWED', "Server don't support transaction ack!", { retriable: false });
 }
 
-/** Somebody is connected who must leave first. */
+/** A connected client must disconnect first. */
 export function stillInUse(message: string): TransportError {
   return new TransportError('NOT_ALLOWED', message, { retriable: true });
 }

@@ -8,7 +8,7 @@ import { FAULT_NAMES, resolveFaults } from './fault-options.js';
 export interface InjectedFaults {
   /** How often each fault has happened. */
   readonly counts: Readonly<Record<FaultName, number>>;
-  /** Nothing more goes wrong by this injection; what is late comes, and a silent connection is given up, at its time. */
+  /** Stops injecting faults. Delays and silent connections already in progress run their course. */
   end(): void;
 }
 

@@ -74,7 +74,7 @@ export class BrokerLife {
   }
 
   async #close(): Promise<void> {
-    // What is in memory alone may still be looked at.
+    // An in-memory broker can still be inspected.
     if (this.#durable !== undefined) this.#isOpen = false;
     await this.#opening?.catch(() => undefined);
     await this.#steps.close();

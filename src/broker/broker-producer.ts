@@ -9,10 +9,7 @@ export interface ProducerFacts {
   readonly disconnected: () => void;
 }
 
-/**
- * `waiting`: in line until it has the topic for itself. `disconnected`: closed by the broker, it may come again.
- * `fenced`: shut out for good by a newer one.
- */
+/** `waiting`: queued for exclusive access. `disconnected`: may reconnect. `fenced`: permanently replaced. */
 export type ProducerState = 'attached' | 'waiting' | 'disconnected' | 'fenced' | 'closed';
 
 export class BrokerProducer {

@@ -26,7 +26,7 @@ export interface Appended {
 export class BrokerTopic {
   readonly name: string;
   readonly partition: number;
-  /** Non-persistent: nothing is kept, and what nobody can take at once is gone. */
+  /** Whether the topic is non-persistent. It drops messages that cannot be delivered immediately. */
   readonly isVolatile: boolean;
   readonly log: TopicLog;
   readonly producers: TopicProducers;
@@ -60,7 +60,7 @@ export class BrokerTopic {
     this.transactions = new TopicTransactions(buffered, isVolatile, facts.transactionBuffers);
   }
 
-  /** What an earlier broker kept of it. Comes first. */
+  /** Restores the stored state. Call this first. */
   restore({ ledgers, subscriptions, sequenceIds, isTerminated }: StoredTopic): void {
     this.log.restore(restoredLedgers(ledgers));
     this.#deduplication?.restore(sequenceIds);
@@ -149,10 +149,10 @@ export class BrokerTopic {
     throw stillInUse(`${whose} has ${length} connected consumers; close them first or set "force"`);
   }
 
-  /** Removes it, and whoever is connected: what was kept for it alone can go. */
+  /** Removes the subscription, disconnects its consumers and releases its backlog. */
   deleteSubscription(name: string): void {
     const subscription = this.#subscriptions.get(name);
-    // Gone before anyone is told, so that who comes again makes it anew.
+    // Remove it before notifying clients, so that a reconnect recreates it.
     this.#subscriptions.delete(name);
     this.#facts.store.changed?.({ kind: 'subscription-deleted', topic: this.name, subscription: name });
     subscription?.remove();
@@ -194,7 +194,7 @@ export class BrokerTopic {
   expire(timeMs: number, only?: string): void {
     if (only !== undefined && !this.#subscriptions.has(only)) throw subscriptionNotFound(only, this.name);
     if (this.#subscriptions.size === 0) return;
-    // What a transaction keeps from readers stays for them.
+    // Messages hidden by an open transaction do not expire.
     const last = Math.min(this.log.positionAt(timeMs), this.log.readEnd) - 1;
     for (const [name, subscription] of this.#subscriptions) {
       if (only === undefined || name === only) subscription.expireUpTo(last);
@@ -213,7 +213,7 @@ export class BrokerTopic {
     this.#trim();
   }
 
-  /** It is deleted: whoever is connected is disconnected and told so. */
+  /** Disconnects and notifies all clients of a deleted topic. */
   disconnectAll(): void {
     for (const subscription of this.#subscriptions.values()) subscription.remove();
     this.transactions.remove();
@@ -227,7 +227,7 @@ export class BrokerTopic {
     return made;
   }
 
-  /** Waits for what its transactions are doing; what is open stays open. */
+  /** Waits for transaction operations in progress. Open transactions stay open. */
   async closeTransactions(): Promise<void> {
     const closing = [...this.#subscriptions.values()].map((subscription) => subscription.closeTransactions());
     await Promise.all([this.transactions.close(), ...closing]);

@@ -21,7 +21,7 @@ export class BytePool {
     return new Uint8Array(block.buffer, block.byteOffset + offset, bytes.length);
   }
 
-  /** The same for who makes an array of it only when it is asked for. */
+  /** Copies the bytes for callers that create the array view lazily. */
   place(bytes: Uint8Array): PooledBytes {
     const { length } = bytes;
     if (length > MAX_POOLED_BYTES) return { block: new Uint8Array(bytes), offset: 0 };

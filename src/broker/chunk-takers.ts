@@ -7,7 +7,7 @@ import { PositionSet } from './position-set.js';
 export class ChunkTakers {
   /** By message: of which the first chunk was sent and the last one not. */
   readonly #takers = new Map<string, BrokerConsumer>();
-  /** Of consumers that cannot take; none is empty. */
+  /** Queues of consumers that cannot receive yet. No queue is empty. */
   readonly #waiting = new Map<BrokerConsumer, PositionSet>();
   #size = 0;
 
@@ -22,8 +22,9 @@ export class ChunkTakers {
   }
 
   /**
-   * Who gets this entry. @param consumer whose turn it is. One whose first chunk is acknowledged goes to anyone, as since
-   * Pulsar repaired what it did in 4.0: there it blocks its subscription until all consumers have left.
+   * Chooses the consumer for an entry. If the first chunk is already acknowledged, any consumer may receive the rest.
+   * Pulsar 4.0 instead blocks the subscription until all consumers leave, which later versions fix.
+   * @param consumer The next consumer in the rotation.
    */
   takerOf(entry: Entry, chunk: ChunkOrigin, consumer: BrokerConsumer): BrokerConsumer {
     const message = messageOf(entry, chunk);
@@ -63,7 +64,10 @@ export class ChunkTakers {
     }
   }
 
-  /** It left: what waited for it, and all further chunks, go to others. @returns what waited. */
+  /**
+   * Releases a removed consumer's chunks to other consumers.
+   * @returns The chunks that were waiting for it.
+   */
   forget(consumer: BrokerConsumer): readonly number[] {
     for (const [message, taker] of this.#takers) if (taker === consumer) this.#takers.delete(message);
     const waiting = this.#waiting.get(consumer);

@@ -15,7 +15,7 @@ export interface ConnectionParts {
   readonly later: (run: () => void) => void;
 }
 
-/** What is late, and from when on it may arrive. */
+/** Delayed traffic and its earliest arrival time. */
 interface Late {
   readonly dueMs: number;
   readonly arrive: () => void;
@@ -30,7 +30,7 @@ export class ConsumerConnection implements ConsumerSink {
   /** In the order in which they left the broker; due times never fall. */
   readonly #late: Late[] = [];
   #timer: Timer | undefined;
-  /** Of everything else that is to happen later: none outlives the connection. */
+  /** All other timers. They are cancelled when the connection closes. */
   readonly #timers = new Set<Timer>();
   /** Whether what is sent is lost, and when that is found out. */
   #silent = false;

@@ -21,7 +21,7 @@ export class Deduplication {
   readonly #sequences = new Map<string, Sequence>();
   /** Names of producers that are connected, or in line. */
   readonly #live = new Set<string>();
-  /** Of every other name that is known: when its last producer left or published, the one that did first first. */
+  /** The last activity of each disconnected producer, oldest first. */
   readonly #inactiveSince = new Map<string, number>();
 
   /** @param forgotten told the name of a producer that is not known any more. */
@@ -30,7 +30,7 @@ export class Deduplication {
     this.#forgotten = forgotten;
   }
 
-  /** What an earlier broker knew. */
+  /** Restores stored sequence ids. */
   restore(sequenceIds: ReadonlyMap<string, number>): void {
     for (const [name, stored] of sequenceIds) {
       this.#sequences.set(name, { pushed: stored, stored });
@@ -44,10 +44,10 @@ export class Deduplication {
   }
 
   /**
-   * An entry is on its way to the store; false for a repetition, which must not go there. Of a batch the lowest id is
-   * compared and the highest is recorded: a batch that overlaps by one id is a repetition as a whole. Of a message in
-   * chunks only the last one is looked at: what was stored of it before stays, and consumers get rid of it.
-   * @throws TransportError BROKER_ERROR, retriable, while it may be a repetition of what the store has not confirmed.
+   * Registers an entry before it is stored, or returns false for a duplicate. For a batch, compares the lowest id and
+   * records the highest, so any overlap drops the whole batch. For a chunked message, checks only the last chunk;
+   * consumers discard the earlier ones.
+   * @throws TransportError BROKER_ERROR (retriable) if it may duplicate an unconfirmed write.
    */
   pushed(entry: Entry): boolean {
     if (isBeforeLastChunk(entry)) return true;
@@ -65,7 +65,7 @@ export class Deduplication {
     return true;
   }
 
-  /** What is to be known again once the entry is stored; undefined where it says nothing. */
+  /** The deduplication state to store with the entry, if any. */
   highestSequenceId(entry: Entry): number | undefined {
     return isBeforeLastChunk(entry) ? undefined : highestOf(entry);
   }
@@ -76,7 +76,7 @@ export class Deduplication {
     if (known !== undefined) known.stored = Math.max(known.stored, highestOf(entry));
   }
 
-  /** What was pushed of this name beyond what the store has may be published again. */
+  /** Allows this producer to republish sequence ids that were not stored. */
   failed({ producerName }: Entry): void {
     const known = this.#sequences.get(producerName);
     if (known !== undefined) known.pushed = known.stored;

@@ -58,7 +58,7 @@ export interface Dispatcher {
   readonly consumers: readonly BrokerConsumer[];
   /** @throws TransportError NOT_ALLOWED when Key_Shared has no hashes for it; then nothing has changed (G-09). */
   add(consumer: BrokerConsumer): void;
-  /** What it holds goes back, uncounted (S-24, A-18). */
+  /** Returns the consumer's pending entries without increasing redelivery counts (S-24, A-18). */
   remove(consumer: BrokerConsumer): void;
   isActive(consumer: BrokerConsumer): boolean;
   /** Ids that are not pending at this consumer are ignored (S-22). Exclusive and Failover send everything again. */
@@ -73,7 +73,7 @@ export interface Dispatcher {
   acknowledged(consumer: BrokerConsumer | undefined, position: number): void;
   /** One message of a batch was acknowledged. Without a `consumer`, only the redelivery count is reset. */
   acknowledgedOne(consumer: BrokerConsumer | undefined, position: number): void;
-  /** Acknowledged in a transaction: whoever holds it does so no more (T-19). What waits for its key still waits. */
+  /** Removes a transactionally acknowledged entry from its consumer (T-19). Its key stays blocked. */
   left(part: EntryPart): void;
   /**
    * A transaction aborted, these were acknowledged in it: sent again with their count raised (T-17). On Exclusive and Failover

@@ -27,7 +27,7 @@ export class EntryMaker {
     return new StoredMessage(message, this.#pool);
   }
 
-  /** The same, of a producer. What a call before has made is taken as it is. */
+  /** Copies a producer's message, unless it is already a copy. */
   numberedMessage(message: EncodedMessage, sequenceId: number): StoredMessage {
     if (message instanceof StoredMessage) return message;
     const wrong = publishProblem(message, sequenceId);

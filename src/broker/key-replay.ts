@@ -8,7 +8,7 @@ import { passedPositions } from './passed-positions.js';
 interface WaitingSlot<Taker> {
   /** Some may have been deleted meanwhile; the first one never is. */
   readonly positions: MinHeap;
-  /** Who may take them now; undefined for nobody. */
+  /** The consumer that may receive these entries, if any. */
   taker: Taker | undefined;
 }
 
@@ -70,7 +70,7 @@ export class KeyReplay<Taker> {
     for (const position of passedPositions(this.#slotOf, from, to)) this.delete(position);
   }
 
-  /** Another one may take what waits in this slot, or nobody. */
+  /** Reassigns a slot's waiting entries to another consumer, or to none. */
   assign(slot: number, taker: Taker | undefined): void {
     const waiting = this.#waiting.get(slot);
     if (waiting === undefined || waiting.taker === taker) return;

@@ -135,8 +135,8 @@ export class KeySharedDispatcher extends MultiDispatcher {
   }
 
   /**
-   * So much failed that nothing goes out that could fail in addition: only what retrying hashes let pass (K-31). What is
-   * before their earliest passes as well, so that it never comes behind it.
+   * At the retry limit, send only entries that retrying hashes allow (K-31). This includes entries before the earliest
+   * failure, to preserve order.
    */
   get #isFull(): boolean {
     return this.#retrying.positions >= this.context.options.keySharedMaxRetryingPositions;

@@ -6,8 +6,8 @@ const LEDGERS_SINCE_MS = Date.UTC(2026, 0, 1);
 const LEDGERS_PER_SECOND = 1_000;
 
 /**
- * Ids must not come again with the next process: what outlives this one (an AttemptStore, somebody else's notes) would take
- * other messages for those it knows. Numbered by the clock, so that a test's ids are the same in each run.
+ * Ids must not repeat after a restart, or external state such as an AttemptStore would match the wrong messages. They
+ * derive from the clock, so tests stay deterministic.
  */
 export class LedgerIds {
   #last: number;

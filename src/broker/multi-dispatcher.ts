@@ -63,7 +63,7 @@ export abstract class MultiDispatcher implements Dispatcher {
     const held = [...consumer.pending.keys()];
     consumer.forgetAll();
     this.consumerRemoved(consumer);
-    // The last one leaves nothing behind: whoever comes next reads from the first unacknowledged entry (S-06, S-24).
+    // Reset after the last consumer leaves. The next one starts at the first unacknowledged entry (S-06, S-24).
     if (this.#consumers.length === 0) this.reset();
     else for (const position of held) this.replay(position);
     this.context.schedule();
@@ -93,9 +93,9 @@ export abstract class MultiDispatcher implements Dispatcher {
     this.context.schedule();
   }
 
-  /** What failed keeps no order here. */
+  /** Failed entries do not block later ones here. */
   negativeAcknowledgeOrdered(consumer: BrokerConsumer, _nacked: Iterable<number>, returned: Iterable<number>): void {
-    // Nobody tried to process them: no count, which leads to backoff and dead letters, but the rate (K-27).
+    // These were never processed. Update the rate but not the count, which drives backoff and dead-lettering (K-27).
     for (const position of returned) this.#askedBack(consumer, position);
     this.context.schedule();
   }
@@ -228,7 +228,7 @@ export abstract class MultiDispatcher implements Dispatcher {
   }
 
   #freed(position: number): void {
-    // What was not read since everything was forgotten is read anyway.
+    // Entries not read since the last reset will be read anyway.
     if (this.#consumers.length === 0 || position >= this.#readPosition || this.context.cursor.isAcked(position)) return;
     const owner = this.#ownerOf(undefined, position);
     if (owner !== undefined) this.#letGo(owner, position);

@@ -10,7 +10,7 @@ export function restoredLedgers(
   return ledgers.map(({ id, entries }) => ({ id, entries: entries.map((entry) => entry && restoredEntry(entry)) }));
 }
 
-/** Positions where storing failed: nobody waits for an entry there. */
+/** Positions whose write failed. Readers skip them. */
 export function gapsOf(ledgers: readonly StoredLedger[]): readonly number[] {
   const gaps: number[] = [];
   let position = 0;
@@ -23,7 +23,7 @@ export function gapsOf(ledgers: readonly StoredLedger[]): readonly number[] {
   return gaps;
 }
 
-/** Acknowledges in a new cursor what was acknowledged one by one. What is not kept any more was acknowledged by everybody. */
+/** Restores individual acknowledgements. Trimmed entries were acknowledged by every subscription. */
 export function restoreAcknowledged(
   cursor: Cursor,
   log: TopicLog,

@@ -34,8 +34,8 @@ export class RetryingHashes {
   }
 
   /**
-   * Whether an entry of this slot has to wait: only when it is strictly later than the earliest one that failed (K-24). To
-   * hold back all but that one would hold back what is before it too, and wait for ever where that has to come first.
+   * Whether the entry is strictly after the slot's earliest failure (K-24). Blocking earlier entries too could
+   * deadlock.
    */
   withholds(slot: number, position: number): boolean {
     return position > (this.earliest(slot) ?? Infinity);

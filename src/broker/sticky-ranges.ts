@@ -42,7 +42,7 @@ export class StickyRanges<Owner extends { readonly name: string }> implements Ke
   }
 }
 
-/** What is wrong with ranges that a consumer asks for. */
+/** Validates a consumer's sticky ranges. */
 export function stickyRangeProblems(ranges: unknown): string[] {
   if (!Array.isArray(ranges) || ranges.length === 0) {
     return [`"stickyRanges" must be a non-empty array of { start, end }, got ${describeValue(ranges)}`];

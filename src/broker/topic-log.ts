@@ -67,7 +67,7 @@ export class TopicLog {
     return this.#ledgers.length;
   }
 
-  /** What an earlier broker kept, before anything else comes. Nothing is added to these ledgers. */
+  /** Restores stored ledgers as closed ledgers. Call this first. */
   restore(ledgers: readonly Pick<Ledger, 'id' | 'entries'>[]): void {
     for (const { id, entries } of ledgers) {
       const bytes = entries.reduce((sum, entry) => sum + (entry?.bytes ?? 0), 0);

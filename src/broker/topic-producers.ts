@@ -62,7 +62,7 @@ export class TopicProducers {
     }
   }
 
-  /** It left by itself. Who waits longest comes next once nobody is left. */
+  /** Removes a closed producer. Once none remain, admits the one that has waited longest. */
   detach(producer: BrokerProducer): void {
     producer.become('closed');
     this.#waiting = this.#waiting.filter((other) => other !== producer);
@@ -91,7 +91,7 @@ export class TopicProducers {
     if (this.#live.size > 0) throw producerFenced(`topic "${this.#topic}" has existing shared producers`);
   }
 
-  /** A name counts from admission on: who waits for a producer of its own name to leave does not collide with it. */
+  /** Names are reserved on admission, so a waiting producer may have the same name as the active one. */
   #admit(producer: BrokerProducer): void {
     const { name } = producer;
     if (this.#live.has(name)) {
@@ -112,8 +112,8 @@ export class TopicProducers {
   }
 
   /**
-   * The owner and those in line are out for good. Shared ones are only cut off, as Pulsar 4.0.7 does: they come again and
-   * are refused until the topic is free.
+   * Fences the owner and waiting producers permanently. As on Pulsar 4.0.7, shared producers are only disconnected, and
+   * are rejected until the topic is free.
    */
   #fenceAll(): readonly BrokerProducer[] {
     const all = [...this.#live.values(), ...this.#waiting];

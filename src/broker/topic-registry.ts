@@ -14,7 +14,7 @@ interface PartitionedTopic {
   turn: number;
 }
 
-/** Told, in the broker's own turn, the full names of topics that came or went; what there is now is to be asked. */
+/** Called asynchronously with the full names of created or deleted topics. Query the broker for their current state. */
 export type TopicsChanged = (names: readonly string[]) => void;
 
 export interface TopicRegistryParts {
@@ -42,7 +42,7 @@ export class TopicRegistry {
     this.#parts = parts;
   }
 
-  /** What an earlier broker kept. Comes first. */
+  /** Restores the stored topics. Call this first. */
   restore({ partitions, topics }: StoredBroker): void {
     for (const [full, count] of partitions) this.#partitioned.set(full, { partitions: count, turn: 0 });
     for (const stored of topics) {
@@ -156,7 +156,7 @@ export class TopicRegistry {
         `topic "${full}" has ${connected} connected producers or consumers; close them first or set "force"`,
       );
     }
-    // Gone before anyone is told, so that who comes again makes it anew.
+    // Remove it before notifying clients, so that a reconnect recreates it.
     this.#fullNames.clear();
     if (this.#partitioned.delete(full)) this.#parts.changed({ kind: 'partitions', topic: full, partitions: 0 });
     for (const { name, isVolatile } of topics) {

@@ -37,11 +37,11 @@ export interface TopicFacts {
   readonly options: ResolvedBrokerOptions;
   readonly store: BrokerStore;
   readonly turn: Turn;
-  /** Non-persistent: nothing is kept, and what nobody can take at once is gone. */
+  /** Whether the topic is non-persistent. It drops messages that cannot be delivered immediately. */
   readonly isVolatile: boolean;
   /** Where acknowledgements in transactions are kept; undefined: there are none. */
   readonly pendingAcks: PendingAckStoreProvider | undefined;
-  /** What keeps messages of transactions from readers; undefined: there are none. */
+  /** Hides uncommitted messages from consumers. Undefined without transactions. */
   readonly transactionBuffers?: TransactionBuffers | undefined;
   /** A mark-delete position moved past a ledger: it may be trimmed. */
   readonly passed: () => void;
@@ -210,12 +210,12 @@ export class TopicSubscription {
     await this.#transactional().acknowledgeUpTo(transaction, place);
   }
 
-  /** Waits for what is being acknowledged in transactions; what is open stays open. */
+  /** Waits for transactional acknowledgements in progress. Open transactions stay open. */
   async closeTransactions(): Promise<void> {
     await this.#inTransactions?.close();
   }
 
-  /** From time to time a reason to look for transactions that have ended, if nobody told. */
+  /** Periodically checks for finished transactions in case a notification was missed. */
   used(): void {
     this.#inTransactions?.used();
   }
@@ -362,7 +362,7 @@ export class TopicSubscription {
     if (isVolatile) turn.schedule(this.#dropper);
   }
 
-  /** What was sent is not waited for, and what was not is gone. */
+  /** Sent entries need no acknowledgement, and unsent entries are dropped. */
   #dropAll(): void {
     void this.#acknowledgeEntriesUpTo(this.#topic.log.end - 1);
   }

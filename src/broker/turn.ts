@@ -3,7 +3,7 @@ import type { Dispatcher } from './dispatcher.js';
 
 export class Turn {
   #dispatchers = new Set<Pick<Dispatcher, 'dispatch'>>();
-  /** Most calls ask for what the one before asked for. */
+  /** Consecutive calls usually schedule the same task. */
   #last: Pick<Dispatcher, 'dispatch'> | undefined;
   #reports: (() => void)[] = [];
   #scheduled = false;
@@ -39,7 +39,7 @@ export class Turn {
   }
 }
 
-/** What a client throws is no fault of the others: it surfaces as an uncaught error, and the turn goes on. */
+/** Rethrow a client's error as an uncaught error, so that it does not interrupt other clients' work. */
 function contained(run: () => void): void {
   try {
     run();

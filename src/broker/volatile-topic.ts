@@ -3,7 +3,7 @@
 import type { ConsumerSink } from './broker-consumer.js';
 import type { BrokerStore } from './broker-store.js';
 
-/** Of every message that is not stored, as Pulsar has it. */
+/** The id of every non-persistent message, as on Pulsar. */
 export const VOLATILE_PLACE = { ledgerId: 0, entryId: 0 } as const;
 
 /** Nothing is kept beyond the turn in which it is sent, known again, or waited with. */

@@ -20,7 +20,7 @@ export interface ChunkedMessagesParts {
   readonly logger: Logger | undefined;
   /** Whether the broker may send more now. */
   readonly mayArrive: () => boolean;
-  /** Acknowledges entries that nobody needs. Neither of these two may do so at once: the broker is sending. */
+  /** Acknowledges obsolete entries. Both callbacks must defer their work, because the broker is dispatching. */
   readonly discard: (ids: readonly MessageId[]) => void;
   readonly askBack: (ids: readonly MessageId[]) => void;
   /** Delivers an unreadable message; undefined if such messages stay at the broker. */

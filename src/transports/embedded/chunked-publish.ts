@@ -5,9 +5,9 @@ import type { MessageId } from '../../core/message-id.js';
 import type { ProducerHandle } from '../../broker/producer-handle.js';
 
 export interface ChunkSizes {
-  /** What the broker takes for one entry: payload, properties and keys. */
+  /** The broker's entry size limit, covering payload, properties and keys. */
   readonly maxEntryBytes: number;
-  /** Of payload in one chunk; `Infinity` for as much as fits. */
+  /** Payload bytes per chunk, or `Infinity` for as many as fit. */
   readonly maxChunkBytes: number;
 }
 

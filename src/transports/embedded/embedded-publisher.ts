@@ -18,7 +18,7 @@ import type { StallReporter } from '../../ports/stall-slot.js';
 import { StorageStall } from './storage-stall.js';
 import { NamedTopics } from './topic-source.js';
 
-/** Between two attempts to get a new partition that somebody has for himself. */
+/** The retry interval for a new partition that has an exclusive producer. */
 const GROW_AGAIN_MS = 1_000;
 
 export interface EmbeddedPublisherParts {
@@ -44,10 +44,10 @@ export class EmbeddedPublisher implements Publisher {
   #lastSequenceId = -1;
   /** Counts messages without a key: they go to the partitions in turn. */
   #turn = 0;
-  /** Of a new partition, perhaps in line for it. */
+  /** Connecting to a new partition, possibly waiting for exclusive access. */
   #joining: ProducerHandle | undefined;
   #growAgain: Timer | undefined;
-  /** One after the other: what a growth waits for the next one must not ask for again. */
+  /** Serializes partition updates, so that no partition is requested twice. */
   #growing: Promise<void> = Promise.resolve();
   /** Resolves when what was published before has been sent; undefined while nothing waits. */
   #waiting: Promise<void> | undefined;
@@ -61,9 +61,8 @@ export class EmbeddedPublisher implements Publisher {
   }
 
   /**
-   * With `wait-for-exclusive` it resolves once it has all partitions for itself; they are taken one after the other, so that
-   * of two that wait none keeps what the other waits for.
-   * @throws TransportError PRODUCER_BUSY, PRODUCER_FENCED, TOPIC_TERMINATED; ALREADY_CLOSED when it is closed meanwhile.
+   * With `wait-for-exclusive`, resolves once it owns all partitions. It acquires them in order to avoid deadlock.
+   * @throws TransportError PRODUCER_BUSY, PRODUCER_FENCED, TOPIC_TERMINATED; ALREADY_CLOSED if closed meanwhile.
    */
   async open(): Promise<void> {
     try {
@@ -76,7 +75,7 @@ export class EmbeddedPublisher implements Publisher {
     this.#source.follow(() => this.#growNext());
   }
 
-  /** What the broker knows it by; of a partitioned topic, on its first partition. */
+  /** The producer name. For a partitioned topic, the name on the first partition. */
   get producerName(): string {
     return this.#producers[0]?.producerName ?? '';
   }
@@ -137,8 +136,7 @@ export class EmbeddedPublisher implements Publisher {
   }
 
   /**
-   * The first message of a transaction waits until its topic is a part of that, and what is published after it waits behind it:
-   * order counts.
+   * A transaction's first message waits for the topic to join it. Later publishes queue behind it to preserve order.
    */
   #inOrder(
     producer: ProducerHandle,
@@ -177,7 +175,7 @@ export class EmbeddedPublisher implements Publisher {
     return receipt;
   }
 
-  /** @throws TransportError, also ALREADY_CLOSED: what connects after the close would never leave. */
+  /** @throws TransportError, including ALREADY_CLOSED: a producer connected after close would leak. */
   #connect(topic: string, producerName: string | undefined): ProducerHandle {
     if (this.#closed) throw this.#alreadyClosed();
     const { broker, accessMode } = this.#parts;

@@ -63,7 +63,7 @@ export class EmbeddedSubscription implements Subscription {
       return message;
     }
     const next = this.#queue.wait(signal);
-    // Else whoever took a message has granted the next one already, and there may be a thousand topics.
+    // Otherwise the last receive already granted a permit, and scanning many topics is expensive.
     if (this.#spec.prefetch === 0) this.#grantAll();
     return next;
   }
@@ -86,7 +86,7 @@ export class EmbeddedSubscription implements Subscription {
     }
   }
 
-  /** Each topic takes its own all or none; what fails on one lets none of it be committed. */
+  /** Atomic per topic. A failure on one topic prevents the whole commit. */
   #acknowledgeIn(transaction: OpenTransaction, ids: readonly MessageId[]): Promise<void> {
     return acknowledgingIn(transaction, () => {
       const links = [...this.#byAttachment(ids)].map(([one, own]) => [one.connectedLink(), own] as const);
@@ -109,7 +109,7 @@ export class EmbeddedSubscription implements Subscription {
     const byAttachment = this.#byAttachment(ids);
     if (ids.length === 0) return;
     const concerned = redeliversSingly(this.#spec.type) ? byAttachment.keys() : this.#attachments.values();
-    // All or none: what was asked for before the topic that fails would be asked for, and counted, twice.
+    // All or nothing: retrying after a partial failure would count some redeliveries twice.
     for (const attachment of concerned) attachment.connectedLink();
     if (redeliversSingly(this.#spec.type)) {
       for (const [attachment, own] of byAttachment) this.#redeliverSingly(attachment, own);
@@ -120,14 +120,14 @@ export class EmbeddedSubscription implements Subscription {
     this.#grantAll();
   }
 
-  /** Over a connection that is gone nothing is asked: what it brought comes again anyway. */
+  /** Skip lost connections. Their messages are redelivered anyway. */
   negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
     const failed = this.#byAttachmentIfRead(nacked);
     const back = this.#byAttachmentIfRead(returned);
     for (const attachment of new Set([...failed.keys(), ...back.keys()])) {
       const { orderedNegativeAck = false } = attachment.state;
       const own = back.get(attachment) ?? [];
-      // Where the order is not kept nobody is told of it (K-40).
+      // Only ordered subscriptions send the nack to the broker (K-40).
       const told = orderedNegativeAck ? (failed.get(attachment) ?? []) : [];
       attachment.link?.negativeAcknowledgeOrdered(told, own);
       this.#dropCopies(attachment, own);
@@ -217,7 +217,7 @@ export class EmbeddedSubscription implements Subscription {
     for (const [topic, attachment] of this.#attachments) if (!topics.has(topic)) this.#leave(attachment);
     for (const topic of topics) {
       if (this.#attachments.has(topic)) continue;
-      // What a new partition holds already came after those that are read: from its start, whatever the first position was.
+      // Read a new partition from its start regardless of the initial position, because all its messages are new.
       const isNewPartition = read.has(withoutPartition(topic)) && withoutPartition(topic) !== topic;
       this.#attach(topic, isNewPartition ? 'earliest' : this.#spec.initialPosition).connectAgain();
     }
@@ -248,7 +248,7 @@ export class EmbeddedSubscription implements Subscription {
     this.#grant(attachment);
   }
 
-  /** Messages that may lie here per topic; at least 1 unless `prefetch` is 0. */
+  /** The prefetch limit per topic. At least 1 unless `prefetch` is 0. */
   get #share(): number {
     const { prefetch } = this.#spec;
     return prefetch === 0 ? 0 : Math.max(1, Math.floor(prefetch / this.#attachments.size));
@@ -280,7 +280,7 @@ export class EmbeddedSubscription implements Subscription {
     attachment.connectedLink().redeliver(ids);
   }
 
-  /** Those that lie here would be handed on besides the ones that come again (N-33). */
+  /** Queued messages would duplicate the redelivered ones (N-33). */
   #dropCopies(attachment: TopicAttachment, ids: readonly MessageId[]): void {
     const entries = new Set(ids.map(entryKey));
     this.#dropQueued((message) => message.id.topic === attachment.topic && entries.has(entryKey(message.id)));
@@ -296,7 +296,7 @@ export class EmbeddedSubscription implements Subscription {
     return groupedByPart(ids, (id) => this.#attachmentOf(id));
   }
 
-  /** Without what came from a topic that has left meanwhile. */
+  /** Excludes messages from topics that have since been removed. */
   #byAttachmentIfRead(ids: readonly MessageId[]): Map<TopicAttachment, MessageId[]> {
     this.#checkOpen();
     checkMessageIdList(ids);

@@ -33,7 +33,7 @@ function coordinatorCalls(transactions: BrokerTransactions): CoordinatorCalls {
     addPartition: () => Promise.resolve(),
     addSubscription: () => Promise.resolve(),
     commit: (id) => transactions.end(id, 'commit'),
-    // One that is not known any more is aborted. That it is committed, by a request that seemed to fail, is to be told.
+    // An unknown transaction counts as aborted. Report it if a commit that appeared to fail actually succeeded.
     abort: async (id) => {
       try {
         await transactions.end(id, 'abort');

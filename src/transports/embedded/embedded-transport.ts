@@ -131,7 +131,7 @@ export class EmbeddedTransport implements Transport {
   /** Subscriptions have no socket here: without this a process that only waits for messages would end. */
   #letProcessEnd: (() => void) | undefined;
 
-  /** @param closeBroker of a broker that nobody else has. */
+  /** @param closeBroker Closes the broker if this transport owns it. */
   constructor(broker: EmbeddedBroker, logger?: Logger, closeBroker: () => Promise<void> = () => Promise.resolve()) {
     this.#reports = new TransportReports(broker.clock, logger);
     this.#closeBroker = closeBroker;
@@ -232,7 +232,7 @@ export class EmbeddedTransport implements Transport {
     this.#checkOpen(call);
   }
 
-  /** A subscription that was made would be there after a crash, and keep what is published from now on. */
+  /** Makes a new subscription durable, so that it retains messages across a crash. */
   async #whenWritten(opened: { close(): Promise<void> }): Promise<void> {
     const written = this.broker.written();
     if (written === undefined) return;

@@ -19,11 +19,11 @@ export interface AttachmentOwner {
   arrived(attachment: TopicAttachment, messages: readonly ReceivedMessage[]): void;
   /** These entries are needed again, uncounted, or on Exclusive and Failover everything. */
   askBack(attachment: TopicAttachment, ids: readonly MessageId[]): void;
-  /** Nothing that came over the connection so far will be settled over the next one: what is queued goes. */
+  /** Drops queued messages, because they will not be settled on the next connection. */
   lost(attachment: TopicAttachment): void;
   connected(attachment: TopicAttachment): void;
   stateChanged(state: SubscriptionState): void;
-  /** Whether its topic is still to be read: one that is gone must not be made again by who only looks for topics. */
+  /** Whether to keep reading the topic. A pattern subscription must not recreate a deleted topic. */
   wants(topic: string): boolean;
 }
 
@@ -166,7 +166,7 @@ export class TopicAttachment implements LinkOwner {
     this.unackedStall.clear();
   }
 
-  /** What came leads to a call of the broker, which is still sending. */
+  /** Handling the delivery calls the broker, which is still dispatching. */
   #afterwards(call: (link: TopicLink) => void): void {
     const link = this.#link;
     queueMicrotask(() => {

@@ -17,12 +17,12 @@ import type { OpenTransaction } from '../../transactions/open-transaction.js';
 import { BatchProgress } from './batch-progress.js';
 import type { ChunkedMessages } from './chunked-messages.js';
 
-/** What a link tells its subscription. */
+/** Callbacks from a link to its subscription. */
 export interface LinkOwner {
-  /** Of the topic, over all its connections. */
+  /** Per-topic state that survives reconnects. */
   readonly chunks: ChunkedMessages;
   readonly unackedStall: StallSlot;
-  /** None where a chunk came that is not the last one of its message: permits are to be granted anew all the same. */
+  /** Also called without messages after a non-final chunk, so that permits are replenished. */
   arrived(link: TopicLink, messages: readonly ReceivedMessage[]): void;
   activeChanged(link: TopicLink): void;
   sought(to: SeekTarget): void;
@@ -142,8 +142,8 @@ export class TopicLink implements ConsumerSink {
   }
 
   /**
-   * Grants what is missing for `target` messages to lie here or be on their way, in lots of half of it, as Pulsar's
-   * clients do (S-10): fewer calls, and never more than `target` unless a batch is larger.
+   * Grants permits to keep `target` messages queued or in flight, in groups of half the target like Pulsar's clients
+   * (S-10). Only a batch can exceed the target.
    */
   grantUpTo(target: number): void {
     const missing = target - this.#queued - this.#permits;

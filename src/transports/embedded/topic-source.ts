@@ -11,14 +11,14 @@ const PARTITIONS_UPDATE_MS = minutes(1);
 export interface TopicSource {
   /** Full names now, partitions one by one. */
   topics(): readonly string[];
-  /** Whether to connect again: a topic that is gone must not be made anew by who only looks for topics. */
+  /** Whether to reconnect. A pattern subscription must not recreate a deleted topic. */
   wants(topic: string): boolean;
   /** Calls `changed`, never inside a call that a client makes, when there are others. */
   follow(changed: () => void): void;
   close(): void;
 }
 
-/** Partitions never become fewer here: who reads one goes on when its topic was deleted, and so makes it again. */
+/** The partition count never shrinks. A consumer of a deleted partition reconnects and recreates it. */
 export class NamedTopics implements TopicSource {
   readonly #broker: EmbeddedBroker;
   readonly #sinceMs: number;

@@ -207,7 +207,7 @@ describe('a segment', () => {
     expect(test.stats(SEGMENT).backlog).toBe(1);
   });
 
-  it('is refused in Pulsar’s words where its name is none, and cannot have partitions (T-48)', async () => {
+  it('is refused in Pulsar’s words where its name is none, and cannot be partitioned (T-48)', async () => {
     const { test, transport } = world();
     await expect(transport.publisher('segment://shop/eu/orders')).rejects.toThrow(
       "Invalid segment topic name: local name must contain '<parent-topic>/<hashStart>-<hashEnd>-<segmentId>'",
@@ -215,6 +215,6 @@ describe('a segment', () => {
     await expect(transport.publisher('segment://shop/eu/orders/7fff-0000-1')).rejects.toThrow(
       "Invalid segment descriptor: expected '<hexStart>-<hexEnd>-<segmentId>', got: '7fff-0000-1'",
     );
-    expect(() => test.broker.createPartitionedTopic(SEGMENT, 2)).toThrow(/cannot have partitions/);
+    expect(() => test.broker.createPartitionedTopic(SEGMENT, 2)).toThrow(/cannot be partitioned/);
   });
 });

@@ -303,7 +303,7 @@ describe('testRuntime', () => {
         expect.stringContaining('"transport" is the kit') as string,
         'testRuntime: "partitions.orders" must be a positive integer, got 0',
         expect.stringMatching(
-          /"partitions.oders": no handler takes from persistent:.*oders, .* listen to .*orders$/,
+          /"partitions.oders": no handler subscribes to persistent:.*oders or .* listen to .*orders$/,
         ) as string,
       ],
     });
@@ -311,7 +311,7 @@ describe('testRuntime', () => {
     await expect(testRuntime({ handlers, partitions: names })).rejects.toMatchObject({
       problems: [
         expect.stringMatching(/"partitions.public.default.orders": topic .* is listed twice/) as string,
-        expect.stringMatching(/"partitions.orders-partition-1": no handler takes from/) as string,
+        expect.stringMatching(/"partitions.orders-partition-1": no handler subscribes to/) as string,
         expect.stringMatching(/"partitions.a.b": topic name "a.b" is not valid/) as string,
       ],
     });
