@@ -167,10 +167,10 @@ describe('a broker that deduplicates', () => {
 describe('what is no chunk', () => {
   it.each([
     [{ uuid: '', index: 0, count: 2, totalBytes: 2 }, '"uuid"'],
-    [{ uuid: 'm', index: 0, count: 1, totalBytes: 2 }, '"count" must be a whole number of 2 or more, got 1'],
+    [{ uuid: 'm', index: 0, count: 1, totalBytes: 2 }, '"count" must be an integer of 2 or more, got 1'],
     [{ uuid: 'm', index: 2, count: 2, totalBytes: 2 }, '"index" must be a non-negative integer to "count" - 1, got 2'],
     [{ uuid: 'm', index: -1, count: 2, totalBytes: 2 }, '"index" must be'],
-    [{ uuid: 'm', index: 0, count: 2, totalBytes: 1 }, '"totalBytes" must be a whole number of 2 or more, got 1'],
+    [{ uuid: 'm', index: 0, count: 2, totalBytes: 1 }, '"totalBytes" must be an integer of 2 or more, got 1'],
   ])('%j is refused', async (chunk, reason) => {
     const producer = new TestBroker().broker.producer({ topic: TOPIC });
 

@@ -241,7 +241,7 @@ describe('an injection', () => {
         code: 'CONFIGURATION_INVALID',
         problems: [
           'inject: unknown option "slowAck", known options are seed, topics, subscriptions, drop, delay, duplicate, disconnect, failPublish, slowAcknowledge',
-          'inject: "seed" must be a whole number, got 0.5',
+          'inject: "seed" must be an integer, got 0.5',
           'inject: "topics" must be a non-empty array of names, got an array of 0',
           'inject: "drop.silentMs" must be an integer number of milliseconds or a [min, max] range',
           'inject: "delay.probability" must be a number from 0 to 1, got 2',

@@ -280,7 +280,7 @@ describe('testRuntime', () => {
     const transport = {} as never;
 
     await expect(testRuntime({ handlers, transport } as never)).rejects.toThrow(
-      'testRuntime: "transport" is the kit\'s own; leave it out',
+      'testRuntime: "transport" is set by testRuntime; remove it',
     );
     await expect(testRuntime({ handlers, plugin: [] } as never)).rejects.toThrow(
       /unknown option "plugin", did you mean "plugins"/,
