@@ -1,5 +1,4 @@
-// Who keeps a message until its time has come: the broker, or this client for brokers, subscription types and clients
-// that cannot (Y-20 to Y-26). The time travels in the message.
+// Decides whether the broker or the worker delays a message, and reads and writes its delivery time (Y-20 to Y-26).
 import type { DelayedDelivery } from '../core/handler-definition.js';
 import type { EncodedMessage, ReceivedMessage } from '../core/message.js';
 import { copyProperties } from '../core/properties.js';
@@ -20,7 +19,7 @@ export function delaysInClient(
   return !redeliversSingly(type) || !capabilities.has('delayed-delivery');
 }
 
-/** Not to be delivered before, epoch milliseconds; 0 where the message says nothing. */
+/** The delivery time in epoch milliseconds, or 0 if the message has none. */
 export function deliverAtMsOf({ deliverAtMs, properties }: EncodedMessage): number {
   if (deliverAtMs !== undefined) return deliverAtMs;
   const written = properties[DELIVER_AT];

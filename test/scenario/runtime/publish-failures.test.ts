@@ -246,17 +246,17 @@ describe.each<[ErrorCode, boolean]>([
 describe('a failure caused by the message', () => {
   const once = { redelivery: { maxDeliveries: 1 } };
 
-  it.each<[ErrorCode, number | undefined]>([
-    ['MESSAGE_TOO_LARGE', undefined],
-    ['NOT_ALLOWED', hours(1)],
-  ])('uses an attempt: %s with the delay %s', async (code, deliverAfterMs) => {
+  it.each<[ErrorCode, number | undefined, string]>([
+    ['MESSAGE_TOO_LARGE', undefined, 'the message is too large'],
+    ['NOT_ALLOWED', hours(1), 'NotAllowedError: Exceeds max allowed delivery delay'],
+  ])('uses an attempt: %s with the delay %s', async (code, deliverAfterMs, text) => {
     const service = new Service();
     await service.start(async (value) => {
       await service.runtime.publisher(receipts).publish(value, { deliverAfterMs });
       return success();
     }, once);
     await service.send(0);
-    service.reject('receipts', code);
+    service.rejections.set(full('receipts'), new TransportError(code, text, { retriable: false }));
     await service.send(1);
 
     expect(await service.stored('orders-s-DLQ')).toEqual([1]);

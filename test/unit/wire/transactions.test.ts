@@ -141,7 +141,7 @@ describe('the end of a transaction', () => {
 
     expect(order(server, ['SEND', 'END_TXN'])).toEqual(['SEND', 'END_TXN']);
     expect(all(server, 'END_TXN')[0]).toMatchObject({ txnAction: 0, txnidMostBits: 0n, txnidLeastBits: 7n });
-    await expect(publisher.publish(message('c'), 2, { transaction })).rejects.toThrow('it is committed');
+    await expect(publisher.publish(message('c'), 2, { transaction })).rejects.toThrow('its state is committed');
     await expect(transaction.commit()).rejects.toMatchObject({ code: 'TRANSACTION_ENDED' });
     await expect(transaction.abort()).rejects.toMatchObject({ code: 'TRANSACTION_ENDED' });
     expect(count(server, 'SEND')).toBe(1);
@@ -239,7 +239,7 @@ describe('the end of a transaction', () => {
     const transaction = await client.newTransaction({ timeoutMs: 1_000 });
     await settings.clock.advanceBy(1_000);
 
-    await expect(publisher.publish(message('a'), 0, { transaction })).rejects.toThrow('its time of 1000 ms was over');
+    await expect(publisher.publish(message('a'), 0, { transaction })).rejects.toThrow('it timed out after 1000 ms');
     await expect(transaction.commit()).rejects.toMatchObject({ code: 'TRANSACTION_ENDED' });
     expect(transaction.state).toBe('timed-out');
     expect(await server.command('END_TXN')).toMatchObject({ txnAction: 1 });
