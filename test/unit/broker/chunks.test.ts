@@ -168,7 +168,7 @@ describe('what is no chunk', () => {
   it.each([
     [{ uuid: '', index: 0, count: 2, totalBytes: 2 }, '"uuid"'],
     [{ uuid: 'm', index: 0, count: 1, totalBytes: 2 }, '"count" must be an integer of 2 or more, got 1'],
-    [{ uuid: 'm', index: 2, count: 2, totalBytes: 2 }, '"index" must be a non-negative integer to "count" - 1, got 2'],
+    [{ uuid: 'm', index: 2, count: 2, totalBytes: 2 }, '"index" must be an integer from 0 to "count" - 1, got 2'],
     [{ uuid: 'm', index: -1, count: 2, totalBytes: 2 }, '"index" must be'],
     [{ uuid: 'm', index: 0, count: 2, totalBytes: 1 }, '"totalBytes" must be an integer of 2 or more, got 1'],
   ])('%j is refused', async (chunk, reason) => {

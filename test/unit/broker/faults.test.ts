@@ -251,7 +251,9 @@ describe('an injection', () => {
         ],
       }),
     );
-    expect(() => broker.inject({ delay: { ms: [0.2, 0.8] } })).toThrow('"delay.ms" must be whole milliseconds');
+    expect(() => broker.inject({ delay: { ms: [0.2, 0.8] } })).toThrow(
+      '"delay.ms" must be an integer number of milliseconds',
+    );
     expect(() => broker.inject({})).toThrow(/no fault is configured; set at least one of drop, /);
     expect(() => broker.inject(undefined as never)).toThrow(/"options" must be an object/);
   });

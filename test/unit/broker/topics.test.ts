@@ -169,7 +169,7 @@ describe('partitions', () => {
     const test = new TestBroker();
     await test.publish('1');
     expect(() => test.broker.createPartitionedTopic('t', 2)).toThrow(
-      'already exists, without partitions; make it before anybody connects to it',
+      'already exists without partitions; create the partitioned topic before any client connects',
     );
   });
 

@@ -291,7 +291,7 @@ describe('testRuntime', () => {
     await expect(testRuntime(handlers[0] as never)).rejects.toThrow(
       'testRuntime: expected an array of handlers, got a single handler; wrap it in an array',
     );
-    await expect(testRuntime({ handlers, plugins: 5 } as never)).rejects.toThrow(/"plugins" must be a list/);
+    await expect(testRuntime({ handlers, plugins: 5 } as never)).rejects.toThrow(/"plugins" must be an array/);
     await expect(testRuntime({ handlers, partitions: { orders: 0 } })).rejects.toThrow(
       /"partitions.orders" must be a positive integer, got 0/,
     );
