@@ -2,7 +2,7 @@ import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
 import { integrationProjects } from './test/integration/projects.js';
-import { LongestFirst } from './test/support/longest-first.js';
+import { LongestFirst } from './scripts/longest-first.js';
 
 const at = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
 
@@ -46,7 +46,7 @@ export default defineConfig({
           name: 'postgres',
           include: ['test/postgres/**/*.test.ts'],
           isolate: false,
-          globalSetup: [at('./test/support/postgres/global-setup.ts')],
+          globalSetup: [at('./test/support/servers/postgres/global-setup.ts')],
         },
       },
       ...integrationProjects,

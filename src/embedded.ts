@@ -5,16 +5,16 @@ import type { EmbeddedOptions, EmbeddedTransport } from './transports/embedded/e
 
 export { EmbeddedBroker } from './broker/embedded-broker.js';
 export type { EmbeddedBrokerOptions } from './broker/embedded-broker.js';
-export type { AccessMode } from './core/access-mode.js';
-export type { ConsumerRequest, ForceOption, ProducerRequest } from './broker/broker-requests.js';
-export type { ChunkOrigin } from './broker/entry.js';
-export type { ProducerHandle } from './broker/producer-handle.js';
-export type { TopicsChanged } from './broker/topic-registry.js';
-export type { BrokerOptions } from './broker/broker-options.js';
-export type { ConsumerSink, DeliveredEntry } from './broker/broker-consumer.js';
-export type { ConsumerHandle } from './broker/consumer-handle.js';
-export type { AcknowledgementRecord, BrokerStore, EntryAddress, Stored } from './broker/broker-store.js';
-export type { ConsumerStats, ProducerStats, SubscriptionStats, TopicStats } from './broker/topic-stats.js';
+export type { AccessMode } from './core/message/access-mode.js';
+export type { ConsumerRequest, ForceOption, ProducerRequest } from './broker/topics/broker-requests.js';
+export type { ChunkOrigin } from './broker/log/entry.js';
+export type { ProducerHandle } from './broker/clients/producer-handle.js';
+export type { TopicsChanged } from './broker/topics/topic-registry.js';
+export type { BrokerOptions } from './broker/base/broker-options.js';
+export type { ConsumerSink, DeliveredEntry } from './broker/dispatch/broker-consumer.js';
+export type { ConsumerHandle } from './broker/clients/consumer-handle.js';
+export type { AcknowledgementRecord, BrokerStore, EntryAddress, Stored } from './broker/log/broker-store.js';
+export type { ConsumerStats, ProducerStats, SubscriptionStats, TopicStats } from './broker/topics/topic-stats.js';
 export { EmbeddedTransport } from './transports/embedded/embedded-transport.js';
 export { memoryMetadataStore } from './stores/memory/memory-metadata-store.js';
 export type { BrokerTransactionOptions, BrokerTransactions } from './broker/transactions/broker-transactions.js';

@@ -5,7 +5,7 @@ import type { IdempotencyStore } from './ports/idempotency-store.js';
 import { PostgresAttemptStore } from './stores/postgres/postgres-attempt-store.js';
 import { PostgresEffectStore } from './stores/postgres/postgres-effect-store.js';
 import { PostgresIdempotencyStore } from './stores/postgres/postgres-idempotency-store.js';
-import { AsyncOutbox } from './runtime/outbox/outbox.js';
+import { AsyncOutbox } from './runtime/effects/outbox.js';
 import type { PostgresQuerier } from './stores/postgres/postgres-client.js';
 import type {
   PostgresAttemptOptions,
@@ -34,7 +34,7 @@ export type {
   PostgresOutboxOptions,
   PostgresStoreOptions,
 } from './stores/postgres/postgres-options.js';
-export type { AsyncOutbox } from './runtime/outbox/outbox.js';
+export type { AsyncOutbox } from './runtime/effects/outbox.js';
 
 /**
  * Stores attempt counts in PostgreSQL for all processes that share the schema. They survive a worker crash; a server

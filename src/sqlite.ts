@@ -27,11 +27,11 @@ import {
 } from './stores/sqlite/sqlite-table-options.js';
 import { SqliteWorkflowStore } from './stores/sqlite/sqlite-workflow-store.js';
 import type { WorkflowStore } from './ports/workflow-store.js';
-import { SyncOutbox } from './runtime/outbox/outbox.js';
+import { SyncOutbox } from './runtime/effects/outbox.js';
 import { systemProcessTable } from './system/process-table.js';
 import { systemClock } from './system/system-clock.js';
 
-export { NO_ENTRY } from './core/metadata-rules.js';
+export { NO_ENTRY } from './core/records/metadata-rules.js';
 export type { SqliteStoreOptions } from './stores/sqlite/sqlite-broker-options.js';
 export type { SqliteDatabase, SqliteDatabaseClass } from './stores/sqlite/sqlite-driver.js';
 export type { SqliteIdempotencyStore } from './stores/sqlite/sqlite-idempotency-store.js';
@@ -41,7 +41,7 @@ export type {
   SqliteUserDatabaseOptions,
   SqliteTableOptions,
 } from './stores/sqlite/sqlite-table-options.js';
-export type { SyncOutbox } from './runtime/outbox/outbox.js';
+export type { SyncOutbox } from './runtime/effects/outbox.js';
 export type {
   BrokerChange,
   DurableBrokerStore,

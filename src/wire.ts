@@ -1,17 +1,17 @@
 // Entry point `pulsework/wire`: Pulsar's binary protocol in TypeScript, without a native addon.
 export { WireClient } from './transports/wire/wire-client.js';
-export type { WireConsumerOptions, WireSubscribeOptions } from './transports/wire/wire-consumer-options.js';
-export type { WireConsumer } from './transports/wire/wire-consumer.js';
-export type { AccessMode } from './core/access-mode.js';
-export type { BatchingOptions, Routing, WirePublisherOptions } from './transports/wire/publisher-options.js';
-export type { WireReader } from './transports/wire/wire-reader.js';
-export type { WireReaderOptions } from './transports/wire/wire-reader-options.js';
-export type { PatternDomain } from './core/topic-pattern.js';
-export type { WirePublisher } from './transports/wire/wire-publisher.js';
-export type { WireSubscription } from './transports/wire/wire-subscription.js';
-export type { TransactionId } from './core/transaction-id.js';
+export type { WireConsumerOptions, WireSubscribeOptions } from './transports/wire/consumer/wire-consumer-options.js';
+export type { WireConsumer } from './transports/wire/consumer/wire-consumer.js';
+export type { AccessMode } from './core/message/access-mode.js';
+export type { BatchingOptions, Routing, WirePublisherOptions } from './transports/wire/producer/publisher-options.js';
+export type { WireReader } from './transports/wire/consumer/wire-reader.js';
+export type { WireReaderOptions } from './transports/wire/consumer/wire-reader-options.js';
+export type { PatternDomain } from './core/message/topic-pattern.js';
+export type { WirePublisher } from './transports/wire/producer/wire-publisher.js';
+export type { WireSubscription } from './transports/wire/consumer/wire-subscription.js';
+export type { TransactionId } from './core/message/transaction-id.js';
 export type { InTransaction, Transaction, TransactionOptions, TransactionState } from './ports/transaction.js';
-export type { TopicSchema, WireSchema } from './transports/wire/topic-schema.js';
+export type { TopicSchema, WireSchema } from './transports/wire/cluster/topic-schema.js';
 export { WireTransport, wire } from './transports/wire/wire-transport.js';
 export {
   basicAuthentication,
@@ -26,10 +26,10 @@ export type {
 export { oauth2Authentication } from './transports/wire/authentication/oauth2-authentication.js';
 export type { OAuth2Options } from './transports/wire/authentication/oauth2-options.js';
 export type { HttpAnswer, HttpFetch, HttpRequest } from './ports/http.js';
-export type { TlsOptions } from './transports/wire/tls-options.js';
-export type { WireOptions } from './transports/wire/wire-options.js';
+export type { TlsOptions } from './transports/wire/network/tls-options.js';
+export type { WireOptions } from './transports/wire/network/wire-options.js';
 // consumer types that `pulsework` also exports
-export type { Admission, ReturnReason } from './transports/wire/wire-consumer.js';
-export type { OrderedNegativeAckMode } from './core/subscription-spec.js';
-export { exponentialBackoff, fixedBackoff, steppedBackoff } from './core/backoff.js';
-export type { Backoff, ExponentialBackoffOptions } from './core/backoff.js';
+export type { Admission, ReturnReason } from './transports/wire/consumer/wire-consumer.js';
+export type { OrderedNegativeAckMode } from './core/message/subscription-spec.js';
+export { exponentialBackoff, fixedBackoff, steppedBackoff } from './core/outcome/backoff.js';
+export type { Backoff, ExponentialBackoffOptions } from './core/outcome/backoff.js';

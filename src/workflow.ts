@@ -1,5 +1,5 @@
 // Entry point `pulsework/workflow`: durable workflows on a runtime and a store.
-export { Workflow, defineWorkflow } from './workflow/definition.js';
+export { Workflow, defineWorkflow } from './workflow/define/definition.js';
 export type {
   WorkflowClass,
   WorkflowDefinition,
@@ -8,7 +8,7 @@ export type {
   WorkflowOptions,
   WorkflowReference,
   WorkflowResult,
-} from './workflow/definition.js';
+} from './workflow/define/definition.js';
 export type {
   ChildOptions,
   Compensation,
@@ -23,16 +23,16 @@ export type {
   StepOptions,
   StepOutcome,
   StepPolicy,
-} from './workflow/flow.js';
+} from './workflow/define/flow.js';
 export { Workflows } from './workflow/workflows.js';
-export { remoteStep, stepFailure, stepResult, workflowEvents } from './workflow/step-answers.js';
-export type { RemoteStepCall, StepFailureOptions } from './workflow/step-answers.js';
+export { remoteStep, stepFailure, stepResult, workflowEvents } from './workflow/events/step-answers.js';
+export type { RemoteStepCall, StepFailureOptions } from './workflow/events/step-answers.js';
 export type { ListOptions, StartOptions } from './workflow/workflows.js';
 export type { ResultOptions, SignalSendOptions, WorkflowHandle, WorkflowHistory } from './workflow/workflow-handle.js';
 export type { WorkflowsOptions } from './workflow/workflows-options.js';
-export { WorkflowError } from './workflow/workflow-errors.js';
+export { WorkflowError } from './workflow/define/workflow-errors.js';
 export { workflowTimeline } from './workflow/timeline.js';
-export type { ProgressEvent, ProgressOptions } from './workflow/progress-feed.js';
+export type { ProgressEvent, ProgressOptions } from './workflow/worker/progress-feed.js';
 export type { ProgressCommand, WorkflowCount, WorkflowProgress } from './ports/workflow-progress.js';
 export type {
   ActivationEnd,
@@ -43,7 +43,7 @@ export type {
   StepStart,
   WorkflowHooks,
 } from './ports/workflow-telemetry.js';
-export type { DeterminismGuard } from './workflow/determinism.js';
+export type { DeterminismGuard } from './workflow/define/determinism.js';
 export { memoryWorkflowStore } from './stores/memory/memory-workflow-store.js';
 export type {
   CommandKind,
@@ -52,7 +52,7 @@ export type {
   WorkflowEndStatus,
   WorkflowStatus,
   WorkflowWait,
-} from './core/workflow-journal.js';
+} from './core/records/workflow-journal.js';
 export type {
   AcquireRequest,
   AcquiredWorkflow,

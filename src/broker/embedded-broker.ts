@@ -1,17 +1,17 @@
 // An in-process Pulsar broker. Only calls and timers drive it, so it is deterministic with a FakeClock.
-import type { EncodedMessage } from '../core/message.js';
-import type { MessageId } from '../core/message-id.js';
+import type { EncodedMessage } from '../core/message/message.js';
+import type { MessageId } from '../core/message/message-id.js';
 import type { StoredBroker } from '../ports/broker-store.js';
 import type { Clock } from '../ports/clock.js';
-import { notSupported, producerBusy } from './broker-errors.js';
-import type { ConsumerSink } from './broker-consumer.js';
-import { BrokerConsumer } from './broker-consumer.js';
-import type { ConnectionPlace, InjectedFaults } from './broker-faults.js';
-import { BrokerFaults } from './broker-faults.js';
-import type { BrokerOptions, ResolvedBrokerOptions } from './broker-options.js';
-import { checkParts, resolveBrokerOptions } from './broker-options.js';
-import { BrokerProducer } from './broker-producer.js';
-import type { ConsumerRequest, ForceOption, ProducerRequest } from './broker-requests.js';
+import { notSupported, producerBusy } from './base/broker-errors.js';
+import type { ConsumerSink } from './dispatch/broker-consumer.js';
+import { BrokerConsumer } from './dispatch/broker-consumer.js';
+import type { ConnectionPlace, InjectedFaults } from './clients/broker-faults.js';
+import { BrokerFaults } from './clients/broker-faults.js';
+import type { BrokerOptions, ResolvedBrokerOptions } from './base/broker-options.js';
+import { checkParts, resolveBrokerOptions } from './base/broker-options.js';
+import { BrokerProducer } from './topics/broker-producer.js';
+import type { ConsumerRequest, ForceOption, ProducerRequest } from './topics/broker-requests.js';
 import {
   checkConsumerRequest,
   checkExpiry,
@@ -20,28 +20,28 @@ import {
   checkPartitions,
   checkProducerRequest,
   checkSubscriptionName,
-} from './broker-requests.js';
-import { BrokerLife } from './broker-life.js';
-import type { BrokerStore, Stored } from './broker-store.js';
-import { isDurable, memoryStore } from './broker-store.js';
-import { BrokerTopic } from './broker-topic.js';
-import { ConsumerHandle } from './consumer-handle.js';
-import type { EntryOrigin } from './entry.js';
-import { EntryMaker } from './entry-maker.js';
-import type { FaultOptions } from './fault-options.js';
-import { ConsumerConnection } from './consumer-connection.js';
-import { LedgerIds } from './ledger-ids.js';
-import { startMessageExpiry } from './message-expiry.js';
-import { ProducerHandle } from './producer-handle.js';
-import { TopicRegistry } from './topic-registry.js';
-import type { TopicsChanged } from './topic-registry.js';
-import type { TopicStats } from './topic-stats.js';
-import { topicStats } from './topic-stats.js';
+} from './topics/broker-requests.js';
+import { BrokerLife } from './broker-lifecycle.js';
+import type { BrokerStore, Stored } from './log/broker-store.js';
+import { isDurable, memoryStore } from './log/broker-store.js';
+import { BrokerTopic } from './topics/broker-topic.js';
+import { ConsumerHandle } from './clients/consumer-handle.js';
+import type { EntryOrigin } from './log/entry.js';
+import { EntryMaker } from './log/entry-factory.js';
+import type { FaultOptions } from './clients/fault-options.js';
+import { ConsumerConnection } from './clients/consumer-connection.js';
+import { LedgerIds } from './log/ledger-ids.js';
+import { startMessageExpiry } from './topics/message-expiry.js';
+import { ProducerHandle } from './clients/producer-handle.js';
+import { TopicRegistry } from './topics/topic-registry.js';
+import type { TopicsChanged } from './topics/topic-registry.js';
+import type { TopicStats } from './topics/topic-stats.js';
+import { topicStats } from './topics/topic-stats.js';
 import { BrokerTransactions } from './transactions/broker-transactions.js';
 import type { BrokerTransactionOptions } from './transactions/broker-transactions.js';
 import type { PendingAckStoreProvider } from './transactions/pending-ack-store.js';
-import { Turn } from './turn.js';
-import { isVolatileName, placeless } from './volatile-topic.js';
+import { Turn } from './dispatch/dispatch-turn.js';
+import { isVolatileName, placeless } from './topics/non-persistent-topic.js';
 
 export interface EmbeddedBrokerOptions extends BrokerOptions {
   readonly clock: Clock;

@@ -1,12 +1,12 @@
 // Reassembles chunked messages within memory and time limits, because a crashed producer can leave one incomplete
 // forever. An abandoned message is either delivered as unreadable, or logged and left at the broker.
-import type { ReceivedMessage } from '../core/message.js';
-import type { EntryPosition } from '../core/message-id.js';
+import type { ReceivedMessage } from '../core/message/message.js';
+import type { EntryPosition } from '../core/message/message-id.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Chunk, ChunkLimits } from './chunk.js';
 import { ChunkedMessage } from './chunked-acks.js';
 import type { ChunkedAcks } from './chunked-acks.js';
-import { comparePositions, samePosition } from '../core/entry-order.js';
+import { comparePositions, samePosition } from '../core/message/entry-order.js';
 import { IncompleteMessage } from './incomplete-message.js';
 import type { JoinedChunks } from './incomplete-message.js';
 import type { UnreadableEntries } from './unreadable-entries.js';

@@ -1,5 +1,5 @@
 // Publisher chunking options, shared by all transports that support chunking.
-import type { OptionChecker } from '../core/options.js';
+import type { OptionChecker } from '../core/base/options.js';
 
 export interface ChunkingOptions {
   readonly chunking?: boolean | undefined;

@@ -1,7 +1,7 @@
 // Transport-independent chunk types and validation. Chunk metadata is untrusted producer input, so it is checked before
 // anything is buffered.
-import type { EntryPosition } from '../core/message-id.js';
-import { seconds } from '../core/options.js';
+import type { EntryPosition } from '../core/message/message-id.js';
+import { seconds } from '../core/base/options.js';
 
 /** Limits on incomplete chunked messages, per topic or partition. */
 export interface ChunkLimits {

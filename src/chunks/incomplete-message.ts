@@ -1,8 +1,8 @@
 // Buffers the chunks of one message by index, tolerating gaps and duplicates.
-import type { ReceivedMessage } from '../core/message.js';
-import type { EntryPosition } from '../core/message-id.js';
+import type { ReceivedMessage } from '../core/message/message.js';
+import type { EntryPosition } from '../core/message/message-id.js';
 import type { Chunk } from './chunk.js';
-import { comparePositions, samePosition } from '../core/entry-order.js';
+import { comparePositions, samePosition } from '../core/message/entry-order.js';
 import { CHUNKS_PROPERTY, markUnreadable } from './unreadable-message.js';
 
 interface Part {

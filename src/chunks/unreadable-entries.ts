@@ -1,7 +1,7 @@
 // Unreadable entries that a consumer leaves at the broker. They are logged, and no cumulative acknowledgement may cover them.
-import { comparePositions, samePosition } from '../core/entry-order.js';
-import { TransportError } from '../core/errors.js';
-import type { EntryPosition } from '../core/message-id.js';
+import { comparePositions, samePosition } from '../core/message/entry-order.js';
+import { TransportError } from '../core/base/errors.js';
+import type { EntryPosition } from '../core/message/message-id.js';
 import type { Logger } from '../ports/logger.js';
 
 /** The earliest entries are remembered; they also protect the later ones. */

@@ -1,6 +1,6 @@
 // Marks a message as unreadable, and adds the properties that an operator needs to recover it from its dead letter.
-import type { ReceivedMessage } from '../core/message.js';
-import { copyProperties } from '../core/properties.js';
+import type { ReceivedMessage } from '../core/message/message.js';
+import { copyProperties } from '../core/message/properties.js';
 
 /** JSON of the entry's Pulsar metadata: compression, batch size, encryption keys and chunk fields. */
 export const ENTRY_PROPERTY = 'pulsework-entry';

@@ -1,13 +1,13 @@
 // Passes one audit record per settlement to a user-supplied writer. A slow or failing writer never delays messages;
 // records are dropped instead, and the loss is logged.
-import type { DeadLetterCause } from '../core/dead-letter.js';
-import { toError } from '../core/errors.js';
-import { formatMessageId } from '../core/message-id.js';
-import { OptionChecker, seconds } from '../core/options.js';
-import type { OutcomeKind } from '../core/outcome.js';
-import type { Redact } from '../core/redaction.js';
-import { checkRedact, redactText } from '../core/redaction.js';
-import type { RedeliveryStrategy, Settlement } from '../core/settlement.js';
+import type { DeadLetterCause } from '../core/outcome/dead-letter.js';
+import { toError } from '../core/base/errors.js';
+import { formatMessageId } from '../core/message/message-id.js';
+import { OptionChecker, seconds } from '../core/base/options.js';
+import type { OutcomeKind } from '../core/outcome/outcome.js';
+import type { Redact } from '../core/outcome/redaction.js';
+import { checkRedact, redactText } from '../core/outcome/redaction.js';
+import type { RedeliveryStrategy, Settlement } from '../core/outcome/settlement.js';
 import type { Plugin } from '../ports/plugin.js';
 import type { RuntimeControl } from '../ports/runtime-view.js';
 import type { SettlementReport } from '../ports/telemetry.js';

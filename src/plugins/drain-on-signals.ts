@@ -1,7 +1,7 @@
 // Graceful shutdown on process signals: the first drains the runtime and the second closes it immediately. The plugin
 // never exits the process; await `runtime.closed` for that.
-import { PulseworkError, describeValue, toError } from '../core/errors.js';
-import { OptionChecker } from '../core/options.js';
+import { PulseworkError, describeValue, toError } from '../core/base/errors.js';
+import { OptionChecker } from '../core/base/options.js';
 import type { Timer } from '../ports/clock.js';
 import type { Plugin } from '../ports/plugin.js';
 import type { ProcessSignals } from '../ports/process-signals.js';

@@ -3,8 +3,8 @@
 import { createServer } from 'node:http';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { PulseworkError, describeValue, toError } from '../core/errors.js';
-import { OptionChecker, seconds } from '../core/options.js';
+import { PulseworkError, describeValue, toError } from '../core/base/errors.js';
+import { OptionChecker, seconds } from '../core/base/options.js';
 import type { Timer } from '../ports/clock.js';
 import type { Plugin } from '../ports/plugin.js';
 import type { RuntimeControl, SubscriptionHealth } from '../ports/runtime-view.js';

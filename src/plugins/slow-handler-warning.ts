@@ -1,10 +1,10 @@
 // Warns about slow runs while they are in progress, so that hanging handlers are visible. All runs share one timer,
 // because a timer per run would dominate the cost.
 import { AsyncResource } from 'node:async_hooks';
-import { formatMessageId } from '../core/message-id.js';
-import { OptionChecker } from '../core/options.js';
-import type { Delivery } from '../core/delivery.js';
-import type { Outcome } from '../core/outcome.js';
+import { formatMessageId } from '../core/message/message-id.js';
+import { OptionChecker } from '../core/base/options.js';
+import type { Delivery } from '../core/handler/delivery.js';
+import type { Outcome } from '../core/outcome/outcome.js';
 import type { Timer } from '../ports/clock.js';
 import type { LogFields } from '../ports/logger.js';
 import type { Plugin } from '../ports/plugin.js';

@@ -10,7 +10,7 @@
 //
 // A suspect runs in isolation, and is cleared once a run finishes with any outcome. A clean shutdown closes the store
 // and leaves no open records.
-import type { AttemptEnd, AttemptStart } from '../core/attempt-records.js';
+import type { AttemptEnd, AttemptStart } from '../core/records/attempt-records.js';
 
 /** The recorded history of a message's earlier runs. */
 export interface AttemptRecord {

@@ -1,7 +1,7 @@
 // Storage for the embedded broker. The broker also keeps everything in memory. The store determines when a receipt can
 // be sent, and a durable store restores the state after a restart.
-import type { ChunkOrigin } from '../core/chunk-origin.js';
-import type { EncodedMessage } from '../core/message.js';
+import type { ChunkOrigin } from '../core/message/chunk-origin.js';
+import type { EncodedMessage } from '../core/message/message.js';
 import type { MetadataStore } from './metadata-store.js';
 
 /** Undefined if the write is already complete, which saves a promise per message. */

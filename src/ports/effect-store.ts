@@ -2,7 +2,7 @@
 //
 // Keys and records are shared with an IdempotencyStore in the same database. There are no leases. The transaction locks
 // the key, and a rollback or a crash releases it.
-import type { RecordedOutcome } from '../core/recorded-outcome.js';
+import type { RecordedOutcome } from '../core/records/recorded-outcome.js';
 
 export interface EffectTimes {
   /** Minimum time to retain the outcome. */

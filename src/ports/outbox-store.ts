@@ -9,7 +9,7 @@
 //
 // Only the leader relays, and calls from a former leader change nothing. Each call is atomic and may be retried. A
 // rejected call may have taken effect.
-import type { OutboxRecord } from '../core/outbox-record.js';
+import type { OutboxRecord } from '../core/records/outbox-record.js';
 
 /** One stored outbox message. */
 export interface OutboxRow extends OutboxRecord {

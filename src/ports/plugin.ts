@@ -1,8 +1,8 @@
 // The plugin interface. An error from an `around*` hook fails the run; errors from observer hooks are only logged.
 // Plugins are ordered by `after`, then as listed. The first is the outermost.
-import type { Delivery } from '../core/delivery.js';
-import type { EncodedMessage } from '../core/message.js';
-import type { Outcome } from '../core/outcome.js';
+import type { Delivery } from '../core/handler/delivery.js';
+import type { EncodedMessage } from '../core/message/message.js';
+import type { Outcome } from '../core/outcome/outcome.js';
 import type { RuntimeControl } from './runtime-view.js';
 import type { SettlementReport } from './telemetry.js';
 

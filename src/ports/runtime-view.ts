@@ -1,6 +1,6 @@
 // The runtime state and controls available to plugins and telemetry.
-import type { DeadLetterCause } from '../core/dead-letter.js';
-import type { MessageKey } from '../core/message.js';
+import type { DeadLetterCause } from '../core/outcome/dead-letter.js';
+import type { MessageKey } from '../core/message/message.js';
 import type { Clock } from './clock.js';
 import type { Logger } from './logger.js';
 import type { Stall } from './transport.js';

@@ -1,5 +1,5 @@
 // A Pulsar transaction. Its publishes and acknowledgements take effect atomically on commit.
-import type { TransactionId } from '../core/transaction-id.js';
+import type { TransactionId } from '../core/message/transaction-id.js';
 
 /**
  * Only an `open` transaction accepts operations (T-02). `timed-out` means that it expired and had no effect. `error`

@@ -1,8 +1,8 @@
 // The runtime's interface to a broker. These comments are the contract that the conformance suite checks. Methods may
 // be called concurrently.
-import type { EncodedMessage, ReceivedMessage } from '../core/message.js';
-import type { MessageId } from '../core/message-id.js';
-import type { SubscriptionSpec } from '../core/subscription-spec.js';
+import type { EncodedMessage, ReceivedMessage } from '../core/message/message.js';
+import type { MessageId } from '../core/message/message-id.js';
+import type { SubscriptionSpec } from '../core/message/subscription-spec.js';
 import type { Clock } from './clock.js';
 import type { Logger } from './logger.js';
 import type { InTransaction, Transaction, TransactionOptions } from './transaction.js';

@@ -6,7 +6,7 @@ import type {
   WorkflowEndStatus,
   WorkflowStatus,
   WorkflowWait,
-} from '../core/workflow-journal.js';
+} from '../core/records/workflow-journal.js';
 
 /** Identifies a workflow command by its number in the run, its kind and its name. */
 export interface ProgressCommand {

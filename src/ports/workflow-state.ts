@@ -1,5 +1,5 @@
 // Pure state transitions of a workflow record, shared by all stores.
-import { hasEnded } from '../core/workflow-journal.js';
+import { hasEnded } from '../core/records/workflow-journal.js';
 import type { KnownWorkflow, NewWorkflow, WorkflowChange, WorkflowKey, WorkflowRecord } from './workflow-store.js';
 
 /** A record without its wake time, which stores index separately. */

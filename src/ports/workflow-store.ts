@@ -7,14 +7,14 @@
 // `acquire` grants the lease with an epoch above all earlier ones for the key. Regardless of clocks, a write needs the
 // newest epoch and the current version, so a stalled or disconnected owner cannot write after a takeover. The caller
 // supplies the time (`nowMs`), but a store shared by several machines may use its own clock.
-import type { RecordedMessage } from '../core/recorded-outcome.js';
+import type { RecordedMessage } from '../core/records/recorded-outcome.js';
 import type {
   JournalEntry,
   JournalError,
   WorkflowEndStatus,
   WorkflowStatus,
   WorkflowWait,
-} from '../core/workflow-journal.js';
+} from '../core/records/workflow-journal.js';
 import type { WorkflowCount } from './workflow-progress.js';
 
 export interface WorkflowKey {

@@ -1,7 +1,7 @@
 // Telemetry hooks for workflows. Progress events are points in time; activations and steps are intervals, suitable for
 // spans. The engine catches errors from observers.
-import type { MessageProperties } from '../core/properties.js';
-import type { JournalError, WorkflowStatus } from '../core/workflow-journal.js';
+import type { MessageProperties } from '../core/message/properties.js';
+import type { JournalError, WorkflowStatus } from '../core/records/workflow-journal.js';
 import type { WorkflowCount, WorkflowProgress } from './workflow-progress.js';
 
 /** Each method is optional; as in `Telemetry`. */

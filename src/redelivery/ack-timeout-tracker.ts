@@ -1,8 +1,8 @@
 // Requests redelivery of messages that the application neither acked nor nacked in time. Stores only ids.
-import type { Backoff } from '../core/backoff.js';
-import { toError } from '../core/errors.js';
-import type { MessageId } from '../core/message-id.js';
-import { OptionChecker, seconds } from '../core/options.js';
+import type { Backoff } from '../core/outcome/backoff.js';
+import { toError } from '../core/base/errors.js';
+import type { MessageId } from '../core/message/message-id.js';
+import { OptionChecker, seconds } from '../core/base/options.js';
 import type { Clock } from '../ports/clock.js';
 import { REQUEST_OPTIONS, checkRequestOptions } from './negative-ack-options.js';
 import type { NegativeAckTrackerOptions } from './negative-ack-options.js';

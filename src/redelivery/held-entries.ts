@@ -1,7 +1,7 @@
 // Entries awaiting redelivery, stored in parallel arrays at about 100 bytes each. An entry is pending (in the heap) or
 // in flight (part of a redelivery request).
-import { EntryIndex, NO_SLOT, grown } from '../core/entry-index.js';
-import type { MessageId } from '../core/message-id.js';
+import { EntryIndex, NO_SLOT, grown } from '../core/message/entry-index.js';
+import type { MessageId } from '../core/message/message-id.js';
 import type { BatchScope } from './batch-scope.js';
 import { WHOLE_ENTRY, scopeHas, scopeOf, withIndex, withoutIndex, withoutIndexesUpTo } from './batch-scope.js';
 import { DueHeap } from './due-heap.js';

@@ -1,11 +1,11 @@
 // The client side of PIP-493. Until a failed message is acknowledged, later messages of its key are returned to the
 // broker, which resends them in order without raising their redelivery count.
-import { EntryMap } from '../core/entry-map.js';
-import { comparePositions } from '../core/entry-order.js';
-import type { ReceivedMessage } from '../core/message.js';
-import type { EntryPosition, MessageId } from '../core/message-id.js';
-import { orderKeyOf } from '../core/message-key.js';
-import { seconds } from '../core/options.js';
+import { EntryMap } from '../core/message/entry-map.js';
+import { comparePositions } from '../core/message/entry-order.js';
+import type { ReceivedMessage } from '../core/message/message.js';
+import type { EntryPosition, MessageId } from '../core/message/message-id.js';
+import { orderKeyOf } from '../core/message/message-key.js';
+import { seconds } from '../core/base/options.js';
 import type { Clock } from '../ports/clock.js';
 import type { BatchScope } from './batch-scope.js';
 import { WHOLE_ENTRY, scopeHas, scopeOf, withIndex, withoutIndex } from './batch-scope.js';

@@ -1,8 +1,8 @@
 // NegativeAckTracker options, defaults and validation.
-import type { Backoff } from '../core/backoff.js';
-import { describeValue } from '../core/errors.js';
-import type { MessageId } from '../core/message-id.js';
-import { OptionChecker, minutes } from '../core/options.js';
+import type { Backoff } from '../core/outcome/backoff.js';
+import { describeValue } from '../core/base/errors.js';
+import type { MessageId } from '../core/message/message-id.js';
+import { OptionChecker, minutes } from '../core/base/options.js';
 import type { Clock } from '../ports/clock.js';
 
 export interface NegativeAckTrackerOptions {

@@ -1,7 +1,7 @@
 // Delays a subscription's redelivery requests (PIP-106). Shared by all transports so that delays are identical.
-import type { Backoff } from '../core/backoff.js';
-import { PulseworkError, containRejection, describeValue, toError } from '../core/errors.js';
-import type { MessageId } from '../core/message-id.js';
+import type { Backoff } from '../core/outcome/backoff.js';
+import { PulseworkError, containRejection, describeValue, toError } from '../core/base/errors.js';
+import type { MessageId } from '../core/message/message-id.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import { HeldEntries } from './held-entries.js';
 import { DEFAULT_NEGATIVE_ACK_TRACKER, MAX_IDS_PER_TURN, checkOptions } from './negative-ack-options.js';

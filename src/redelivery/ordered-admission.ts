@@ -1,10 +1,10 @@
 // Per-key ordering for applications with their own message queues (PIP-493). They ask for admission just before
 // handling each message.
-import { EntryMap } from '../core/entry-map.js';
-import type { ReceivedMessage } from '../core/message.js';
-import { compareMessageIds } from '../core/message-id.js';
-import type { MessageId } from '../core/message-id.js';
-import { orderKeyOf } from '../core/message-key.js';
+import { EntryMap } from '../core/message/entry-map.js';
+import type { ReceivedMessage } from '../core/message/message.js';
+import { compareMessageIds } from '../core/message/message-id.js';
+import type { MessageId } from '../core/message/message-id.js';
+import { orderKeyOf } from '../core/message/message-key.js';
 
 /**
  * Why a message was returned. This is for logging; discard the message in every case.

@@ -1,33 +1,33 @@
 // Receives messages from one subscription and runs up to `maxInFlight` at a time. Messages that wait for a handler or
 // settlement retry hold no slot. Due retries run before new messages.
-import type { MessageKey, ReceivedMessage } from '../core/message.js';
-import { redeliversSingly } from '../core/subscription-spec.js';
+import type { MessageKey, ReceivedMessage } from '../core/message/message.js';
+import { redeliversSingly } from '../core/message/subscription-spec.js';
 import type { Clock } from '../ports/clock.js';
 import type { Logger } from '../ports/logger.js';
 import type { Subscription, SubscriptionState } from '../ports/transport.js';
-import { BlockedKeys } from './blocked-keys.js';
-import { brokerDeliverAtMsOf, deliverAtMsOf } from './delayed-delivery.js';
-import type { DeliveryPause } from './delivery-pause.js';
-import { DeliveryRecord } from './delivery-record.js';
-import type { DeliveryRegistry } from './delivery-registry.js';
+import { BlockedKeys } from './schedule/blocked-keys.js';
+import { brokerDeliverAtMsOf, deliverAtMsOf } from './base/delayed-delivery.js';
+import type { DeliveryPause } from './schedule/delivery-pause.js';
+import { DeliveryRecord } from './state/delivery-record.js';
+import type { DeliveryRegistry } from './state/delivery-registry.js';
 import type { DeliveryRunner } from './delivery-runner.js';
-import { withUncounted } from './failure-histories.js';
-import type { HandlerPlan } from './handler-plan.js';
-import { HoldingLimits } from './holding-limits.js';
-import type { KeptState } from './kept-deliveries.js';
-import { KeptDeliveries } from './kept-deliveries.js';
-import { Lanes } from './lanes.js';
-import { MessageIntake } from './message-intake.js';
-import { MixedEntries } from './mixed-entries.js';
-import type { OrderedNegativeAcks } from './ordered-negative-acks.js';
-import type { Outage } from './outage.js';
-import type { Pauses } from './pauses.js';
-import { PlacelessMessages, isPlaceless } from './placeless-messages.js';
-import { ReadyDeliveries } from './ready-deliveries.js';
-import type { Disposition, Settler } from './settler.js';
-import { NOT_NOW } from './settler.js';
-import { TopicConnections } from './topic-connections.js';
-import type { StallCause } from './topic-stalls.js';
+import { withUncounted } from './state/failure-histories.js';
+import type { HandlerPlan } from './plan/handler-plan.js';
+import { HoldingLimits } from './schedule/holding-limits.js';
+import type { KeptState } from './schedule/kept-deliveries.js';
+import { KeptDeliveries } from './schedule/kept-deliveries.js';
+import { Lanes } from './schedule/lanes.js';
+import { MessageIntake } from './receive/message-intake.js';
+import { MixedEntries } from './receive/mixed-entries.js';
+import type { OrderedNegativeAcks } from './state/ordered-negative-acks.js';
+import type { Outage } from './schedule/outage.js';
+import type { Pauses } from './schedule/pauses.js';
+import { PlacelessMessages, isPlaceless } from './state/non-persistent-messages.js';
+import { ReadyDeliveries } from './schedule/ready-deliveries.js';
+import type { Disposition, Settler } from './settle/settler.js';
+import { NOT_NOW } from './settle/settler.js';
+import { TopicConnections } from './state/topic-connections.js';
+import type { StallCause } from './base/topic-stalls.js';
 
 /** During shutdown, shorter delays are not worth publishing to the retry topic. */
 const PUT_OFF_MS = 10_000;

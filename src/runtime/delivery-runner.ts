@@ -1,18 +1,18 @@
 // Records the attempt, tracks the ack timeout, runs the handler and settles its outcome. Never rejects.
-import { toError } from '../core/errors.js';
-import type { Outcome } from '../core/outcome.js';
+import { toError } from '../core/base/errors.js';
+import type { Outcome } from '../core/outcome/outcome.js';
 import type { Clock } from '../ports/clock.js';
 import type { Logger } from '../ports/logger.js';
 import type { AckTimeoutTracker } from '../redelivery/ack-timeout-tracker.js';
-import type { DeliveryRecord, GivenUp } from './delivery-record.js';
-import type { DeliveryRegistry } from './delivery-registry.js';
-import type { Dispatcher, RunResult } from './dispatcher.js';
-import { NO_FAILURES } from './failure-histories.js';
-import type { HandlerPlan } from './handler-plan.js';
-import type { RecordedRuns } from './recorded-runs.js';
-import type { Disposition, Settler } from './settler.js';
-import { NOT_NOW } from './settler.js';
-import type { TelemetryHost } from './telemetry-host.js';
+import type { DeliveryRecord, GivenUp } from './state/delivery-record.js';
+import type { DeliveryRegistry } from './state/delivery-registry.js';
+import type { Dispatcher, RunResult } from './invoke/handler-invoker.js';
+import { NO_FAILURES } from './state/failure-histories.js';
+import type { HandlerPlan } from './plan/handler-plan.js';
+import type { RecordedRuns } from './invoke/recorded-runs.js';
+import type { Disposition, Settler } from './settle/settler.js';
+import { NOT_NOW } from './settle/settler.js';
+import type { TelemetryHost } from './hooks/telemetry-host.js';
 
 /** Retry delay after an internal error. Long enough to avoid flooding the log. */
 const AFTER_FAULT_MS = 60_000;

@@ -1,11 +1,11 @@
 // Lets an internal layer add handlers to a running runtime and take part in its shutdown.
 import type { GlobalGuard } from '../ports/global-guard.js';
 import type { RuntimeStall, StallReporter } from '../ports/stall-slot.js';
-import type { RuntimeOptions } from './runtime-options.js';
-import type { ResolvedRuntimeOptions } from './runtime-options.js';
-import type { Publishers } from './publishers.js';
+import type { RuntimeOptions } from './plan/runtime-options.js';
+import type { ResolvedRuntimeOptions } from './plan/runtime-options.js';
+import type { Publishers } from './publish/publishers.js';
 import type { Runtime } from './runtime.js';
-import type { TelemetryHost } from './telemetry-host.js';
+import type { TelemetryHost } from './hooks/telemetry-host.js';
 
 export interface RuntimeExtension {
   readonly handlers: RuntimeOptions['handlers'];

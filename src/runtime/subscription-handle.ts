@@ -1,5 +1,5 @@
 // Operator controls for one subscription.
-import type { MessageKey } from '../core/message.js';
+import type { MessageKey } from '../core/message/message.js';
 import type { BlockedKey, SubscriptionHealth } from '../ports/runtime-view.js';
 
 export interface SubscriptionHandle {

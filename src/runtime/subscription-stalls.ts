@@ -1,15 +1,15 @@
 // The stalls of one handler: reports those that the runtime sees on any transport, and picks the reason for its health.
-import { withoutPartition } from '../core/topic-name.js';
-import { takesFrom } from '../core/topic-pattern.js';
+import { withoutPartition } from '../core/message/topic-name.js';
+import { takesFrom } from '../core/message/topic-pattern.js';
 import type { Clock } from '../ports/clock.js';
 import type { PauseReason, StallHealth } from '../ports/runtime-view.js';
 import type { RuntimeStall } from '../ports/stall-slot.js';
 import type { SubscriptionState } from '../ports/transport.js';
 import type { StallRegistry } from '../system/stall-registry.js';
-import type { HandlerPlan } from './handler-plan.js';
-import { OperationStalls } from './operation-stalls.js';
-import { RECEIVE_AGAIN_MS } from './receive-again.js';
-import { STORE_AGAIN_MS } from './recorded-runs.js';
+import type { HandlerPlan } from './plan/handler-plan.js';
+import { OperationStalls } from './base/operation-stalls.js';
+import { RECEIVE_AGAIN_MS } from './receive/receive-retry.js';
+import { STORE_AGAIN_MS } from './invoke/recorded-runs.js';
 
 /** A failure that has not recurred within this many retry intervals is over. */
 const EXPIRY_INTERVALS = 3;

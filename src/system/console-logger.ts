@@ -1,7 +1,7 @@
 // Log lines as JSON, one per line: info and below on standard output, warnings and errors on standard error.
-import { isError } from '../core/errors.js';
-import { shownError } from '../core/failure-report.js';
-import { OptionChecker } from '../core/options.js';
+import { isError } from '../core/base/errors.js';
+import { shownError } from '../core/outcome/failure-report.js';
+import { OptionChecker } from '../core/base/options.js';
 import type { LogFields, Logger } from '../ports/logger.js';
 import { systemEnvironment } from './environment.js';
 import { NOT_SHOWN, readFields } from './log-fields.js';

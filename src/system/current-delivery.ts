@@ -1,6 +1,6 @@
 // Tracks the current delivery. Opt-in, because AsyncLocalStorage slows all promises once it is used.
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { Delivery } from '../core/delivery.js';
+import type { Delivery } from '../core/handler/delivery.js';
 
 const storage = new AsyncLocalStorage<Delivery | undefined>();
 

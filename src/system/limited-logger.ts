@@ -1,7 +1,7 @@
 // Limits repeated log lines: writes the first few of each kind per window, then logs how many were suppressed.
-import { PulseworkError, isError } from '../core/errors.js';
-import { errorName } from '../core/failure-report.js';
-import { seconds } from '../core/options.js';
+import { PulseworkError, isError } from '../core/base/errors.js';
+import { errorName } from '../core/outcome/failure-report.js';
+import { seconds } from '../core/base/options.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { LineLevel, LogFields, Logger } from '../ports/logger.js';
 

@@ -1,6 +1,6 @@
 // Adapts the user's pino instance, or a compatible object, without importing pino.
-import { ConfigurationError, describeValue, isError } from '../core/errors.js';
-import { shownError } from '../core/failure-report.js';
+import { ConfigurationError, describeValue, isError } from '../core/base/errors.js';
+import { shownError } from '../core/outcome/failure-report.js';
 import type { LineLevel, LogFields, Logger } from '../ports/logger.js';
 import { readFields } from './log-fields.js';
 

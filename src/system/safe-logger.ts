@@ -1,5 +1,5 @@
 // Protects callers from failures in a user-supplied logger.
-import { containRejection } from '../core/errors.js';
+import { containRejection } from '../core/base/errors.js';
 import type { LineLevel, LogFields, Logger } from '../ports/logger.js';
 
 /** Swallows logger errors and rejections, so that they cannot affect a message, a connection or the process. */

@@ -1,8 +1,8 @@
 // Spans of calls to the broker: a publish, a batch run, an acknowledgement. They end with the call.
 import type { Attributes, Context, Span } from '@opentelemetry/api';
 import { SpanStatusCode, context as contextApi } from '@opentelemetry/api';
-import { errorMessage } from '../core/failure-report.js';
-import type { Redact } from '../core/redaction.js';
+import { errorMessage } from '../core/outcome/failure-report.js';
+import type { Redact } from '../core/outcome/redaction.js';
 import { exceptionOf, readableText, typeOfError } from './failure-facts.js';
 import type { OpenSpans } from './open-spans.js';
 import * as names from './semconv.js';

@@ -1,10 +1,10 @@
 // Derives error types and messages for telemetry. Tolerates user errors with throwing getters.
 import type { Exception } from '@opentelemetry/api';
-import { PulseworkError } from '../core/errors.js';
-import { cutStack, cutText, errorMessage, errorName, errorStack } from '../core/failure-report.js';
-import type { Redact } from '../core/redaction.js';
-import { redactText } from '../core/redaction.js';
-import { cutToBytes } from '../core/text.js';
+import { PulseworkError } from '../core/base/errors.js';
+import { cutStack, cutText, errorMessage, errorName, errorStack } from '../core/outcome/failure-report.js';
+import type { Redact } from '../core/outcome/redaction.js';
+import { redactText } from '../core/outcome/redaction.js';
+import { cutToBytes } from '../core/base/text.js';
 import type { SettlementReport } from '../ports/telemetry.js';
 
 /** Keeps dynamically generated class names from bloating the backend's index. */

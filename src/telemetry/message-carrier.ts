@@ -2,8 +2,8 @@
 // message would join the trace that started the runtime.
 import type { Context, SpanContext, TextMapGetter, TextMapPropagator } from '@opentelemetry/api';
 import { ROOT_CONTEXT, defaultTextMapSetter, isSpanContextValid, trace } from '@opentelemetry/api';
-import type { MessageProperties } from '../core/properties.js';
-import { utf8Length } from '../core/text.js';
+import type { MessageProperties } from '../core/message/properties.js';
+import { utf8Length } from '../core/base/text.js';
 
 /** The original message's `traceparent`, on dead letters and retry letters. */
 export const ORIGIN_TRACEPARENT = 'pulsework-origin-traceparent';

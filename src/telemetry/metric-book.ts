@@ -1,7 +1,7 @@
 // Metric values for one meter provider. Runtimes share them, because separate callbacks would overwrite each other's
 // series. Counts outlive a runtime, since its last values are often collected after it closes.
 import type { Attributes, BatchObservableResult, MeterProvider } from '@opentelemetry/api';
-import { VERSION } from '../core/version.js';
+import { VERSION } from '../core/base/version.js';
 import { HealthGauges } from './health-gauges.js';
 import type { CounterName, Instruments } from './instruments.js';
 import { makeInstruments } from './instruments.js';

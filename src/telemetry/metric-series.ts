@@ -1,6 +1,6 @@
 // Metric series per handler and topic. Attributes are cached, so that counting needs one lookup.
 import type { Attributes } from '@opentelemetry/api';
-import type { RedeliveryStrategy } from '../core/settlement.js';
+import type { RedeliveryStrategy } from '../core/outcome/settlement.js';
 import type { SettlementReport, TransactionCall } from '../ports/telemetry.js';
 import type { CounterName } from './instruments.js';
 import type { MetricBook, Tally } from './metric-book.js';

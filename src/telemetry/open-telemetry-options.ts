@@ -1,9 +1,9 @@
 // OpenTelemetry options and their validation.
 import type { MeterProvider, TextMapPropagator, TracerProvider } from '@opentelemetry/api';
-import { describeValue } from '../core/errors.js';
-import { OptionChecker, withoutAbsent } from '../core/options.js';
-import type { Redact } from '../core/redaction.js';
-import { checkRedact } from '../core/redaction.js';
+import { describeValue } from '../core/base/errors.js';
+import { OptionChecker, withoutAbsent } from '../core/base/options.js';
+import type { Redact } from '../core/outcome/redaction.js';
+import { checkRedact } from '../core/outcome/redaction.js';
 
 export interface OpenTelemetryOptions {
   /**

@@ -1,11 +1,11 @@
 // Implements Telemetry with OpenTelemetry. Creates spans and metrics only if it finds an SDK at startup.
 import type { Attributes } from '@opentelemetry/api';
 import { metrics, propagation, trace } from '@opentelemetry/api';
-import { toError } from '../core/errors.js';
-import type { MessageId } from '../core/message-id.js';
-import { formatMessageId } from '../core/message-id.js';
-import type { MessageProperties } from '../core/properties.js';
-import { VERSION } from '../core/version.js';
+import { toError } from '../core/base/errors.js';
+import type { MessageId } from '../core/message/message-id.js';
+import { formatMessageId } from '../core/message/message-id.js';
+import type { MessageProperties } from '../core/message/properties.js';
+import { VERSION } from '../core/base/version.js';
 import type { RuntimeView } from '../ports/runtime-view.js';
 import type {
   BatchObserver,

@@ -1,8 +1,8 @@
 // The span of one run, from the start of the handler until settlement finishes or first fails.
 import type { Attributes, Context, Span } from '@opentelemetry/api';
 import { SpanStatusCode, context as contextApi, isSpanContextValid } from '@opentelemetry/api';
-import { errorMessage } from '../core/failure-report.js';
-import type { Redact } from '../core/redaction.js';
+import { errorMessage } from '../core/outcome/failure-report.js';
+import type { Redact } from '../core/outcome/redaction.js';
 import type { LogFields } from '../ports/logger.js';
 import type { SettlementReport } from '../ports/telemetry.js';
 import { exceptionOf, readableText, typeOfError } from './failure-facts.js';

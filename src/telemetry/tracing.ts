@@ -1,8 +1,8 @@
 // Creates spans for runs, batches, publishes, acknowledgements and transactions.
 import type { Attributes, Context, Link, SpanContext, Tracer } from '@opentelemetry/api';
 import { ROOT_CONTEXT, SpanKind, context as contextApi, isSpanContextValid, trace } from '@opentelemetry/api';
-import { formatMessageId } from '../core/message-id.js';
-import type { MessageProperties } from '../core/properties.js';
+import { formatMessageId } from '../core/message/message-id.js';
+import type { MessageProperties } from '../core/message/properties.js';
 import type { BatchStart, PublishStart, RunStart, TransactionCall } from '../ports/telemetry.js';
 import { CallSpan } from './call-span.js';
 import type { MessageCarrier } from './message-carrier.js';

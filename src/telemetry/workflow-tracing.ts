@@ -2,11 +2,11 @@
 // one trace covers it across processes and restarts.
 import type { Attributes, Context, Link, Span, Tracer } from '@opentelemetry/api';
 import { SpanKind, SpanStatusCode, context as contextApi, trace } from '@opentelemetry/api';
-import { cutStack } from '../core/failure-report.js';
-import type { MessageProperties } from '../core/properties.js';
-import type { Redact } from '../core/redaction.js';
-import { redactText } from '../core/redaction.js';
-import type { JournalError } from '../core/workflow-journal.js';
+import { cutStack } from '../core/outcome/failure-report.js';
+import type { MessageProperties } from '../core/message/properties.js';
+import type { Redact } from '../core/outcome/redaction.js';
+import { redactText } from '../core/outcome/redaction.js';
+import type { JournalError } from '../core/records/workflow-journal.js';
 import type {
   ActivationEnd,
   ActivationObserver,

@@ -1,6 +1,6 @@
 // Acknowledges on one or more topics in a transaction. Errors report whether anything was sent, because only then does
 // an abort redeliver the messages.
-import { notSent } from '../core/errors.js';
+import { notSent } from '../core/base/errors.js';
 import type { OpenTransaction } from './open-transaction.js';
 
 /** Acknowledges on one topic. Calls `sending` just before the request. */

@@ -1,8 +1,8 @@
 // A client-side transaction. It tracks pending operations, because a message that reaches the broker after the
 // transaction ends would block its topic.
-import { ConfigurationError, TransportError, containRejection, describeValue } from '../core/errors.js';
-import { OptionChecker } from '../core/options.js';
-import type { TransactionId } from '../core/transaction-id.js';
+import { ConfigurationError, TransportError, containRejection, describeValue } from '../core/base/errors.js';
+import { OptionChecker } from '../core/base/options.js';
+import type { TransactionId } from '../core/message/transaction-id.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { InTransaction, Transaction, TransactionState } from '../ports/transaction.js';
 import { transactionAborted, transactionEnded } from './transaction-errors.js';

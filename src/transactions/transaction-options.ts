@@ -1,6 +1,6 @@
 // Transaction options and defaults.
-import { ConfigurationError } from '../core/errors.js';
-import { OptionChecker, minutes } from '../core/options.js';
+import { ConfigurationError } from '../core/base/errors.js';
+import { OptionChecker, minutes } from '../core/base/options.js';
 import type { TransactionOptions } from '../ports/transaction.js';
 
 const DEFAULT_TIMEOUT_MS = minutes(1);

@@ -1,9 +1,9 @@
 // Streams a workflow's progress from its journal, in order, whichever workers run it. Reads the store after each local
 // write, and otherwise once per scan interval.
-import { hasEnded } from '../core/workflow-journal.js';
+import { hasEnded } from '../core/records/workflow-journal.js';
 import type { WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowKey, WorkflowSnapshot } from '../ports/workflow-store.js';
-import { JournalProgress } from './progress.js';
+import { JournalProgress } from './worker/progress.js';
 import type { WorkflowMachine } from './workflow-machine.js';
 
 /** Stops when the workflow ends, `signal` aborts or the runtime closes. `continueAsNew` may discard unread entries. */

@@ -1,10 +1,10 @@
 // Answers a query by replaying the workflow's journal. No commands are performed.
-import { toError } from '../core/errors.js';
+import { toError } from '../core/base/errors.js';
 import type { WorkflowKey } from '../ports/workflow-store.js';
-import { Execution } from './execution.js';
-import { plainValue } from './plain-value.js';
-import { checkedValue } from './planned-workflow.js';
-import { WorkflowError, keyOf } from './workflow-errors.js';
+import { Execution } from './replay/execution.js';
+import { plainValue } from './define/plain-value.js';
+import { checkedValue } from './define/planned-workflow.js';
+import { WorkflowError, keyOf } from './define/workflow-errors.js';
 import type { WorkflowMachine } from './workflow-machine.js';
 
 export async function answerOf(machine: WorkflowMachine, key: WorkflowKey, name: string): Promise<unknown> {

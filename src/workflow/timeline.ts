@@ -1,11 +1,11 @@
 // Formats a journal as a timeline, with one line per event and times relative to the start of the run.
-import { durationText } from '../core/duration-text.js';
-import type { JournalError, WorkflowWait } from '../core/workflow-journal.js';
-import { hasEnded } from '../core/workflow-journal.js';
+import { durationText } from '../core/base/duration-text.js';
+import type { JournalError, WorkflowWait } from '../core/records/workflow-journal.js';
+import { hasEnded } from '../core/records/workflow-journal.js';
 import type { ProgressCommand, WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowRecord } from '../ports/workflow-store.js';
-import { commandText } from './command.js';
-import { JournalProgress } from './progress.js';
+import { commandText } from './replay/command.js';
+import { JournalProgress } from './worker/progress.js';
 import type { WorkflowHistory } from './workflow-handle.js';
 
 /** A step that starts within this delay is shown as starting immediately. */

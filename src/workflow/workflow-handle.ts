@@ -1,14 +1,14 @@
 // The handle used to control and inspect one workflow.
-import type { JournalEntry, WorkflowStatus } from '../core/workflow-journal.js';
-import { hasEnded } from '../core/workflow-journal.js';
-import type { ErrorCode } from '../core/errors.js';
-import { PulseworkError } from '../core/errors.js';
-import { OptionChecker } from '../core/options.js';
+import type { JournalEntry, WorkflowStatus } from '../core/records/workflow-journal.js';
+import { hasEnded } from '../core/records/workflow-journal.js';
+import type { ErrorCode } from '../core/base/errors.js';
+import { PulseworkError } from '../core/base/errors.js';
+import { OptionChecker } from '../core/base/options.js';
 import type { WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowKey, WorkflowRecord } from '../ports/workflow-store.js';
-import { checkedValue } from './planned-workflow.js';
+import { checkedValue } from './define/planned-workflow.js';
 import type { WorkflowMachine } from './workflow-machine.js';
-import { WorkflowError, keyOf, recordedCause } from './workflow-errors.js';
+import { WorkflowError, keyOf, recordedCause } from './define/workflow-errors.js';
 
 /** A workflow's history as plain data, for inspection or for `replayHistory` from `pulsework/testing`. */
 export interface WorkflowHistory {

@@ -1,24 +1,24 @@
 // The runtime extension behind `Workflows`. Connects the store, activations, relay and event handlers.
-import { PulseworkError, toError } from '../core/errors.js';
+import { PulseworkError, toError } from '../core/base/errors.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../ports/workflow-store.js';
 import type { ExtensionGround, RuntimeExtension } from '../runtime/extension.js';
-import { OperationStalls } from '../runtime/operation-stalls.js';
-import { PortCalls } from '../runtime/port-calls.js';
-import type { ActivationParts } from './activation-parts.js';
-import { Activations } from './activations.js';
-import type { Command } from './command.js';
-import { eventHandler } from './event-handler.js';
-import type { MethodWatch } from './determinism.js';
-import { methodWatch } from './determinism.js';
-import type { StepContext } from './flow.js';
-import { KeptExecutions } from './kept-executions.js';
-import type { OutgoingRowsOptions } from './outgoing-rows.js';
-import type { BoundWorkflows } from './workflow-plans.js';
-import type { PlannedWorkflow } from './planned-workflow.js';
-import { ProgressFeed } from './progress-feed.js';
-import { Relay } from './relay.js';
-import { WorkflowCounts } from './workflow-counts.js';
-import { WorkflowTelemetry } from './workflow-telemetry.js';
+import { OperationStalls } from '../runtime/base/operation-stalls.js';
+import { PortCalls } from '../runtime/base/port-calls.js';
+import type { ActivationParts } from './worker/activation-parts.js';
+import { Activations } from './worker/activations.js';
+import type { Command } from './replay/command.js';
+import { eventHandler } from './worker/event-handler.js';
+import type { MethodWatch } from './define/determinism.js';
+import { methodWatch } from './define/determinism.js';
+import type { StepContext } from './define/flow.js';
+import { KeptExecutions } from './worker/execution-cache.js';
+import type { OutgoingRowsOptions } from './worker/outgoing-rows.js';
+import type { BoundWorkflows } from './define/workflow-plans.js';
+import type { PlannedWorkflow } from './define/planned-workflow.js';
+import { ProgressFeed } from './worker/progress-feed.js';
+import { Relay } from './worker/relay.js';
+import { WorkflowCounts } from './worker/workflow-counts.js';
+import { WorkflowTelemetry } from './worker/workflow-telemetry.js';
 import type { ResolvedWorkflowsOptions } from './workflows-options.js';
 
 /** Lets a lease survive two failed renewals. */

@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { runProgram } from '../support/run-node.js';
+import { runProgram } from '../support/process/run-node.js';
 import { ROOT, repositoryFiles, textOf } from './source-files.js';
 
 const documents = repositoryFiles.filter((path) => /^(README|docs\/.+)\.md$/.test(path));

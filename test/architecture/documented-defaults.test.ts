@@ -1,22 +1,22 @@
 // The defaults in the reference tables must equal the defaults in the code.
 import { embedded } from 'pulsework/embedded';
 import { expect, it } from 'vitest';
-import { DEFAULT_BROKER_OPTIONS } from '../../src/broker/broker-options.js';
+import { DEFAULT_BROKER_OPTIONS } from '../../src/broker/base/broker-options.js';
 import { DEFAULT_COORDINATOR_OPTIONS } from '../../src/broker/transactions/coordinator-options.js';
-import { DEFAULT_BACKOFF } from '../../src/core/backoff.js';
-import { DEFAULT_BATCH_LIMITS } from '../../src/core/batch-handler.js';
-import { DEFAULT_DELIVERY_PAUSE } from '../../src/core/delivery-pause.js';
-import { DEFAULT_TRANSACTIONAL } from '../../src/core/transactional-options.js';
+import { DEFAULT_BACKOFF } from '../../src/core/outcome/backoff.js';
+import { DEFAULT_BATCH_LIMITS } from '../../src/core/handler/batch-handler.js';
+import { DEFAULT_DELIVERY_PAUSE } from '../../src/core/handler/delivery-pause.js';
+import { DEFAULT_TRANSACTIONAL } from '../../src/core/handler/transactional-options.js';
 import type { HandlerOptions } from '../../src/index.js';
 import { deadLetterTopicName, defineHandler, retryTopicName, success } from '../../src/index.js';
 import { DEFAULT_NEGATIVE_ACK_TRACKER } from '../../src/redelivery/negative-ack-options.js';
-import type { HandlerPlan } from '../../src/runtime/handler-plan.js';
-import { DEFAULT_HANDLER_OPTIONS, planHandler } from '../../src/runtime/handler-plan.js';
-import { DEFAULT_RUNTIME_OPTIONS, resolveRuntimeOptions } from '../../src/runtime/runtime-options.js';
+import type { HandlerPlan } from '../../src/runtime/plan/handler-plan.js';
+import { DEFAULT_HANDLER_OPTIONS, planHandler } from '../../src/runtime/plan/handler-plan.js';
+import { DEFAULT_RUNTIME_OPTIONS, resolveRuntimeOptions } from '../../src/runtime/plan/runtime-options.js';
 import { DEFAULT_PULSAR_OPTIONS } from '../../src/transports/pulsar/pulsar-options.js';
-import { DEFAULT_BATCHING, DEFAULT_WIRE_PUBLISHER } from '../../src/transports/wire/publisher-options.js';
-import { DEFAULT_WIRE_SUBSCRIPTION } from '../../src/transports/wire/wire-consumer-options.js';
-import { DEFAULT_WIRE_OPTIONS } from '../../src/transports/wire/wire-options.js';
+import { DEFAULT_BATCHING, DEFAULT_WIRE_PUBLISHER } from '../../src/transports/wire/producer/publisher-options.js';
+import { DEFAULT_WIRE_SUBSCRIPTION } from '../../src/transports/wire/consumer/wire-consumer-options.js';
+import { DEFAULT_WIRE_OPTIONS } from '../../src/transports/wire/network/wire-options.js';
 import { DEFAULT_WORKFLOWS_OPTIONS } from '../../src/workflow/workflows-options.js';
 import { codeSpans, sectionOf, tableRows } from './markdown.js';
 

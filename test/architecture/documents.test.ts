@@ -3,9 +3,9 @@ import { ERROR_CODES } from 'pulsework';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
-import { deadLetterMessage } from '../../src/core/dead-letter.js';
-import { retryLetterMessage } from '../../src/core/retry-letter.js';
-import { VERSION } from '../../src/core/version.js';
+import { deadLetterMessage } from '../../src/core/outcome/dead-letter.js';
+import { retryLetterMessage } from '../../src/core/outcome/retry-letter.js';
+import { VERSION } from '../../src/core/base/version.js';
 import { codeSpans, firstColumn, sectionOf } from './markdown.js';
 import { ROOT, repositoryFiles, textOf } from './source-files.js';
 
@@ -77,7 +77,7 @@ it('source paths in the contributor documentation exist', () => {
   const paths = documents
     .filter((path) => path === 'CONTRIBUTING.md' || path.startsWith('docs/internals/'))
     .flatMap((path) => codeSpans(textOf(path)))
-    .filter((code) => /^(src|test|docs)\/[\w./-]+$/.test(code));
+    .filter((code) => /^(src|test|bench|scripts|docs)\/[\w./-]+$/.test(code));
 
   expect(paths).toContain('src/core');
   expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);

@@ -148,7 +148,7 @@ it('the table would refuse a wrong direction, another adapter and a stray packag
   expect(mayImport('src/runtime', 'src/transports/embedded/embedded-transport.ts')).toBe(false);
   expect(mayImport('src/transports/embedded', 'src/transports/wire/wire-transport.ts')).toBe(false);
   expect(mayImport('src/runtime', 'node:timers')).toBe(false);
-  expect(mayImport('decorators', 'src/core/topic.ts')).toBe(false);
+  expect(mayImport('decorators', 'src/core/message/topic.ts')).toBe(false);
   expect(mayImport('decorators', 'inversify')).toBe(false);
 });
 

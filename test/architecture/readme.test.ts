@@ -1,8 +1,8 @@
 // Checks the README and the handlers guide against the code. document-programs.test.ts compiles and runs their samples.
 import { defer, dependencyDown, fatal, poison, retry, retryAfter, skip, success } from 'pulsework';
 import { expect, it } from 'vitest';
-import { settlementFor } from '../../src/core/settlement.js';
-import { settlementFacts } from '../support/settlement-facts.js';
+import { settlementFor } from '../../src/core/outcome/settlement.js';
+import { settlementFacts } from '../support/fixtures/settlement-facts.js';
 import { textOf } from './source-files.js';
 
 const readme = textOf('README.md');

@@ -18,7 +18,7 @@ import {
 import { embedded } from '../../src/embedded.js';
 import type { CountedCall } from '../../src/testing.js';
 import { FaultyTransport } from '../../src/testing.js';
-import { World } from '../support/runtime-world.js';
+import { World } from '../support/fixtures/runtime-world.js';
 import { sectionOf, tableRows } from './markdown.js';
 
 interface Ending {

@@ -4,8 +4,8 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { bundledProgram } from '../support/bundled-program.js';
-import { PostgresServer } from '../support/postgres/postgres-server.js';
+import { bundledProgram } from '../support/process/bundled-program.js';
+import { PostgresServer } from '../support/servers/postgres/postgres-server.js';
 import { apiMembers } from './api-members.js';
 import { DUMP_FILE, DUMP_SCHEMA, RELEASE, archive, releaseFile } from './stored-data.js';
 

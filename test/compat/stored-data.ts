@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gunzipSync, gzipSync } from 'node:zlib';
-import type { PostgresPlace } from '../support/postgres/postgres-test.js';
-import { runProgram } from '../support/run-node.js';
+import type { PostgresPlace } from '../support/servers/postgres/postgres-test.js';
+import { runProgram } from '../support/process/run-node.js';
 
 export type Database = 'sqlite' | 'postgres';
 

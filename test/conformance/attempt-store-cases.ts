@@ -2,7 +2,7 @@
 // process finds.
 import type { AttemptStore } from 'pulsework';
 import { expect } from 'vitest';
-import { attemptKey } from '../../src/core/attempt-records.js';
+import { attemptKey } from '../../src/core/records/attempt-records.js';
 
 /** What outlives processes, of which one lives at a time. */
 export interface AttemptMachine {

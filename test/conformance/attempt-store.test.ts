@@ -11,7 +11,7 @@ import { describe, it } from 'vitest';
 import { SqliteAttemptStore } from '../../src/stores/sqlite/sqlite-attempt-store.js';
 import { resolveSqliteAttemptOptions } from '../../src/stores/sqlite/sqlite-table-options.js';
 import { systemClock } from '../../src/system/system-clock.js';
-import { sqliteDrivers } from '../support/metadata-places.js';
+import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
 import type { AttemptMachine } from './attempt-store-cases.js';
 import { attemptStoreCases, exclusiveAttemptStoreCases, runAttemptStoreCase } from './attempt-store-cases.js';
 

@@ -4,7 +4,7 @@ import { ConformanceFailure, conformanceCases, missingFor } from 'pulsework/test
 import { expect, it } from 'vitest';
 import { sectionOf, tableRows } from '../architecture/markdown.js';
 import { textOf } from '../architecture/source-files.js';
-import { expectEqual } from '../../src/testing/conformance/expectations.js';
+import { expectEqual } from '../../src/testing/conformance/transport/expectations.js';
 
 /** Every number of the series that brokers and clients follow, from the first to the last of each run. */
 const NUMBERS = numbersOf(

@@ -8,7 +8,7 @@ import type { SqliteDatabase, SqliteDatabaseClass } from 'pulsework/sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { sqliteConnection } from '../../src/stores/sqlite/sqlite-driver.js';
 import type { MemoryOutboxTransaction } from '../../src/stores/memory/memory-outbox-store.js';
-import { sqliteDrivers } from '../support/metadata-places.js';
+import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
 import type { EffectPlace } from './effect-store-cases.js';
 import { EFFECT_STORE_CASES } from './effect-store-cases.js';
 

@@ -5,7 +5,7 @@ import type { EmbeddedTransport } from 'pulsework/embedded';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from 'pulsework/embedded';
 import { TransportError, deadLetterTopicName } from 'pulsework';
 import { describe, test } from 'vitest';
-import { STOCK_BROKER } from '../support/stock-broker.js';
+import { STOCK_BROKER } from '../support/fixtures/stock-broker.js';
 import { readAll } from './read-all.js';
 
 function embeddedHarness(isStock: boolean, deduplication: boolean): ConformanceHarness {

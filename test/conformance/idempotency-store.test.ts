@@ -9,7 +9,7 @@ import { describe, it } from 'vitest';
 import { SqliteIdempotencyKeys } from '../../src/stores/sqlite/sqlite-idempotency-store.js';
 import { resolveSqliteTableOptions } from '../../src/stores/sqlite/sqlite-table-options.js';
 import { systemClock } from '../../src/system/system-clock.js';
-import { sqliteDrivers } from '../support/metadata-places.js';
+import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
 import { idempotencyStoreCases } from './idempotency-store-cases.js';
 
 interface Place {

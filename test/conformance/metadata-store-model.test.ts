@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import type { IndexKey, MetadataStore } from 'pulsework/sqlite';
 import { NO_ENTRY } from 'pulsework/sqlite';
 import { describe, expect, it } from 'vitest';
-import { metadataPlaces } from '../support/metadata-places.js';
+import { metadataPlaces } from '../support/fixtures/metadata-places.js';
 import { bytes, text } from './metadata-store-case.js';
 
 const RUNS = 40;

@@ -1,6 +1,6 @@
 // What every OutboxStore must do, as data: the contract of ports/outbox-store.ts.
 import { expect } from 'vitest';
-import { outboxRecord } from '../../src/core/outbox-record.js';
+import { outboxRecord } from '../../src/core/records/outbox-record.js';
 import type { ClaimedRow, OutboxLead, OutboxStore } from '../../src/ports/outbox-store.js';
 
 export interface OutboxPlace {

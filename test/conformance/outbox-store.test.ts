@@ -8,7 +8,7 @@ import { describe, it, onTestFinished } from 'vitest';
 import { MemoryOutboxStore } from '../../src/stores/memory/memory-outbox-store.js';
 import { SqliteOutboxStore } from '../../src/stores/sqlite/sqlite-outbox-store.js';
 import { resolveSqliteUserDatabaseOptions } from '../../src/stores/sqlite/sqlite-table-options.js';
-import { sqliteDrivers } from '../support/metadata-places.js';
+import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
 import type { OutboxPlace } from './outbox-store-cases.js';
 import { OUTBOX_STORE_CASES } from './outbox-store-cases.js';
 

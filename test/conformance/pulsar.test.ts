@@ -6,7 +6,7 @@ import type { OfficialModule } from 'pulsework/pulsar';
 import { pulsar as pulsarTransport } from 'pulsework/pulsar';
 import { describe, expect } from 'vitest';
 import { test } from '../support/pulsar-client/addon-test.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { realBrokerHarness, runOnRealBroker } from './real-broker-harness.js';
 
 const PREFETCH_0 = 'a queue of 0 would keep the rest of each producer batch, so a prefetch of 0 is refused';

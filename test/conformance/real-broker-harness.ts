@@ -7,10 +7,10 @@ import type { ConformanceCase, ConformanceHarness } from '../../src/testing.js';
 import { missingFor, runConformanceCase } from '../../src/testing.js';
 import type { WireTransport } from '../../src/wire.js';
 import { WireClient, wire } from '../../src/wire.js';
-import { brokerBehaviour } from '../support/real-pulsar/broker-behaviour.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
-import { AdminCallError } from '../support/real-pulsar/pulsar-admin.js';
-import type { PeerMessage, PulsarPeer } from '../support/real-pulsar/pulsar-peer.js';
+import { brokerBehaviour } from '../support/servers/real-pulsar/broker-behaviour.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { AdminCallError } from '../support/servers/real-pulsar/pulsar-admin.js';
+import type { PeerMessage, PulsarPeer } from '../support/servers/real-pulsar/pulsar-peer.js';
 
 const READ_LIMIT_MS = 60_000;
 /** How long a policy of a topic may take to act, and how often it is looked whether it does. */

@@ -1,7 +1,7 @@
 // The conformance suite over the wire on a real Pulsar, in real time.
 import { conformanceCases } from 'pulsework/testing';
 import { describe } from 'vitest';
-import { test } from '../support/real-pulsar/integration-test.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
 import { runOnRealBroker, wireHarness } from './real-broker-harness.js';
 
 describe.concurrent('wire', () => {

@@ -7,7 +7,7 @@ import { workflowStoreCases } from 'pulsework/testing';
 import type { WorkflowStore } from 'pulsework/workflow';
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { sqliteDrivers } from '../support/metadata-places.js';
+import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
 
 const newStores: Readonly<Record<string, (folder: string) => WorkflowStore>> = {
   memory: memoryWorkflowStore,

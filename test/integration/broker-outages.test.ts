@@ -5,11 +5,11 @@ import { expect, onTestFinished } from 'vitest';
 import { Runtime, consoleLogger, defineHandler, success, topic } from '../../src/index.js';
 import { wire } from '../../src/wire.js';
 import type { WireOptions } from '../../src/wire.js';
-import { bundledProgram } from '../support/bundled-program.js';
+import { bundledProgram } from '../support/process/bundled-program.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
-import type { FaultyProxy } from '../support/real-pulsar/faulty-proxy.js';
-import { test } from '../support/real-pulsar/integration-test.js';
-import { WireServer } from '../support/wire-server.js';
+import type { FaultyProxy } from '../support/servers/real-pulsar/faulty-proxy.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
+import { WireServer } from '../support/fakes/wire-server.js';
 
 const PATIENT = { timeout: 120_000 };
 const POLL = { timeout: 90_000 };
@@ -85,7 +85,7 @@ test.for(['frozen', 'down'] as const)(
   'with the broker %s, a busy worker drains and exits',
   PATIENT,
   async (fault, { pulsar, proxy }) => {
-    const program = await bundledProgram('test/support/draining-worker.ts');
+    const program = await bundledProgram('test/support/process/draining-worker.ts');
     const child = spawn(process.execPath, [...program, proxy.serviceUrl, pulsar.newTopic()], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });

@@ -1,12 +1,12 @@
 // The gate's share of the campaign `differential`: a few programs by seed, and each that once showed a fault.
 import { describe, expect } from 'vitest';
 import { replayCommand } from '../campaign/campaign.js';
-import { differenceOf, differenceText } from '../support/differential/differential-run.js';
-import { programFrom } from '../support/differential/program.js';
-import type { Program } from '../support/differential/program.js';
-import { REGRESSIONS } from '../support/differential/regressions.js';
-import type { SharedPulsar } from '../support/real-pulsar/shared-pulsar.js';
-import { test } from '../support/real-pulsar/integration-test.js';
+import { differenceOf, differenceText } from '../campaign/differential/differential-run.js';
+import { programFrom } from '../campaign/differential/program.js';
+import type { Program } from '../campaign/differential/program.js';
+import { REGRESSIONS } from '../campaign/differential/regressions.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/shared-pulsar.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
 
 /** Two to five seconds each, at the same time. */
 const SEEDS = [1, 2, 3, 4];

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import type { AddressInfo, Socket } from 'node:net';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { FaultyProxy } from '../support/real-pulsar/faulty-proxy.js';
+import { FaultyProxy } from '../support/servers/real-pulsar/faulty-proxy.js';
 
 const echo = createServer((socket) => {
   socket.on('error', () => undefined);

@@ -6,8 +6,8 @@ import { expect, onTestFinished, it } from 'vitest';
 import { healthEndpoint } from '../../src/plugins.js';
 import type { DashboardQuery } from '../support/dashboard-queries.js';
 import { dashboardQueries } from '../support/dashboard-queries.js';
-import { MetricsWorld } from '../support/metrics-world.js';
-import { Prometheus, prometheusMissing } from '../support/prometheus.js';
+import { MetricsWorld } from '../support/fixtures/metrics-world.js';
+import { Prometheus, prometheusMissing } from '../support/servers/prometheus.js';
 
 /** What Grafana puts in for its variables. */
 const VARIABLES = { $job: '.*', $handler: '.*', $__rate_interval: '1m', $__range: '1m' };

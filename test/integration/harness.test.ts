@@ -1,8 +1,8 @@
 // The harness itself, on the shared broker: outside clients understand each other, and faults are what they say.
 import { expect } from 'vitest';
-import { brokerBehaviour } from '../support/real-pulsar/broker-behaviour.js';
-import { test } from '../support/real-pulsar/integration-test.js';
-import type { PeerReceived } from '../support/real-pulsar/pulsar-peer.js';
+import { brokerBehaviour } from '../support/servers/real-pulsar/broker-behaviour.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
+import type { PeerReceived } from '../support/servers/real-pulsar/pulsar-peer.js';
 
 const texts = (messages: readonly PeerReceived[]): readonly string[] => messages.map(({ value }) => String(value));
 const numbered = (count: number): readonly { readonly value: string }[] =>

@@ -8,10 +8,10 @@ import {
   largeText,
   publishChunked,
   subscribeChunked,
-} from '../support/chunked-messages.js';
+} from '../support/fixtures/chunked-messages.js';
 import { receive } from '../support/received.js';
-import { CLIENTS } from '../support/real-pulsar/each-client.js';
-import { test } from '../support/real-pulsar/integration-test.js';
+import { CLIENTS } from '../support/servers/real-pulsar/each-client.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
 
 for (const { client, test } of CLIENTS) {
   describe(`a message of 6 MB and ${client}`, () => {

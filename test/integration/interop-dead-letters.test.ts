@@ -4,10 +4,10 @@ import { afterEach, expect } from 'vitest';
 import { Runtime, bytesCodec, consoleLogger, defineHandler, poison, success, topic } from 'pulsework';
 import type { Delivery, Outcome } from 'pulsework';
 import { wire } from 'pulsework/wire';
-import { CLIENTS } from '../support/real-pulsar/each-client.js';
-import { test } from '../support/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
-import type { PeerMessage, PulsarPeer } from '../support/real-pulsar/pulsar-peer.js';
+import { CLIENTS } from '../support/servers/real-pulsar/each-client.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import type { PeerMessage, PulsarPeer } from '../support/servers/real-pulsar/pulsar-peer.js';
 
 const runtimes: Runtime[] = [];
 afterEach(async () => {

@@ -1,17 +1,17 @@
 // Messages between this client and others, both ways: every part of a message, batches, codecs, delays, partitions, schemas.
 // docs/interop.md lists what each test here shows.
 import { describe, expect } from 'vitest';
-import type { EncodedMessage, ReceivedMessage } from '../../src/core/message.js';
+import type { EncodedMessage, ReceivedMessage } from '../../src/core/message/message.js';
 import type { Subscription } from '../../src/ports/transport.js';
 import { WireClient } from '../../src/wire.js';
 import type { WirePublisher, WirePublisherOptions, WireSchema } from '../../src/wire.js';
-import { openClient } from '../support/fault-clients.js';
+import { openClient } from '../support/fixtures/fault-clients.js';
 import { receive } from '../support/received.js';
-import { brokerBehaviour } from '../support/real-pulsar/broker-behaviour.js';
-import { CLIENTS } from '../support/real-pulsar/each-client.js';
-import { test } from '../support/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
-import type { PeerMessage, PeerReceived } from '../support/real-pulsar/pulsar-peer.js';
+import { brokerBehaviour } from '../support/servers/real-pulsar/broker-behaviour.js';
+import { CLIENTS } from '../support/servers/real-pulsar/each-client.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import type { PeerMessage, PeerReceived } from '../support/servers/real-pulsar/pulsar-peer.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 
 const CODECS = ['none', 'lz4', 'zlib', 'zstd', 'snappy'] as const;

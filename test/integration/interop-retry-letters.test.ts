@@ -15,9 +15,9 @@ import {
 } from 'pulsework';
 import type { Delivery, Outcome } from 'pulsework';
 import { wire } from 'pulsework/wire';
-import { test } from '../support/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
-import type { PeerMessage, PeerReceived } from '../support/real-pulsar/pulsar-peer.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import type { PeerMessage, PeerReceived } from '../support/servers/real-pulsar/pulsar-peer.js';
 
 const runtimes: Runtime[] = [];
 afterEach(async () => {

@@ -5,10 +5,10 @@ import type { Subscription } from '../../src/ports/transport.js';
 import { WireClient } from '../../src/wire.js';
 import type { WireSubscribeOptions } from '../../src/wire.js';
 import { receive, textOf } from '../support/received.js';
-import { CLIENTS } from '../support/real-pulsar/each-client.js';
-import { test } from '../support/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
-import type { PeerConsumer } from '../support/real-pulsar/pulsar-peer.js';
+import { CLIENTS } from '../support/servers/real-pulsar/each-client.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import type { PeerConsumer } from '../support/servers/real-pulsar/pulsar-peer.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 import { partialBatchCases } from './partial-batch-cases.js';
 

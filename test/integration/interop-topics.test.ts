@@ -1,13 +1,13 @@
 // Topics that this client shares with Java: partitions that are added, a reader's start, and access to a topic for oneself.
 // docs/interop.md lists what each test here shows.
 import { expect } from 'vitest';
-import { parseMessageId } from '../../src/core/message-id.js';
-import type { MessageId } from '../../src/core/message-id.js';
+import { parseMessageId } from '../../src/core/message/message-id.js';
+import type { MessageId } from '../../src/core/message/message-id.js';
 import { WireClient } from '../../src/wire.js';
 import type { WirePublisher, WireReader } from '../../src/wire.js';
 import { eventually, names, numbered, receive, textOf, texts } from '../support/received.js';
-import { test } from '../support/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 
 function clientOf({ serviceUrl }: SharedPulsar): WireClient {

@@ -5,9 +5,9 @@ import { Runtime, bytesCodec, consoleLogger, defineHandler, success, topic } fro
 import type { HandlerDefinition } from 'pulsework';
 import { openTelemetry } from 'pulsework/otel';
 import { wire } from 'pulsework/wire';
-import { OtelSdk } from '../support/otel-sdk.js';
-import { CLIENTS } from '../support/real-pulsar/each-client.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
+import { OtelSdk } from '../support/fixtures/otel-sdk.js';
+import { CLIENTS } from '../support/servers/real-pulsar/each-client.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 
 const TRACE_ID = '0af7651916cd43dd8448eb211c80319c';
 const SPAN_ID = 'b7ad6b7169203331';

@@ -1,12 +1,12 @@
 // Whose a key is on Key_Shared: a real Pulsar and the ring of this repository must say the same of every key, whoever is
 // connected. Otherwise the embedded broker would show an order, and moves of keys, that production does not have.
 import { describe, expect } from 'vitest';
-import { HashRing, slotOf } from '../../src/broker/hash-ring.js';
-import { murmur3 } from '../../src/core/key-hash.js';
-import type { EncodedMessage, MessageKey } from '../../src/core/message.js';
+import { HashRing, slotOf } from '../../src/broker/dispatch/hash-ring.js';
+import { murmur3 } from '../../src/core/message/key-hash.js';
+import type { EncodedMessage, MessageKey } from '../../src/core/message/message.js';
 import type { WireConsumer } from '../../src/wire.js';
 import { WireClient } from '../../src/wire.js';
-import { test } from '../support/real-pulsar/integration-test.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
 import { textOf } from '../support/received.js';
 
 /** The same name twice, and one that is not ASCII: names are hashed too. */

@@ -2,7 +2,7 @@
 import { Runtime, consoleLogger, defineHandler, fixedBackoff, retry, success, topic } from 'pulsework';
 import { wire } from 'pulsework/wire';
 import { expect } from 'vitest';
-import { test } from '../support/real-pulsar/integration-test.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
 
 test('a handler of a topic that is not persistent gets every message, and what it retries once more', async ({
   pulsar,

@@ -8,11 +8,11 @@ import type { Transport } from 'pulsework';
 import { sqliteOutbox } from 'pulsework/sqlite';
 import { wire } from 'pulsework/wire';
 import { expect, onTestFinished } from 'vitest';
-import { sqliteDrivers } from '../support/metadata-places.js';
-import { PulsarProxy } from '../support/pulsar-proxy.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
-import { test } from '../support/real-pulsar/integration-test.js';
-import { transportWith } from '../support/transport-with.js';
+import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
+import { PulsarProxy } from '../support/fakes/pulsar-proxy.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
+import { transportWith } from '../support/fakes/transport-with.js';
 
 const KEYS = 10;
 const ROUNDS = 6;

@@ -4,9 +4,9 @@ import type { Plugin } from 'pulsework';
 import { WireClient, wire } from 'pulsework/wire';
 import { expect } from 'vitest';
 import { closedAfterTest } from '../support/closed-after-test.js';
-import { testWithBroker } from '../support/real-pulsar/integration-test.js';
-import type { RealPulsar } from '../support/real-pulsar/real-pulsar.js';
-import { SharedPulsar } from '../support/real-pulsar/shared-pulsar.js';
+import { testWithBroker } from '../support/servers/real-pulsar/integration-test.js';
+import type { RealPulsar } from '../support/servers/real-pulsar/real-pulsar.js';
+import { SharedPulsar } from '../support/servers/real-pulsar/shared-pulsar.js';
 import { receive, textOf } from '../support/received.js';
 
 const test = testWithBroker({ proxies: 1, transactions: true });

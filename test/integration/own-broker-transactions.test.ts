@@ -1,22 +1,22 @@
 // Transactions on a real broker that has them, started for this file: what readers see and when, here and in Java's client,
 // what is acknowledged, what the coordinator answers, and the cases of the conformance suite that need transactions.
 import { describe, expect } from 'vitest';
-import { TransactionCoordinators } from '../../src/transports/wire/transaction-coordinators.js';
-import { createWireContext } from '../../src/transports/wire/wire-context.js';
-import { resolveWireOptions } from '../../src/transports/wire/wire-options.js';
+import { TransactionCoordinators } from '../../src/transports/wire/cluster/transaction-coordinators.js';
+import { createWireContext } from '../../src/transports/wire/cluster/wire-context.js';
+import { resolveWireOptions } from '../../src/transports/wire/network/wire-options.js';
 import { WireClient, wire } from '../../src/wire.js';
 import type { WireConsumer, WireConsumerOptions } from '../../src/wire.js';
-import { runExactlyOnce } from '../campaign/exactly-once-run.js';
+import { runExactlyOnce } from '../campaign/exactly-once/exactly-once-run.js';
 import { Runtime, defineHandler, success, topic } from '../../src/index.js';
-import { runProgram } from '../support/run-node.js';
+import { runProgram } from '../support/process/run-node.js';
 import { textOf } from '../architecture/source-files.js';
 import { eventually, receive, receiveAll, texts } from '../support/received.js';
 import type { ConformanceCase } from '../../src/testing.js';
 import { conformanceCases } from '../../src/testing.js';
 import { runOnRealBroker, wireHarness } from '../conformance/real-broker-harness.js';
-import { testWithBroker } from '../support/real-pulsar/integration-test.js';
-import type { RealPulsar } from '../support/real-pulsar/real-pulsar.js';
-import { SharedPulsar } from '../support/real-pulsar/shared-pulsar.js';
+import { testWithBroker } from '../support/servers/real-pulsar/integration-test.js';
+import type { RealPulsar } from '../support/servers/real-pulsar/real-pulsar.js';
+import { SharedPulsar } from '../support/servers/real-pulsar/shared-pulsar.js';
 
 // A broker starts within seconds; on an overloaded machine within minutes.
 const PATIENT = { timeout: 300_000 };

@@ -2,12 +2,12 @@
 // where both differ from the defaults of Pulsar 4.0. No namespace or topic policy can change them.
 import { describe, expect } from 'vitest';
 import { conformanceCases } from '../../src/testing.js';
-import { runExactlyOnce } from '../campaign/exactly-once-run.js';
+import { runExactlyOnce } from '../campaign/exactly-once/exactly-once-run.js';
 import { runOnRealBroker, wireHarness } from '../conformance/real-broker-harness.js';
-import { differenceOf } from '../support/differential/differential-run.js';
-import { programFrom } from '../support/differential/program.js';
-import { testWithBroker } from '../support/real-pulsar/integration-test.js';
-import { SharedPulsar } from '../support/real-pulsar/shared-pulsar.js';
+import { differenceOf } from '../campaign/differential/differential-run.js';
+import { programFrom } from '../campaign/differential/program.js';
+import { testWithBroker } from '../support/servers/real-pulsar/integration-test.js';
+import { SharedPulsar } from '../support/servers/real-pulsar/shared-pulsar.js';
 import { partialBatchCases } from './partial-batch-cases.js';
 
 /** Includes the start of the broker. */

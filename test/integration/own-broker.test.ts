@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { afterAll, describe, expect } from 'vitest';
-import { runOutage } from '../campaign/outage-run.js';
+import { runOutage } from '../campaign/outage/outage-run.js';
 import {
   WireClient,
   basicAuthentication,
@@ -13,14 +13,14 @@ import {
   tokenAuthentication,
 } from '../../src/wire.js';
 import type { Authentication, TlsOptions, WireOptions } from '../../src/wire.js';
-import { CountingPublisher, consume, texts } from '../support/fault-clients.js';
-import { ADMIN, BrokerSecurity } from '../support/real-pulsar/broker-security.js';
-import { testWithBroker } from '../support/real-pulsar/integration-test.js';
-import { isAlive } from '../support/real-pulsar/processes.js';
-import type { PulsarPeer } from '../support/real-pulsar/pulsar-peer.js';
-import type { RealPulsar } from '../support/real-pulsar/real-pulsar.js';
-import { TestAuthority } from '../support/test-certificates.js';
-import { TokenServer } from '../support/token-server.js';
+import { CountingPublisher, consume, texts } from '../support/fixtures/fault-clients.js';
+import { ADMIN, BrokerSecurity } from '../support/servers/real-pulsar/broker-security.js';
+import { testWithBroker } from '../support/servers/real-pulsar/integration-test.js';
+import { isAlive } from '../support/servers/real-pulsar/processes.js';
+import type { PulsarPeer } from '../support/servers/real-pulsar/pulsar-peer.js';
+import type { RealPulsar } from '../support/servers/real-pulsar/real-pulsar.js';
+import { TestAuthority } from '../support/fixtures/test-certificates.js';
+import { TokenServer } from '../support/fakes/token-server.js';
 
 // A broker starts within seconds; on an overloaded machine within minutes.
 const PATIENT = { timeout: 300_000 };

@@ -5,9 +5,9 @@ import type { Subscription } from '../../src/ports/transport.js';
 import { WireClient } from '../../src/wire.js';
 import type { WireSubscribeOptions } from '../../src/wire.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
-import { brokerBehaviour } from '../support/real-pulsar/broker-behaviour.js';
-import type { PulsarPeer } from '../support/real-pulsar/pulsar-peer.js';
-import type { SharedPulsar } from '../support/real-pulsar/shared-pulsar.js';
+import { brokerBehaviour } from '../support/servers/real-pulsar/broker-behaviour.js';
+import type { PulsarPeer } from '../support/servers/real-pulsar/pulsar-peer.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/shared-pulsar.js';
 import { numbered, receive, textOf } from '../support/received.js';
 
 interface PartialBatchCase {

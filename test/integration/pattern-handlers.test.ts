@@ -4,7 +4,7 @@ import { Runtime, consoleLogger, defineHandler, poison, success } from 'pulsewor
 import { wire } from 'pulsework/wire';
 import { expect } from 'vitest';
 import { PATIENCE_MS, textOf } from '../support/received.js';
-import { test } from '../support/real-pulsar/integration-test.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
 
 test('a handler gets what comes on the topics of its pattern, new ones too; a dead letter goes to that of its topic (S-42)', async ({
   pulsar,

@@ -1,10 +1,10 @@
 // A message that ends the process of its handler, on a real broker: with an AttemptStore it becomes a dead letter while all
 // others are handled; without one it comes again without end, as docs/guarantees.md says.
 import { expect } from 'vitest';
-import { serviceFacts, serviceViolations } from '../support/crash/service-checks.js';
-import type { Job } from '../support/crash/service-jobs.js';
-import { ServiceWorld } from '../support/crash/service-world.js';
-import { test } from '../support/real-pulsar/integration-test.js';
+import { serviceFacts, serviceViolations } from '../campaign/kill/service-checks.js';
+import type { Job } from '../campaign/kill/service-jobs.js';
+import { ServiceWorld } from '../campaign/kill/service-world.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
 
 const MAX_DELIVERIES = 2;
 /** Each start of a process takes seconds on a busy machine. */

@@ -2,7 +2,8 @@
 // processor time that would disturb the rest. Limits are three times what was seen on an overloaded machine.
 import { fileURLToPath } from 'node:url';
 
-const support = (name: string): string => fileURLToPath(new URL(`../support/real-pulsar/${name}`, import.meta.url));
+const support = (name: string): string =>
+  fileURLToPath(new URL(`../support/servers/real-pulsar/${name}`, import.meta.url));
 
 /** Tests on the one broker of the run, and the file of those that stop theirs. */
 const shared = {

@@ -5,9 +5,9 @@ import type { HandlerOptions, LogFields, Outcome } from 'pulsework';
 import { WireClient, wire } from 'pulsework/wire';
 import { expect } from 'vitest';
 import { closedAfterTest } from '../support/closed-after-test.js';
-import { test } from '../support/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
-import type { Json } from '../support/real-pulsar/pulsar-admin.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import type { Json } from '../support/servers/real-pulsar/pulsar-admin.js';
 import { receive, texts } from '../support/received.js';
 
 const WAIT = { timeout: 60_000, interval: 100 };

@@ -25,9 +25,9 @@ import {
   takeUntilQuiet,
 } from '../support/pulsar-client/message-kit.js';
 import { PATIENT, observedTransport } from '../support/pulsar-client/observed-transport.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { texts } from '../support/received.js';
-import { WireServer, messageFrame, sectionOf } from '../support/wire-server.js';
+import { WireServer, messageFrame, sectionOf } from '../support/fakes/wire-server.js';
 
 const wireOf = ({ serviceUrl }: SharedPulsar) => closedAfterTest(wire({ serviceUrl }));
 const backlogOf = async ({ admin }: SharedPulsar, topic: string) =>

@@ -5,14 +5,14 @@ import { Runtime, defineHandler, success } from 'pulsework';
 import { pulsar as pulsarTransport } from 'pulsework/pulsar';
 import { wire } from 'pulsework/wire';
 import { expect, onTestFinished } from 'vitest';
-import { bundledProgram } from '../support/bundled-program.js';
+import { bundledProgram } from '../support/process/bundled-program.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 import { test } from '../support/pulsar-client/addon-test.js';
 import { SILENT, message, specOf, take } from '../support/pulsar-client/message-kit.js';
 import { PATIENT, observedTransport } from '../support/pulsar-client/observed-transport.js';
 import { texts } from '../support/received.js';
-import type { Script } from '../support/wire-server.js';
-import { WireServer } from '../support/wire-server.js';
+import type { Script } from '../support/fakes/wire-server.js';
+import { WireServer } from '../support/fakes/wire-server.js';
 
 /** Values of the protocol's ServerError. */
 const AUTHORIZATION_ERROR = 4;

@@ -7,7 +7,7 @@ import { pulsar as pulsarTransport } from 'pulsework/pulsar';
 import { wire } from 'pulsework/wire';
 import { describe, expect } from 'vitest';
 import { test } from '../support/pulsar-client/addon-test.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 
 const MESSAGES = 600;
 /** After how many runs each unload begins. */

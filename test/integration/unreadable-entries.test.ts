@@ -16,11 +16,11 @@ import type { HandlerOptions, Outcome, ReceivedMessage } from '../../src/index.j
 import { encodeSend } from '../../src/transports/wire/protocol/frames.js';
 import type { MessageMetadata } from '../../src/transports/wire/protocol/message-metadata.js';
 import { wire } from '../../src/wire.js';
-import { openClient } from '../support/fault-clients.js';
+import { openClient } from '../support/fixtures/fault-clients.js';
 import { problemLog } from '../support/problem-log.js';
-import { test } from '../support/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
-import { RawConnection } from '../support/real-pulsar/raw-connection.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { RawConnection } from '../support/servers/real-pulsar/raw-connection.js';
 import { receive, textOf } from '../support/received.js';
 import { scattered } from '../support/seeded.js';
 

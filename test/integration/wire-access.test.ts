@@ -2,8 +2,8 @@
 import { expect } from 'vitest';
 import { WireClient } from '../../src/wire.js';
 import type { AccessMode, WirePublisher } from '../../src/wire.js';
-import { test } from '../support/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 
 async function publisher({ serviceUrl }: SharedPulsar, topic: string, accessMode: AccessMode): Promise<WirePublisher> {

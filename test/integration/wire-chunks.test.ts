@@ -11,11 +11,11 @@ import {
   largeText,
   publishChunked,
   subscribeChunked,
-} from '../support/chunked-messages.js';
-import { openClient } from '../support/fault-clients.js';
+} from '../support/fixtures/chunked-messages.js';
+import { openClient } from '../support/fixtures/fault-clients.js';
 import { receive } from '../support/received.js';
-import { test } from '../support/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 
 const runtimes: Runtime[] = [];
 afterEach(async () => {

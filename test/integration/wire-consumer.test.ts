@@ -5,9 +5,9 @@ import type { SubscriptionState } from '../../src/ports/transport.js';
 import { WireClient } from '../../src/wire.js';
 import type { WireConsumer, WireSubscribeOptions } from '../../src/wire.js';
 import { eventually, names, numbered, receive, receiveAll, textOf, texts } from '../support/received.js';
-import { brokerBehaviour } from '../support/real-pulsar/broker-behaviour.js';
-import { test } from '../support/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
+import { brokerBehaviour } from '../support/servers/real-pulsar/broker-behaviour.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 
 function subscribe(

@@ -1,8 +1,8 @@
 // The gate's share of the campaign `wire-cuts`: the same runs, few of them.
 import { expect } from 'vitest';
-import { CutsPlace, runWireCuts } from '../campaign/wire-cuts-run.js';
+import { CutsPlace, runWireCuts } from '../campaign/wire-cuts/wire-cuts-run.js';
 import { replayCommand } from '../campaign/campaign.js';
-import { test } from '../support/real-pulsar/integration-test.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
 
 /** About half a second each, three times as long on a busy machine. */
 const SEEDS = [1, 2, 3, 4, 5, 6];

@@ -1,10 +1,10 @@
 // Entries that are changed on their way, and a consumer that may have no more of them: every message is counted, and none
 // is missing.
 import { expect } from 'vitest';
-import type { ReceivedMessage } from '../../src/core/message.js';
-import { CountingPublisher, consume, openClient, texts } from '../support/fault-clients.js';
-import { test } from '../support/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
+import type { ReceivedMessage } from '../../src/core/message/message.js';
+import { CountingPublisher, consume, openClient, texts } from '../support/fixtures/fault-clients.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { eventually, receive, textOf } from '../support/received.js';
 
 const statsOf = async (pulsar: SharedPulsar, topic: string) => (await pulsar.admin.stats(topic)).subscriptions['s'];

@@ -1,12 +1,12 @@
 // The wire client alone on a real broker: when negatively acknowledged messages come again, what cancels that, and what
 // remains of it when the consumer closes or its connection is lost.
 import { describe, expect } from 'vitest';
-import type { ReceivedMessage } from '../../src/core/message.js';
+import type { ReceivedMessage } from '../../src/core/message/message.js';
 import { WireClient, exponentialBackoff } from '../../src/wire.js';
 import type { WireConsumer, WireConsumerOptions } from '../../src/wire.js';
-import { nackSchedule, offSchedule } from '../support/nack-schedule.js';
+import { nackSchedule, offSchedule } from '../campaign/nack-schedule/nack-schedule.js';
 import { receive, receiveAll, textOf, texts } from '../support/received.js';
-import { test } from '../support/real-pulsar/integration-test.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 
 /** The default of 1 s would take 31 s: campaign `nack-schedule` waits for it. */

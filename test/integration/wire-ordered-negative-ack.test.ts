@@ -1,12 +1,12 @@
 // The order of a key that failed (PIP-493) on a broker that cannot keep it, as all of today: who requires it is told so by
 // name, who does not goes on, and the command that such a broker does not know is never sent.
 import { afterEach, describe, expect, vi } from 'vitest';
-import type { OrderedNegativeAckMode, SubscriptionSpec } from '../../src/core/subscription-spec.js';
-import { Connection } from '../../src/transports/wire/connection.js';
+import type { OrderedNegativeAckMode, SubscriptionSpec } from '../../src/core/message/subscription-spec.js';
+import { Connection } from '../../src/transports/wire/network/connection.js';
 import { wire } from '../../src/wire.js';
 import type { WireSubscription, WireTransport } from '../../src/wire.js';
 import { receive, texts } from '../support/received.js';
-import { test } from '../support/real-pulsar/integration-test.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
 
 const opened: WireTransport[] = [];
 afterEach(async () => {

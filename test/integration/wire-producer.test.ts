@@ -2,12 +2,12 @@
 // while its topic moves. What other clients read of it is in interop-messages.test.ts.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
-import type { MessageId } from '../../src/core/message-id.js';
+import type { MessageId } from '../../src/core/message/message-id.js';
 import { WireClient, wire } from '../../src/wire.js';
 import { eventually } from '../support/received.js';
-import { test } from '../support/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
-import type { PeerReceived } from '../support/real-pulsar/pulsar-peer.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import type { PeerReceived } from '../support/servers/real-pulsar/pulsar-peer.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 
 function clientOf({ serviceUrl }: SharedPulsar): WireClient {

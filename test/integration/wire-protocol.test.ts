@@ -1,15 +1,15 @@
 // What a real broker does with commands that the client never sends, or sends for a reason: where its rules are met only
 // from one side, they are checked here.
 import { describe, expect } from 'vitest';
-import { murmur3 } from '../../src/core/key-hash.js';
-import { fullTopicName } from '../../src/core/topic-name.js';
+import { murmur3 } from '../../src/core/message/key-hash.js';
+import { fullTopicName } from '../../src/core/message/topic-name.js';
 import type { CommandBody } from '../../src/transports/wire/protocol/commands.js';
 import { WireClient } from '../../src/wire.js';
 import { eventually, numbered } from '../support/received.js';
-import { brokerBehaviour } from '../support/real-pulsar/broker-behaviour.js';
-import { test } from '../support/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/real-pulsar/integration-test.js';
-import { RawConnection } from '../support/real-pulsar/raw-connection.js';
+import { brokerBehaviour } from '../support/servers/real-pulsar/broker-behaviour.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { RawConnection } from '../support/servers/real-pulsar/raw-connection.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 
 const ERROR = { serviceNotReady: 6, topicNotFound: 11, producerBusy: 16, assign: 19 } as const;

@@ -1,8 +1,8 @@
 // The wire client behind a Pulsar proxy: a stand-in for the proxy before a real broker.
 import { expect } from 'vitest';
-import { CountingPublisher, consume, texts } from '../support/fault-clients.js';
-import { PulsarProxy } from '../support/pulsar-proxy.js';
-import { test } from '../support/real-pulsar/integration-test.js';
+import { CountingPublisher, consume, texts } from '../support/fixtures/fault-clients.js';
+import { PulsarProxy } from '../support/fakes/pulsar-proxy.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
 
 test('everything goes through a Pulsar proxy, also after an unload and the loss of its connections', async ({
   pulsar,

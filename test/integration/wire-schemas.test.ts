@@ -1,8 +1,8 @@
 // Schemas of topics on a real broker: registered, told, and refused where they do not fit.
 import { expect } from 'vitest';
 import type { WireSchema } from '../../src/wire.js';
-import { openClient } from '../support/fault-clients.js';
-import { test } from '../support/real-pulsar/integration-test.js';
+import { openClient } from '../support/fixtures/fault-clients.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
 
 const ORDER = {
   type: 'record',

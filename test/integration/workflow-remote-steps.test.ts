@@ -12,7 +12,7 @@ import {
 } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
-import { test } from '../support/real-pulsar/integration-test.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
 
 const Item = z.object({ item: z.string() });
 

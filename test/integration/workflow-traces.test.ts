@@ -8,8 +8,8 @@ import { openTelemetry } from 'pulsework/otel';
 import { wire } from 'pulsework/wire';
 import { Workflows, memoryWorkflowStore } from 'pulsework/workflow';
 import { PROMPT_WORKFLOWS, START, SURROUNDINGS, defineJob } from '../scenario/telemetry/workflow-trace-scenarios.js';
-import { OtelSdk } from '../support/otel-sdk.js';
-import { test } from '../support/real-pulsar/integration-test.js';
+import { OtelSdk } from '../support/fixtures/otel-sdk.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
 import { traceTree } from '../support/trace-tree.js';
 
 let cleanUp: () => Promise<unknown> = async () => undefined;

@@ -4,9 +4,9 @@ import { postgresAttemptStore } from 'pulsework/postgres';
 import { describe, expect } from 'vitest';
 import type { AttemptMachine } from '../conformance/attempt-store-cases.js';
 import { A, attemptStoreCases, B, runAttemptStoreCase } from '../conformance/attempt-store-cases.js';
-import { MortalProcess } from '../support/postgres/mortal-processes.js';
-import type { PostgresPlace } from '../support/postgres/postgres-test.js';
-import { test as base } from '../support/postgres/postgres-test.js';
+import { MortalProcess } from '../support/servers/postgres/mortal-processes.js';
+import type { PostgresPlace } from '../support/servers/postgres/postgres-test.js';
+import { test as base } from '../support/servers/postgres/postgres-test.js';
 
 function machineOn(place: PostgresPlace): AttemptMachine {
   const stores: AttemptStore[] = [];

@@ -7,7 +7,7 @@ import { Workflows, defineWorkflow } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import { consoleLogger } from '../../src/index.js';
-import { test } from '../support/postgres/postgres-test.js';
+import { test } from '../support/servers/postgres/postgres-test.js';
 
 const ORDERS = 100;
 /** Of the orders, which have a workflow too. */

@@ -5,9 +5,9 @@ import { FakeClock } from 'pulsework/testing';
 import type pg from 'pg';
 import { describe, expect, onTestFinished } from 'vitest';
 import type { EffectStore, RecordedOutcome } from '../../src/index.js';
-import { FaultyProxy } from '../support/real-pulsar/faulty-proxy.js';
-import type { PostgresPlace } from '../support/postgres/postgres-test.js';
-import { test } from '../support/postgres/postgres-test.js';
+import { FaultyProxy } from '../support/servers/real-pulsar/faulty-proxy.js';
+import type { PostgresPlace } from '../support/servers/postgres/postgres-test.js';
+import { test } from '../support/servers/postgres/postgres-test.js';
 
 const DONE: RecordedOutcome = { version: 1, kind: 'success', messages: [] };
 const TIMES = { ttlMs: 60_000, waitMs: 5_000 };

@@ -5,8 +5,8 @@ import { describe, expect } from 'vitest';
 import type { RecordedOutcome } from '../../src/index.js';
 import { EFFECT_STORE_CASES } from '../conformance/effect-store-cases.js';
 import type { EffectPlace } from '../conformance/effect-store-cases.js';
-import type { PostgresPlace } from '../support/postgres/postgres-test.js';
-import { test } from '../support/postgres/postgres-test.js';
+import type { PostgresPlace } from '../support/servers/postgres/postgres-test.js';
+import { test } from '../support/servers/postgres/postgres-test.js';
 
 const DONE: RecordedOutcome = { version: 1, kind: 'success', messages: [] };
 const TIMES = { ttlMs: 60_000, waitMs: 5_000 };

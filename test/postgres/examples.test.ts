@@ -3,8 +3,8 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { ROOT } from '../architecture/source-files.js';
-import { test } from '../support/postgres/postgres-test.js';
-import { runProgram } from '../support/run-node.js';
+import { test } from '../support/servers/postgres/postgres-test.js';
+import { runProgram } from '../support/process/run-node.js';
 
 const names = readdirSync(join(ROOT, 'examples')).filter((name) => name.endsWith('-postgres'));
 

@@ -1,7 +1,7 @@
 // The gate's sample of the campaign `outbox-kills`.
 import { expect } from 'vitest';
-import { runOutboxKills } from '../support/outbox-kills/outbox-kills.js';
-import { test } from '../support/postgres/postgres-test.js';
+import { runOutboxKills } from '../campaign/outbox-kills/outbox-kills.js';
+import { test } from '../support/servers/postgres/postgres-test.js';
 
 for (const [seed, broker] of [
   [2, 'a broker that deduplicates'],

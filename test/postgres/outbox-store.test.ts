@@ -2,13 +2,13 @@
 import { systemClock } from 'pulsework';
 import { describe, expect } from 'vitest';
 import type { OutboxLead } from '../../src/ports/outbox-store.js';
-import { outboxRecord } from '../../src/core/outbox-record.js';
+import { outboxRecord } from '../../src/core/records/outbox-record.js';
 import { PostgresDatabase } from '../../src/stores/postgres/postgres-database.js';
 import { PostgresOutboxStore } from '../../src/stores/postgres/postgres-outbox-store.js';
 import { OUTBOX_STORE_CASES } from '../conformance/outbox-store-cases.js';
 import type { OutboxPlace } from '../conformance/outbox-store-cases.js';
-import type { PostgresPlace } from '../support/postgres/postgres-test.js';
-import { test } from '../support/postgres/postgres-test.js';
+import type { PostgresPlace } from '../support/servers/postgres/postgres-test.js';
+import { test } from '../support/servers/postgres/postgres-test.js';
 
 function storeIn({ pool, schema }: PostgresPlace, notifies = true): PostgresOutboxStore {
   return new PostgresOutboxStore({

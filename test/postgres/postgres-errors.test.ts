@@ -5,7 +5,7 @@ import type { PostgresPool } from 'pulsework/postgres';
 import { expect } from 'vitest';
 import { PostgresDatabase } from '../../src/stores/postgres/postgres-database.js';
 import { systemClock } from '../../src/system/system-clock.js';
-import { test } from '../support/postgres/postgres-test.js';
+import { test } from '../support/servers/postgres/postgres-test.js';
 
 const LEASE = { nowMs: 0, leaseMs: 60_000 };
 

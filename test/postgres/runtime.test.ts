@@ -4,7 +4,7 @@ import { defineHandler, idempotent, minutes, Runtime, seconds, success, topic } 
 import { embedded } from 'pulsework/embedded';
 import { postgresAttemptStore, postgresIdempotencyStore } from 'pulsework/postgres';
 import { expect } from 'vitest';
-import { test } from '../support/postgres/postgres-test.js';
+import { test } from '../support/servers/postgres/postgres-test.js';
 
 const REPEATS = 4;
 const orders = topic<{ readonly id: string }>('orders');

@@ -1,7 +1,7 @@
 // A share of the campaign `workflow-kills`: real processes on PostgreSQL, ended by kill -9 in the middle of their work.
 import { expect } from 'vitest';
-import { test } from '../support/postgres/postgres-test.js';
-import { runWorkflowKills } from '../support/workflow-kills/workflow-kills.js';
+import { test } from '../support/servers/postgres/postgres-test.js';
+import { runWorkflowKills } from '../campaign/workflow-kills/workflow-kills.js';
 
 test('every workflow ends right, whichever process is killed', { timeout: 180_000 }, async ({ postgres }) => {
   const { url, schema } = postgres;

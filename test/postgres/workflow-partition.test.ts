@@ -1,6 +1,6 @@
 // A worker that is parted from PostgreSQL while its step runs, and comes back after another one has taken over.
 import { postgresWorkflowStore } from 'pulsework/postgres';
-import { test } from '../support/postgres/postgres-test.js';
+import { test } from '../support/servers/postgres/postgres-test.js';
 import { PARTITIONS, expectNoOlderWrites } from '../support/workflow/partition-cases.js';
 
 for (const [partition, comesBack] of PARTITIONS)

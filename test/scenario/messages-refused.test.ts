@@ -6,8 +6,8 @@ import { pulsar } from 'pulsework/pulsar';
 import { wire } from 'pulsework/wire';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { ScriptedClient, moduleMaking } from '../support/pulsar-client/scripted-client.js';
-import { WireServer } from '../support/wire-server.js';
-import { GOOD, WRONG_MESSAGES } from '../support/wrong-messages.js';
+import { WireServer } from '../support/fakes/wire-server.js';
+import { GOOD, WRONG_MESSAGES } from '../support/fixtures/wrong-messages.js';
 
 const TOPIC = 'persistent://public/default/t';
 

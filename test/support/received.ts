@@ -1,6 +1,6 @@
 // What tests on a real broker receive and compare: messages by their text, figures that are behind by a moment.
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ReceivedMessage } from '../../src/core/message.js';
+import type { ReceivedMessage } from '../../src/core/message/message.js';
 import type { Subscription } from '../../src/ports/transport.js';
 
 /** How long an expected event may take on an overloaded machine. */

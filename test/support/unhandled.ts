@@ -1,5 +1,5 @@
 // Counts what would end a process: rejections nobody handles and errors out of timers, while `run` goes on.
-import { settlePromises } from '../../src/testing/fake-clock.js';
+import { settlePromises } from '../../src/testing/faults/fake-clock.js';
 
 export async function unhandledDuring(run: () => Promise<void>): Promise<string[]> {
   const seen: string[] = [];

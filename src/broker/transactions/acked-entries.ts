@@ -1,7 +1,7 @@
 // Converts between acknowledged log positions, pending entry parts, and stored records keyed by ledger and entry id.
-import type { MessagePlace } from '../topic-subscription.js';
+import type { MessagePlace } from '../topics/topic-subscription.js';
 import type { AckedEntry } from './pending-ack-store.js';
-import type { EntryPart } from './pending-positions.js';
+import type { EntryPart } from '../dispatch/pending-positions.js';
 
 interface Batches {
   /** 0 when the entry is no batch. */

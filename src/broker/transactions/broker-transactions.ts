@@ -1,8 +1,8 @@
 // A broker's coordinator, transaction buffers and pending acknowledgements, on one metadata store. They start lazily
 // with the first transaction.
-import { toError } from '../../core/errors.js';
-import { OptionChecker } from '../../core/options.js';
-import type { TransactionId } from '../../core/transaction-id.js';
+import { toError } from '../../core/base/errors.js';
+import { OptionChecker } from '../../core/base/options.js';
+import type { TransactionId } from '../../core/message/transaction-id.js';
 import type { Clock } from '../../ports/clock.js';
 import type { MetadataStore } from '../../ports/metadata-store.js';
 import type { CoordinatorOptions } from './coordinator-options.js';

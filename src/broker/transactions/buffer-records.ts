@@ -1,7 +1,7 @@
 // Persists a topic's aborted transactions and its watermark of applied outcomes, so that recovery works after
 // transaction headers are deleted (T-45, T-46).
-import type { Stored } from '../broker-store.js';
-import type { TopicLog } from '../topic-log.js';
+import type { Stored } from '../log/broker-store.js';
+import type { TopicLog } from '../log/topic-log.js';
 import { allDone } from './transaction-ending.js';
 import { isEnded } from './transaction-errors.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';

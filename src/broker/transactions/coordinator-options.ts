@@ -1,6 +1,6 @@
 // Sweep intervals, retention and limits of the transaction coordinator.
-import { describeValue } from '../../core/errors.js';
-import { OptionChecker, minutes } from '../../core/options.js';
+import { describeValue } from '../../core/base/errors.js';
+import { OptionChecker, minutes } from '../../core/base/options.js';
 
 export interface CoordinatorOptions {
   /**

@@ -1,6 +1,6 @@
 // Tracks a participant's open transactions. The header is the source of truth for an outcome. Events and other
 // notifications only trigger a reread of the headers (T-38).
-import { toError } from '../../core/errors.js';
+import { toError } from '../../core/base/errors.js';
 import { transactionNotOpen } from './pending-ack-errors.js';
 import { transactionNotFound } from './transaction-errors.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';

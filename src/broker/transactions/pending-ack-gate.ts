@@ -1,5 +1,5 @@
 // Queues calls until pending acknowledgements are recovered, then runs them in order (T-20).
-import { containRejection } from '../../core/errors.js';
+import { containRejection } from '../../core/base/errors.js';
 import * as errors from './pending-ack-errors.js';
 import type { PendingAckStore } from './pending-ack-store.js';
 

@@ -1,15 +1,15 @@
 // A subscription's acknowledgements in open transactions. A commit applies them and an abort releases them (T-10 to
 // T-20). All operations wait for recovery.
 import type { Clock } from '../../ports/clock.js';
-import type { AckSet } from '../ack-set.js';
-import type { Stored } from '../broker-store.js';
-import type { MessagePlace } from '../topic-subscription.js';
+import type { AckSet } from '../base/ack-set.js';
+import type { Stored } from '../log/broker-store.js';
+import type { MessagePlace } from '../topics/topic-subscription.js';
 import { ackedEntries, ackedPlace, entryParts, normalPlace, partOf, placeOf } from './acked-entries.js';
 import * as errors from './pending-ack-errors.js';
 import type { PendingAcksState } from './pending-ack-gate.js';
 import { PendingAckGate } from './pending-ack-gate.js';
 import type { AckedEntry, PendingAckStore, PendingAckStoreProvider, PendingAckTarget } from './pending-ack-store.js';
-import type { EntryPart } from './pending-positions.js';
+import type { EntryPart } from '../dispatch/pending-positions.js';
 import { PendingState } from './pending-state.js';
 import type { PendingFacts, PendingOfTransaction } from './pending-state.js';
 import { isEnded } from './transaction-errors.js';

@@ -1,12 +1,12 @@
 // Synchronous pending acknowledgement state: detects conflicts (T-10 to T-12) and blocks dispatch (T-15). An
 // acknowledgement being written already causes conflicts, but takes effect only after the write.
-import { AckSet } from '../ack-set.js';
-import type { Cursor } from '../cursor.js';
-import type { MessagePlace } from '../topic-subscription.js';
+import { AckSet } from '../base/ack-set.js';
+import type { Cursor } from '../log/cursor.js';
+import type { MessagePlace } from '../topics/topic-subscription.js';
 import * as errors from './pending-ack-errors.js';
 import type { AckSubject, EntryId } from './pending-ack-errors.js';
-import type { EntryPart } from './pending-positions.js';
-import { PendingPositions } from './pending-positions.js';
+import type { EntryPart } from '../dispatch/pending-positions.js';
+import { PendingPositions } from '../dispatch/pending-positions.js';
 
 /** What the rules ask of the subscription and its topic. */
 export interface PendingFacts {

@@ -1,10 +1,10 @@
 // Connects a subscription to its pending acknowledgements. Converts positions and ids, and recovers after each unload.
 import type { Clock } from '../../ports/clock.js';
-import type { AckSet } from '../ack-set.js';
-import type { Stored } from '../broker-store.js';
-import type { Cursor } from '../cursor.js';
-import type { TopicLog } from '../topic-log.js';
-import type { MessagePlace } from '../topic-subscription.js';
+import type { AckSet } from '../base/ack-set.js';
+import type { Stored } from '../log/broker-store.js';
+import type { Cursor } from '../log/cursor.js';
+import type { TopicLog } from '../log/topic-log.js';
+import type { MessagePlace } from '../topics/topic-subscription.js';
 import type { EntryId } from './pending-ack-errors.js';
 import type { PendingAckStoreProvider } from './pending-ack-store.js';
 import { PendingAcks } from './pending-acks.js';

@@ -1,7 +1,7 @@
 // Schedules sweeps while a transaction is open or an outcome is not fully applied. An idle timer would keep the process
 // alive, so remaining cleanup waits for the next transaction.
-import { toError } from '../../core/errors.js';
-import { seconds } from '../../core/options.js';
+import { toError } from '../../core/base/errors.js';
+import { seconds } from '../../core/base/options.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 
 export interface Sweep {

@@ -1,7 +1,7 @@
 // Opens a topic's transaction buffer on the first transactional publish, and on every later load.
-import { toError } from '../../core/errors.js';
-import { noTransactions, notSupported } from '../broker-errors.js';
-import type { Stored } from '../broker-store.js';
+import { toError } from '../../core/base/errors.js';
+import { noTransactions, notSupported } from '../base/broker-errors.js';
+import type { Stored } from '../log/broker-store.js';
 import { Departures } from './departures.js';
 import type { BufferedTopic, BufferPlaces } from './transaction-buffer.js';
 import { TransactionBuffer } from './transaction-buffer.js';

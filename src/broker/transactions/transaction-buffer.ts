@@ -1,10 +1,10 @@
 // A topic's transaction buffer. Hides aborted messages and everything from the first open transaction onward (T-07).
 // Outcomes come from transaction headers. Messages with an unknown outcome stay hidden.
-import { toError } from '../../core/errors.js';
+import { toError } from '../../core/base/errors.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { SequenceWatch } from '../../ports/metadata-store.js';
-import type { Stored } from '../broker-store.js';
-import type { TopicLog } from '../topic-log.js';
+import type { Stored } from '../log/broker-store.js';
+import type { TopicLog } from '../log/topic-log.js';
 import { BufferRecords } from './buffer-records.js';
 import { OpenTransactions } from './open-transactions.js';
 import { bufferClosed, notOpenOnTopic } from './transaction-errors.js';

@@ -1,6 +1,6 @@
 // A PIP-473 coordinator. It begins and decides transactions in records shared with other coordinators. It finds
 // participants through their operation records, so they need not register first (T-35).
-import { OptionChecker } from '../../core/options.js';
+import { OptionChecker } from '../../core/base/options.js';
 import type { Clock } from '../../ports/clock.js';
 import { ActiveTransactions } from './active-transactions.js';
 import type { CoordinatorOptions, ResolvedCoordinatorOptions } from './coordinator-options.js';
@@ -15,8 +15,8 @@ import {
   storeFailed,
   unsupportedAction,
 } from './transaction-errors.js';
-import type { TransactionId } from '../../core/transaction-id.js';
-import { transactionKey } from '../../core/transaction-id.js';
+import type { TransactionId } from '../../core/message/transaction-id.js';
+import { transactionKey } from '../../core/message/transaction-id.js';
 import { parseTransactionKey } from './txn-paths.js';
 import { TransactionNumbers } from './transaction-numbers.js';
 import { abortOpen, abortOverdue, collectEnded } from './transaction-sweeps.js';

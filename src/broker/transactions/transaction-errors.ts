@@ -1,7 +1,7 @@
 // Coordinator errors, with the wire client's error codes and Pulsar's messages.
-import { PulseworkError, TransportError } from '../../core/errors.js';
-import type { TransactionId } from '../../core/transaction-id.js';
-import { transactionText } from '../../core/transaction-id.js';
+import { PulseworkError, TransportError } from '../../core/base/errors.js';
+import type { TransactionId } from '../../core/message/transaction-id.js';
+import { transactionText } from '../../core/message/transaction-id.js';
 import { parseTransactionKey } from './txn-paths.js';
 import type { FinalState } from './txn-paths.js';
 

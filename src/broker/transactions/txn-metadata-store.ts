@@ -4,7 +4,7 @@
 // Transactions are named by their keys, see `transactionKey`. Segments and subscriptions are plain names, encoded here.
 // What the store throws passes through; a record of an unknown form is STORE_FORMAT_UNKNOWN. After STORE_FAILED a write may
 // have happened: read before it is repeated. Appended twice, an operation or an event is there twice.
-import { NO_ENTRY } from '../../core/metadata-rules.js';
+import { NO_ENTRY } from '../../core/records/metadata-rules.js';
 import type { IndexKey, MetadataEntry, MetadataStore, SequenceWatch } from '../../ports/metadata-store.js';
 import { isVersionConflict } from './transaction-errors.js';
 import * as paths from './txn-paths.js';

@@ -8,9 +8,9 @@
 //   /txn/segment-state/watermark/<segment>              place up to which the outcome of every entry is in effect
 //   /txn/segment-state/aborted/<segment>:<transaction>  aborted there    by the place of its last entry
 //   /txn/tc-seq/<coordinator>                           the last number that a coordinator gave
-import { PulseworkError, describeValue } from '../../core/errors.js';
-import { checkMetadataName } from '../../core/metadata-rules.js';
-import type { TransactionId } from '../../core/transaction-id.js';
+import { PulseworkError, describeValue } from '../../core/base/errors.js';
+import { checkMetadataName } from '../../core/records/metadata-rules.js';
+import type { TransactionId } from '../../core/message/transaction-id.js';
 
 /** How a transaction ended. */
 export type FinalState = 'COMMITTED' | 'ABORTED';

@@ -1,5 +1,5 @@
 // Transaction records and their versioned JSON encoding. Unknown versions are rejected.
-import { PulseworkError, describeValue } from '../../core/errors.js';
+import { PulseworkError, describeValue } from '../../core/base/errors.js';
 import type { FinalState } from './txn-paths.js';
 
 /** A transaction has one of them; it leaves OPEN once and never changes again (T-30). */

@@ -1,7 +1,7 @@
 // Detects that an open file is no longer at its path. Writes to such a file succeed, but a restart does not find them.
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { PulseworkError } from '../../core/errors.js';
+import { PulseworkError } from '../../core/base/errors.js';
 
 export class FileIdentity {
   readonly #path: string;

@@ -1,7 +1,7 @@
 // The attempt file format: a header line, then one line per change. Each line holds a complete record, so the last line
 // for a key wins and the file can be compacted to one line per record.
-import type { AttemptState, StoredAttempt } from '../../core/attempt-records.js';
-import { PulseworkError } from '../../core/errors.js';
+import type { AttemptState, StoredAttempt } from '../../core/records/attempt-records.js';
+import { PulseworkError } from '../../core/base/errors.js';
 
 const FORMAT = 'pulsework-attempts';
 const VERSION = 1;

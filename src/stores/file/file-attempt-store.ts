@@ -1,10 +1,10 @@
 // An AttemptStore in an append-only file. Changes made during a write are batched into the next one. The file is
 // compacted when most lines are obsolete.
-import type { AttemptChange, AttemptEnd, AttemptStart } from '../../core/attempt-records.js';
-import { AttemptRecords } from '../../core/attempt-records.js';
-import { SharedOpening } from '../../core/shared-opening.js';
-import type { PulseworkError } from '../../core/errors.js';
-import { OptionChecker } from '../../core/options.js';
+import type { AttemptChange, AttemptEnd, AttemptStart } from '../../core/records/attempt-records.js';
+import { AttemptRecords } from '../../core/records/attempt-records.js';
+import { SharedOpening } from '../../core/records/shared-opening.js';
+import type { PulseworkError } from '../../core/base/errors.js';
+import { OptionChecker } from '../../core/base/options.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../ports/attempt-store.js';
 import type { ProcessTable } from '../../ports/process-table.js';
 import { AppendFile } from './append-file.js';

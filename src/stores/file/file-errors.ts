@@ -1,6 +1,6 @@
 // Maps file system errors to Pulsework codes, distinguishing a full disk from missing permissions.
-import { PulseworkError, toError } from '../../core/errors.js';
-import { FILE_SYSTEM_CODES, FILE_SYSTEM_REMEDIES } from '../../core/file-system-codes.js';
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import { FILE_SYSTEM_CODES, FILE_SYSTEM_REMEDIES } from '../../core/records/file-system-codes.js';
 
 export function errnoOf(error: unknown): string | undefined {
   const { code } = toError(error) as { code?: unknown };

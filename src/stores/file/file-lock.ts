@@ -3,7 +3,7 @@
 // removed.
 import { readdir, realpath, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import { PulseworkError } from '../../core/errors.js';
+import { PulseworkError } from '../../core/base/errors.js';
 import type { ProcessTable } from '../../ports/process-table.js';
 
 /** Paths locked by this process. The PID in a lock file is not enough, because PIDs are reused. */

@@ -1,8 +1,8 @@
 // A bounded in-memory IdempotencyStore for one process. At the limit the oldest outcomes are evicted, so duplicates of
 // their messages would be processed again.
-import { PulseworkError } from '../../core/errors.js';
-import { OptionChecker } from '../../core/options.js';
-import type { RecordedOutcome } from '../../core/recorded-outcome.js';
+import { PulseworkError } from '../../core/base/errors.js';
+import { OptionChecker } from '../../core/base/options.js';
+import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { ClaimAnswer, IdempotencyStore, LeaseTimes, RecordTimes } from '../../ports/idempotency-store.js';
 
 export interface MemoryIdempotencyStoreOptions {

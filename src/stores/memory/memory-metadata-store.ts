@@ -1,5 +1,5 @@
 // An in-memory MetadataStore, for tests and non-durable brokers.
-import { PulseworkError } from '../../core/errors.js';
+import { PulseworkError } from '../../core/base/errors.js';
 import {
   checkExpectedVersion,
   checkMetadataPath,
@@ -9,7 +9,7 @@ import {
   distinctIndexKeys,
   nameBelow,
   sequencePath,
-} from '../../core/metadata-rules.js';
+} from '../../core/records/metadata-rules.js';
 import type {
   IndexedEntry,
   IndexKey,

@@ -1,8 +1,8 @@
 // An in-memory WorkflowStore for one process. Wake times and outgoing messages are kept sorted, so sleeping workflows
 // cost only memory.
-import { PulseworkError } from '../../core/errors.js';
-import { hasEnded } from '../../core/workflow-journal.js';
-import type { JournalEntry } from '../../core/workflow-journal.js';
+import { PulseworkError } from '../../core/base/errors.js';
+import { hasEnded } from '../../core/records/workflow-journal.js';
+import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type {
   AcquireRequest,
   AcquiredWorkflow,

@@ -1,7 +1,7 @@
 // The attempt store's dedicated connection. Other workers consider this process alive while it is open. If it breaks, a
 // new connection immediately takes over the running attempts.
 import type { Clock, Timer } from '../../ports/clock.js';
-import { PulseworkError } from '../../core/errors.js';
+import { PulseworkError } from '../../core/base/errors.js';
 import type { AttemptStatements } from './attempt-statements.js';
 import type { PostgresClient } from './postgres-client.js';
 import type { PostgresDatabase } from './postgres-database.js';

@@ -1,6 +1,6 @@
 // SQL for the attempt table. Implements the transitions in core/attempt-records.ts for records shared by several
 // processes.
-import type { AttemptState } from '../../core/attempt-records.js';
+import type { AttemptState } from '../../core/records/attempt-records.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import { quotedName } from './postgres-format.js';
 

@@ -1,6 +1,6 @@
 // SQL for the idempotency table. Each statement can run in the caller's transaction.
-import type { RecordedOutcome } from '../../core/recorded-outcome.js';
-import { storedText } from '../../core/stored-text.js';
+import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
+import { storedText } from '../../core/records/stored-text.js';
 import type { ClaimAnswer } from '../../ports/idempotency-store.js';
 import { keyColumn } from './key-column.js';
 import type { PostgresResult } from './postgres-client.js';

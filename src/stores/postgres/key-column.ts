@@ -1,6 +1,6 @@
 // Encodes keys for indexed columns, which PostgreSQL limits to 2,704 bytes.
 import { createHash } from 'node:crypto';
-import { storedText } from '../../core/stored-text.js';
+import { storedText } from '../../core/records/stored-text.js';
 
 const MAX_BYTES = 2_000;
 

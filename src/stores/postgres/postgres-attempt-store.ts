@@ -1,7 +1,7 @@
 // A PostgreSQL AttemptStore shared by several processes. An open connection shows that a process is alive, and any
 // process can recover the attempts of a dead one. Concurrent calls are batched.
-import type { AttemptEnd, AttemptStart } from '../../core/attempt-records.js';
-import { SharedOpening } from '../../core/shared-opening.js';
+import type { AttemptEnd, AttemptStart } from '../../core/records/attempt-records.js';
+import { SharedOpening } from '../../core/records/shared-opening.js';
 import { attemptOfRow } from '../../ports/attempt-row.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../ports/attempt-store.js';
 import type { Clock } from '../../ports/clock.js';

@@ -1,6 +1,6 @@
 // Runs statements on the user's pool. Migrates the Pulsework schema before first use, and retries statements that
 // conflict with another transaction.
-import type { PulseworkError } from '../../core/errors.js';
+import type { PulseworkError } from '../../core/base/errors.js';
 import type { Clock } from '../../ports/clock.js';
 import type { PostgresClient, PostgresPool, PostgresQuerier, PostgresResult } from './postgres-client.js';
 import { isConflict, postgresError } from './postgres-errors.js';

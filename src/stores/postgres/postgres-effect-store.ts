@@ -1,9 +1,9 @@
 // A PostgreSQL EffectStore. Writes an idempotency record in the handler's transaction. A second transaction for the
 // same key waits on the row lock and sees the record once the first commits.
-import { endsWithin } from '../../core/ends-within.js';
-import { PulseworkError } from '../../core/errors.js';
-import { seconds } from '../../core/options.js';
-import type { RecordedOutcome } from '../../core/recorded-outcome.js';
+import { endsWithin } from '../../core/base/ends-within.js';
+import { PulseworkError } from '../../core/base/errors.js';
+import { seconds } from '../../core/base/options.js';
+import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../ports/effect-store.js';
 import type { ClaimAnswer } from '../../ports/idempotency-store.js';

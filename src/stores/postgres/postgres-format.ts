@@ -1,5 +1,5 @@
 // Detects, creates and migrates the Pulsework schema. Safe when several processes start at once.
-import { PulseworkError } from '../../core/errors.js';
+import { PulseworkError } from '../../core/base/errors.js';
 import type { PostgresQuerier } from './postgres-client.js';
 
 /**

@@ -1,5 +1,5 @@
 // A PostgreSQL IdempotencyStore shared by several processes. Uses the database server's clock.
-import type { RecordedOutcome } from '../../core/recorded-outcome.js';
+import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { ClaimAnswer, IdempotencyStore, LeaseTimes, RecordTimes } from '../../ports/idempotency-store.js';
 import { IdempotencyStatements } from './idempotency-statements.js';
 import type { PostgresDatabase } from './postgres-database.js';

@@ -1,5 +1,5 @@
 // Options, defaults and validation for the PostgreSQL stores.
-import { OptionChecker } from '../../core/options.js';
+import { OptionChecker } from '../../core/base/options.js';
 import { CLOCK_METHODS } from '../../ports/clock.js';
 import type { Clock } from '../../ports/clock.js';
 import type { PostgresPool } from './postgres-client.js';

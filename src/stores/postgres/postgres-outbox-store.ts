@@ -1,7 +1,7 @@
 // A PostgreSQL OutboxStore shared by several processes. The relay leader holds an advisory lock and runs all its
 // statements on that connection. A leader that crashes or disconnects loses the lock and can no longer write.
-import { PulseworkError } from '../../core/errors.js';
-import type { OutboxRecord } from '../../core/outbox-record.js';
+import { PulseworkError } from '../../core/base/errors.js';
+import type { OutboxRecord } from '../../core/records/outbox-record.js';
 import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
 import type { RunStatement } from './idempotency-statements.js';
 import { OutboxStatements } from './outbox-statements.js';

@@ -2,10 +2,10 @@
 // early signals have no row yet and use an advisory lock on the key. Leases use the callers' clocks, but writes are
 // fenced by epoch, not by time.
 import { createHash } from 'node:crypto';
-import { PulseworkError, toError } from '../../core/errors.js';
-import { SharedOpening } from '../../core/shared-opening.js';
-import { storedText } from '../../core/stored-text.js';
-import type { WorkflowStatus } from '../../core/workflow-journal.js';
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import { SharedOpening } from '../../core/records/shared-opening.js';
+import { storedText } from '../../core/records/stored-text.js';
+import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
 import type {
   AcquireRequest,

@@ -1,7 +1,7 @@
 // Converts between workflow rows and store values. JSON is stored in text columns, so custom JSON type parsers in the
 // user's driver have no effect.
-import { storedText } from '../../core/stored-text.js';
-import type { JournalEntry, JournalError, WorkflowStatus, WorkflowWait } from '../../core/workflow-journal.js';
+import { storedText } from '../../core/records/stored-text.js';
+import type { JournalEntry, JournalError, WorkflowStatus, WorkflowWait } from '../../core/records/workflow-journal.js';
 import type {
   InboxEvent,
   OutgoingRow,

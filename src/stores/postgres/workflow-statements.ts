@@ -11,8 +11,8 @@ import type {
 } from '../../ports/workflow-store.js';
 import type { WorkflowState } from '../../ports/workflow-state.js';
 import { CONSUMED_IDS_KEPT } from '../../ports/workflow-state.js';
-import { hasEnded } from '../../core/workflow-journal.js';
-import { storedText } from '../../core/stored-text.js';
+import { hasEnded } from '../../core/records/workflow-journal.js';
+import { storedText } from '../../core/records/stored-text.js';
 import { keyColumn } from './key-column.js';
 import { quotedName } from './postgres-format.js';
 import { RECORD_COLUMNS, attributeText, inboxText, journalText, json, newRow, workflowKey } from './workflow-rows.js';

@@ -1,8 +1,8 @@
 // Binary encoding of entries in a block. Numbers are little-endian; strings and bytes are length-prefixed. Later
 // versions must read existing data, so a new field needs a new flag.
-import type { EncodedMessage, MessageKey } from '../../core/message.js';
-import type { MessageProperties } from '../../core/properties.js';
-import { NO_PROPERTIES } from '../../core/properties.js';
+import type { EncodedMessage, MessageKey } from '../../core/message/message.js';
+import type { MessageProperties } from '../../core/message/properties.js';
+import { NO_PROPERTIES } from '../../core/message/properties.js';
 import type { StoredEntry } from '../../ports/broker-store.js';
 
 const BATCH = 1;

@@ -1,6 +1,6 @@
 // Detects an installed SQLite driver. All are optional: the right one depends on the Node version and on whether
 // install scripts are allowed.
-import { PulseworkError, toError } from '../../core/errors.js';
+import { PulseworkError, toError } from '../../core/base/errors.js';
 import type { SqliteDatabaseClass } from './sqlite-driver.js';
 
 interface Candidate {

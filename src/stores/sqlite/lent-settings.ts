@@ -1,5 +1,5 @@
 // Temporarily changes settings on the user's connection for a Pulsework transaction.
-import { PulseworkError } from '../../core/errors.js';
+import { PulseworkError } from '../../core/base/errors.js';
 import type { SqliteConnection } from './sqlite-driver.js';
 
 /**

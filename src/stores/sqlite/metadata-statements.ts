@@ -1,6 +1,6 @@
 // SQL for the metadata store's tables.
 import type { IndexedEntry, IndexKey, IndexRange, MetadataEntry, PathRange } from '../../ports/metadata-store.js';
-import { compareMetadataNames, nameBelow } from '../../core/metadata-rules.js';
+import { compareMetadataNames, nameBelow } from '../../core/records/metadata-rules.js';
 import { preparedStatements } from './prepared-statements.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement, SqliteValue } from './sqlite-driver.js';
 

@@ -1,5 +1,5 @@
 // Watches sequences for new entries. Local appends notify immediately; other processes' appends are found by polling.
-import { sequencePath } from '../../core/metadata-rules.js';
+import { sequencePath } from '../../core/records/metadata-rules.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { SequenceWatch } from '../../ports/metadata-store.js';
 import type { MetadataStatements } from './metadata-statements.js';

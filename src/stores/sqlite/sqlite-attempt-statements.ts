@@ -1,6 +1,6 @@
 // SQL for the attempt table. Implements the transitions in core/attempt-records.ts. Call each method in a transaction.
-import type { AttemptState } from '../../core/attempt-records.js';
-import { storedText } from '../../core/stored-text.js';
+import type { AttemptState } from '../../core/records/attempt-records.js';
+import { storedText } from '../../core/records/stored-text.js';
 import { attemptOfRow } from '../../ports/attempt-row.js';
 import type { AttemptRecord } from '../../ports/attempt-store.js';
 import type { SqliteConnection, SqliteStatement } from './sqlite-driver.js';

@@ -1,7 +1,7 @@
 // A SQLite AttemptStore for one process at a time. Calls in the same event loop turn share a transaction.
-import { PulseworkError } from '../../core/errors.js';
-import type { AttemptEnd, AttemptStart } from '../../core/attempt-records.js';
-import { SharedOpening } from '../../core/shared-opening.js';
+import { PulseworkError } from '../../core/base/errors.js';
+import type { AttemptEnd, AttemptStart } from '../../core/records/attempt-records.js';
+import { SharedOpening } from '../../core/records/shared-opening.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../ports/attempt-store.js';
 import type { ProcessTable } from '../../ports/process-table.js';
 import type { AttemptHolder, AttemptPut } from './sqlite-attempt-statements.js';

@@ -1,6 +1,6 @@
 // Options, defaults and validation for the durable broker's SQLite store.
 import { join } from 'node:path';
-import { OptionChecker } from '../../core/options.js';
+import { OptionChecker } from '../../core/base/options.js';
 import { CLOCK_METHODS } from '../../ports/clock.js';
 import type { Clock } from '../../ports/clock.js';
 import type { SqliteBrokerStoreSettings } from './sqlite-broker-store.js';

@@ -2,7 +2,7 @@
 // next commit and its fsync. Entries are stored in blocks and acknowledgements in bitmaps. Receipts follow the commit.
 import { mkdir, open } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { PulseworkError, TransportError, isClosed } from '../../core/errors.js';
+import { PulseworkError, TransportError, isClosed } from '../../core/base/errors.js';
 import type {
   AcknowledgementRecord,
   BrokerChange,

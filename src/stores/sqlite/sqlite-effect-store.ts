@@ -1,7 +1,7 @@
 // A SQLite EffectStore. Writes an idempotency record in the handler's transaction. Handlers run one at a time, because
 // SQLite allows one writer and one transaction per connection.
-import { PulseworkError } from '../../core/errors.js';
-import type { RecordedOutcome } from '../../core/recorded-outcome.js';
+import { PulseworkError } from '../../core/base/errors.js';
+import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../ports/effect-store.js';
 import { forceToDisk, withBusyTimeout } from './lent-settings.js';
 import type { SqliteDatabase } from './sqlite-driver.js';

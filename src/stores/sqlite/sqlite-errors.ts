@@ -1,8 +1,8 @@
 // Maps SQLite and file system errors to Pulsework codes. Drivers report the result code as a name, as a number, or in
 // the message.
-import type { ErrorCode } from '../../core/errors.js';
-import { PulseworkError, toError } from '../../core/errors.js';
-import { FILE_SYSTEM_CODES, FILE_SYSTEM_REMEDIES } from '../../core/file-system-codes.js';
+import type { ErrorCode } from '../../core/base/errors.js';
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import { FILE_SYSTEM_CODES, FILE_SYSTEM_REMEDIES } from '../../core/records/file-system-codes.js';
 
 /** The relevant primary result codes. An extended code has its primary code in the low byte. */
 const NAMES: Readonly<Record<number, string>> = {

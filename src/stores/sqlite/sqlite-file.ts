@@ -2,7 +2,7 @@
 // transaction and fsync, and resolve after it.
 import { access, constants, open } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { PulseworkError } from '../../core/errors.js';
+import { PulseworkError } from '../../core/base/errors.js';
 import type { Clock } from '../../ports/clock.js';
 import { FileIdentity } from '../disk/file-identity.js';
 import { findSqliteDriver } from './find-sqlite-driver.js';

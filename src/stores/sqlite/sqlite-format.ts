@@ -1,5 +1,5 @@
 // Detects, creates and migrates dedicated Pulsework SQLite files.
-import { PulseworkError } from '../../core/errors.js';
+import { PulseworkError } from '../../core/base/errors.js';
 import type { SqliteConnection } from './sqlite-driver.js';
 
 /** "Puls" in ASCII. */

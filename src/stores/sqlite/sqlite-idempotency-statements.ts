@@ -1,6 +1,6 @@
 // SQL for the idempotency table. Call each method in a transaction, which may be the user's.
-import type { RecordedOutcome } from '../../core/recorded-outcome.js';
-import { storedText } from '../../core/stored-text.js';
+import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
+import { storedText } from '../../core/records/stored-text.js';
 import type { ClaimAnswer } from '../../ports/idempotency-store.js';
 import type { SqliteConnection, SqliteStatement } from './sqlite-driver.js';
 

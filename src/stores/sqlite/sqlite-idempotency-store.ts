@@ -1,5 +1,5 @@
 // A SQLite IdempotencyStore that processes on one host can share.
-import type { RecordedOutcome } from '../../core/recorded-outcome.js';
+import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { ClaimAnswer, IdempotencyStore, LeaseTimes, RecordTimes } from '../../ports/idempotency-store.js';
 import type { SqliteFileOptions } from './sqlite-file.js';
 import { SqliteFile } from './sqlite-file.js';

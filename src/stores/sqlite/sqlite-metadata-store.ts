@@ -7,7 +7,7 @@ import {
   compareMetadataNames,
   distinctIndexKeys,
   sequencePath,
-} from '../../core/metadata-rules.js';
+} from '../../core/records/metadata-rules.js';
 import type {
   IndexedEntry,
   IndexKey,

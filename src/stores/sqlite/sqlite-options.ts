@@ -1,6 +1,6 @@
 // Options, defaults and validation for the SQLite metadata store.
-import { describeValue } from '../../core/errors.js';
-import { OptionChecker } from '../../core/options.js';
+import { describeValue } from '../../core/base/errors.js';
+import { OptionChecker } from '../../core/base/options.js';
 import { CLOCK_METHODS } from '../../ports/clock.js';
 import type { Clock } from '../../ports/clock.js';
 import type { SqliteDatabase, SqliteDatabaseClass } from './sqlite-driver.js';

@@ -1,6 +1,6 @@
 // SQL for the outbox tables. Call each method in a transaction.
-import type { OutboxRecord } from '../../core/outbox-record.js';
-import { MAX_WAITING_COUNTED, nextOutboxNumber } from '../../core/outbox-record.js';
+import type { OutboxRecord } from '../../core/records/outbox-record.js';
+import { MAX_WAITING_COUNTED, nextOutboxNumber } from '../../core/records/outbox-record.js';
 import type { ClaimedRow, OutboxLead, OutboxRow, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
 import { preparedStatements } from './prepared-statements.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement } from './sqlite-driver.js';

@@ -1,5 +1,5 @@
 // Options, defaults and validation for stores that can share the user's SQLite database.
-import { OptionChecker } from '../../core/options.js';
+import { OptionChecker } from '../../core/base/options.js';
 import type { Clock } from '../../ports/clock.js';
 import type { ProcessTable } from '../../ports/process-table.js';
 import type { SqliteAttemptSettings } from './sqlite-attempt-store.js';

@@ -1,6 +1,6 @@
 // Creates and migrates Pulsework's tables in a shared database. The version is stored in a table, because
 // `user_version` belongs to the database's owner.
-import { PulseworkError } from '../../core/errors.js';
+import { PulseworkError } from '../../core/base/errors.js';
 import type { SqliteConnection } from './sqlite-driver.js';
 import type { SqliteFormat } from './sqlite-format.js';
 

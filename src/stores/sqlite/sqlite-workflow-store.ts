@@ -1,7 +1,7 @@
 // A SQLite WorkflowStore that processes on one host can share. Calls resolve after the commit. If the store opened the
 // file itself, commits are synced to disk.
-import { PulseworkError } from '../../core/errors.js';
-import { hasEnded } from '../../core/workflow-journal.js';
+import { PulseworkError } from '../../core/base/errors.js';
+import { hasEnded } from '../../core/records/workflow-journal.js';
 import { CONSUMED_IDS_KEPT, changedState, endsLease, isStill, newState } from '../../ports/workflow-state.js';
 import type {
   AcquireRequest,

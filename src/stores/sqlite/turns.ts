@@ -1,5 +1,5 @@
 // A FIFO mutex with a timeout, for a connection that allows one transaction at a time.
-import { endsWithin } from '../../core/ends-within.js';
+import { endsWithin } from '../../core/base/ends-within.js';
 import type { Clock } from '../../ports/clock.js';
 
 export class Turns {

@@ -1,7 +1,7 @@
 // SQL for the workflow tables. Call each method in a transaction. Values are stored as JSON, with separate columns for
 // searchable fields.
-import { storedText } from '../../core/stored-text.js';
-import type { JournalEntry, WorkflowStatus } from '../../core/workflow-journal.js';
+import { storedText } from '../../core/records/stored-text.js';
+import type { JournalEntry, WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
 import type {
   DueQuestion,

@@ -1,7 +1,7 @@
 // Tracks acknowledged messages of producer batches for a broker without batch index acknowledgement. As in Pulsar's
 // clients, the last acknowledgement of a batch is sent for the whole entry.
-import { AckSet } from '../../broker/ack-set.js';
-import type { EntryPosition, MessageId } from '../../core/message-id.js';
+import { AckSet } from '../../broker/base/ack-set.js';
+import type { EntryPosition, MessageId } from '../../core/message/message-id.js';
 
 /** Batches that another consumer finishes are never completed here. Forgetting a batch can only cause duplicates. */
 const MAX_BATCHES = 200_000;

@@ -5,13 +5,13 @@ import type { ChunkVerdict } from '../../chunks/chunk-joiner.js';
 import { ChunkedAcks, ChunkedMessage } from '../../chunks/chunked-acks.js';
 import { UnreadableEntries } from '../../chunks/unreadable-entries.js';
 import { ENTRY_PROPERTY, markUnreadable } from '../../chunks/unreadable-message.js';
-import type { ReceivedMessage } from '../../core/message.js';
-import type { EntryPosition, MessageId } from '../../core/message-id.js';
-import { partitionOf } from '../../core/topic-name.js';
-import type { SeekTarget } from '../../core/topic-parts.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
+import type { EntryPosition, MessageId } from '../../core/message/message-id.js';
+import { partitionOf } from '../../core/message/topic-name.js';
+import type { SeekTarget } from '../../core/message/topic-parts.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
-import type { ChunkOrigin } from '../../broker/entry.js';
+import type { ChunkOrigin } from '../../broker/log/entry.js';
 
 export interface ChunkedMessagesParts {
   /** Full name, with its partition. */

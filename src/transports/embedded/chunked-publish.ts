@@ -1,8 +1,8 @@
 // Publishes an oversized message as one entry per chunk, each with the same metadata.
 import { MAX_CHUNKS, chunkUuid, chunkedPlace } from '../../chunks/chunk.js';
-import type { EncodedMessage } from '../../core/message.js';
-import type { MessageId } from '../../core/message-id.js';
-import type { ProducerHandle } from '../../broker/producer-handle.js';
+import type { EncodedMessage } from '../../core/message/message.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import type { ProducerHandle } from '../../broker/clients/producer-handle.js';
 
 export interface ChunkSizes {
   /** The broker's entry size limit, covering payload, properties and keys. */

@@ -1,18 +1,18 @@
 // A publisher on the embedded broker: a producer for each partition, and the choice of the partition. The receipt comes when
 // the broker's store has the message.
-import type { AccessMode } from '../../core/access-mode.js';
-import { TransportError } from '../../core/errors.js';
-import type { EncodedMessage } from '../../core/message.js';
-import type { MessageId } from '../../core/message-id.js';
-import { transactionKey } from '../../core/transaction-id.js';
+import type { AccessMode } from '../../core/message/access-mode.js';
+import { TransportError } from '../../core/base/errors.js';
+import type { EncodedMessage } from '../../core/message/message.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import { transactionKey } from '../../core/message/transaction-id.js';
 import type { Timer } from '../../ports/clock.js';
 import type { InTransaction } from '../../ports/transaction.js';
 import type { Publisher } from '../../ports/transport.js';
 import { transactionOf } from '../../transactions/open-transaction.js';
 import type { OpenTransaction } from '../../transactions/open-transaction.js';
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
-import type { ProducerHandle } from '../../broker/producer-handle.js';
-import { partitionFor } from '../../broker/routing.js';
+import type { ProducerHandle } from '../../broker/clients/producer-handle.js';
+import { partitionFor } from '../../broker/topics/routing.js';
 import { publishInChunks } from './chunked-publish.js';
 import type { StallReporter } from '../../ports/stall-slot.js';
 import { StorageStall } from './storage-stall.js';

@@ -1,12 +1,12 @@
 // The in-process transport: the Transport port on an embedded broker. Several transports may share one broker, as
 // several processes share a Pulsar.
-import type { AccessMode } from '../../core/access-mode.js';
-import { ACCESS_MODES } from '../../core/access-mode.js';
-import { ConfigurationError, TransportError, describeValue } from '../../core/errors.js';
-import { OptionChecker } from '../../core/options.js';
-import type { SubscriptionSpec } from '../../core/subscription-spec.js';
-import { SUBSCRIPTION_FIELDS, checkSubscriptionFields, sourceText } from '../../core/subscription-spec.js';
-import { topicPattern } from '../../core/topic-pattern.js';
+import type { AccessMode } from '../../core/message/access-mode.js';
+import { ACCESS_MODES } from '../../core/message/access-mode.js';
+import { ConfigurationError, TransportError, describeValue } from '../../core/base/errors.js';
+import { OptionChecker } from '../../core/base/options.js';
+import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import { SUBSCRIPTION_FIELDS, checkSubscriptionFields, sourceText } from '../../core/message/subscription-spec.js';
+import { topicPattern } from '../../core/message/topic-pattern.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { Capability, PublisherRequest, Transport, TransportObserver } from '../../ports/transport.js';
@@ -16,13 +16,13 @@ import { keepAlive } from '../../system/keep-alive.js';
 import { safeLogger } from '../../system/safe-logger.js';
 import { systemClock } from '../../system/system-clock.js';
 import { TransportReports } from '../../system/transport-reports.js';
-import { notSupported } from '../../broker/broker-errors.js';
-import type { BrokerOptions } from '../../broker/broker-options.js';
-import type { BrokerStore, DurableBrokerStore } from '../../broker/broker-store.js';
+import { notSupported } from '../../broker/base/broker-errors.js';
+import type { BrokerOptions } from '../../broker/base/broker-options.js';
+import type { BrokerStore, DurableBrokerStore } from '../../broker/log/broker-store.js';
 import { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { resolveCoordinatorOptions } from '../../broker/transactions/coordinator-options.js';
 import type { CoordinatorOptions } from '../../broker/transactions/coordinator-options.js';
-import { isVolatileName } from '../../broker/volatile-topic.js';
+import { isVolatileName } from '../../broker/topics/non-persistent-topic.js';
 import { checkChunking, resolvedChunkBytes } from '../../chunks/chunk-options.js';
 import { transactionsUnavailable } from '../../transactions/transaction-errors.js';
 import { resolveTransactionOptions } from '../../transactions/transaction-options.js';

@@ -1,6 +1,6 @@
 // Reports failing writes of a durable broker, such as a full disk or a removed folder, as a stall.
-import { isClosed, toError } from '../../core/errors.js';
-import { seconds } from '../../core/options.js';
+import { isClosed, toError } from '../../core/base/errors.js';
+import { seconds } from '../../core/base/options.js';
 import type { Stored } from '../../ports/broker-store.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { StallSlot } from '../../ports/stall-slot.js';

@@ -1,12 +1,12 @@
 // Keeps a subscription connected to one topic or partition. Reconnects after a disconnect and retries while it is busy.
-import { TransportError } from '../../core/errors.js';
-import type { ReceivedMessage } from '../../core/message.js';
-import type { MessageId } from '../../core/message-id.js';
-import type { SeekTarget } from '../../core/topic-parts.js';
+import { TransportError } from '../../core/base/errors.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import type { SeekTarget } from '../../core/message/topic-parts.js';
 import type { Timer } from '../../ports/clock.js';
 import { StallSlot } from '../../ports/stall-slot.js';
 import type { SubscriptionState, TransportObserver } from '../../ports/transport.js';
-import type { ConsumerRequest } from '../../broker/broker-requests.js';
+import type { ConsumerRequest } from '../../broker/topics/broker-requests.js';
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { ChunkedMessages } from './chunked-messages.js';
 import { TopicLink } from './topic-link.js';

@@ -1,7 +1,7 @@
 // Tracks the topics of a subscription or publisher as partitions are added and pattern matches change.
-import { minutes } from '../../core/options.js';
-import { partitionName } from '../../core/topic-name.js';
-import type { TopicPattern } from '../../core/topic-pattern.js';
+import { minutes } from '../../core/base/options.js';
+import { partitionName } from '../../core/message/topic-name.js';
+import type { TopicPattern } from '../../core/message/topic-pattern.js';
 import type { Timer } from '../../ports/clock.js';
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 

@@ -1,6 +1,6 @@
 // Keeps one consumer of the official client attached. The client reconnects by itself, but if the broker rejects that once,
 // the client stops trying and claims to be connected. Such a consumer is closed and replaced.
-import { TransportError, toError } from '../../core/errors.js';
+import { TransportError, toError } from '../../core/base/errors.js';
 import type { Timer } from '../../ports/clock.js';
 import { discardedEntry, rejectedReconnect } from './client-log.js';
 import type { OfficialConsumer, OfficialConsumerConfig, OfficialMessage } from './official-client.js';

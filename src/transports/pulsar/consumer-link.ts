@@ -1,11 +1,11 @@
 // Wraps an official client consumer for one topic or partition, and tracks its connection and unsettled messages.
-import { TransportError, toError } from '../../core/errors.js';
-import type { ReceivedMessage } from '../../core/message.js';
-import type { MessageId } from '../../core/message-id.js';
-import type { SubscriptionSpec } from '../../core/subscription-spec.js';
-import { redeliversSingly } from '../../core/subscription-spec.js';
-import type { SeekTarget } from '../../core/topic-parts.js';
-import { seeksMessage } from '../../core/topic-parts.js';
+import { TransportError, toError } from '../../core/base/errors.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import { redeliversSingly } from '../../core/message/subscription-spec.js';
+import type { SeekTarget } from '../../core/message/topic-parts.js';
+import { seeksMessage } from '../../core/message/topic-parts.js';
 import { StallSlot } from '../../ports/stall-slot.js';
 import type { Stall, SubscriptionState } from '../../ports/transport.js';
 import { ConsumerKeeper } from './consumer-keeper.js';

@@ -1,5 +1,5 @@
 // Opens and closes groups of consumers or producers, so that one failure leaves none of the others open.
-import { toError } from '../../core/errors.js';
+import { toError } from '../../core/base/errors.js';
 
 export interface Closable {
   close(): Promise<void>;

@@ -1,6 +1,6 @@
 // Loads `pulsar-client` and declares the parts that the adapter uses. The types are local because the package is an
 // optional peer dependency, and importing its types would break compilation without it.
-import { PulseworkError, toError } from '../../core/errors.js';
+import { PulseworkError, toError } from '../../core/base/errors.js';
 
 export interface OfficialMessageId {
   serialize(): Uint8Array;

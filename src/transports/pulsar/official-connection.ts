@@ -1,7 +1,7 @@
 // The official client of one transport, and the lifetime of its consumers and producers. Every pending call into the addon
 // keeps the process alive, so shutdown must make all of them end.
-import { toError } from '../../core/errors.js';
-import { partitionOf } from '../../core/topic-name.js';
+import { toError } from '../../core/base/errors.js';
+import { partitionOf } from '../../core/message/topic-name.js';
 import { safeLogger } from '../../system/safe-logger.js';
 import { TransportReports } from '../../system/transport-reports.js';
 import { ClientLog } from './client-log.js';

@@ -1,9 +1,9 @@
 // Converts an outgoing message for the addon. Rejects input that the addon would drop, crash on or silently change,
 // such as binary keys, null payloads and NUL characters.
-import { TransportError, describeValue } from '../../core/errors.js';
-import type { EncodedMessage, MessageKey } from '../../core/message.js';
-import { publishProblem } from '../../core/message-checks.js';
-import { utf8Length } from '../../core/text.js';
+import { TransportError, describeValue } from '../../core/base/errors.js';
+import type { EncodedMessage, MessageKey } from '../../core/message/message.js';
+import { publishProblem } from '../../core/message/message-checks.js';
+import { utf8Length } from '../../core/base/text.js';
 import type { OfficialOutgoingMessage } from './official-client.js';
 import { notSupported } from './official-errors.js';
 import { DELIVER_AT_PROPERTY } from './received-message.js';

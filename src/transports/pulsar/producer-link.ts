@@ -1,8 +1,8 @@
 // One unbatched producer of the official client, on one topic or partition. If the broker rejects a reconnect, the client
 // keeps trying and reports only send timeouts, so the real cause is taken from its log.
-import type { TransportError } from '../../core/errors.js';
-import type { MessageId } from '../../core/message-id.js';
-import { partitionOf } from '../../core/topic-name.js';
+import type { TransportError } from '../../core/base/errors.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import { partitionOf } from '../../core/message/topic-name.js';
 import { StallSlot } from '../../ports/stall-slot.js';
 import { rejectedReconnect } from './client-log.js';
 import type { OfficialOutgoingMessage, OfficialProducer } from './official-client.js';

@@ -1,7 +1,7 @@
 // Options, defaults and validation for the official client adapter. The addon silently ignores unknown or mistyped
 // options, so all of them are checked here.
-import { ConfigurationError, describeValue } from '../../core/errors.js';
-import { OptionChecker, seconds } from '../../core/options.js';
+import { ConfigurationError, describeValue } from '../../core/base/errors.js';
+import { OptionChecker, seconds } from '../../core/base/options.js';
 import { CLOCK_METHODS } from '../../ports/clock.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';

@@ -1,9 +1,9 @@
 // The Publisher port over the official client. It routes to partitions itself, because the client's "Java" hash differs from
 // Java's for non-ASCII keys. It never overfills the client's queue, and it waits for receipts before it closes.
-import { toError } from '../../core/errors.js';
-import { javaStringHash, murmur3 } from '../../core/key-hash.js';
-import type { EncodedMessage } from '../../core/message.js';
-import type { MessageId } from '../../core/message-id.js';
+import { toError } from '../../core/base/errors.js';
+import { javaStringHash, murmur3 } from '../../core/message/key-hash.js';
+import type { EncodedMessage } from '../../core/message/message.js';
+import type { MessageId } from '../../core/message/message-id.js';
 import type { Publisher } from '../../ports/transport.js';
 import { closeAll, openAll } from './link-groups.js';
 import type { OfficialOutgoingMessage } from './official-client.js';

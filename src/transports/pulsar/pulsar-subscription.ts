@@ -1,15 +1,15 @@
 // Implements the Subscription port on the official client. Each topic or partition has its own consumer, so that its
 // connection can be checked. Messages are requested only while a `receive` is waiting.
-import { toError } from '../../core/errors.js';
-import type { ReceivedMessage } from '../../core/message.js';
-import type { MessageId } from '../../core/message-id.js';
-import { checkMessageIdList } from '../../core/message-id.js';
-import { ReceiveQueue, signalProblem } from '../../core/receive-queue.js';
-import { StateListener } from '../../core/state-listener.js';
-import type { SubscriptionSpec } from '../../core/subscription-spec.js';
-import { redeliversSingly } from '../../core/subscription-spec.js';
-import type { SeekTarget } from '../../core/topic-parts.js';
-import { groupedByPart, notOfSubscription, partOf, seeksMessage } from '../../core/topic-parts.js';
+import { toError } from '../../core/base/errors.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import { checkMessageIdList } from '../../core/message/message-id.js';
+import { ReceiveQueue, signalProblem } from '../../core/message/receive-queue.js';
+import { StateListener } from '../../core/message/state-listener.js';
+import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import { redeliversSingly } from '../../core/message/subscription-spec.js';
+import type { SeekTarget } from '../../core/message/topic-parts.js';
+import { groupedByPart, notOfSubscription, partOf, seeksMessage } from '../../core/message/topic-parts.js';
 import type { Timer } from '../../ports/clock.js';
 import type { Subscription, SubscriptionState } from '../../ports/transport.js';
 import { ConsumerLink } from './consumer-link.js';

@@ -1,10 +1,10 @@
 // Implements the Transport port on `pulsar-client`. It guards against an addon that crashes on invalid arguments, can
 // lose acknowledgements, and closes objects that are garbage collected.
-import { TransportError } from '../../core/errors.js';
-import { OptionChecker } from '../../core/options.js';
-import type { SubscriptionSpec } from '../../core/subscription-spec.js';
-import { SUBSCRIPTION_FIELDS, checkSubscriptionFields } from '../../core/subscription-spec.js';
-import { fullTopicName } from '../../core/topic-name.js';
+import { TransportError } from '../../core/base/errors.js';
+import { OptionChecker } from '../../core/base/options.js';
+import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import { SUBSCRIPTION_FIELDS, checkSubscriptionFields } from '../../core/message/subscription-spec.js';
+import { fullTopicName } from '../../core/message/topic-name.js';
 import type {
   Capability,
   Publisher,

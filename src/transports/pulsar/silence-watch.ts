@@ -1,7 +1,7 @@
 // Reports a broker that has stopped answering. The client needs up to a minute to notice that and offers no
 // ping, so a partition lookup serves as one.
-import { TransportError } from '../../core/errors.js';
-import type { SubscriptionSpec } from '../../core/subscription-spec.js';
+import { TransportError } from '../../core/base/errors.js';
+import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import { StallSlot } from '../../ports/stall-slot.js';
 import type { OfficialConnection } from './official-connection.js';
 

@@ -1,6 +1,6 @@
 // Token suppliers for the addon. A supplier that throws would end the process, one that hangs blocks the client's network
 // thread, and any supplier keeps the process alive until its client has been garbage collected.
-import { toError } from '../../core/errors.js';
+import { toError } from '../../core/base/errors.js';
 import type { Logger } from '../../ports/logger.js';
 import { collectGarbage } from '../../system/garbage-collection.js';
 import { safeLogger } from '../../system/safe-logger.js';

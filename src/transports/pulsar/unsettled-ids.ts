@@ -1,6 +1,6 @@
 // Keeps the client's id objects for a consumer's unsettled messages. They hold batch state that serialization loses.
 // Without it, acknowledging one message would acknowledge its whole batch.
-import type { EntryPosition, MessageId } from '../../core/message-id.js';
+import type { EntryPosition, MessageId } from '../../core/message/message-id.js';
 import type { OfficialMessageId } from './official-client.js';
 
 /** How many fully settled batches to remember, so that a repeated acknowledgement succeeds. */

@@ -1,37 +1,37 @@
 // The standalone client for Pulsar's binary protocol. `WireTransport` adapts it to the runtime.
-import { fullTopicName } from '../../core/topic-name.js';
-import { redeliversSingly } from '../../core/subscription-spec.js';
+import { fullTopicName } from '../../core/message/topic-name.js';
+import { redeliversSingly } from '../../core/message/subscription-spec.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { TransportObserver } from '../../ports/transport.js';
-import { isTopicMissing } from './missing-topic.js';
-import { repeatPassing } from './repeat-passing.js';
-import { resolvePublisherOptions } from './publisher-options.js';
-import type { WirePublisherOptions } from './publisher-options.js';
-import { alreadyClosed } from './server-errors.js';
-import { NamedTopics, PatternTopics } from './topic-source.js';
-import { askSchema } from './topic-schema.js';
-import type { TopicSchema } from './topic-schema.js';
+import { isTopicMissing } from './cluster/missing-topic.js';
+import { repeatPassing } from './network/retry-transient.js';
+import { resolvePublisherOptions } from './producer/publisher-options.js';
+import type { WirePublisherOptions } from './producer/publisher-options.js';
+import { alreadyClosed } from './network/server-errors.js';
+import { NamedTopics, PatternTopics } from './cluster/topic-source.js';
+import { askSchema } from './cluster/topic-schema.js';
+import type { TopicSchema } from './cluster/topic-schema.js';
 import { resolveTransactionOptions } from '../../transactions/transaction-options.js';
-import { TransactionCoordinators } from './transaction-coordinators.js';
-import { WireConsumer } from './wire-consumer.js';
-import { ConsumerOrder } from './wire-consumer-order.js';
-import { resolveConsumerOptions, resolveSubscribeOptions } from './wire-consumer-options.js';
+import { TransactionCoordinators } from './cluster/transaction-coordinators.js';
+import { WireConsumer } from './consumer/wire-consumer.js';
+import { ConsumerOrder } from './consumer/wire-consumer-order.js';
+import { resolveConsumerOptions, resolveSubscribeOptions } from './consumer/wire-consumer-options.js';
 import type {
   OwnerSubscribeOptions,
   ResolvedConsumer,
   ResolvedSubscription,
   WireConsumerOptions,
-} from './wire-consumer-options.js';
-import { ConsumerRedelivery } from './wire-consumer-redelivery.js';
-import { createWireContext } from './wire-context.js';
-import type { WireContext } from './wire-context.js';
-import { resolveWireOptions } from './wire-options.js';
-import type { WireOptions } from './wire-options.js';
-import { WirePublisher } from './wire-publisher.js';
-import { WireReader } from './wire-reader.js';
-import { resolveReaderOptions } from './wire-reader-options.js';
-import type { WireReaderOptions } from './wire-reader-options.js';
-import { WireSubscription } from './wire-subscription.js';
+} from './consumer/wire-consumer-options.js';
+import { ConsumerRedelivery } from './consumer/wire-consumer-redelivery.js';
+import { createWireContext } from './cluster/wire-context.js';
+import type { WireContext } from './cluster/wire-context.js';
+import { resolveWireOptions } from './network/wire-options.js';
+import type { WireOptions } from './network/wire-options.js';
+import { WirePublisher } from './producer/wire-publisher.js';
+import { WireReader } from './consumer/wire-reader.js';
+import { resolveReaderOptions } from './consumer/wire-reader-options.js';
+import type { WireReaderOptions } from './consumer/wire-reader-options.js';
+import { WireSubscription } from './consumer/wire-subscription.js';
 
 /** Pulsar's default, used until a broker reports its limit. */
 const DEFAULT_MAX_MESSAGE_BYTES = 5 * 1024 * 1024;

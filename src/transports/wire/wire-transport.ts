@@ -1,5 +1,5 @@
 // Adapts the wire client to the Transport port.
-import type { SubscriptionSpec } from '../../core/subscription-spec.js';
+import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import type {
   Capability,
   Publisher,
@@ -10,7 +10,7 @@ import type {
 } from '../../ports/transport.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import { WireClient } from './wire-client.js';
-import type { WireOptions } from './wire-options.js';
+import type { WireOptions } from './network/wire-options.js';
 
 const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
   'ack-receipts',

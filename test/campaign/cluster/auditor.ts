@@ -2,8 +2,8 @@
 import { delimiter } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { brokerClassPath, javaPrograms } from '../../support/real-pulsar/artifacts.js';
-import { Peer } from '../../support/real-pulsar/peer.js';
+import { brokerClassPath, javaPrograms } from '../../support/servers/real-pulsar/artifacts.js';
+import { Peer } from '../../support/servers/real-pulsar/peer.js';
 import { INPUT, NAMESPACES, OUTPUTS, fullName, inputKey, outputsOf } from './workload.js';
 import type { Numbered } from './workload.js';
 

@@ -3,10 +3,10 @@
 import { mkdirSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { postgresMissing } from '../../support/postgres/postgres-server.js';
-import { PulsarCluster } from '../../support/real-pulsar/cluster/pulsar-cluster.js';
-import { PULSAR_VERSIONS, install, missingForCluster } from '../../support/real-pulsar/cluster/versions.js';
-import type { PulsarVersion } from '../../support/real-pulsar/cluster/versions.js';
+import { postgresMissing } from '../../support/servers/postgres/postgres-server.js';
+import { PulsarCluster } from '../../support/servers/real-pulsar/cluster/pulsar-cluster.js';
+import { PULSAR_VERSIONS, install, missingForCluster } from '../../support/servers/real-pulsar/cluster/versions.js';
+import type { PulsarVersion } from '../../support/servers/real-pulsar/cluster/versions.js';
 import type { Campaign, Choices } from '../campaign.js';
 import type { Evidence, Repair } from './evidence.js';
 import { FAULT_KINDS, planFaults } from './faults.js';

@@ -1,6 +1,6 @@
 // Plans the faults of a run from its seed, and injects them.
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { PulsarCluster } from '../../support/real-pulsar/cluster/pulsar-cluster.js';
+import type { PulsarCluster } from '../../support/servers/real-pulsar/cluster/pulsar-cluster.js';
 import { scattered } from '../../support/seeded.js';
 import type { FaultKind } from './evidence.js';
 import { NAMESPACES } from './workload.js';

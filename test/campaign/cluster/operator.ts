@@ -1,8 +1,8 @@
 // Repairs two broker defects that stop transactions for every client. The campaign counts each repair in its summary, and the
 // workers must still report the stall and lose nothing.
 import { readFileSync } from 'node:fs';
-import type { ClusterBroker } from '../../support/real-pulsar/cluster/cluster-node.js';
-import type { PulsarCluster } from '../../support/real-pulsar/cluster/pulsar-cluster.js';
+import type { ClusterBroker } from '../../support/servers/real-pulsar/cluster/cluster-node.js';
+import type { PulsarCluster } from '../../support/servers/real-pulsar/cluster/pulsar-cluster.js';
 import type { Auditor } from './auditor.js';
 import type { Repair } from './evidence.js';
 import { log, retry } from './waiting.js';

@@ -2,8 +2,8 @@
 import { appendFileSync, copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { PostgresServer } from '../../support/postgres/postgres-server.js';
-import type { PulsarCluster } from '../../support/real-pulsar/cluster/pulsar-cluster.js';
+import { PostgresServer } from '../../support/servers/postgres/postgres-server.js';
+import type { PulsarCluster } from '../../support/servers/real-pulsar/cluster/pulsar-cluster.js';
 import { Auditor, numberOf } from './auditor.js';
 import type { Evidence, FaultRecord } from './evidence.js';
 import { inject } from './faults.js';

@@ -1,6 +1,6 @@
 // Creates, places and inspects the campaign's topics through the admin API.
-import type { PulsarCluster } from '../../support/real-pulsar/cluster/pulsar-cluster.js';
-import type { PulsarAdmin } from '../../support/real-pulsar/pulsar-admin.js';
+import type { PulsarCluster } from '../../support/servers/real-pulsar/cluster/pulsar-cluster.js';
+import type { PulsarAdmin } from '../../support/servers/real-pulsar/pulsar-admin.js';
 import { WORKERS } from './workers.js';
 import {
   DEAD_LETTERS,

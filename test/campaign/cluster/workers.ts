@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import type { Plugin } from 'esbuild';
 import { ROOT } from '../../architecture/source-files.js';
-import { bundledProgram } from '../../support/bundled-program.js';
+import { bundledProgram } from '../../support/process/bundled-program.js';
 import type { HealthSample } from './evidence.js';
 import { NAMESPACES } from './workload.js';
 

@@ -4,7 +4,7 @@ import { minutes, seconds } from 'pulsework';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from 'pulsework/embedded';
 import { FakeClock, memoryOutbox } from 'pulsework/testing';
 import { memoryWorkflowStore } from 'pulsework/workflow';
-import { readTopic } from '../../../src/testing/read-topic.js';
+import { readTopic } from '../../../src/testing/runtime/read-topic.js';
 import { scattered } from '../../support/seeded.js';
 import type { Campaign } from '../campaign.js';
 import { OUTAGE_KINDS, OutageNetwork } from './outage-network.js';

@@ -15,7 +15,7 @@ import {
 } from '../../../src/index.js';
 import type { Outcome, ReceivedMessage, SubscriptionType } from '../../../src/index.js';
 import { FakeClock } from '../../../src/testing.js';
-import { DurableWorld } from '../../support/durable/durable-world.js';
+import { DurableWorld } from '../../campaign/durable-kills/durable-world.js';
 import { problemLog } from '../../support/problem-log.js';
 import { textOf } from '../../support/received.js';
 

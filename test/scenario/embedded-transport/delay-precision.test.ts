@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import { EmbeddedBroker, embedded } from '../../../src/embedded.js';
 import { defineHandler, success } from '../../../src/index.js';
 import { FakeClock } from '../../../src/testing.js';
-import { World } from '../../support/runtime-world.js';
-import { STOCK_BROKER } from '../../support/stock-broker.js';
+import { World } from '../../support/fixtures/runtime-world.js';
+import { STOCK_BROKER } from '../../support/fixtures/stock-broker.js';
 
 const delayed = (deliverAtMs: number) => ({ payload: Buffer.from('1'), properties: {}, key: 'k', deliverAtMs });
 

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { EmbeddedBroker, embedded } from '../../../src/embedded.js';
 import { TxnMetadataStore } from '../../../src/broker/transactions/txn-metadata-store.js';
-import { PulseworkError } from '../../../src/core/errors.js';
-import { hours, minutes } from '../../../src/core/options.js';
+import { PulseworkError } from '../../../src/core/base/errors.js';
+import { hours, minutes } from '../../../src/core/base/options.js';
 import type { MetadataStore } from '../../../src/ports/metadata-store.js';
-import { FakeClock } from '../../../src/testing/fake-clock.js';
-import { message, receive, text } from '../../support/durable/durable-world.js';
+import { FakeClock } from '../../../src/testing/faults/fake-clock.js';
+import { message, receive, text } from '../../campaign/durable-kills/durable-world.js';
 import { sqliteStore } from '../../../src/sqlite.js';
 
 const SPEC = { topics: ['orders'], subscription: 's', type: 'shared', consumerName: 'c', prefetch: 10 } as const;

@@ -1,9 +1,9 @@
 // Transactions of a durable embedded broker over the death of its process: what was committed is there, and what was open is as
 // if it had never been once its time is over.
 import { afterEach, expect, it, vi } from 'vitest';
-import { minutes, seconds } from '../../../src/core/options.js';
-import { settlePromises } from '../../../src/testing/fake-clock.js';
-import { DurableWorld, message, receive, text } from '../../support/durable/durable-world.js';
+import { minutes, seconds } from '../../../src/core/base/options.js';
+import { settlePromises } from '../../../src/testing/faults/fake-clock.js';
+import { DurableWorld, message, receive, text } from '../../campaign/durable-kills/durable-world.js';
 
 let here: DurableWorld;
 

@@ -1,10 +1,10 @@
 // The embedded broker on a durable store, over the ends of its processes: what comes again, what does not, and what happens
 // when the disk has no room.
 import { afterEach, describe, expect, it } from 'vitest';
-import type { ReceivedMessage } from '../../../src/core/message.js';
-import { minutes, seconds } from '../../../src/core/options.js';
-import { FakeClock, settlePromises } from '../../../src/testing/fake-clock.js';
-import { DurableWorld, NEVER, message, receive, text } from '../../support/durable/durable-world.js';
+import type { ReceivedMessage } from '../../../src/core/message/message.js';
+import { minutes, seconds } from '../../../src/core/base/options.js';
+import { FakeClock, settlePromises } from '../../../src/testing/faults/fake-clock.js';
+import { DurableWorld, NEVER, message, receive, text } from '../../campaign/durable-kills/durable-world.js';
 
 const worlds: DurableWorld[] = [];
 

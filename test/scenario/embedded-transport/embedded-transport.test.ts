@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { ConfigurationError } from '../../../src/core/errors.js';
+import { ConfigurationError } from '../../../src/core/base/errors.js';
 import { EmbeddedBroker, embedded } from '../../../src/embedded.js';
-import { FakeClock, settlePromises } from '../../../src/testing/fake-clock.js';
+import { FakeClock, settlePromises } from '../../../src/testing/faults/fake-clock.js';
 import { NEVER, TOPIC, TestTransport, drain, next, nextOrNone, text } from './transport-kit.js';
 
 const LINES = 'persistent://public/default/lines';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import type { TransportError } from '../../../src/core/errors.js';
+import type { TransportError } from '../../../src/core/base/errors.js';
 import type { SubscriptionState } from '../../../src/ports/transport.js';
-import { settlePromises } from '../../../src/testing/fake-clock.js';
+import { settlePromises } from '../../../src/testing/faults/fake-clock.js';
 import { NEVER, TOPIC, TestTransport, drain, next, text } from './transport-kit.js';
 
 const LINES = 'persistent://public/default/lines';

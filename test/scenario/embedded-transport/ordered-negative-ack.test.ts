@@ -1,11 +1,11 @@
 // The seam to a broker that keeps the order of a key that failed (PIP-493), over the embedded transport.
 import { describe, expect, it } from 'vitest';
-import type { ReceivedMessage } from '../../../src/core/message.js';
-import type { MessageId } from '../../../src/core/message-id.js';
-import type { SubscriptionSpec } from '../../../src/core/subscription-spec.js';
+import type { ReceivedMessage } from '../../../src/core/message/message.js';
+import type { MessageId } from '../../../src/core/message/message-id.js';
+import type { SubscriptionSpec } from '../../../src/core/message/subscription-spec.js';
 import type { EmbeddedSubscription } from '../../../src/transports/embedded/embedded-subscription.js';
 import type { SubscriptionState } from '../../../src/ports/transport.js';
-import { settlePromises } from '../../../src/testing/fake-clock.js';
+import { settlePromises } from '../../../src/testing/faults/fake-clock.js';
 import { TOPIC, TestTransport, drain, next, text } from './transport-kit.js';
 
 const ORDERED = { type: 'key-shared', orderedNegativeAck: 'best-effort' } as const;

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { ConfigurationError } from '../../../src/core/errors.js';
+import { ConfigurationError } from '../../../src/core/base/errors.js';
 import type { EmbeddedPublisher, EmbeddedPublisherOptions } from '../../../src/embedded.js';
-import { settlePromises } from '../../../src/testing/fake-clock.js';
+import { settlePromises } from '../../../src/testing/faults/fake-clock.js';
 import { NEVER, TOPIC, TestTransport } from './transport-kit.js';
 
 const busy = { code: 'PRODUCER_BUSY', retriable: true };

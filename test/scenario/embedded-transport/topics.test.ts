@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { ConfigurationError } from '../../../src/core/errors.js';
-import type { SubscriptionSpec } from '../../../src/core/subscription-spec.js';
+import { ConfigurationError } from '../../../src/core/base/errors.js';
+import type { SubscriptionSpec } from '../../../src/core/message/subscription-spec.js';
 import type { EmbeddedSubscription } from '../../../src/embedded.js';
 import type { SubscriptionState } from '../../../src/ports/transport.js';
-import { settlePromises } from '../../../src/testing/fake-clock.js';
+import { settlePromises } from '../../../src/testing/faults/fake-clock.js';
 import { TOPIC, TestTransport, drain, next, text } from './transport-kit.js';
 
 const name = (local: string): string => `persistent://public/default/${local}`;

@@ -1,6 +1,6 @@
 // A sample of the campaign `transaction-kills`: random programs with transactions on a durable embedded broker are killed.
 import { expect, it } from 'vitest';
-import { runTransactionKills } from '../../campaign/transaction-kills-run.js';
+import { runTransactionKills } from '../../campaign/transaction-kills/transaction-kills-run.js';
 
 const SEEDS = [20_261_130, 20_261_131, 20_261_132];
 const LIMIT_MS = 120_000;

@@ -1,10 +1,10 @@
 // Transactions over the end of a durable broker's process: what was committed counts, what was open is aborted by the next
 // broker, and nothing of it is shown.
 import { afterEach, describe, expect, it } from 'vitest';
-import { minutes } from '../../../src/core/options.js';
+import { minutes } from '../../../src/core/base/options.js';
 import type { Transaction } from '../../../src/ports/transaction.js';
-import { settlePromises } from '../../../src/testing/fake-clock.js';
-import { DurableWorld, message, receive, text } from '../../support/durable/durable-world.js';
+import { settlePromises } from '../../../src/testing/faults/fake-clock.js';
+import { DurableWorld, message, receive, text } from '../../campaign/durable-kills/durable-world.js';
 
 const worlds: DurableWorld[] = [];
 

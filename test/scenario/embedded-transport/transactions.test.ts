@@ -1,14 +1,14 @@
 // Transactions through the transport on the embedded broker: what is published and acknowledged in them counts once they are
 // committed, all of it or nothing.
 import { describe, expect, it, vi } from 'vitest';
-import { PulseworkError } from '../../../src/core/errors.js';
-import type { EncodedMessage } from '../../../src/core/message.js';
-import type { SubscriptionType } from '../../../src/core/subscription-spec.js';
-import { transactionKey } from '../../../src/core/transaction-id.js';
+import { PulseworkError } from '../../../src/core/base/errors.js';
+import type { EncodedMessage } from '../../../src/core/message/message.js';
+import type { SubscriptionType } from '../../../src/core/message/subscription-spec.js';
+import { transactionKey } from '../../../src/core/message/transaction-id.js';
 import { memoryMetadataStore } from '../../../src/embedded.js';
 import type { EmbeddedBrokerOptions } from '../../../src/embedded.js';
 import type { Transaction, TransactionOptions } from '../../../src/ports/transaction.js';
-import { settlePromises } from '../../../src/testing/fake-clock.js';
+import { settlePromises } from '../../../src/testing/faults/fake-clock.js';
 import { TOPIC, TestTransport, drain, next, text } from './transport-kit.js';
 
 function world(options: Partial<EmbeddedBrokerOptions> = {}) {

@@ -5,7 +5,7 @@ import type { Delivery, EffectStore, HandlerOptions, Outcome } from 'pulsework';
 import { PulseworkError, defineHandler, effects, fixedBackoff, on, poison, success, topic } from 'pulsework';
 import { memoryOutbox } from 'pulsework/testing';
 import type { FakeClock, MemoryOutboxTransaction } from 'pulsework/testing';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 interface Order {
   readonly id: number;

@@ -6,7 +6,7 @@ import { Runtime, defer, defineHandler, effects, poison, retry, skip, success, t
 import { CrashWorld, FAULTS, memoryOutbox } from 'pulsework/testing';
 import type { Fault, MemoryOutbox, MemoryOutboxTransaction } from 'pulsework/testing';
 import type { EffectStore } from '../../../src/index.js';
-import { World, payloadOf } from '../../support/runtime-world.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
 const orders = topic<{ readonly id: number }>('orders');
 const receipts = topic('receipts');

@@ -6,9 +6,9 @@ import { EmbeddedBroker } from 'pulsework/embedded';
 import { CrashWorld, FAULTS } from 'pulsework/testing';
 import type { Fault } from 'pulsework/testing';
 import { MemoryOutboxStore } from '../../../src/stores/memory/memory-outbox-store.js';
-import { SyncOutbox } from '../../../src/runtime/outbox/outbox.js';
-import { outboxWithFaults } from '../../support/outbox-faults.js';
-import { payloadOf } from '../../support/runtime-world.js';
+import { SyncOutbox } from '../../../src/runtime/effects/outbox.js';
+import { outboxWithFaults } from '../../support/fakes/outbox-faults.js';
+import { payloadOf } from '../../support/fixtures/runtime-world.js';
 
 const receipts = topic('receipts');
 const KEYS = ['a', 'b', 'c'];

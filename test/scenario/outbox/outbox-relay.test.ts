@@ -6,7 +6,7 @@ import type { MessageOptions, OutgoingMessage, Telemetry } from 'pulsework';
 import { bytesCodec, topic } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { memoryOutbox } from 'pulsework/testing';
-import { World, payloadOf } from '../../support/runtime-world.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
 const receipts = topic('receipts');
 const NONE = { handlers: [] };

@@ -4,9 +4,9 @@ import type { Plugin, Runtime } from '../../../src/index.js';
 import { fixedBackoff, minutes, poison, retry, seconds, success } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { AttemptMemory, memoryAttemptStore } from '../../../src/testing.js';
-import { BatchWorld } from '../../support/batch-world.js';
-import { CutTransport } from '../../support/cut-transport.js';
-import { payloadOf } from '../../support/runtime-world.js';
+import { BatchWorld } from '../../support/fixtures/batch-world.js';
+import { CutTransport } from '../../support/fakes/cut-transport.js';
+import { payloadOf } from '../../support/fixtures/runtime-world.js';
 import { unhandledDuring } from '../../support/unhandled.js';
 
 const never = (): Promise<never> => new Promise(() => undefined);

@@ -13,10 +13,10 @@ import {
   topic,
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
-import { World, payloadOf } from '../../support/runtime-world.js';
-import type { CutSubscription } from '../../support/cut-transport.js';
-import { CutTransport } from '../../support/cut-transport.js';
-import { transportWith } from '../../support/transport-with.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
+import type { CutSubscription } from '../../support/fakes/cut-transport.js';
+import { CutTransport } from '../../support/fakes/cut-transport.js';
+import { transportWith } from '../../support/fakes/transport-with.js';
 
 let world: World;
 let cut: CutTransport;

@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { defer, defineHandler, poison, retry, success, topic } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
-import { World } from '../../support/runtime-world.js';
-import { CutTransport } from '../../support/cut-transport.js';
+import { World } from '../../support/fixtures/runtime-world.js';
+import { CutTransport } from '../../support/fakes/cut-transport.js';
 import { seeded } from '../../support/seeded.js';
 
 describe('a connection cut at random', () => {

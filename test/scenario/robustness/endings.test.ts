@@ -1,7 +1,7 @@
 // Ends that come together: two fatal outcomes, a handler in its own drain, a second exclusive runtime.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { defineHandler, fatal, seconds, success, topic } from '../../../src/index.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 let world: World;
 beforeEach(() => void (world = new World()));

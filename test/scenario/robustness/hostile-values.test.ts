@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Delivery, HandlerOptions, Outcome, RuntimeOptions } from '../../../src/index.js';
 import { defineHandler, on, poison, retry, seconds, success, topic } from '../../../src/index.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 import { unhandledDuring } from '../../support/unhandled.js';
 
 let world: World;

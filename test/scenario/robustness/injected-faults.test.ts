@@ -2,7 +2,7 @@
 // after storing, receipts that are late. Whatever comes, each message is handled or given up, nothing is left over, and
 // with `ordering: 'key'` no message starts before the earlier ones of its key are done. A sample of the campaign `faults`.
 import { expect, it } from 'vitest';
-import { FAULT_SHAPES, runFaultProgram } from '../../support/fault-program.js';
+import { FAULT_SHAPES, runFaultProgram } from '../../campaign/faults/fault-program.js';
 
 it.each(FAULT_SHAPES.map((shape, at) => ({ ...shape, seed: at + 1 })))(
   'an unkind broker loses nothing: $type, ordering $ordering, retry topic $retryTopic',

@@ -15,8 +15,8 @@ import {
   topic,
 } from '../../../src/index.js';
 import { EmbeddedBroker, embedded } from '../../../src/embedded.js';
-import { FaultyTransport } from '../../../src/testing/faulty-transport.js';
-import { World } from '../../support/runtime-world.js';
+import { FaultyTransport } from '../../../src/testing/faults/faulty-transport.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 let world: World;
 beforeEach(() => void (world = new World()));

@@ -4,7 +4,7 @@ import type { Outcome } from '../../../src/index.js';
 import { defer, defineHandler, poison, retry, retryAfter, seconds, skip, success, topic } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { SettlementLedger } from '../../support/settlement-ledger.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 import { seeded } from '../../support/seeded.js';
 
 function randomOutcome(random: () => number): Outcome {

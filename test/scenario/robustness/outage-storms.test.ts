@@ -5,8 +5,8 @@ import type { Delivery, HandlerDefinition, HandlerOptions, Outcome, Runtime } fr
 import { defineHandler, dependencyDown, minutes, seconds, success, topic } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { memoryAttemptStore } from '../../../src/testing.js';
-import { World } from '../../support/runtime-world.js';
-import { CutTransport } from '../../support/cut-transport.js';
+import { World } from '../../support/fixtures/runtime-world.js';
+import { CutTransport } from '../../support/fakes/cut-transport.js';
 import { scattered } from '../../support/seeded.js';
 
 class BankDown extends Error {}

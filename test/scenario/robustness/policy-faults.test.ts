@@ -13,7 +13,7 @@ import {
   topic,
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 import { unhandledDuring } from '../../support/unhandled.js';
 
 const never = (): Promise<never> => new Promise(() => undefined);

@@ -22,11 +22,11 @@ import {
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { AttemptMemory, memoryAttemptStore } from '../../../src/testing.js';
-import { World } from '../../support/runtime-world.js';
-import { CutTransport } from '../../support/cut-transport.js';
+import { World } from '../../support/fixtures/runtime-world.js';
+import { CutTransport } from '../../support/fakes/cut-transport.js';
 import { unhandledDuring } from '../../support/unhandled.js';
 import { scattered } from '../../support/seeded.js';
-import { transportWith } from '../../support/transport-with.js';
+import { transportWith } from '../../support/fakes/transport-with.js';
 
 const MESSAGES = 40;
 const MAX_DELIVERIES = 5;

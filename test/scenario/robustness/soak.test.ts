@@ -2,8 +2,8 @@
 // process of its own; decided by counts, and by the heap after forced collections, with limits for a busy machine.
 import { describe, expect, it } from 'vitest';
 import { minutes, seconds } from '../../../src/index.js';
-import { soakInProcess } from '../../support/soak/soak-process.js';
-import type { SoakSettings } from '../../support/soak/soak-settings.js';
+import { soakInProcess } from '../../campaign/soak/soak-process.js';
+import type { SoakSettings } from '../../campaign/soak/soak-settings.js';
 
 const MEBIBYTE = 2 ** 20;
 

@@ -14,7 +14,7 @@ import {
   topic,
 } from '../../../src/index.js';
 import { memoryAttemptStore } from '../../../src/testing.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 import { unhandledDuring } from '../../support/unhandled.js';
 
 const WAYS = ['throws', 'rejects', 'hangs', 'answers nonsense'] as const;

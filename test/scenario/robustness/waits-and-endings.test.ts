@@ -28,9 +28,9 @@ import {
   topic,
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 import { unhandledDuring } from '../../support/unhandled.js';
-import { transportWith } from '../../support/transport-with.js';
+import { transportWith } from '../../support/fakes/transport-with.js';
 
 let world: World;
 beforeEach(() => void (world = new World()));

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Delivery, HandlerOptions, Outcome } from '../../../src/index.js';
 import { defineHandler, fixedBackoff, retryAfter, seconds, success, topic } from '../../../src/index.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 function handler(handle: (delivery: Delivery) => Outcome | Promise<Outcome>, more: Partial<HandlerOptions> = {}) {
   return defineHandler({ name: 'h', source: topic('t'), subscription: 's', ackTimeoutMs: seconds(5), ...more, handle });

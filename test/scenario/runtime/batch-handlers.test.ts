@@ -3,9 +3,9 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Delivery, Outcome } from '../../../src/index.js';
 import { defineHandler, dependencyDown, on, poison, retry, seconds, skip, success, topic } from '../../../src/index.js';
 import { Handler, Subscribe } from '../../../decorators/index.js';
-import type { Orders } from '../../support/batch-world.js';
-import { BatchWorld, orders } from '../../support/batch-world.js';
-import { payloadOf } from '../../support/runtime-world.js';
+import type { Orders } from '../../support/fixtures/batch-world.js';
+import { BatchWorld, orders } from '../../support/fixtures/batch-world.js';
+import { payloadOf } from '../../support/fixtures/runtime-world.js';
 
 const receipts = topic('receipts');
 let world: BatchWorld;

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Delivery, Outcome } from '../../../src/index.js';
 import { on, seconds, skip, success } from '../../../src/index.js';
-import { BatchWorld } from '../../support/batch-world.js';
+import { BatchWorld } from '../../support/fixtures/batch-world.js';
 
 let world: BatchWorld;
 beforeEach(() => void (world = new BatchWorld()));

@@ -4,9 +4,9 @@ import type { Delivery, Outcome } from '../../../src/index.js';
 import { dependencyDown, seconds, success } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { memoryAttemptStore } from '../../../src/testing.js';
-import { BatchWorld } from '../../support/batch-world.js';
-import type { CutSubscription } from '../../support/cut-transport.js';
-import { CutTransport } from '../../support/cut-transport.js';
+import { BatchWorld } from '../../support/fixtures/batch-world.js';
+import type { CutSubscription } from '../../support/fakes/cut-transport.js';
+import { CutTransport } from '../../support/fakes/cut-transport.js';
 
 let world: BatchWorld;
 beforeEach(() => void (world = new BatchWorld()));

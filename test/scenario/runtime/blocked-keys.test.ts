@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Delivery, HandlerOptions, Outcome, Runtime } from '../../../src/index.js';
 import { defineHandler, minutes, poison, retryAfter, seconds, success, topic } from '../../../src/index.js';
 import { memoryAttemptStore } from '../../../src/testing.js';
-import { World, payloadOf } from '../../support/runtime-world.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
 const TOPIC = 'persistent://public/default/accounts';
 

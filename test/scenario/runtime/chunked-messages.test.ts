@@ -2,7 +2,7 @@
 import { afterEach, expect, it } from 'vitest';
 import { defineHandler, minutes, success, topic } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 const CHUNK_BYTES = 1_024;
 

@@ -4,7 +4,7 @@ import { defineHandler, minutes, seconds, success, topic } from '../../../src/in
 import { embedded } from '../../../src/embedded.js';
 import type { FaultPlan } from '../../../src/testing.js';
 import { FaultyTransport } from '../../../src/testing.js';
-import { World, payloadOf } from '../../support/runtime-world.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
 let world: World;
 beforeEach(() => void (world = new World()));

@@ -7,7 +7,7 @@ import { defer, defineHandler, fixedBackoff, poison, retry, retryAfter, success,
 import { embedded } from '../../../src/embedded.js';
 import type { Fault } from '../../../src/testing.js';
 import { FAULTS, FaultyTransport } from '../../../src/testing.js';
-import { World, payloadOf } from '../../support/runtime-world.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
 const jobs = topic('jobs', { payload: z.object({ id: z.string() }) });
 const results = topic('results', { payload: z.object({ of: z.string() }) });

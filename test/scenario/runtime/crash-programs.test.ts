@@ -3,8 +3,8 @@
 import { describe, expect, it } from 'vitest';
 import { FAULTS } from '../../../src/testing.js';
 import type { Cut } from '../../../src/testing.js';
-import type { CrashProgram } from '../../support/crash/crash-program.js';
-import { KINDS, crashProgram, randomCut, runCrashProgram } from '../../support/crash/crash-program.js';
+import type { CrashProgram } from '../../campaign/crash/crash-program.js';
+import { KINDS, crashProgram, randomCut, runCrashProgram } from '../../campaign/crash/crash-program.js';
 
 const NO_CUT: Cut = { at: 0, fault: 'throws' };
 const RUNS = 100;

@@ -4,8 +4,8 @@ import { describe, expect, it } from 'vitest';
 import type { Delivery, HandlerOptions, Outcome, Transport } from '../../../src/index.js';
 import { defineHandler, hours, retryAfter, seconds, success, topic } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
-import { World } from '../../support/runtime-world.js';
-import { transportWith } from '../../support/transport-with.js';
+import { World } from '../../support/fixtures/runtime-world.js';
+import { transportWith } from '../../support/fakes/transport-with.js';
 
 interface Seen {
   readonly payload: unknown;

@@ -17,7 +17,7 @@ import {
   success,
   topic,
 } from '../../../src/index.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 const WINDOW = 10;
 let world: World;

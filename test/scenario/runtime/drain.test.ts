@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Delivery, HandlerOptions, Outcome } from '../../../src/index.js';
 import { defer, defineHandler, on, poison, retry, seconds, skip, success, topic } from '../../../src/index.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 const orders = topic('orders');
 type Order = Delivery;

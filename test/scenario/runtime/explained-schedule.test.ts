@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import type { Delivery, HandlerOptions, Outcome, Runtime } from '../../../src/index.js';
 import { defineHandler, explain, fixedBackoff, hours, minutes, retry, seconds, topic } from '../../../src/index.js';
 import { AttemptMemory, memoryAttemptStore } from '../../../src/testing.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 const jobs = { name: 'worker', source: topic('jobs'), subscription: 'workers' };
 

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Delivery, HandlerOptions, Outcome, Runtime } from '../../../src/index.js';
 import { defer, defineHandler, dependencyDown, minutes, retryAfter, seconds, success } from '../../../src/index.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 let world: World;
 let runtime: Runtime;

@@ -2,7 +2,7 @@
 import { beforeEach, expect, it } from 'vitest';
 import type { Delivery, Outcome } from '../../../src/index.js';
 import { defineHandler, minutes, retry, seconds, topic } from '../../../src/index.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 let world: World;
 beforeEach(() => void (world = new World()));

@@ -13,7 +13,7 @@ import {
   success,
   topic,
 } from '../../../src/index.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 const results = topic('results');
 

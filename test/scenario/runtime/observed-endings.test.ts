@@ -5,8 +5,8 @@ import type { AttemptStore, Delivery, Outcome } from '../../../src/index.js';
 import { defineHandler, minutes, poison, retry, seconds, success, topic } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { memoryAttemptStore } from '../../../src/testing.js';
-import { CutTransport } from '../../support/cut-transport.js';
-import { World } from '../../support/runtime-world.js';
+import { CutTransport } from '../../support/fakes/cut-transport.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 let world: World;
 beforeEach(() => void (world = new World()));

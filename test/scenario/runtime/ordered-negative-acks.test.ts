@@ -3,8 +3,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Delivery, HandlerOptions, MessageId, Outcome, Transport } from '../../../src/index.js';
 import { defer, defineHandler, minutes, retryAfter, seconds, success, topic } from '../../../src/index.js';
 import { EmbeddedBroker, embedded } from '../../../src/embedded.js';
-import { World } from '../../support/runtime-world.js';
-import { transportWith } from '../../support/transport-with.js';
+import { World } from '../../support/fixtures/runtime-world.js';
+import { transportWith } from '../../support/fakes/transport-with.js';
 
 const DELAY_MS = seconds(5);
 const TOPIC = 'persistent://public/default/accounts';

@@ -3,7 +3,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { defineHandler, fixedBackoff, retry, seconds, success, topic } from '../../../src/index.js';
 import type { OrderedNegativeAckMode, Outcome } from '../../../src/index.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 const KEYS = 1_000;
 const FAILING = 'key-500';

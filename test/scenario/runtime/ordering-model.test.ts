@@ -1,11 +1,11 @@
 // A sample of the campaign `ordering-model`: random interleavings of all that can happen to the messages of a key, and those in
 // which something was wrong once.
 import { describe, expect, it } from 'vitest';
-import { programOf } from '../../support/ordering-model/generator.js';
-import { explained, runModel } from '../../support/ordering-model/ordering-model.js';
-import type { Program } from '../../support/ordering-model/program.js';
-import { MODES } from '../../support/ordering-model/program.js';
-import { REGRESSIONS } from '../../support/ordering-model/regressions.js';
+import { programOf } from '../../campaign/ordering-model/generator.js';
+import { explained, runModel } from '../../campaign/ordering-model/ordering-model.js';
+import type { Program } from '../../campaign/ordering-model/program.js';
+import { MODES } from '../../campaign/ordering-model/program.js';
+import { REGRESSIONS } from '../../campaign/ordering-model/regressions.js';
 
 /** Each the first of ten. */
 const SEEDS = [20_261_130, 20_261_140, 20_261_150, 20_261_160];

@@ -11,7 +11,7 @@ import {
   success,
   topic,
 } from '../../../src/index.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 const accounts = topic('accounts');
 let world: World;

@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Delivery, HandlerOptions, Outcome } from '../../../src/index.js';
 import { defineHandler, dependencyDown, minutes, on, poison, seconds, success, topic } from '../../../src/index.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 class BankDown extends Error {}
 

@@ -15,7 +15,7 @@ import {
   success,
   topic,
 } from '../../../src/index.js';
-import { World, payloadOf } from '../../support/runtime-world.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
 const orders = topic('orders', { payload: z.object({ id: z.string() }) });
 const receipts = topic('receipts', { payload: z.object({ order: z.string() }) });

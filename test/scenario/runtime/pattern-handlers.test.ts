@@ -1,7 +1,7 @@
 // Handlers that take topics by pattern on the embedded broker: topics that come later, letters, and what is told of them.
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { defineHandler, fixedBackoff, poison, retry, seconds, success } from '../../../src/index.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 let world: World;
 beforeEach(() => void (world = new World()));

@@ -4,7 +4,7 @@ import type { Delivery, HandlerOptions, Outcome, Plugin, Runtime } from '../../.
 import { defineHandler, poison, seconds, success, topic } from '../../../src/index.js';
 import type { AuditRecord, ProcessSignals } from '../../../src/plugins.js';
 import { auditLog, healthEndpoint, rateLimit, drainOnSignals, slowHandlerWarning } from '../../../src/plugins.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 let world: World;
 beforeEach(() => void (world = new World()));

@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Delivery, HandlerOptions, Outcome, Plugin, Runtime } from '../../../src/index.js';
 import { defineHandler, fatal, fixedBackoff, poison, retry, seconds, success, topic } from '../../../src/index.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 const orders = topic('orders');
 const receipts = topic('receipts');

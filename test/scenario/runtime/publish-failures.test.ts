@@ -14,9 +14,9 @@ import { TransportError, defineHandler, hours, minutes, poison, retryAfter, succ
 import { EmbeddedBroker, embedded, memoryMetadataStore } from 'pulsework/embedded';
 import { memoryOutbox } from 'pulsework/testing';
 import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
-import { readTopic } from '../../../src/testing/read-topic.js';
-import { World, payloadOf } from '../../support/runtime-world.js';
-import { transportWith } from '../../support/transport-with.js';
+import { readTopic } from '../../../src/testing/runtime/read-topic.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
+import { transportWith } from '../../support/fakes/transport-with.js';
 
 const orders = topic<number>('orders');
 const receipts = topic<number>('receipts');

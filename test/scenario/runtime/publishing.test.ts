@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import type { MessageOptions, Plugin, PublishRequest } from '../../../src/index.js';
 import { defineHandler, retry, seconds, success, topic } from '../../../src/index.js';
-import { World, payloadOf } from '../../support/runtime-world.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
 const orders = topic('orders', { payload: z.object({ id: z.string() }) });
 const receipts = topic('receipts');

@@ -14,7 +14,7 @@ import {
   topic,
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 import { SettlementLedger } from '../../support/settlement-ledger.js';
 
 interface Job {

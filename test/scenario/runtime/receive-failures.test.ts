@@ -3,8 +3,8 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import type { Subscription, Transport } from '../../../src/index.js';
 import { TransportError, defineHandler, minutes, retryAfter, seconds, success, topic } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
-import { World } from '../../support/runtime-world.js';
-import { transportWith } from '../../support/transport-with.js';
+import { World } from '../../support/fixtures/runtime-world.js';
+import { transportWith } from '../../support/fakes/transport-with.js';
 
 let world: World;
 /** Whether the subscription on topics with this ending fails to receive. */

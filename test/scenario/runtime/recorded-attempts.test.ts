@@ -16,7 +16,7 @@ import {
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { AttemptMemory, FakeClock, memoryAttemptStore } from '../../../src/testing.js';
-import { World, payloadOf } from '../../support/runtime-world.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
 class Deaths {
   readonly world = new World();

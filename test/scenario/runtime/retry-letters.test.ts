@@ -18,8 +18,8 @@ import {
   topic,
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
-import { World, payloadOf } from '../../support/runtime-world.js';
-import { transportWith } from '../../support/transport-with.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
+import { transportWith } from '../../support/fakes/transport-with.js';
 
 const RETRY = 'persistent://public/default/jobs-workers-RETRY';
 

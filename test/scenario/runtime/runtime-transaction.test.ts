@@ -3,9 +3,9 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import type { Runtime, RuntimeTransaction, Transport } from '../../../src/index.js';
 import { defineHandler, seconds, success, topic } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
-import { transportWith } from '../../support/transport-with.js';
-import { World, payloadOf } from '../../support/runtime-world.js';
-import { ScriptedTransactions, answerLost, fails, hangs } from '../../support/scripted-transactions.js';
+import { transportWith } from '../../support/fakes/transport-with.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
+import { ScriptedTransactions, answerLost, fails, hangs } from '../../support/fakes/scripted-transactions.js';
 
 const out = topic('out');
 let world: World;

@@ -15,7 +15,7 @@ import {
   seconds,
   success,
 } from '../../../src/index.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 import { scattered } from '../../support/seeded.js';
 
 const MESSAGES = 80;

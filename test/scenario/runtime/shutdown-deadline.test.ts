@@ -5,7 +5,7 @@ import { defineHandler, success, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { memoryAttemptStore, memoryOutbox } from 'pulsework/testing';
 import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 const PARTS = ['transport', 'attempt store', 'outbox', 'workflow store', 'plugin'] as const;
 const never = (): Promise<never> => new Promise(() => undefined);

@@ -7,9 +7,9 @@ import { embedded } from 'pulsework/embedded';
 import { healthEndpoint } from 'pulsework/plugins';
 import { memoryAttemptStore, memoryOutbox } from 'pulsework/testing';
 import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
-import { subscriptionWith } from '../../../src/testing/subscription-with.js';
-import { World } from '../../support/runtime-world.js';
-import { transportWith } from '../../support/transport-with.js';
+import { subscriptionWith } from '../../../src/testing/faults/subscription-with.js';
+import { World } from '../../support/fixtures/runtime-world.js';
+import { transportWith } from '../../support/fakes/transport-with.js';
 
 const ORDERS = 'persistent://public/default/orders';
 const BILLING = { name: 'billing', source: topic('orders'), subscription: 's', handle: () => success() };

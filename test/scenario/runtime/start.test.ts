@@ -14,8 +14,8 @@ import {
 import { Handler, Subscribe } from '../../../decorators/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { FakeClock } from '../../../src/testing.js';
-import { World } from '../../support/runtime-world.js';
-import { transportWith } from '../../support/transport-with.js';
+import { World } from '../../support/fixtures/runtime-world.js';
+import { transportWith } from '../../support/fakes/transport-with.js';
 
 let world: World;
 beforeEach(() => void (world = new World()));

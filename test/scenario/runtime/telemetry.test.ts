@@ -18,8 +18,8 @@ import {
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { RecordingTelemetry } from '../../../src/testing.js';
-import { CutTransport } from '../../support/cut-transport.js';
-import { World } from '../../support/runtime-world.js';
+import { CutTransport } from '../../support/fakes/cut-transport.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 let world: World;
 beforeEach(() => void (world = new World()));

@@ -1,7 +1,7 @@
 // What the health of a subscription says once its topics are terminated: nothing is wrong, and nothing comes any more.
 import { expect, it } from 'vitest';
 import { defineHandler, retry, success, topic } from '../../../src/index.js';
-import { World } from '../../support/runtime-world.js';
+import { World } from '../../support/fixtures/runtime-world.js';
 
 const ENDED = 'all of its topics were terminated, and everything on them is acknowledged';
 

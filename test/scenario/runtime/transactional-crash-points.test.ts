@@ -6,7 +6,7 @@ import type { HandlerOptions, Outcome } from '../../../src/index.js';
 import { Runtime, defineHandler, fixedBackoff, minutes, poison, retry, success, topic } from '../../../src/index.js';
 import type { Cut, Fault } from '../../../src/testing.js';
 import { CrashWorld, FAULTS } from '../../../src/testing.js';
-import { payloadOf } from '../../support/runtime-world.js';
+import { payloadOf } from '../../support/fixtures/runtime-world.js';
 
 const jobs = topic('jobs', { payload: z.object({ id: z.string() }) });
 const results = topic('results');

@@ -4,8 +4,8 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import type { HandlerOptions, Outcome } from '../../../src/index.js';
 import { defineHandler, fixedBackoff, poison, retry, seconds, skip, success, topic } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
-import { World } from '../../support/runtime-world.js';
-import { ScriptedTransactions, answerLost, fails, hangs, notSent } from '../../support/scripted-transactions.js';
+import { World } from '../../support/fixtures/runtime-world.js';
+import { ScriptedTransactions, answerLost, fails, hangs, notSent } from '../../support/fakes/scripted-transactions.js';
 
 const jobs = topic('jobs');
 const out = topic('out');

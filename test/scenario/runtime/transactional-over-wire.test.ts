@@ -3,9 +3,9 @@ import { expect, it } from 'vitest';
 import { Runtime, defineHandler, success, topic } from '../../../src/index.js';
 import { wire } from '../../../src/wire.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
-import { ScriptedTopic, TOPIC, section } from '../../support/scripted-consumer.js';
-import { WireServer } from '../../support/wire-server.js';
-import { NOT_FOUND, all, cluster, order } from '../../unit/wire/transaction-kit.js';
+import { ScriptedTopic, TOPIC, section } from '../../support/fakes/scripted-consumer.js';
+import { WireServer } from '../../support/fakes/wire-server.js';
+import { NOT_FOUND, all, cluster, order } from '../../unit/transports/wire/cluster/transaction-kit.js';
 
 const SILENT = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
 const COMMIT = 0;

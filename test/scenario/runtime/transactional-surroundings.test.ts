@@ -19,10 +19,10 @@ import {
 import { EmbeddedBroker, embedded, memoryMetadataStore } from '../../../src/embedded.js';
 import { sqliteStore } from '../../../src/sqlite.js';
 import { FaultyTransport } from '../../../src/testing.js';
-import { readTopic } from '../../../src/testing/read-topic.js';
-import { CutTransport } from '../../support/cut-transport.js';
-import { World, payloadOf } from '../../support/runtime-world.js';
-import { ScriptedTransactions, answerLost, fails, hangs, notSent } from '../../support/scripted-transactions.js';
+import { readTopic } from '../../../src/testing/runtime/read-topic.js';
+import { CutTransport } from '../../support/fakes/cut-transport.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
+import { ScriptedTransactions, answerLost, fails, hangs, notSent } from '../../support/fakes/scripted-transactions.js';
 
 const jobs = topic('jobs');
 const out = topic('out');

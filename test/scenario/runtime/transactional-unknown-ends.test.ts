@@ -4,11 +4,11 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { TransportError, defineHandler, seconds, success, topic } from '../../../src/index.js';
 import type { Delivery, HandlerOptions, SubscriptionType, Transport } from '../../../src/index.js';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from '../../../src/embedded.js';
-import { readTopic } from '../../../src/testing/read-topic.js';
-import { CutTransport } from '../../support/cut-transport.js';
-import { World, payloadOf } from '../../support/runtime-world.js';
-import { ScriptedTransactions } from '../../support/scripted-transactions.js';
-import { transportWith } from '../../support/transport-with.js';
+import { readTopic } from '../../../src/testing/runtime/read-topic.js';
+import { CutTransport } from '../../support/fakes/cut-transport.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
+import { ScriptedTransactions } from '../../support/fakes/scripted-transactions.js';
+import { transportWith } from '../../support/fakes/transport-with.js';
 
 const jobs = topic('jobs');
 const out = topic('out');

@@ -9,7 +9,7 @@ import type { Flow } from 'pulsework/workflow';
 import { defineWorkflow } from 'pulsework/workflow';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
-import { OtelSdk } from '../../support/otel-sdk.js';
+import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 
 let sdk: OtelSdk;
 beforeEach(() => {

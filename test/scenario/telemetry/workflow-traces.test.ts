@@ -8,7 +8,7 @@ import type { WorkflowTest } from 'pulsework/testing';
 import { testWorkflow } from 'pulsework/testing';
 import type { Flow } from 'pulsework/workflow';
 import { afterEach, expect, it } from 'vitest';
-import { OtelSdk } from '../../support/otel-sdk.js';
+import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 import { traceTree } from '../../support/trace-tree.js';
 import { PROMPT_WORKFLOWS, START, SURROUNDINGS, defineJob } from './workflow-trace-scenarios.js';
 

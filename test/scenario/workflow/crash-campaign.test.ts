@@ -1,11 +1,11 @@
 // The gate's share of the campaign `workflow-crashes`, and the proof that its checks see what they are there for: each mistake that
 // is built in on purpose is told.
 import { beforeAll, expect, it } from 'vitest';
-import type { CountedBase } from '../../support/workflow-crash/generator.js';
-import { programOf, seedsOfAllCuts } from '../../support/workflow-crash/generator.js';
-import type { Mistake } from '../../support/workflow-crash/program.js';
-import { MISTAKES } from '../../support/workflow-crash/program.js';
-import { countedBases, explained, runCrash } from '../../support/workflow-crash/workflow-crash.js';
+import type { CountedBase } from '../../campaign/workflow-crashes/generator.js';
+import { programOf, seedsOfAllCuts } from '../../campaign/workflow-crashes/generator.js';
+import type { Mistake } from '../../campaign/workflow-crashes/program.js';
+import { MISTAKES } from '../../campaign/workflow-crashes/program.js';
+import { countedBases, explained, runCrash } from '../../campaign/workflow-crashes/workflow-crash.js';
 
 const RUNS = 100;
 /** So that what is cut here is spread over all calls. */

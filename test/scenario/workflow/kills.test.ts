@@ -1,6 +1,6 @@
 // A share of the campaign `workflow-kills`: real processes on SQLite, ended by kill -9 in the middle of their work.
 import { expect, it } from 'vitest';
-import { runWorkflowKills } from '../../support/workflow-kills/workflow-kills.js';
+import { runWorkflowKills } from '../../campaign/workflow-kills/workflow-kills.js';
 
 it('every workflow ends right, whichever process is killed', { timeout: 180_000 }, async () => {
   const totals = { kills: 0, workflows: 0, effects: 0, inDoubt: 0 };

@@ -1,7 +1,7 @@
 // Publishing and taking messages in tests of the adapter for the official client.
 import type { EncodedMessage, Publisher, ReceivedMessage, Subscription, SubscriptionSpec } from 'pulsework';
 import { wire } from 'pulsework/wire';
-import type { SharedPulsar } from '../real-pulsar/integration-test.js';
+import type { SharedPulsar } from '../servers/real-pulsar/integration-test.js';
 import { receive, textOf } from '../received.js';
 
 /** How long nothing must come for a test to believe that nothing will. */

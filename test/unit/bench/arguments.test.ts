@@ -1,6 +1,6 @@
 // The command line of `npm run bench`.
 import { expect, it } from 'vitest';
-import { parseArguments } from '../../bench/arguments.js';
+import { parseArguments } from '../../../bench/harness/arguments.js';
 
 const KNOWN = ['runtime', 'held', 'broker'];
 

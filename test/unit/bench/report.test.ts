@@ -1,7 +1,7 @@
 // From samples to the rows that `--json` prints.
 import { expect, it } from 'vitest';
-import { rowsOf, tableOf } from '../../bench/report.js';
-import type { Benchmark, Measurement, Variant } from '../../bench/variant.js';
+import { rowsOf, tableOf } from '../../../bench/harness/report.js';
+import type { Benchmark, Measurement, Variant } from '../../../bench/harness/variant.js';
 
 const measure = (): Promise<Measurement> => Promise.reject(new Error('not measured in these tests'));
 

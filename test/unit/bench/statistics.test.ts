@@ -1,6 +1,6 @@
 // The figures of a benchmark are only as good as their arithmetic.
 import { describe, expect, it } from 'vitest';
-import { pairedRatios, quantile, summarize } from '../../bench/statistics.js';
+import { pairedRatios, quantile, summarize } from '../../../bench/harness/statistics.js';
 
 describe('quantile', () => {
   it('is the middle of an odd number of samples, in any order', () => {

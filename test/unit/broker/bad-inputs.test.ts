@@ -1,7 +1,7 @@
 // What callers may get wrong at the broker: each call refuses it with a stable code, all of it at once, and nothing happens.
 import { describe, expect, it } from 'vitest';
 import { EmbeddedBroker } from '../../../src/broker/embedded-broker.js';
-import { FakeClock } from '../../../src/testing/fake-clock.js';
+import { FakeClock } from '../../../src/testing/faults/fake-clock.js';
 import { embedded } from '../../../src/transports/embedded/embedded-transport.js';
 import { TOPIC, TestBroker, message } from './broker-kit.js';
 

@@ -1,14 +1,14 @@
 // A broker on a FakeClock and clients that write down what reaches them.
-import type { ConsumerSink, DeliveredEntry } from '../../../src/broker/broker-consumer.js';
-import type { ConsumerHandle } from '../../../src/broker/consumer-handle.js';
-import type { ConsumerRequest } from '../../../src/broker/broker-requests.js';
+import type { ConsumerSink, DeliveredEntry } from '../../../src/broker/dispatch/broker-consumer.js';
+import type { ConsumerHandle } from '../../../src/broker/clients/consumer-handle.js';
+import type { ConsumerRequest } from '../../../src/broker/topics/broker-requests.js';
 import type { EmbeddedBrokerOptions } from '../../../src/broker/embedded-broker.js';
 import { EmbeddedBroker } from '../../../src/broker/embedded-broker.js';
-import type { SubscriptionStats } from '../../../src/broker/topic-stats.js';
-import type { EncodedMessage } from '../../../src/core/message.js';
-import type { MessageId } from '../../../src/core/message-id.js';
-import type { InitialPosition, SubscriptionType } from '../../../src/core/subscription-spec.js';
-import { FakeClock, settlePromises } from '../../../src/testing/fake-clock.js';
+import type { SubscriptionStats } from '../../../src/broker/topics/topic-stats.js';
+import type { EncodedMessage } from '../../../src/core/message/message.js';
+import type { MessageId } from '../../../src/core/message/message-id.js';
+import type { InitialPosition, SubscriptionType } from '../../../src/core/message/subscription-spec.js';
+import { FakeClock, settlePromises } from '../../../src/testing/faults/fake-clock.js';
 
 export const TOPIC = 'persistent://public/default/t';
 

@@ -2,8 +2,8 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
-import { hours } from '../../../src/core/options.js';
-import { settlePromises } from '../../../src/testing/fake-clock.js';
+import { hours } from '../../../src/core/base/options.js';
+import { settlePromises } from '../../../src/testing/faults/fake-clock.js';
 import { TestBroker, message } from './broker-kit.js';
 
 setFlagsFromString('--expose-gc');

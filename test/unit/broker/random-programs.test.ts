@@ -2,13 +2,13 @@
 // published and acknowledged so far.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { ConsumerSink, DeliveredEntry } from '../../../src/broker/broker-consumer.js';
-import type { ConsumerHandle } from '../../../src/broker/consumer-handle.js';
+import type { ConsumerSink, DeliveredEntry } from '../../../src/broker/dispatch/broker-consumer.js';
+import type { ConsumerHandle } from '../../../src/broker/clients/consumer-handle.js';
 import { EmbeddedBroker } from '../../../src/broker/embedded-broker.js';
-import type { MessageId } from '../../../src/core/message-id.js';
-import { formatMessageId } from '../../../src/core/message-id.js';
-import type { SubscriptionType } from '../../../src/core/subscription-spec.js';
-import { FakeClock, settlePromises } from '../../../src/testing/fake-clock.js';
+import type { MessageId } from '../../../src/core/message/message-id.js';
+import { formatMessageId } from '../../../src/core/message/message-id.js';
+import type { SubscriptionType } from '../../../src/core/message/subscription-spec.js';
+import { FakeClock, settlePromises } from '../../../src/testing/faults/fake-clock.js';
 
 const TOPIC = 'persistent://public/default/t';
 const KEYS = ['A', 'B', 'C', 'k1', 'key1', 'key-107', 'key-411'];

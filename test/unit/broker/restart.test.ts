@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { SUBSCRIPTION_TYPES } from '../../../src/core/subscription-spec.js';
-import { settlePromises } from '../../../src/testing/fake-clock.js';
+import { SUBSCRIPTION_TYPES } from '../../../src/core/message/subscription-spec.js';
+import { settlePromises } from '../../../src/testing/faults/fake-clock.js';
 import { TOPIC, TestBroker, message } from './broker-kit.js';
 
 async function restart(test: TestBroker): Promise<void> {

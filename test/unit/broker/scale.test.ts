@@ -1,10 +1,10 @@
 // At 10,000 messages, where what is linear takes ten times the steps and what is logarithmic a third more. 100,000 and a
 // million take minutes: `npm run campaign -- broker-scale`.
 import { describe, expect, it } from 'vitest';
-import { runProgram } from '../../support/run-node.js';
-import { SCALE_OPERATIONS } from '../../support/broker-scale/scale-operations.js';
-import type { OperationSteps } from '../../support/broker-scale/step-growth.js';
-import { fasterThanLog } from '../../support/broker-scale/step-growth.js';
+import { runProgram } from '../../support/process/run-node.js';
+import { SCALE_OPERATIONS } from '../../campaign/broker-scale/scale-operations.js';
+import type { OperationSteps } from '../../campaign/broker-scale/step-growth.js';
+import { fasterThanLog } from '../../campaign/broker-scale/step-growth.js';
 
 const MANY_MS = 120_000;
 const BYTES_PER_MESSAGE = 300;
@@ -13,7 +13,7 @@ describe('the embedded broker with many messages', () => {
   it(
     'takes steps per message, or per call, that grow at most with the logarithm of their number',
     async () => {
-      const { stdout, stderr } = await runProgram('test/support/broker-scale/scale-program.ts', {
+      const { stdout, stderr } = await runProgram('test/campaign/broker-scale/scale-program.ts', {
         args: ['1000', '10000'],
       });
       expect(stderr).toBe('');
@@ -27,7 +27,7 @@ describe('the embedded broker with many messages', () => {
   it(
     `keeps a message that waits in ${BYTES_PER_MESSAGE} bytes beyond its payload`,
     async () => {
-      const { stdout } = await runProgram('test/support/broker-scale/memory-program.ts', { args: ['50000'] });
+      const { stdout } = await runProgram('test/campaign/broker-scale/memory-program.ts', { args: ['50000'] });
       const bytes = Object.values(JSON.parse(stdout) as Record<string, number>);
       expect(bytes).toHaveLength(2);
       for (const each of bytes) expect(each).toBeLessThan(BYTES_PER_MESSAGE);

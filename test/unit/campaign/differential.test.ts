@@ -1,13 +1,13 @@
 // The differential campaign itself, without a real broker: programs come from their seeds, the comparison sees what differs
 // and leaves open only what Pulsar does, and a program that differs is made short.
 import { expect, it } from 'vitest';
-import { differences } from '../../support/differential/comparison.js';
-import { onEmbedded } from '../../support/differential/differential-run.js';
-import { freedomOf } from '../../support/differential/freedom.js';
-import type { Observation, SubscriptionView } from '../../support/differential/program-run.js';
-import type { Step, SubscriptionPlan } from '../../support/differential/program.js';
-import { programFrom } from '../../support/differential/program.js';
-import { shrunk } from '../../support/differential/shrink.js';
+import { differences } from '../../campaign/differential/comparison.js';
+import { onEmbedded } from '../../campaign/differential/differential-run.js';
+import { freedomOf } from '../../campaign/differential/freedom.js';
+import type { Observation, SubscriptionView } from '../../campaign/differential/program-run.js';
+import type { Step, SubscriptionPlan } from '../../campaign/differential/program.js';
+import { programFrom } from '../../campaign/differential/program.js';
+import { shrunk } from '../../campaign/differential/shrink.js';
 
 const TOPIC = 'persistent://public/default/t';
 const UNLOAD = { step: { do: 'unload' }, texts: [], slot: -1 } as const;

@@ -1,6 +1,6 @@
 // `npm run campaign` as a process: what it refuses and what it prints.
 import { expect, it } from 'vitest';
-import { runProgram } from '../../support/run-node.js';
+import { runProgram } from '../../support/process/run-node.js';
 
 const campaign = (...args: string[]) => runProgram('test/campaign/main.ts', { args });
 

@@ -1,11 +1,11 @@
 // That the ordering model sees what it is to see: each rule of its observer violated on purpose, and programs made small.
 import { beforeEach, describe, expect, it } from 'vitest';
-import { Entry } from '../../../src/broker/entry.js';
-import { programOf } from '../../support/ordering-model/generator.js';
-import { Observer } from '../../support/ordering-model/observer.js';
-import type { Ending, Program } from '../../support/ordering-model/program.js';
-import { MODES, isCalm } from '../../support/ordering-model/program.js';
-import { shrunk } from '../../support/ordering-model/shrink.js';
+import { Entry } from '../../../src/broker/log/entry.js';
+import { programOf } from '../../campaign/ordering-model/generator.js';
+import { Observer } from '../../campaign/ordering-model/observer.js';
+import type { Ending, Program } from '../../campaign/ordering-model/program.js';
+import { MODES, isCalm } from '../../campaign/ordering-model/program.js';
+import { shrunk } from '../../campaign/ordering-model/shrink.js';
 
 const TOPIC = 'persistent://public/default/accounts';
 const DEAD_LETTERS = `${TOPIC}-s-DLQ`;

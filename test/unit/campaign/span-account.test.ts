@@ -2,7 +2,7 @@
 import type { Attributes } from '@opentelemetry/api';
 import { TracerProvider } from '@opentelemetry/sdk-trace';
 import { describe, expect, it } from 'vitest';
-import { SpanAccount } from '../../support/soak/span-account.js';
+import { SpanAccount } from '../../campaign/soak/span-account.js';
 
 function span(id: string, attributes: Attributes = {}, name = 'process orders') {
   return { name, attributes, spanContext: () => ({ traceId: 'a', spanId: id, traceFlags: 1 }) };

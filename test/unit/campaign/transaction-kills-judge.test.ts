@@ -1,6 +1,6 @@
 // That the judge of `transaction-kills` sees each thing that must not be.
 import { describe, expect, it } from 'vitest';
-import { judged } from '../../support/transaction-kills/kills-judge.js';
+import { judged } from '../../campaign/transaction-kills/kills-judge.js';
 
 const FIRST = [
   ...['send 0.0.0,0.0.1', 'sent 0.0.0,0.0.1', 'try 0/0 out:0.0.0.0,log:0.0.0.1', 'committed 0/0'],

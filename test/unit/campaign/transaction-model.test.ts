@@ -1,12 +1,12 @@
 // That the transaction model sees what it is to see: faults built in on purpose are found in few programs, each by its rule.
 import { describe, expect, it } from 'vitest';
-import { BREAKAGES } from '../../support/transaction-model/breakages.js';
-import type { Breakage } from '../../support/transaction-model/breakages.js';
-import { programOf } from '../../support/transaction-model/generator.js';
-import { NOTICES, isCalm } from '../../support/transaction-model/program.js';
-import type { Program } from '../../support/transaction-model/program.js';
-import { shrunk } from '../../support/transaction-model/shrink.js';
-import { runModel } from '../../support/transaction-model/transaction-model.js';
+import { BREAKAGES } from '../../campaign/transactions/breakages.js';
+import type { Breakage } from '../../campaign/transactions/breakages.js';
+import { programOf } from '../../campaign/transactions/generator.js';
+import { NOTICES, isCalm } from '../../campaign/transactions/program.js';
+import type { Program } from '../../campaign/transactions/program.js';
+import { shrunk } from '../../campaign/transactions/shrink.js';
+import { runModel } from '../../campaign/transactions/transaction-model.js';
 
 const MOST_RUNS = 60;
 

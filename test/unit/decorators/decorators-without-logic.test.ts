@@ -19,7 +19,7 @@ import type { Delivery, HandlerDefinition, HandlerOptions, Outcome } from 'pulse
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import { readHandlerClass } from '../../../src/runtime/handler-classes.js';
+import { readHandlerClass } from '../../../src/runtime/plan/handler-classes.js';
 
 const schema = z.object({ id: z.string() });
 type Order = z.infer<typeof schema>;

@@ -1,7 +1,7 @@
 // The check of plugins finds what is wrong with one, and finds nothing where nothing is.
 import { expect, it } from 'vitest';
 import type { Delivery, Outcome, Plugin } from '../../../src/index.js';
-import { toError } from '../../../src/core/errors.js';
+import { toError } from '../../../src/core/base/errors.js';
 import { skip, success } from '../../../src/index.js';
 import { auditLog, healthEndpoint, rateLimit, drainOnSignals, slowHandlerWarning } from '../../../src/plugins.js';
 import type { PluginCheckOptions } from '../../../src/testing.js';

@@ -1,5 +1,5 @@
 // What a plugin gets of a runtime, without a runtime: a clock that stands still, a log that is kept, health as told.
-import { positionText } from '../../../src/core/message-id.js';
+import { positionText } from '../../../src/core/message/message-id.js';
 import type {
   Delivery,
   LogFields,
@@ -10,8 +10,8 @@ import type {
   SettlementReport,
   SubscriptionHealth,
 } from '../../../src/index.js';
-import { success } from '../../../src/core/outcome.js';
-import { FakeClock } from '../../../src/testing/fake-clock.js';
+import { success } from '../../../src/core/outcome/outcome.js';
+import { FakeClock } from '../../../src/testing/faults/fake-clock.js';
 
 export const ID = {
   ledgerId: 1,

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Delivery } from '../../../src/index.js';
-import { success } from '../../../src/core/outcome.js';
+import { success } from '../../../src/core/outcome/outcome.js';
 import { rateLimit } from '../../../src/plugins.js';
 import { Control, health, problemsOf, run } from './plugin-kit.js';
 

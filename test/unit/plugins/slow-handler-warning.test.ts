@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Outcome } from '../../../src/index.js';
-import { success } from '../../../src/core/outcome.js';
+import { success } from '../../../src/core/outcome/outcome.js';
 import { slowHandlerWarning } from '../../../src/plugins.js';
 import { Control, problemsOf, run } from './plugin-kit.js';
 

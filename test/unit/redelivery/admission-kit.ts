@@ -1,6 +1,6 @@
 // Messages of keys, as an OrderedAdmission and its owner see them.
-import { copyProperties } from '../../../src/core/properties.js';
-import type { ReceivedMessage } from '../../../src/core/message.js';
+import { copyProperties } from '../../../src/core/message/properties.js';
+import type { ReceivedMessage } from '../../../src/core/message/message.js';
 
 export const TOPIC = 'persistent://public/default/accounts';
 

@@ -1,9 +1,9 @@
 // Ids and requests for the tests of the NegativeAckTracker.
-import type { MessageId } from '../../../src/core/message-id.js';
-import { formatMessageId } from '../../../src/core/message-id.js';
+import type { MessageId } from '../../../src/core/message/message-id.js';
+import { formatMessageId } from '../../../src/core/message/message-id.js';
 import { NegativeAckTracker } from '../../../src/redelivery/negative-ack-tracker.js';
 import type { NegativeAckTrackerOptions } from '../../../src/redelivery/negative-ack-options.js';
-import { FakeClock } from '../../../src/testing/fake-clock.js';
+import { FakeClock } from '../../../src/testing/faults/fake-clock.js';
 
 export function idOf(entryId: number, more: Partial<MessageId> = {}): MessageId {
   return { ledgerId: 1, entryId, partition: -1, batchIndex: -1, batchSize: 0, topic: 'persistent://a/b/c', ...more };

@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { copyProperties } from '../../../src/core/properties.js';
-import type { ReceivedMessage } from '../../../src/core/message.js';
+import { copyProperties } from '../../../src/core/message/properties.js';
+import type { ReceivedMessage } from '../../../src/core/message/message.js';
 import { KeyGuards } from '../../../src/redelivery/key-guards.js';
-import { FakeClock } from '../../../src/testing/fake-clock.js';
+import { FakeClock } from '../../../src/testing/faults/fake-clock.js';
 
 const TOPIC = 'persistent://public/default/accounts';
 const DELAY_MS = 5_000;

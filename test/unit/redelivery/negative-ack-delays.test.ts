@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
-import { exponentialBackoff, fixedBackoff } from '../../../src/core/backoff.js';
-import { ConfigurationError } from '../../../src/core/errors.js';
+import { exponentialBackoff, fixedBackoff } from '../../../src/core/outcome/backoff.js';
+import { ConfigurationError } from '../../../src/core/base/errors.js';
 import { NegativeAckTracker } from '../../../src/redelivery/negative-ack-tracker.js';
 import { TrackerBench, idOf, raise } from './held-ids.js';
 

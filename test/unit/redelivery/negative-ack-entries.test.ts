@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
-import { settlePromises } from '../../../src/testing/fake-clock.js';
+import { settlePromises } from '../../../src/testing/faults/fake-clock.js';
 import { TrackerBench, idOf, pending, withResolvers } from './held-ids.js';
 
 describe('entries', () => {

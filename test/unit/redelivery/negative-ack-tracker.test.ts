@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
-import { exponentialBackoff } from '../../../src/core/backoff.js';
+import { exponentialBackoff } from '../../../src/core/outcome/backoff.js';
 import { NegativeAckTracker } from '../../../src/redelivery/negative-ack-tracker.js';
-import { FakeClock, settlePromises } from '../../../src/testing/fake-clock.js';
+import { FakeClock, settlePromises } from '../../../src/testing/faults/fake-clock.js';
 import { TrackerBench, idOf, pending, raise, refused, withResolvers } from './held-ids.js';
 
 const random = (): number => 0.5;

@@ -3,7 +3,7 @@
 // acknowledged, and in the end everything is.
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { ReceivedMessage } from '../../../src/core/message.js';
+import type { ReceivedMessage } from '../../../src/core/message/message.js';
 import { OrderedAdmission } from '../../../src/redelivery/ordered-admission.js';
 import { TOPIC, message } from './admission-kit.js';
 

@@ -1,9 +1,9 @@
 // The promise of the stores in a file and in SQLite, against a real process that dies by SIGKILL in the middle of its writes.
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { StoreProcesses } from '../../support/store-processes.js';
-import type { StorePlace } from '../../support/store-places.js';
-import { attemptStoreAt } from '../../support/store-places.js';
+import { StoreProcesses } from '../../support/process/store-processes.js';
+import type { StorePlace } from '../../support/fixtures/store-places.js';
+import { attemptStoreAt } from '../../support/fixtures/store-places.js';
 
 let processes: StoreProcesses;
 beforeEach(() => void (processes = new StoreProcesses()));

@@ -1,6 +1,6 @@
 // A sample of the campaign `durable-kills`: receipts hold over `kill -9`.
 import { expect, it } from 'vitest';
-import { runDurableKills } from '../../support/durable/durable-kills.js';
+import { runDurableKills } from '../../campaign/durable-kills/durable-kills.js';
 
 it(
   'what a receipt was given for is there after kill -9: messages, and acknowledgements',

@@ -6,12 +6,12 @@ import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { sqliteStore } from 'pulsework/sqlite';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { EncodedMessage } from '../../../src/core/message.js';
+import type { EncodedMessage } from '../../../src/core/message/message.js';
 import type { EmbeddedBroker } from '../../../src/embedded.js';
 import type { DurableBrokerStore } from '../../../src/ports/broker-store.js';
-import { FakeClock } from '../../../src/testing/fake-clock.js';
-import { BrokerSide, endlessStore } from '../../support/durable/broker-side.js';
-import { sqliteDrivers } from '../../support/metadata-places.js';
+import { FakeClock } from '../../../src/testing/faults/fake-clock.js';
+import { BrokerSide, endlessStore } from '../../campaign/durable-kills/broker-side.js';
+import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
 
 const TOPICS = ['a', 'b', 'parts', 'parts-partition-0', 'parts-partition-1', 'parts-partition-2'];
 const SUBSCRIPTIONS = ['s', 'half a "name" \u0000 \ud800'];

@@ -13,9 +13,9 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { MIGRATIONS } from '../../../src/stores/sqlite/sqlite-format.js';
 import { systemClock } from '../../../src/system/system-clock.js';
 import { ROOT } from '../../architecture/source-files.js';
-import { bundledProgram } from '../../support/bundled-program.js';
-import { message } from '../../support/durable/durable-world.js';
-import { sqliteDrivers } from '../../support/metadata-places.js';
+import { bundledProgram } from '../../support/process/bundled-program.js';
+import { message } from '../../campaign/durable-kills/durable-world.js';
+import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
 
 /** A user that may nothing. */
 const NOBODY = 65_534;
@@ -89,7 +89,7 @@ describe('the folder', () => {
     await brokerWithAMessage();
     chmodSync(folder, 0o755);
     chmodSync(dir, 0o555);
-    const run = await bundledProgram('test/support/durable/open-broker.ts');
+    const run = await bundledProgram('test/campaign/durable-kills/open-broker.ts');
     const user = process.getuid?.() === 0 ? { uid: NOBODY, gid: NOBODY } : {};
     const { stdout } = spawnSync(process.execPath, [...run, dir], { cwd: ROOT, encoding: 'utf8', ...user });
     expect(JSON.parse(stdout)).toMatchObject({
@@ -102,7 +102,7 @@ describe('the folder', () => {
   });
 
   it('belongs to one broker: another one is told so, in this process and in others, until that one is killed', async () => {
-    const run = await bundledProgram('test/support/durable/durable-load.ts');
+    const run = await bundledProgram('test/campaign/durable-kills/durable-load.ts');
     const args = [...run, dir, join(folder, 'told'), '1'];
     child = spawn(process.execPath, args, { cwd: ROOT, stdio: ['ignore', 'pipe', 'inherit'] });
     await once(child.stdout!, 'data');

@@ -6,9 +6,9 @@ import { success, topic } from 'pulsework';
 import { sqliteEffects, sqliteOutbox } from 'pulsework/sqlite';
 import type { SqliteDatabase } from 'pulsework/sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { recordedOutcome } from '../../../src/core/recorded-outcome.js';
+import { recordedOutcome } from '../../../src/core/records/recorded-outcome.js';
 import { sqliteConnection } from '../../../src/stores/sqlite/sqlite-driver.js';
-import { sqliteDrivers } from '../../support/metadata-places.js';
+import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
 
 const DONE = recordedOutcome(success(), []);
 const TIMES = { ttlMs: 60_000, waitMs: 5_000 };

@@ -10,7 +10,7 @@ import type { MetadataStore } from 'pulsework/sqlite';
 import { sqliteMetadataStore } from 'pulsework/sqlite';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ROOT } from '../../architecture/source-files.js';
-import { bundledProgram } from '../../support/bundled-program.js';
+import { bundledProgram } from '../../support/process/bundled-program.js';
 
 const PROGRAM = 'test/unit/stores/metadata-process.ts';
 const isRoot = process.getuid?.() === 0;

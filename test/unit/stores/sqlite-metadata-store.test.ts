@@ -9,7 +9,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { SqliteFile } from '../../../src/stores/sqlite/sqlite-file.js';
 import { MIGRATIONS, fileFormat } from '../../../src/stores/sqlite/sqlite-format.js';
 import { systemClock } from '../../../src/system/system-clock.js';
-import { sqliteDrivers } from '../../support/metadata-places.js';
+import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const NOTHING = bytes('');

@@ -14,9 +14,9 @@ import { SqliteFile } from '../../../src/stores/sqlite/sqlite-file.js';
 import { resolveSqliteAttemptOptions } from '../../../src/stores/sqlite/sqlite-table-options.js';
 import { TABLE_MIGRATIONS, tablesFormat } from '../../../src/stores/sqlite/sqlite-tables.js';
 import { systemClock } from '../../../src/system/system-clock.js';
-import { everyKey, raceForClaims } from '../../support/claim-race.js';
-import { sqliteDrivers } from '../../support/metadata-places.js';
-import { StoreProcesses } from '../../support/store-processes.js';
+import { everyKey, raceForClaims } from '../../support/process/claim-race.js';
+import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
+import { StoreProcesses } from '../../support/process/store-processes.js';
 
 const LEASE = { nowMs: 0, leaseMs: 60_000 };
 const SKIPPED: RecordedOutcome = { version: 1, kind: 'skip', reason: 'done' };

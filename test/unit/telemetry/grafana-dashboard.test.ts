@@ -7,7 +7,7 @@ import { WORKFLOW_METRICS } from '../../../src/telemetry/workflow-instruments.js
 import { FakeClock } from '../../../src/testing.js';
 import { textOf } from '../../architecture/source-files.js';
 import { dashboard, dashboardQueries, labelsIn, metricsIn } from '../../support/dashboard-queries.js';
-import { MetricsWorld } from '../../support/metrics-world.js';
+import { MetricsWorld } from '../../support/fixtures/metrics-world.js';
 
 /** Those that Prometheus adds when it scrapes. */
 const TARGET_LABELS = ['job', 'instance'];

@@ -4,7 +4,7 @@ import { TracerProvider } from '@opentelemetry/sdk-trace';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { openTelemetry } from '../../../src/otel.js';
 import type { Telemetry } from '../../../src/ports/telemetry.js';
-import { OtelSdk } from '../../support/otel-sdk.js';
+import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 import { RuntimeStub, TOPIC, runStart, settled, startRun } from './telemetry-kit.js';
 
 let sdk: OtelSdk;

@@ -1,13 +1,13 @@
 // The numbers: what is counted and measured, that they stay bounded, and that they outlive the runtime that made them.
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Histogram } from '@opentelemetry/sdk-metrics';
-import { copyProperties } from '../../../src/core/properties.js';
+import { copyProperties } from '../../../src/core/message/properties.js';
 import type { OpenTelemetryOptions } from '../../../src/otel.js';
 import { openTelemetry } from '../../../src/otel.js';
 import type { OutboxHealth } from '../../../src/ports/runtime-view.js';
 import type { Telemetry } from '../../../src/ports/telemetry.js';
-import type { Point } from '../../support/otel-sdk.js';
-import { OtelSdk } from '../../support/otel-sdk.js';
+import type { Point } from '../../support/fixtures/otel-sdk.js';
+import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 import { RuntimeStub, TOPIC, health, settled, startRun } from './telemetry-kit.js';
 
 interface Started {

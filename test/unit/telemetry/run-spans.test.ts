@@ -3,12 +3,12 @@ import { SpanKind, SpanStatusCode, context, propagation, trace } from '@opentele
 import { AlwaysOffSampler, SamplingDecision } from '@opentelemetry/sdk-trace';
 import type { Sampler } from '@opentelemetry/sdk-trace';
 import { afterEach, describe, expect, it } from 'vitest';
-import { PulseworkError } from '../../../src/core/errors.js';
-import { copyProperties } from '../../../src/core/properties.js';
+import { PulseworkError } from '../../../src/core/base/errors.js';
+import { copyProperties } from '../../../src/core/message/properties.js';
 import type { OpenTelemetryOptions } from '../../../src/otel.js';
 import { openTelemetry } from '../../../src/otel.js';
 import type { SettlementReport, Telemetry } from '../../../src/ports/telemetry.js';
-import { OtelSdk } from '../../support/otel-sdk.js';
+import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 import { CREATION, RuntimeStub, TOPIC, TRACE, TRACEPARENT, runStart, settled, startRun } from './telemetry-kit.js';
 
 const NAME = `process ${TOPIC}`;

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { afterEach, expect, it } from 'vitest';
 import { openTelemetry } from '../../../src/otel.js';
 import type { CallObserver, PublishObserver, RunObserver, Telemetry } from '../../../src/ports/telemetry.js';
-import { OtelSdk } from '../../support/otel-sdk.js';
+import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 import { RuntimeStub, TOPIC, runStart, settled } from './telemetry-kit.js';
 
 const SEED = 20_261_130;

@@ -2,11 +2,11 @@
 import type { Tracer, TracerProvider } from '@opentelemetry/api';
 import { context, metrics, propagation, trace } from '@opentelemetry/api';
 import { afterEach, describe, expect, it } from 'vitest';
-import type { ConfigurationError } from '../../../src/core/errors.js';
+import type { ConfigurationError } from '../../../src/core/base/errors.js';
 import type { OpenTelemetryOptions } from '../../../src/otel.js';
 import { openTelemetry } from '../../../src/otel.js';
 import type { Telemetry } from '../../../src/ports/telemetry.js';
-import { OtelSdk } from '../../support/otel-sdk.js';
+import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 import { RuntimeStub, TOPIC, runStart, settled, startRun } from './telemetry-kit.js';
 
 const message = { payload: null, properties: {} };

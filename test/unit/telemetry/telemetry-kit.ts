@@ -1,5 +1,5 @@
 // What the runtime would tell the telemetry: starts and reports with everything filled in.
-import { copyProperties } from '../../../src/core/properties.js';
+import { copyProperties } from '../../../src/core/message/properties.js';
 import type { OutboxHealth, SubscriptionHealth } from '../../../src/ports/runtime-view.js';
 import type { RunObserver, RunStart, SettlementReport, Telemetry } from '../../../src/ports/telemetry.js';
 import type { LogFields, Logger } from '../../../src/index.js';

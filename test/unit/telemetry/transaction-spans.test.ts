@@ -1,8 +1,8 @@
 // The spans of the calls to the coordinator of a transaction: below the run whose outcome they settle.
 import { afterEach, describe, expect, it } from 'vitest';
-import { TransportError } from '../../../src/core/errors.js';
+import { TransportError } from '../../../src/core/base/errors.js';
 import { openTelemetry } from '../../../src/otel.js';
-import { OtelSdk } from '../../support/otel-sdk.js';
+import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 import { RuntimeStub, TOPIC, settled, startRun } from './telemetry-kit.js';
 
 afterEach(() => {

@@ -1,7 +1,7 @@
 // The Authentication interface, with token, basic and TLS implementations. Secrets stay in closures and private fields,
 // hidden from logs and `util.inspect`.
-import { ConfigurationError, TransportError } from '../../../core/errors.js';
-import { OptionChecker } from '../../../core/options.js';
+import { ConfigurationError, TransportError } from '../../../core/base/errors.js';
+import { OptionChecker } from '../../../core/base/options.js';
 
 /** Supplies the client's credentials. Errors are logged, so they must not contain secrets. */
 export interface Authentication {

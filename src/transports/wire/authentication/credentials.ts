@@ -1,5 +1,5 @@
 // Obtains credentials for CONNECT and redacts them from errors.
-import { PulseworkError, TransportError, toError } from '../../../core/errors.js';
+import { PulseworkError, TransportError, toError } from '../../../core/base/errors.js';
 import type { Authentication } from './authentication.js';
 
 export interface Credentials {

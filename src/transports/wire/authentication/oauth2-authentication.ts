@@ -1,7 +1,7 @@
 // The OAuth2 client credentials flow. A token is fetched on first use and renewed before it expires. All connections
 // share one request. Errors never contain the client secret.
-import { TransportError, toError } from '../../../core/errors.js';
-import { causeChain, errorMessage } from '../../../core/failure-report.js';
+import { TransportError, toError } from '../../../core/base/errors.js';
+import { causeChain, errorMessage } from '../../../core/outcome/failure-report.js';
 import type { HttpAnswer, HttpRequest } from '../../../ports/http.js';
 import type { Authentication } from './authentication.js';
 import { withoutSecrets } from './credentials.js';

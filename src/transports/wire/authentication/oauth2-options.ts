@@ -1,6 +1,6 @@
 // OAuth2 options and validation. Error messages never include a value that may be secret.
-import { ConfigurationError } from '../../../core/errors.js';
-import { OptionChecker, seconds } from '../../../core/options.js';
+import { ConfigurationError } from '../../../core/base/errors.js';
+import { OptionChecker, seconds } from '../../../core/base/options.js';
 import { CLOCK_METHODS } from '../../../ports/clock.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { HttpFetch } from '../../../ports/http.js';

@@ -1,7 +1,7 @@
 // A specialized codec for SINGLE_MESSAGE_METADATA. It runs for every batched message, where the table-driven codec
 // would dominate the cost of `publish`. Field numbers must match that table.
-import { keyText } from '../../../core/key-hash.js';
-import type { EncodedMessage } from '../../../core/message.js';
+import { keyText } from '../../../core/message/key-hash.js';
+import type { EncodedMessage } from '../../../core/message/message.js';
 import { KEY_VALUE, SINGLE_MESSAGE_METADATA } from './message-metadata.js';
 import type { KeyValue, SingleMessageMetadata } from './message-metadata.js';
 import { ProtoReader } from './proto-reader.js';

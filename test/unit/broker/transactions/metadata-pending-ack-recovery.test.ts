@@ -1,7 +1,7 @@
 // Pending acknowledgements in a metadata store: a process that starts finds everything again, in the order of T-41.
 import { describe, expect, it } from 'vitest';
-import { PulseworkError } from '../../../../src/core/errors.js';
-import { settlePromises } from '../../../../src/testing/fake-clock.js';
+import { PulseworkError } from '../../../../src/core/base/errors.js';
+import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import { A, B, C, places, withheld } from './pending-ack-kit.js';
 import { changed, SegmentWorld, untold } from './segment-world.js';
 

@@ -1,8 +1,8 @@
 // Pending acknowledgements in a metadata store, T-38 to T-42: the header of a transaction says how it ended, whoever tells or
 // does not.
 import { describe, expect, it } from 'vitest';
-import { PulseworkError } from '../../../../src/core/errors.js';
-import { settlePromises } from '../../../../src/testing/fake-clock.js';
+import { PulseworkError } from '../../../../src/core/base/errors.js';
+import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import { A, B, C, places, withheld } from './pending-ack-kit.js';
 import { changed, SegmentWorld, untold } from './segment-world.js';
 

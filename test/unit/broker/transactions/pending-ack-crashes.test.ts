@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import type { TransactionState } from '../../../../src/broker/transactions/txn-records.js';
 import { LoggedPendingAckStore } from '../../../../src/broker/transactions/logged-pending-ack-store.js';
 import { memoryPendingAckLogs } from '../../../../src/broker/transactions/pending-ack-log.js';
-import { settlePromises } from '../../../../src/testing/fake-clock.js';
+import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import type { Crash } from './crash-point.js';
 import { CrashPoint } from './crash-point.js';
 import type { PendingWorld } from './pending-ack-kit.js';

@@ -1,7 +1,7 @@
 // A subscription with a real cursor and what of it would survive; entries are named by ledger 7 and their position.
-import type { Stored } from '../../../../src/broker/broker-store.js';
-import { Cursor } from '../../../../src/broker/cursor.js';
-import type { MessagePlace } from '../../../../src/broker/topic-subscription.js';
+import type { Stored } from '../../../../src/broker/log/broker-store.js';
+import { Cursor } from '../../../../src/broker/log/cursor.js';
+import type { MessagePlace } from '../../../../src/broker/topics/topic-subscription.js';
 import { memoryPendingAckLogs } from '../../../../src/broker/transactions/pending-ack-log.js';
 import type {
   PendingAckStore,
@@ -9,9 +9,9 @@ import type {
 } from '../../../../src/broker/transactions/pending-ack-store.js';
 import { PendingAcks } from '../../../../src/broker/transactions/pending-acks.js';
 import type { PendingAckSubscription } from '../../../../src/broker/transactions/pending-acks.js';
-import type { EntryPart } from '../../../../src/broker/transactions/pending-positions.js';
+import type { EntryPart } from '../../../../src/broker/dispatch/pending-positions.js';
 import { LoggedPendingAckStore } from '../../../../src/broker/transactions/logged-pending-ack-store.js';
-import { FakeClock } from '../../../../src/testing/fake-clock.js';
+import { FakeClock } from '../../../../src/testing/faults/fake-clock.js';
 
 export const SEGMENT = 'segment://public/default/orders/0000-ffff-1';
 /** Keys of transactions, and how Pulsar's texts name the first. */

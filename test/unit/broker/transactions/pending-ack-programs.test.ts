@@ -2,10 +2,10 @@
 // of what became of each message (T-10 to T-18, T-41).
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { MessagePlace } from '../../../../src/broker/topic-subscription.js';
+import type { MessagePlace } from '../../../../src/broker/topics/topic-subscription.js';
 import { LoggedPendingAckStore } from '../../../../src/broker/transactions/logged-pending-ack-store.js';
 import { memoryPendingAckLogs } from '../../../../src/broker/transactions/pending-ack-log.js';
-import { PulseworkError } from '../../../../src/core/errors.js';
+import { PulseworkError } from '../../../../src/core/base/errors.js';
 import type { PendingWorld } from './pending-ack-kit.js';
 import { pendingAcksOf, placeText, SEGMENT, TestSubscription } from './pending-ack-kit.js';
 import { SegmentWorld, untold } from './segment-world.js';

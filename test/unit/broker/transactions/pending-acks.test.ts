@@ -1,8 +1,8 @@
 // What may be acknowledged in a transaction, and what its end does to the subscription: T-10 to T-20, one by one.
 import { describe, expect, it } from 'vitest';
 import type { PendingAckStore } from '../../../../src/broker/transactions/pending-ack-store.js';
-import { PulseworkError, TransportError } from '../../../../src/core/errors.js';
-import { settlePromises } from '../../../../src/testing/fake-clock.js';
+import { PulseworkError, TransportError } from '../../../../src/core/base/errors.js';
+import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import type { PendingWorld } from './pending-ack-kit.js';
 import { A, B, C, loggedWorld, pendingAcksOf, places, TestSubscription, withheld } from './pending-ack-kit.js';
 

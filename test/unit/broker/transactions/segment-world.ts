@@ -7,7 +7,7 @@ import { TxnMetadataStore } from '../../../../src/broker/transactions/txn-metada
 import type { FinalState } from '../../../../src/broker/transactions/txn-paths.js';
 import type { MetadataStore } from '../../../../src/ports/metadata-store.js';
 import { memoryMetadataStore } from '../../../../src/stores/memory/memory-metadata-store.js';
-import { FakeClock } from '../../../../src/testing/fake-clock.js';
+import { FakeClock } from '../../../../src/testing/faults/fake-clock.js';
 import type { PendingWorld, TestEntries } from './pending-ack-kit.js';
 import { pendingAcksOf, SEGMENT, TestSubscription } from './pending-ack-kit.js';
 

@@ -1,7 +1,7 @@
 // What a topic makes of the records that it finds when a broker died between two of them (T-45, T-46).
 import { expect, it } from 'vitest';
-import { TransactionEntry } from '../../../../src/broker/entry.js';
-import { TopicLog } from '../../../../src/broker/topic-log.js';
+import { TransactionEntry } from '../../../../src/broker/log/entry.js';
+import { TopicLog } from '../../../../src/broker/log/topic-log.js';
 import { TransactionBuffer } from '../../../../src/broker/transactions/transaction-buffer.js';
 import type { FinalState } from '../../../../src/broker/transactions/txn-paths.js';
 import { message } from '../broker-kit.js';

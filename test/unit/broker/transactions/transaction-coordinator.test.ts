@@ -2,10 +2,10 @@
 import type { MetadataStore } from 'pulsework/sqlite';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { TransactionCoordinator } from '../../../../src/broker/transactions/transaction-coordinator.js';
-import { transactionKey } from '../../../../src/core/transaction-id.js';
+import { transactionKey } from '../../../../src/core/message/transaction-id.js';
 import { TransactionNumbers } from '../../../../src/broker/transactions/transaction-numbers.js';
-import type { MetadataPlace } from '../../../support/metadata-places.js';
-import { metadataPlaces } from '../../../support/metadata-places.js';
+import type { MetadataPlace } from '../../../support/fixtures/metadata-places.js';
+import { metadataPlaces } from '../../../support/fixtures/metadata-places.js';
 import type { World } from './transaction-kit.js';
 import { SEGMENT, WRITE, ackOn, faultyStore, worldOf } from './transaction-kit.js';
 

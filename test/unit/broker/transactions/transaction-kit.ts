@@ -6,8 +6,8 @@ import type { CoordinatorParts } from '../../../../src/broker/transactions/trans
 import { TxnMetadataStore } from '../../../../src/broker/transactions/txn-metadata-store.js';
 import type { FinalState } from '../../../../src/broker/transactions/txn-paths.js';
 import type { AckOp, TransactionState, WriteOp } from '../../../../src/broker/transactions/txn-records.js';
-import { PulseworkError } from '../../../../src/core/errors.js';
-import { FakeClock } from '../../../../src/testing/fake-clock.js';
+import { PulseworkError } from '../../../../src/core/base/errors.js';
+import { FakeClock } from '../../../../src/testing/faults/fake-clock.js';
 
 export const SEGMENT = 'segment://shop/eu/orders/0000-7fff-3';
 

@@ -1,10 +1,10 @@
 // A sample of the campaign `transactions`: random programs of clients, deaths, failing calls and lost notices, and those in which something
 // was wrong once.
 import { describe, expect, it } from 'vitest';
-import { programOf } from '../../../support/transaction-model/generator.js';
-import type { Program } from '../../../support/transaction-model/program.js';
-import { REGRESSIONS } from '../../../support/transaction-model/regressions.js';
-import { explained, runModel } from '../../../support/transaction-model/transaction-model.js';
+import { programOf } from '../../../campaign/transactions/generator.js';
+import type { Program } from '../../../campaign/transactions/program.js';
+import { REGRESSIONS } from '../../../campaign/transactions/regressions.js';
+import { explained, runModel } from '../../../campaign/transactions/transaction-model.js';
 
 /** Each the first of ten. */
 const SEEDS = [20_261_100, 20_261_110, 20_261_120, 20_261_130];

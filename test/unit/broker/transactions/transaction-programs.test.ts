@@ -6,10 +6,10 @@ import type {
   TransactionAction,
   TransactionCoordinator,
 } from '../../../../src/broker/transactions/transaction-coordinator.js';
-import type { TransactionId } from '../../../../src/core/transaction-id.js';
-import { transactionKey } from '../../../../src/core/transaction-id.js';
-import { days, minutes } from '../../../../src/core/options.js';
-import { settlePromises } from '../../../../src/testing/fake-clock.js';
+import type { TransactionId } from '../../../../src/core/message/transaction-id.js';
+import { transactionKey } from '../../../../src/core/message/transaction-id.js';
+import { days, minutes } from '../../../../src/core/base/options.js';
+import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import { memoryMetadataStore } from '../../../../src/stores/memory/memory-metadata-store.js';
 import type { World } from './transaction-kit.js';
 import { Participant, faultyStore, worldOf } from './transaction-kit.js';

@@ -1,12 +1,12 @@
 // What becomes of transactions that nobody ends, and of records that nobody needs, by the rules T-05, T-37 and T-38.
 import type { MetadataStore } from 'pulsework/sqlite';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { minutes, seconds } from '../../../../src/core/options.js';
+import { minutes, seconds } from '../../../../src/core/base/options.js';
 import { SweepTimer } from '../../../../src/broker/transactions/sweep-timer.js';
 import type { TransactionCoordinator } from '../../../../src/broker/transactions/transaction-coordinator.js';
-import type { TransactionId } from '../../../../src/core/transaction-id.js';
-import { transactionKey } from '../../../../src/core/transaction-id.js';
-import { settlePromises } from '../../../../src/testing/fake-clock.js';
+import type { TransactionId } from '../../../../src/core/message/transaction-id.js';
+import { transactionKey } from '../../../../src/core/message/transaction-id.js';
+import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import { memoryMetadataStore } from '../../../../src/stores/memory/memory-metadata-store.js';
 import type { World } from './transaction-kit.js';
 import { Participant, WRITE, ackOn, faultyStore, worldOf } from './transaction-kit.js';

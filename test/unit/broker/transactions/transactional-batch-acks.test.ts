@@ -1,8 +1,8 @@
 // Acknowledgements of parts of producer batches in transactions, through the broker: what its consumers get, and what counts as
 // unacknowledged meanwhile (T-15 to T-19).
 import { describe, expect, it } from 'vitest';
-import type { SubscriptionType } from '../../../../src/core/subscription-spec.js';
-import { settlePromises } from '../../../../src/testing/fake-clock.js';
+import type { SubscriptionType } from '../../../../src/core/message/subscription-spec.js';
+import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import type { TestBroker, TestClient } from '../broker-kit.js';
 import { A, B } from './pending-ack-kit.js';
 import { ackIn, worldWith } from './transactional-acks-kit.js';

@@ -4,9 +4,9 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { MetadataPendingAckStore } from '../../../../src/broker/transactions/metadata-pending-ack-store.js';
-import { PulseworkError } from '../../../../src/core/errors.js';
-import type { SubscriptionType } from '../../../../src/core/subscription-spec.js';
-import { settlePromises } from '../../../../src/testing/fake-clock.js';
+import { PulseworkError } from '../../../../src/core/base/errors.js';
+import type { SubscriptionType } from '../../../../src/core/message/subscription-spec.js';
+import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import type { TestClient } from '../broker-kit.js';
 import { TestBroker, TOPIC } from '../broker-kit.js';
 import { SegmentWorld } from './segment-world.js';

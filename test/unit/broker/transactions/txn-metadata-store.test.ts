@@ -4,10 +4,10 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { TxnMetadataStore } from '../../../../src/broker/transactions/txn-metadata-store.js';
 import * as paths from '../../../../src/broker/transactions/txn-paths.js';
 import type { AckOp, TxnHeader, WriteOp } from '../../../../src/broker/transactions/txn-records.js';
-import { transactionKey } from '../../../../src/core/transaction-id.js';
+import { transactionKey } from '../../../../src/core/message/transaction-id.js';
 import { parseTransactionKey } from '../../../../src/broker/transactions/txn-paths.js';
-import type { MetadataPlace } from '../../../support/metadata-places.js';
-import { metadataPlaces } from '../../../support/metadata-places.js';
+import type { MetadataPlace } from '../../../support/fixtures/metadata-places.js';
+import { metadataPlaces } from '../../../support/fixtures/metadata-places.js';
 
 const SEGMENT = 'segment://shop/eu/orders/0000-7fff-3';
 const ENCODED = 'segment%3A%2F%2Fshop%2Feu%2Forders%2F0000-7fff-3';

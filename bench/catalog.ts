@@ -1,0 +1,36 @@
+// All benchmarks, in the order in which they run.
+import { attemptStoreBenchmark } from './runtime/attempt-store-benchmark.js';
+import { brokerBenchmark } from './broker/broker-benchmark.js';
+import { durableBenchmark } from './broker/durable-benchmark.js';
+import { heldBenchmark } from './runtime/held-benchmark.js';
+import { orderingBenchmark } from './runtime/ordering-benchmark.js';
+import { orderingWireBenchmark } from './wire/ordering-wire-benchmark.js';
+import { recoveryBenchmark } from './broker/recovery-benchmark.js';
+import { runtimeBenchmark } from './runtime/runtime-benchmark.js';
+import { telemetryBenchmark } from './telemetry/telemetry-benchmark.js';
+import { trackerBenchmark } from './runtime/tracker-benchmark.js';
+import { transactionalBenchmark, transactionalWireBenchmark } from './runtime/transactional-benchmark.js';
+import type { Benchmark } from './harness/variant.js';
+import { wireConsumeBenchmark } from './wire/wire-consume-benchmark.js';
+import { wireProduceBenchmark } from './wire/wire-produce-benchmark.js';
+import { workflowBenchmark } from './workflow/workflow-benchmark.js';
+import { workflowSleepersBenchmark } from './workflow/workflow-sleepers-benchmark.js';
+
+export const BENCHMARKS: readonly Benchmark[] = [
+  runtimeBenchmark,
+  orderingBenchmark,
+  telemetryBenchmark,
+  heldBenchmark,
+  trackerBenchmark,
+  brokerBenchmark,
+  wireProduceBenchmark,
+  wireConsumeBenchmark,
+  orderingWireBenchmark,
+  transactionalBenchmark,
+  transactionalWireBenchmark,
+  attemptStoreBenchmark,
+  durableBenchmark,
+  recoveryBenchmark,
+  workflowBenchmark,
+  workflowSleepersBenchmark,
+];

@@ -1,0 +1,163 @@
+// The limits of the embedded broker, with the values of a Pulsar broker where it has the same one.
+import { describeValue } from '../../core/base/errors.js';
+import { OptionChecker, seconds } from '../../core/base/options.js';
+import type { Clock } from '../../ports/clock.js';
+
+export interface BrokerOptions {
+  /**
+   * Entries per ledger, at most 16,777,216. A full ledger can be trimmed once all subscriptions have passed it.
+   * @default 10,000
+   */
+  readonly maxLedgerEntries?: number | undefined;
+  /** Maximum ledger size in bytes. @default 16 MiB */
+  readonly maxLedgerBytes?: number | undefined;
+  /** Largest message, or producer batch: payload, properties and keys. @default 5 MiB, as Pulsar's maxMessageSize */
+  readonly maxMessageBytes?: number | undefined;
+  /** Delay before a newly active Failover consumer receives messages, in milliseconds (S-03). @default 1 second */
+  readonly activeConsumerFailoverDelayMs?: number | undefined;
+  /**
+   * Unacknowledged message limit of a Shared or Key_Shared consumer. Delivery resumes at half the limit (S-12).
+   * @default 50,000
+   */
+  readonly maxUnackedPerConsumer?: number | undefined;
+  /**
+   * Unacknowledged message limit of a Shared or Key_Shared subscription. Reading resumes at half the limit (S-12).
+   * @default 200,000
+   */
+  readonly maxUnackedPerSubscription?: number | undefined;
+  /**
+   * Key_Shared look-ahead limit per consumer: entries queued for consumers that cannot accept them yet (K-14). @default
+   * 2,000
+   */
+  readonly keySharedLookAheadPerConsumer?: number | undefined;
+  /** Key_Shared look-ahead limit per subscription. @default 20,000 */
+  readonly keySharedLookAheadPerSubscription?: number | undefined;
+  /** Messages that a Shared consumer gets before it is the next one's turn (S-04). @default 20 */
+  readonly roundRobinChunk?: number | undefined;
+  /**
+   * Whether Key_Shared places consumers on a ring (K-05); false: each new one takes half of the largest range (K-06).
+   * @default true, as subscriptionKeySharedUseConsistentHashing
+   */
+  readonly keySharedConsistentHashing?: boolean | undefined;
+  /**
+   * Whether ordered Key_Shared blocks a key until its nacked message is acknowledged (PIP-493, K-24). If false, these
+   * nacks are ignored, as on current brokers. @default true, as keySharedNegativeAckOrderingEnabled
+   */
+  readonly keySharedNegativeAckOrdering?: boolean | undefined;
+  /**
+   * Limit of retrying entries per Key_Shared subscription. At the limit, only entries needed to finish those retries
+   * are sent (K-31). @default 50,000, as keySharedNegativeAckMaxRetryingPositionsPerSubscription
+   */
+  readonly keySharedMaxRetryingPositions?: number | undefined;
+  /**
+   * Whether topics drop duplicates by producer name and sequence id. A duplicate gets the receipt -1:-1 (S-44).
+   * @default false, as brokerDeduplicationEnabled
+   */
+  readonly deduplication?: boolean | undefined;
+  /**
+   * Message TTL in milliseconds. A timer checks it every 5 minutes and keeps the process alive (S-29). 0 disables
+   * expiry and the timer. @default 0, as ttlDurationDefaultInSeconds
+   */
+  readonly messageTtlMs?: number | undefined;
+  /**
+   * Maximum delivery delay in milliseconds, or 0 for no limit. Longer delays fail with NOT_ALLOWED (Y-08). @default 0,
+   * as delayedDeliveryMaxDelayInMillis
+   */
+  readonly maxDeliveryDelayMs?: number | undefined;
+  /**
+   * Whether the broker remembers acknowledgements of single messages in a producer batch. If false, the next consumer
+   * receives a partly acknowledged batch in full (A-11). Pulsar 4.0's acknowledgmentAtBatchIndexLevelEnabled is false.
+   * @default true
+   */
+  readonly batchIndexAck?: boolean | undefined;
+  /** Precision of delayed delivery; 0 is exact. Pulsar's delayedDeliveryTickTimeMillis is 1,000. @default 0 */
+  readonly delayedDeliveryTickMs?: number | undefined;
+  /**
+   * If true, a delayed message is up to one tick late. If false, it is one tick early. Pulsar's
+   * isDelayedDeliveryDeliverAtTimeStrict is false. @default true
+   */
+  readonly delayedDeliveryStrict?: boolean | undefined;
+}
+
+export type ResolvedBrokerOptions = { readonly [K in keyof BrokerOptions]-?: NonNullable<BrokerOptions[K]> };
+
+export const DEFAULT_BROKER_OPTIONS: ResolvedBrokerOptions = {
+  maxLedgerEntries: 10_000,
+  maxLedgerBytes: 16 * 1024 * 1024,
+  maxMessageBytes: 5 * 1024 * 1024,
+  activeConsumerFailoverDelayMs: seconds(1),
+  maxUnackedPerConsumer: 50_000,
+  maxUnackedPerSubscription: 200_000,
+  keySharedLookAheadPerConsumer: 2_000,
+  keySharedLookAheadPerSubscription: 20_000,
+  roundRobinChunk: 20,
+  keySharedConsistentHashing: true,
+  keySharedNegativeAckOrdering: true,
+  keySharedMaxRetryingPositions: 50_000,
+  deduplication: false,
+  messageTtlMs: 0,
+  maxDeliveryDelayMs: 0,
+  batchIndexAck: true,
+  delayedDeliveryTickMs: 0,
+  delayedDeliveryStrict: true,
+};
+
+const SWITCHES: readonly string[] = [
+  'keySharedConsistentHashing',
+  'keySharedNegativeAckOrdering',
+  'deduplication',
+  'batchIndexAck',
+  'delayedDeliveryStrict',
+];
+const DURATIONS: readonly string[] = [
+  'activeConsumerFailoverDelayMs',
+  'messageTtlMs',
+  'maxDeliveryDelayMs',
+  'delayedDeliveryTickMs',
+];
+
+/** Lets a store pack the ledger id and entry id into one safe integer. */
+const MAX_LEDGER_ENTRIES = 2 ** 24;
+
+const OPTION_NAMES = Object.keys(DEFAULT_BROKER_OPTIONS) as (keyof BrokerOptions)[];
+
+interface Parts {
+  readonly clock: unknown;
+  readonly store?: unknown;
+  readonly pendingAcks?: unknown;
+}
+
+/** Validates the object-valued options. The contents of `transactions` are validated separately. */
+export function checkParts({ clock, store, pendingAcks }: Parts, check: OptionChecker): void {
+  const { now, setTimer } = (clock as Partial<Clock> | null | undefined) ?? {};
+  if (typeof now !== 'function' || typeof setTimer !== 'function')
+    check.problem(`"clock" must be a Clock, got ${describeValue(clock)}`);
+  check.methods('store', store, ['append', 'acknowledge'], 'omit it to keep all data in memory');
+  check.methods('pendingAcks', pendingAcks, ['open'], 'omit it to disable transactions');
+}
+
+/**
+ * @param checkMore checks what is no number or switch, see `checkParts`.
+ * @throws ConfigurationError listing every problem.
+ */
+export function resolveBrokerOptions(
+  options: BrokerOptions,
+  checkMore: (check: OptionChecker) => void = () => undefined,
+): ResolvedBrokerOptions {
+  const check = new OptionChecker('EmbeddedBroker');
+  if (check.object('options', options)) {
+    check.unknownOptions(options, [...OPTION_NAMES, 'clock', 'store', 'transactions', 'pendingAcks']);
+    checkMore(check);
+    for (const name of OPTION_NAMES) {
+      if (SWITCHES.includes(name)) check.boolean(name, options[name]);
+      else if (DURATIONS.includes(name)) check.durationMs(name, options[name]);
+      else check.positiveInteger(name, options[name]);
+    }
+    const entries = Number(options['maxLedgerEntries'] ?? 0);
+    if (entries > MAX_LEDGER_ENTRIES)
+      check.problem(`"maxLedgerEntries" must be at most ${MAX_LEDGER_ENTRIES}, got ${entries}`);
+  }
+  check.throwIfAny();
+  const given = OPTION_NAMES.filter((name) => options[name] !== undefined).map((name) => [name, options[name]]);
+  return { ...DEFAULT_BROKER_OPTIONS, ...(Object.fromEntries(given) as Partial<ResolvedBrokerOptions>) };
+}

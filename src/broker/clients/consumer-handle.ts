@@ -1,0 +1,219 @@
+// The client's handle to a connected consumer. After a seek or unload disconnects it, calls fail with CONNECTION_LOST
+// and permits are ignored.
+import { PulseworkError, TransportError, describeValue } from '../../core/base/errors.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import { checkMessageId, checkMessageIdList, formatMessageId } from '../../core/message/message-id.js';
+import { seeksMessage } from '../../core/message/topic-parts.js';
+import type { BrokerConsumer } from '../dispatch/broker-consumer.js';
+import type { Stored } from '../log/broker-store.js';
+import type { ConsumerConnection } from './consumer-connection.js';
+import type { BrokerTopic } from '../topics/broker-topic.js';
+import { allStored } from '../topics/topic-subscription.js';
+import type { MessagePlace, TopicSubscription } from '../topics/topic-subscription.js';
+import { acknowledgedBefore } from '../transactions/pending-ack-errors.js';
+
+export class ConsumerHandle {
+  /** Full name of the topic, with its partition. */
+  readonly topic: string;
+  readonly #broker: BrokerTopic;
+  readonly #subscription: TopicSubscription;
+  readonly #consumer: BrokerConsumer;
+  readonly #connection: ConsumerConnection;
+  #closed = false;
+
+  constructor(
+    topic: BrokerTopic,
+    subscription: TopicSubscription,
+    consumer: BrokerConsumer,
+    connection: ConsumerConnection,
+  ) {
+    this.topic = topic.name;
+    this.#broker = topic;
+    this.#subscription = subscription;
+    this.#consumer = consumer;
+    this.#connection = connection;
+  }
+
+  /** If false, the client has to track batches and acknowledge each one as a whole. */
+  get batchIndexAck(): boolean {
+    return this.#subscription.batchIndexAck;
+  }
+
+  /** Lets the broker send this many more messages. @throws PulseworkError CONFIGURATION_INVALID unless positive (S-13). */
+  flow(permits: number): void {
+    if (!Number.isSafeInteger(permits) || permits < 1) {
+      const rule = `permits must be a positive integer, got ${describeValue(permits)}`;
+      throw new PulseworkError('CONFIGURATION_INVALID', rule);
+    }
+    this.#checkOpen();
+    // Permits for a consumer that the broker closed are void, as on a connection that just broke.
+    if (!this.#consumer.connected) return;
+    this.#consumer.grant(permits);
+    this.#subscription.used();
+    this.#broker.transactions.used();
+    this.#subscription.wake();
+  }
+
+  /** Acknowledges messages. Returns undefined if no write is pending. Ignores unknown or acknowledged ids (A-15). */
+  acknowledge(ids: readonly MessageId[]): Stored {
+    this.#checkConnected();
+    const stored: Stored[] = [];
+    for (const place of this.#placesOf(ids)) {
+      const one = this.#subscription.acknowledge(this.#consumer, place);
+      if (one !== undefined) stored.push(one);
+    }
+    this.#subscription.wake();
+    return this.#connection.receipt(allStored(stored));
+  }
+
+  /**
+   * Acknowledges all messages or none in the transaction with this key. They are withheld while it is open,
+   * acknowledged on commit and redelivered on abort (T-10 to T-17). After a store error the result is unknown, so
+   * abort.
+   * @throws TransportError TRANSACTION_CONFLICT; TRANSACTION_ENDED; NOT_ALLOWED if transactions are disabled;
+   * BROKER_ERROR (retriable).
+   */
+  async acknowledgeIn(transaction: string, ids: readonly MessageId[]): Promise<void> {
+    this.#checkConnected();
+    checkMessageIdList(ids);
+    const places = ids.map((id) => this.#pendingPlaceOf(transaction, id));
+    await this.#connection.receipt(this.#subscription.acknowledgeIn(transaction, places));
+  }
+
+  /**
+   * Acknowledges cumulatively in a transaction (T-12).
+   * @throws TransportError as for cumulative and transactional acknowledgements.
+   */
+  async acknowledgeCumulativeIn(transaction: string, id: MessageId): Promise<void> {
+    this.#checkCumulative();
+    const place = this.#pendingPlaceOf(transaction, id);
+    await this.#connection.receipt(this.#subscription.acknowledgeUpToIn(transaction, place));
+  }
+
+  /** @throws TransportError NOT_SUPPORTED on Shared and Key_Shared (A-13). */
+  acknowledgeCumulative(id: MessageId): Stored {
+    this.#checkCumulative();
+    const place = this.#placeOf(id);
+    if (place === undefined) return undefined;
+    return this.#connection.receipt(this.#subscription.acknowledgeUpTo(this.#consumer, place));
+  }
+
+  /** Whole entries; ids not pending here are ignored (S-22). On Exclusive and Failover everything is sent again. */
+  redeliver(ids: readonly MessageId[]): void {
+    this.#checkConnected();
+    const positions = new Set(this.#placesOf(ids).map(({ position }) => position));
+    this.#subscription.redeliver(this.#consumer, positions);
+  }
+
+  /**
+   * `nacked` entries stay pending, and ordered Key_Shared blocks their keys until they are acknowledged. `returned`
+   * entries are redelivered with an unchanged count (PIP-493, K-26 and K-27). Applies to whole entries and ignores ids
+   * not pending on this consumer.
+   * @throws PulseworkError MESSAGE_ID_INVALID for an entry in both arrays (K-22).
+   */
+  negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
+    this.#checkOpen();
+    const failed = new Set(this.#placesOf(nacked).map(({ position }) => position));
+    const given = new Set(this.#placesOf(returned).map(({ position }) => position));
+    const both = returned.find((id) => failed.has(this.#placeOf(id)?.position ?? -1));
+    if (both !== undefined) {
+      const rule = `entry ${formatMessageId({ ...both, batchIndex: -1 })} cannot be both negatively acknowledged and returned in one request`;
+      throw new PulseworkError('MESSAGE_ID_INVALID', rule);
+    }
+    // This command has no response. After a disconnect, everything is redelivered anyway.
+    if (!this.#consumer.connected) return;
+    this.#connection.gaveBack(returned);
+    this.#subscription.negativeAcknowledgeOrdered(this.#consumer, failed, given);
+  }
+
+  /** Redelivers all unacknowledged messages of this consumer, including prefetched ones (A-20). */
+  redeliverAll(): void {
+    this.#checkConnected();
+    this.#subscription.redeliver(this.#consumer, [...this.#consumer.pending.keys()]);
+  }
+
+  /**
+   * Resets the subscription to the target and disconnects consumers, including this one (S-28).
+   * @throws PulseworkError MESSAGE_ID_INVALID for an invalid target.
+   */
+  seek(to: MessageId | Date | 'earliest' | 'latest'): void {
+    this.#checkConnected();
+    seeksMessage(to);
+    // There is nothing to go back to.
+    if (this.#broker.isVolatile) return;
+    this.#subscription.seek(this.#seekPlace(to));
+  }
+
+  /**
+   * Deletes the subscription, with all that it has not acknowledged, and closes this consumer.
+   * @throws TransportError BROKER_ERROR, retriable, unless it is the only one that is connected (S-30).
+   */
+  unsubscribe(): void {
+    this.#checkConnected();
+    const { consumers, name } = this.#subscription;
+    if (consumers.length !== 1 || consumers[0] !== this.#consumer) {
+      const text = 'Unconnected or shared consumer attempting to unsubscribe';
+      throw new TransportError('BROKER_ERROR', `${this.#subject()}: ${text}`, { retriable: true });
+    }
+    this.close();
+    this.#broker.deleteSubscription(name);
+  }
+
+  /** Closes the consumer. Its unacknowledged messages are redelivered with unchanged redelivery counts. */
+  close(): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.#subscription.disconnect(this.#consumer);
+    this.#connection.closed();
+  }
+
+  #checkCumulative(): void {
+    this.#checkConnected();
+    const { type, name } = this.#subscription;
+    if (type !== 'shared' && type !== 'key-shared') return;
+    const rule = `cumulative acknowledgement needs an exclusive or failover subscription; "${name}" is ${type}`;
+    throw new TransportError('NOT_SUPPORTED', rule, { retriable: false });
+  }
+
+  /** A trimmed entry was acknowledged by every subscription (T-10). */
+  #pendingPlaceOf(transaction: string, id: MessageId): MessagePlace {
+    const place = this.#placeOf(id);
+    if (place !== undefined) return place;
+    throw acknowledgedBefore({ topic: this.topic, subscription: this.#subscription.name, transaction }, id);
+  }
+
+  #seekPlace(to: MessageId | Date | 'earliest' | 'latest'): MessagePlace {
+    const { log } = this.#broker;
+    if (to === 'earliest') return { position: log.first, batchIndex: -1 };
+    if (to === 'latest') return { position: log.end, batchIndex: -1 };
+    if (to instanceof Date) return { position: log.positionAt(to.getTime()), batchIndex: -1 };
+    return this.#placeOf(to) ?? { position: log.nearestPositionOf(to.ledgerId, to.entryId), batchIndex: -1 };
+  }
+
+  /** Validates all ids first, so that one invalid id fails the whole call. */
+  #placesOf(ids: readonly MessageId[]): readonly MessagePlace[] {
+    checkMessageIdList(ids);
+    return ids.map((id) => this.#placeOf(id)).filter((place) => place !== undefined);
+  }
+
+  #placeOf(id: MessageId): MessagePlace | undefined {
+    checkMessageId(id);
+    const position = this.#broker.log.positionOf(id.ledgerId, id.entryId);
+    return position === undefined ? undefined : { position, batchIndex: id.batchIndex };
+  }
+
+  #checkOpen(): void {
+    if (this.#closed) throw new TransportError('ALREADY_CLOSED', `${this.#subject()} is closed`, { retriable: false });
+  }
+
+  #checkConnected(): void {
+    this.#checkOpen();
+    if (this.#consumer.connected) return;
+    const text = `${this.#subject()} was disconnected by the broker and must subscribe again`;
+    throw new TransportError('CONNECTION_LOST', text, { retriable: true });
+  }
+
+  #subject(): string {
+    return `consumer "${this.#consumer.name}" of subscription "${this.#subscription.name}"`;
+  }
+}

@@ -1,0 +1,138 @@
+// Fault injection options of the embedded broker, and their validation.
+import { describeValue } from '../../core/base/errors.js';
+import { MAX_DURATION_MS, OptionChecker, seconds } from '../../core/base/options.js';
+
+/** Integer milliseconds up to 100 years, or an inclusive range to sample each time. */
+export type FaultTime = number | readonly [minMs: number, maxMs: number];
+
+/** How often a fault occurs. A plain number is shorthand for `probability`. */
+export interface FaultRule {
+  /** The probability per operation, from 0 to 1. @default 1 */
+  readonly probability?: number | undefined;
+  /** The maximum number of occurrences. With probability 1, the first operations are affected. @default Infinity */
+  readonly times?: number | undefined;
+}
+
+/** The faults to inject. Omitted faults do not occur. Stored messages are never lost. */
+export interface FaultOptions {
+  /** The random seed. The same seed and calls produce the same faults. @default 1 */
+  readonly seed?: number | undefined;
+  /** Short or full names; a partitioned topic stands for its partitions. @default all, letter topics included */
+  readonly topics?: readonly string[] | undefined;
+  /** The subscriptions whose consumers are affected. Does not apply to publishes. @default all */
+  readonly subscriptions?: readonly string[] | undefined;
+  /**
+   * Silently drops a delivery and all later ones on its connection. After `silentMs` the connection closes and
+   * unacknowledged messages are redelivered with unchanged counts (A-18). @default silentMs 30 s, Pulsar's keep-alive
+   * interval
+   */
+  readonly drop?: number | (FaultRule & { readonly silentMs?: FaultTime | undefined }) | undefined;
+  /** Delays a delivery by `ms`. Later deliveries on the connection wait behind it. @default ms 1 to 1,000 */
+  readonly delay?: number | (FaultRule & { readonly ms?: FaultTime | undefined }) | undefined;
+  /**
+   * Delivers a message again after `afterMs` with an unchanged count, even if acknowledged, as after a broker crash
+   * (A-18). The runtime detects duplicates within `duplicateWindowMs` and handles later ones again. @default afterMs 0
+   */
+  readonly duplicate?: number | (FaultRule & { readonly afterMs?: FaultTime | undefined }) | undefined;
+  /** Disconnects right after a delivery. Unacknowledged messages are redelivered with unchanged counts (A-18). */
+  readonly disconnect?: number | FaultRule | undefined;
+  /**
+   * Fails a transport's publish with CONNECTION_LOST before or after the message is stored. Does not affect
+   * `broker.publish`. @default stored is chosen at random
+   */
+  readonly failPublish?: number | (FaultRule & { readonly stored?: boolean | undefined }) | undefined;
+  /** The receipt of an acknowledgement comes `ms` late; CONNECTION_LOST if its connection ends before. @default ms 1 to 1,000 */
+  readonly slowAcknowledge?: number | (FaultRule & { readonly ms?: FaultTime | undefined }) | undefined;
+}
+
+export const FAULT_NAMES = ['drop', 'delay', 'duplicate', 'disconnect', 'failPublish', 'slowAcknowledge'] as const;
+export type FaultName = (typeof FAULT_NAMES)[number];
+
+export interface ResolvedFault {
+  readonly probability: number;
+  readonly times: number;
+  /** The silence, the delay, or the time until the copy. */
+  readonly ms: readonly [number, number];
+  /** Of `failPublish`; undefined: either. */
+  readonly stored: boolean | undefined;
+}
+
+export interface ResolvedFaults {
+  readonly seed: number;
+  readonly topics: readonly string[] | undefined;
+  readonly subscriptions: readonly string[] | undefined;
+  readonly faults: ReadonlyMap<FaultName, ResolvedFault>;
+}
+
+/** The name and default of each fault's duration option. */
+const TIMES: Readonly<Partial<Record<FaultName, { readonly name: string; readonly ms: readonly [number, number] }>>> = {
+  drop: { name: 'silentMs', ms: [seconds(30), seconds(30)] },
+  delay: { name: 'ms', ms: [1, seconds(1)] },
+  duplicate: { name: 'afterMs', ms: [0, 0] },
+  slowAcknowledge: { name: 'ms', ms: [1, seconds(1)] },
+};
+
+/** @throws ConfigurationError listing every problem. */
+export function resolveFaults(options: FaultOptions): ResolvedFaults {
+  const check = new OptionChecker('inject');
+  const faults = new Map<FaultName, ResolvedFault>();
+  if (check.object('options', options, '{ drop: 0.01 }')) {
+    check.unknownOptions(options, ['seed', 'topics', 'subscriptions', ...FAULT_NAMES]);
+    const { seed } = options;
+    if (seed !== undefined && !Number.isSafeInteger(seed))
+      check.problem(`"seed" must be an integer, got ${describeValue(seed)}`);
+    for (const name of ['topics', 'subscriptions']) checkNames(name, options[name], check);
+    for (const name of FAULT_NAMES) {
+      const fault = options[name] === undefined ? undefined : resolveFault(name, options[name], check);
+      if (fault !== undefined) faults.set(name, fault);
+    }
+    if (FAULT_NAMES.every((name) => options[name] === undefined))
+      check.problem(`no fault is configured; set at least one of ${FAULT_NAMES.join(', ')}`);
+  }
+  check.throwIfAny();
+  const { seed = 1, topics, subscriptions } = options;
+  return { seed, topics, subscriptions, faults };
+}
+
+function resolveFault(name: FaultName, given: unknown, check: OptionChecker): ResolvedFault | undefined {
+  const time = TIMES[name];
+  const rule = typeof given === 'number' ? { probability: given } : given;
+  if (!check.object(name, rule, 'a probability or { probability, times }')) return undefined;
+  const { probability = 1, times = Infinity, stored } = rule;
+  const known = ['probability', 'times'];
+  if (time !== undefined) known.push(time.name);
+  if (name === 'failPublish') known.push('stored');
+  check.unknownOptions(rule, known, `${name}.`);
+  if (typeof probability !== 'number' || !(probability >= 0 && probability <= 1))
+    check.problem(`"${name}.probability" must be a number from 0 to 1, got ${describeValue(probability)}`);
+  if (times !== Infinity) check.positiveInteger(`${name}.times`, times);
+  check.boolean(`${name}.stored`, stored);
+  return { probability, times, stored, ms: timeOf(name, rule, check) } as ResolvedFault;
+}
+
+function timeOf(name: FaultName, rule: Record<string, unknown>, check: OptionChecker): readonly [number, number] {
+  const time = TIMES[name];
+  if (time === undefined) return [0, 0];
+  const ms = rangeOf(rule[time.name] ?? time.ms);
+  if (ms === undefined)
+    check.problem(`"${name}.${time.name}" must be an integer number of milliseconds or a [min, max] range`);
+  return ms ?? time.ms;
+}
+
+function rangeOf(value: unknown): readonly [number, number] | undefined {
+  const [least, most, ...rest] = (Array.isArray(value) ? value : [value, value]) as readonly unknown[];
+  if (!isWhole(least) || !isWhole(most) || rest.length > 0) return undefined;
+  return least >= 0 && least <= most && most <= MAX_DURATION_MS ? [least, most] : undefined;
+}
+
+/** Samples are integers, so they could fall outside a range with fractional bounds. */
+function isWhole(value: unknown): value is number {
+  return Number.isSafeInteger(value);
+}
+
+function checkNames(name: string, value: unknown, check: OptionChecker): void {
+  if (value === undefined) return;
+  const isName = (item: unknown): boolean => typeof item === 'string' && item.trim() !== '';
+  if (Array.isArray(value) && value.length > 0 && value.every(isName)) return;
+  check.problem(`"${name}" must be a non-empty array of names, got ${describeValue(value)}`);
+}

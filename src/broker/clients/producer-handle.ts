@@ -1,0 +1,184 @@
+// The client's handle to a connected producer.
+import { TransportError } from '../../core/base/errors.js';
+import type { EncodedMessage } from '../../core/message/message.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import { checkSequenceId } from '../../core/message/sequence-id.js';
+import { notSupported, producerBusy, producerFenced } from '../base/broker-errors.js';
+import type { BrokerFaults } from './broker-faults.js';
+import { lostOnPurpose } from './broker-faults.js';
+import type { BrokerProducer } from '../topics/broker-producer.js';
+import { checkChunk } from '../topics/broker-requests.js';
+import type { BrokerTopic } from '../topics/broker-topic.js';
+import type { ChunkOrigin } from '../log/entry.js';
+import type { EntryMaker } from '../log/entry-factory.js';
+import type { StoredMessage } from '../log/stored-message.js';
+
+export interface ProducerHandleParts {
+  readonly topic: BrokerTopic;
+  readonly producer: BrokerProducer;
+  readonly lastSequenceId: number;
+  readonly entries: EntryMaker;
+  readonly faults: BrokerFaults;
+}
+
+export class ProducerHandle {
+  /** Full name of the topic, with its partition. */
+  readonly topic: string;
+  readonly producerName: string;
+  /** The highest sequence id that a deduplicating broker has of a producer of this name; -1 for none (S-44). */
+  readonly lastSequenceId: number;
+  readonly #parts: ProducerHandleParts;
+  readonly #producer: BrokerProducer;
+
+  constructor(parts: ProducerHandleParts) {
+    const { topic, producer, lastSequenceId } = parts;
+    this.topic = topic.name;
+    this.producerName = producer.name;
+    this.lastSequenceId = lastSequenceId;
+    this.#parts = parts;
+    this.#producer = producer;
+  }
+
+  /** Whether it may publish now. */
+  get isAttached(): boolean {
+    return this.#producer.state === 'attached';
+  }
+
+  /** Whether the broker disconnected this producer. The client may connect a new one. */
+  get isDisconnected(): boolean {
+    return this.#producer.state === 'disconnected';
+  }
+
+  /**
+   * With `wait-for-exclusive` resolves once the producer has the topic for itself.
+   * @throws TransportError PRODUCER_FENCED, ALREADY_CLOSED; CONNECTION_LOST, after which it may get in line again.
+   */
+  async admitted(): Promise<void> {
+    if (this.#producer.waited !== undefined) await this.#producer.waited;
+    if (!this.isAttached) throw this.#refusal();
+  }
+
+  /**
+   * Publishes a message and resolves with its receipt, which is -1:-1 for a duplicate (S-44).
+   * @param sequenceId A non-negative integer.
+   * @param transaction A transaction key. The message becomes visible on commit (T-07). The transaction's first publish
+   * to the topic waits for `join`.
+   * @param chunk Marks the message as a chunk. All chunks share a sequence id, and deduplication checks only the last
+   * (S-44). Consumers from `embedded()` reassemble them.
+   * @throws ConfigurationError for an invalid message or chunk; TransportError MESSAGE_TOO_LARGE, TOPIC_TERMINATED,
+   * NOT_ALLOWED, ALREADY_CLOSED, CONNECTION_LOST after a disconnect, PRODUCER_FENCED, PRODUCER_BUSY while waiting for
+   * access, TRANSACTION_ENDED.
+   */
+  async publish(
+    message: EncodedMessage,
+    sequenceId: number,
+    chunk?: ChunkOrigin,
+    transaction?: string,
+  ): Promise<MessageId> {
+    this.#checkAttached();
+    const copy = this.copyOf(message, sequenceId);
+    if (chunk !== undefined) this.#checkChunk(chunk, copy);
+    if (transaction !== undefined && !this.hasJoined(transaction)) await this.#joined(transaction);
+    const fails = this.#faults();
+    const { topic, entries } = this.#parts;
+    const { producerName } = this;
+    const entry = entries.single(copy, this.topic, { producerName, sequenceId, transaction }, chunk);
+    const { id, stored } = topic.append(entry);
+    if (stored !== undefined) await stored;
+    if (fails === 'after') throw lostOnPurpose('publishing');
+    return id;
+  }
+
+  /**
+   * Validates and snapshots a message for a later `publish` by any producer of this broker.
+   * @throws ConfigurationError
+   */
+  copyOf(message: EncodedMessage, sequenceId: number): StoredMessage {
+    return this.#parts.entries.numberedMessage(message, sequenceId);
+  }
+
+  /**
+   * Publishes a batch with consecutive sequence ids.
+   * @throws The errors of `publish`, and TransportError PUBLISH_REFUSED for an invalid batch.
+   */
+  async publishBatch(
+    messages: readonly EncodedMessage[],
+    sequenceId: number,
+    transaction?: string,
+  ): Promise<readonly MessageId[]> {
+    this.#checkAttached();
+    checkSequenceId(sequenceId);
+    const copies = this.#parts.entries.batch(messages);
+    if (transaction !== undefined && !this.hasJoined(transaction)) await this.#joined(transaction);
+    const fails = this.#faults();
+    const { topic, entries } = this.#parts;
+    const { producerName } = this;
+    const entry = entries.batched(copies, this.topic, { producerName, sequenceId, transaction });
+    const { id, stored } = topic.append(entry);
+    if (stored !== undefined) await stored;
+    if (fails === 'after') throw lostOnPurpose('publishing');
+    return messages.map((_, batchIndex) => ({ ...id, batchIndex }));
+  }
+
+  /** Whether the topic has joined the transaction, so that publishes need not wait. */
+  hasJoined(transaction: string): boolean {
+    return this.#parts.topic.transactions.hasJoined(transaction);
+  }
+
+  /**
+   * Makes the topic a part of the transaction: what is published in it afterwards keeps its place among all that is published.
+   * @throws TransportError TRANSACTION_ENDED; NOT_SUPPORTED on a topic that is not persistent; NOT_ALLOWED where the broker has
+   *   no transactions; BROKER_ERROR, retriable.
+   */
+  join(transaction: string): Promise<void> {
+    return this.#parts.topic.transactions.join(transaction);
+  }
+
+  /** Closes the producer and frees its name. Idempotent. */
+  close(): void {
+    const { state } = this.#producer;
+    if (state === 'attached' || state === 'waiting') this.#parts.topic.detach(this.#producer);
+    else this.#producer.become('closed');
+  }
+
+  /** @throws ConfigurationError; TransportError NOT_SUPPORTED where entries have no place of their own. */
+  #checkChunk(chunk: ChunkOrigin, { payload }: StoredMessage): void {
+    checkChunk(chunk, payload?.length ?? 0);
+    const { name, isVolatile } = this.#parts.topic;
+    if (isVolatile) throw notSupported(`chunking is not supported on non-persistent topic "${name}"`);
+  }
+
+  async #joined(transaction: string): Promise<void> {
+    await this.join(transaction);
+    this.#checkAttached();
+  }
+
+  #checkAttached(): void {
+    if (!this.isAttached) throw this.#refusal();
+  }
+
+  /** @returns whether it is to fail on purpose once the message is stored. */
+  #faults(): 'after' | undefined {
+    const { faults } = this.#parts;
+    const fails = faults.none ? undefined : faults.ofPublish(this.topic);
+    if (fails === 'before') throw lostOnPurpose('publishing');
+    return fails;
+  }
+
+  #refusal(): TransportError {
+    const subject = `producer "${this.producerName}" of topic "${this.topic}"`;
+    switch (this.#producer.state) {
+      case 'fenced':
+        return producerFenced(`${subject} was fenced by a newer producer`);
+      case 'closed':
+        return new TransportError('ALREADY_CLOSED', `${subject} is closed`, { retriable: false });
+      case 'waiting':
+        return producerBusy(`${subject} is still waiting for exclusive access`);
+      case 'attached':
+      case 'disconnected': {
+        const text = `${subject} was disconnected by the broker and must connect again`;
+        return new TransportError('CONNECTION_LOST', text, { retriable: true });
+      }
+    }
+  }
+}

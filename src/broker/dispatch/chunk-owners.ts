@@ -1,0 +1,95 @@
+// On Shared subscriptions, pins all chunks of a message to the consumer that received the first (G-10). Chunks waiting
+// for that consumer are queued here to avoid rescanning them.
+import type { BrokerConsumer } from './broker-consumer.js';
+import type { ChunkOrigin, Entry } from '../log/entry.js';
+import { PositionSet } from '../base/position-set.js';
+
+export class ChunkTakers {
+  /** By message: of which the first chunk was sent and the last one not. */
+  readonly #takers = new Map<string, BrokerConsumer>();
+  /** Queues of consumers that cannot receive yet. No queue is empty. */
+  readonly #waiting = new Map<BrokerConsumer, PositionSet>();
+  #size = 0;
+
+  /** How many chunks wait. */
+  get size(): number {
+    return this.#size;
+  }
+
+  /** The consumers for which chunks wait. */
+  awaited(): readonly BrokerConsumer[] {
+    return [...this.#waiting.keys()];
+  }
+
+  /**
+   * Chooses the consumer for an entry. If the first chunk is already acknowledged, any consumer may receive the rest.
+   * Pulsar 4.0 instead blocks the subscription until all consumers leave, which later versions fix.
+   * @param consumer The next consumer in the rotation.
+   */
+  takerOf(entry: Entry, chunk: ChunkOrigin, consumer: BrokerConsumer): BrokerConsumer {
+    const message = messageOf(entry, chunk);
+    const known = this.#takers.get(message);
+    if (known !== undefined) return known;
+    if (chunk.index === 0) this.#takers.set(message, consumer);
+    return consumer;
+  }
+
+  sent(entry: Entry, chunk: ChunkOrigin): void {
+    if (chunk.index === chunk.count - 1) this.#takers.delete(messageOf(entry, chunk));
+  }
+
+  wait(consumer: BrokerConsumer, position: number): void {
+    const waiting = this.#waiting.get(consumer) ?? new PositionSet();
+    this.#waiting.set(consumer, waiting);
+    if (waiting.add(position)) this.#size += 1;
+  }
+
+  /** The first position that waits for this consumer. */
+  first(consumer: BrokerConsumer): number | undefined {
+    return this.#waiting.get(consumer)?.first;
+  }
+
+  delete(position: number): void {
+    for (const [consumer, waiting] of this.#waiting) {
+      if (waiting.delete(position)) this.#shrunk(consumer, waiting, waiting.size + 1);
+    }
+  }
+
+  /** From and to included. */
+  deleteRange(from: number, to: number): void {
+    for (const [consumer, waiting] of this.#waiting) {
+      const before = waiting.size;
+      waiting.removeRange(from, to);
+      this.#shrunk(consumer, waiting, before);
+    }
+  }
+
+  /**
+   * Releases a removed consumer's chunks to other consumers.
+   * @returns The chunks that were waiting for it.
+   */
+  forget(consumer: BrokerConsumer): readonly number[] {
+    for (const [message, taker] of this.#takers) if (taker === consumer) this.#takers.delete(message);
+    const waiting = this.#waiting.get(consumer);
+    const positions: number[] = [];
+    for (let first = waiting?.shift(); first !== undefined; first = waiting?.shift()) positions.push(first);
+    this.#waiting.delete(consumer);
+    this.#size -= positions.length;
+    return positions;
+  }
+
+  clear(): void {
+    this.#takers.clear();
+    this.#waiting.clear();
+    this.#size = 0;
+  }
+
+  #shrunk(consumer: BrokerConsumer, waiting: PositionSet, before: number): void {
+    this.#size -= before - waiting.size;
+    if (waiting.size === 0) this.#waiting.delete(consumer);
+  }
+}
+
+function messageOf({ producerName }: Entry, { uuid }: ChunkOrigin): string {
+  return JSON.stringify([producerName, uuid]);
+}

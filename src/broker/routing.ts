@@ -1,8 +1,0 @@
-// Routes messages with the Java client's default hash, so both clients send a key to the same partition.
-import { javaStringHash, keyText } from '../core/key-hash.js';
-import type { EncodedMessage } from '../core/message.js';
-
-/** @param turn counts up with each message; used for messages without a key. */
-export function partitionFor(message: EncodedMessage, partitions: number, turn: number): number {
-  return (message.key === undefined ? turn : javaStringHash(keyText(message.key))) % partitions;
-}

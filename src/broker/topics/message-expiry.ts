@@ -1,0 +1,17 @@
+// Periodically acknowledges messages older than the TTL in every subscription (S-29). No timer runs without a TTL.
+import { minutes } from '../../core/base/options.js';
+import type { Clock } from '../../ports/clock.js';
+import type { BrokerTopic } from './broker-topic.js';
+
+/** As Pulsar's messageExpiryCheckIntervalInMinutes. */
+const CHECK_EVERY_MS = minutes(5);
+
+/** @param ttlMs 0: messages never expire. */
+export function startMessageExpiry(clock: Clock, ttlMs: number, topics: () => Iterable<BrokerTopic>): void {
+  if (ttlMs === 0) return;
+  const check = (): void => {
+    for (const topic of topics()) topic.expire(clock.now() - ttlMs);
+    clock.setTimer(CHECK_EVERY_MS, check);
+  };
+  clock.setTimer(CHECK_EVERY_MS, check);
+}

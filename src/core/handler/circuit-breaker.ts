@@ -1,0 +1,115 @@
+// The circuit breaker behind `deliveryPause` (K-53). It has no timer: when it opens, the owner waits `delayMs` and then
+// calls `delayOver`.
+import type { DeliveryPausePolicy } from './delivery-pause.js';
+import type { Settlement } from '../outcome/settlement.js';
+
+export type BroadFailureState = 'closed' | 'open' | 'half-open';
+
+export class BroadFailure {
+  readonly #policy: DeliveryPausePolicy;
+  #state: BroadFailureState = 'closed';
+  /** Ring buffer of recent results; true is a failure. */
+  #results: boolean[] = [];
+  /** Index of the oldest result once the buffer is full. */
+  #oldest = 0;
+  #failures = 0;
+  #delayMs = 0;
+  #opened = 0;
+
+  constructor(policy: DeliveryPausePolicy) {
+    this.#policy = policy;
+  }
+
+  get state(): BroadFailureState {
+    return this.#state;
+  }
+
+  /** Length of the current pause, or of the last one when half-open. 0 when closed. */
+  get delayMs(): number {
+    return this.#delayMs;
+  }
+
+  /** How often it has opened. */
+  get opened(): number {
+    return this.#opened;
+  }
+
+  /** Results recorded in the current state, up to the window size. */
+  get results(): number {
+    return this.#results.length;
+  }
+
+  /** Results that are missing before the window is full. */
+  get missing(): number {
+    return this.#policy.windowSize - this.#results.length;
+  }
+
+  /** Records a result. Results that arrive while the breaker is open are stale and ignored. */
+  add(failed: boolean): void {
+    if (this.#state === 'open') return;
+    this.#record(failed);
+    if (this.missing > 0) return;
+    if (this.#state === 'half-open') this.judge();
+    else if (this.#isBroad()) this.#open(this.#policy.initialDelayMs);
+  }
+
+  /** Open becomes half-open. */
+  delayOver(): void {
+    if (this.#state !== 'open') return;
+    this.#state = 'half-open';
+  }
+
+  /** Closes or reopens a half-open breaker using the results so far. Does nothing without results. */
+  judge(): void {
+    if (this.#state !== 'half-open' || this.results === 0) return;
+    const { multiplier, maxDelayMs } = this.#policy;
+    if (this.#isBroad()) return this.#open(Math.min(this.#delayMs * multiplier, maxDelayMs));
+    this.#state = 'closed';
+    this.#delayMs = 0;
+    this.#clear();
+  }
+
+  #open(delayMs: number): void {
+    this.#state = 'open';
+    this.#opened++;
+    this.#delayMs = delayMs;
+    this.#clear();
+  }
+
+  #isBroad(): boolean {
+    return this.#failures / this.#results.length >= this.#policy.failureRatio;
+  }
+
+  #record(failed: boolean): void {
+    if (failed) this.#failures++;
+    if (this.missing > 0) {
+      this.#results.push(failed);
+      return;
+    }
+    if (this.#results[this.#oldest] === true) this.#failures--;
+    this.#results[this.#oldest] = failed;
+    this.#oldest = (this.#oldest + 1) % this.#policy.windowSize;
+  }
+
+  #clear(): void {
+    this.#results = [];
+    this.#oldest = 0;
+    this.#failures = 0;
+  }
+}
+
+/** Whether a settlement counts as a failure. Undefined if no work was attempted, as in a deferral or an outage. */
+export function failedOf(settlement: Settlement): boolean | undefined {
+  switch (settlement.kind) {
+    case 'acknowledge':
+      return false;
+    case 'redeliver':
+      return settlement.spendsAttempt ? true : undefined;
+    case 'block':
+    case 'dead-letter':
+    case 'skip':
+      return true;
+    case 'leave':
+      return undefined;
+  }
+}

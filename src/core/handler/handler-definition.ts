@@ -1,0 +1,345 @@
+// Handler definitions: a source, options and a function. Used by both decorators and defineHandler().
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type { Backoff } from '../outcome/backoff.js';
+import type { BatchHandlerFunction, BatchOptions } from './batch-handler.js';
+import type { Codec } from '../message/codec.js';
+import type { DeadLetterCause } from '../outcome/dead-letter.js';
+import type { Delivery } from './delivery.js';
+import type { DeliveryPauseOptions } from './delivery-pause.js';
+import type { FairnessOptions } from './fairness.js';
+import type { EncodedMessage } from '../message/message.js';
+import type { ErrorRule, Outcome } from '../outcome/outcome.js';
+import type { Redact } from '../outcome/redaction.js';
+import { OptionChecker } from '../base/options.js';
+import type { RedeliveryPolicyOptions } from '../outcome/redelivery-policy.js';
+import type { DeadLetterChoice } from '../outcome/settlement.js';
+import type {
+  InitialPosition,
+  OrderedNegativeAckMode,
+  Ordering,
+  SubscriptionType,
+} from '../message/subscription-spec.js';
+import type { Topic } from '../message/topic.js';
+import type { TransactionalOptions } from './transactional-options.js';
+
+/**
+ * The topics that a handler consumes: a topic, an array of topics, a name or a pattern.
+ *
+ * A pattern matches current and future topics in one namespace: `/orders-.+/` in the runtime's namespace, or
+ * `/acme\/prod\/orders-.+/` in another. It must match the whole local name. The subscription's own retry and dead
+ * letter topics are excluded.
+ */
+export type Source = Topic<never> | readonly Topic<never>[] | string | { readonly pattern: RegExp };
+
+export function patternOf(source: Source): RegExp | undefined {
+  return typeof source === 'object' && 'pattern' in source ? source.pattern : undefined;
+}
+
+/** The payload type of a source. For a name or a pattern it is the codec's type, `ByCodec`; see also `payload`. */
+export type PayloadOf<S, ByCodec = unknown> = S extends {
+  readonly kind: 'topic';
+  readonly schema: StandardSchemaV1<unknown, infer Out> | undefined;
+}
+  ? Out
+  : S extends readonly (infer T)[]
+    ? PayloadOf<T>
+    : ByCodec;
+
+/** Returned by `idempotent()` and `effects()`. The runtime identifies guards by class. */
+export interface IdempotencyGuard {
+  around(...args: never[]): Promise<Outcome>;
+}
+
+/** Errors of these classes (subclasses included) mean that `dependency` is down. */
+export interface OutageRule {
+  readonly dependency: string;
+  /** Without errors, the handler only pauses when another handler in the runtime detects the outage. @default none */
+  readonly errors?: readonly (abstract new (...args: never[]) => Error)[] | undefined;
+  /** Delay before the first recovery probe, in milliseconds. Doubles up to a minute. @default 1 second */
+  readonly retryAfterMs?: number | undefined;
+}
+
+export type DelayedDelivery = 'client' | 'broker' | 'auto';
+
+/** Whether a key continues after a message fails permanently, or blocks until an operator intervenes. */
+export type OnDeadLetter = 'continue' | 'block-key';
+
+/** `hold` keeps the message and retries the publish with a long backoff. */
+export type RefusalChoice = 'hold' | { readonly fallbackTopic: string };
+/** `acknowledge` discards a message that you have saved elsewhere. Throwing or rejecting means `hold`. */
+export type RefusalDecision = RefusalChoice | 'acknowledge' | Promise<RefusalChoice | 'acknowledge'>;
+
+/** A dead letter that the broker rejected, for example because of its size, permissions or a terminated topic. */
+export interface DeadLetterRefusal {
+  /** Full name of the dead letter topic. */
+  readonly topic: string;
+  readonly message: EncodedMessage;
+  readonly cause: DeadLetterCause;
+  readonly error: Error;
+  /** The original message id. */
+  readonly originId: string;
+}
+
+/** Handler options. Options passed to `@Handler` are defaults for the methods of the class. */
+export interface HandlerOptions {
+  /** The Pulsar subscription type. @default 'shared' */
+  readonly type?: SubscriptionType | undefined;
+  /** Where a new subscription starts. @default 'earliest', which includes messages sent before the first start */
+  readonly initialPosition?: InitialPosition | undefined;
+  /** Maximum concurrent runs, or concurrent batches for a batch handler. @default 16; 1 on Exclusive and Failover */
+  readonly concurrency?: number | undefined;
+  /** Handles messages one at a time and in order, per `key` or per `partition`. @default 'none' */
+  readonly ordering?: Ordering | undefined;
+  /**
+   * Messages buffered in the client, in addition to those being handled.
+   * @default `concurrency`, × `maxMessages` with `batch`
+   */
+  readonly prefetch?: number | undefined;
+  readonly redelivery?: RedeliveryPolicyOptions | undefined;
+  /** Timeout for one run, in milliseconds. On timeout, the signal aborts and the attempt fails. @default none */
+  readonly timeoutMs?: number | undefined;
+  /**
+   * Milliseconds to wait for a timed-out run before abandoning it and freeing its slot.
+   * @default the same as `timeoutMs`
+   */
+  readonly abandonAfterMs?: number | undefined;
+  /** Maps thrown errors to outcomes. The first matching rule wins. @default every error is `retry` */
+  readonly onError?: readonly ErrorRule[] | undefined;
+  /**
+   * Maps errors that `onError` does not match to `dependencyDown`. This pauses every subscription in the runtime whose
+   * rules name the same dependency.
+   * @default none
+   */
+  readonly outage?: readonly OutageRule[] | undefined;
+  /** A guard from `idempotent()`. Duplicate messages reuse the recorded outcome. @default none */
+  readonly idempotent?: IdempotencyGuard | undefined;
+  /**
+   * A transactional inbox from `effects()`. The handler's database writes commit together with the record that the
+   * message was handled. Add outgoing messages to an outbox in that transaction. Cannot be combined with `batch`,
+   * `idempotent` or `transactional`.
+   * @default none
+   */
+  readonly effects?: IdempotencyGuard | undefined;
+  /**
+   * Publishes the messages in `success(...)` and acknowledges the delivery in one Pulsar transaction. If it aborts, the
+   * message is redelivered. The transaction begins after the handler returns, and only for a success with messages.
+   * Startup fails if the transport or broker does not support transactions.
+   * @default false
+   */
+  readonly transactional?: boolean | TransactionalOptions | undefined;
+  /** Topics that the handler may publish to. Publishing to another topic fails the run. @default anywhere */
+  readonly publishes?: readonly Topic<never>[] | undefined;
+  /**
+   * The action for a permanent failure (`poison`, undecodable, or `maxDeliveries` reached). `publish` dead-letters the
+   * message. `skip` acknowledges and discards it. `block`, without `ordering`, leaves it unacknowledged until a
+   * restart.
+   * @default 'publish'
+   */
+  readonly deadLetter?: DeadLetterChoice | undefined;
+  /**
+   * With `ordering`, whether a key or partition continues after a permanent failure. `block-key` leaves the message
+   * unacknowledged and blocks its key until a restart, or until you call `release(key)` or `skip(key)` on the
+   * subscription handle. The `deadLetter` action runs on `skip`, or immediately if the message has no key.
+   * @default 'continue'
+   */
+  readonly onDeadLetter?: OnDeadLetter | undefined;
+  /**
+   * With `ordering: 'key'`, lets the broker preserve key order after a failure (PIP-493). The message then need not
+   * stay in memory, and its key can move to another consumer. Without transport and broker support, `required` fails at
+   * startup; the other modes retry in memory while later messages of the key wait.
+   * @default 'best-effort'
+   */
+  readonly orderedNegativeAck?: OrderedNegativeAckMode | undefined;
+  /** Name of the dead letter topic. @default `<topic>-<subscription>-DLQ` */
+  readonly deadLetterTopic?: string | undefined;
+  /**
+   * A subscription to create on the dead letter topic with its producer, because brokers drop messages on topics
+   * without subscriptions. `false` creates none.
+   * @default the handler's subscription
+   */
+  readonly deadLetterSubscription?: string | false | undefined;
+  /** The action when the broker permanently rejects a dead letter. @default 'hold' */
+  readonly onDeadLetterRefused?: RefusalChoice | ((refusal: DeadLetterRefusal) => RefusalDecision) | undefined;
+  /**
+   * Uses a retry topic for delays over 10 minutes (1 minute on Key_Shared) and for retries beyond `maxHeld`. Pass a
+   * name, or `true` for `<topic>-<subscription>-RETRY`. Requires Shared or Key_Shared without `ordering`.
+   * @default false
+   */
+  readonly retryTopic?: boolean | string | undefined;
+  /**
+   * Requests redelivery after a run has taken this many milliseconds, so that another consumer can take over. The run
+   * continues. Must be at least 1,000 (A-01) and above `timeoutMs`. Requires Shared or Key_Shared without `ordering`.
+   * @default none
+   */
+  readonly ackTimeoutMs?: number | undefined;
+  /** Extra time added to `ackTimeoutMs`, based on the broker's redelivery count (A-06). @default nothing */
+  readonly ackTimeoutBackoff?: Backoff | undefined;
+  /**
+   * Where a message waits until its `deliverAt`: at the broker (`broker`), in this process (`client`), or at the broker
+   * if it and the subscription type support delays (`auto`). If the broker releases a delayed message early, the message
+   * waits in memory for the remaining time. @default 'auto'
+   */
+  readonly delayedDelivery?: DelayedDelivery | undefined;
+  /** Maximum unacknowledged deliveries waiting for a due time. The subscription pauses at the limit. @default 1000 */
+  readonly maxHeld?: number | undefined;
+  /** Maximum payload bytes of deliveries waiting in memory. @default 64 MiB */
+  readonly maxHeldBytes?: number | undefined;
+  /** Maximum queued messages per key, with `ordering` or `fairness`. @default 1000 */
+  readonly maxLaneMessages?: number | undefined;
+  /**
+   * Concurrency and rate quotas per key or tenant. Messages over quota wait while others continue.
+   * @default no quotas
+   */
+  readonly fairness?: FairnessOptions | undefined;
+  /**
+   * A circuit breaker: pauses delivery when most messages fail, then tests recovery with trial messages. `{}` uses the
+   * defaults.
+   * @default disabled
+   */
+  readonly deliveryPause?: DeliveryPauseOptions | undefined;
+  /** Applied to reason, message and stack on dead letters. @default nothing is redacted */
+  readonly redact?: Redact | undefined;
+}
+
+export const HANDLER_OPTION_NAMES = [
+  'type',
+  'initialPosition',
+  'concurrency',
+  'ordering',
+  'prefetch',
+  'redelivery',
+  'timeoutMs',
+  'abandonAfterMs',
+  'onError',
+  'outage',
+  'idempotent',
+  'effects',
+  'transactional',
+  'publishes',
+  'deadLetter',
+  'onDeadLetter',
+  'orderedNegativeAck',
+  'deadLetterTopic',
+  'deadLetterSubscription',
+  'onDeadLetterRefused',
+  'retryTopic',
+  'ackTimeoutMs',
+  'ackTimeoutBackoff',
+  'delayedDelivery',
+  'maxHeld',
+  'maxHeldBytes',
+  'maxLaneMessages',
+  'fairness',
+  'deliveryPause',
+  'redact',
+] as const satisfies readonly (keyof HandlerOptions)[];
+
+/** Handles one delivery. It must return an outcome. */
+export type HandlerFunction<P> = (delivery: Delivery<P>) => Outcome | Promise<Outcome>;
+
+export interface HandlerDefinitionOptions<S extends Source, P> extends HandlerOptions {
+  /** Shown in logs, traces and dead letters. */
+  readonly name: string;
+  readonly source: S;
+  /** The subscription's name. */
+  readonly subscription: string;
+  readonly batch?: undefined;
+  readonly handle: HandlerFunction<P>;
+}
+
+export interface BatchHandlerDefinitionOptions<S extends Source, P> extends Omit<
+  HandlerDefinitionOptions<S, P>,
+  'batch' | 'handle'
+> {
+  /** Passes an array of deliveries to `handle`. With `ordering`, it has at most one per key or partition. */
+  readonly batch: BatchOptions;
+  readonly handle: BatchHandlerFunction<P>;
+}
+
+/** A schema and codec for a source given by name or pattern. */
+export interface SourcePayload<Schema extends StandardSchemaV1 = StandardSchemaV1> {
+  readonly payload?: Schema | undefined;
+  readonly codec?: Codec | undefined;
+}
+
+/** A codec for a name or pattern source without a schema. `T` is the decoded type. */
+export interface SourceCodec<T = unknown> {
+  readonly payload?: undefined;
+  readonly codec?: Codec<T> | undefined;
+}
+
+/** A handler to pass to the runtime, which validates it at startup. */
+export interface HandlerDefinition {
+  readonly kind: 'handler';
+  readonly name: string;
+  readonly source: Source;
+  readonly subscription: string;
+  readonly payload: StandardSchemaV1 | undefined;
+  readonly codec: Codec | undefined;
+  readonly options: HandlerOptions;
+  /** If set, `handle` is a BatchHandlerFunction. */
+  readonly batch?: BatchOptions | undefined;
+  readonly handle: HandlerFunction<never> | BatchHandlerFunction<never>;
+}
+
+/** Declares a batch handler whose source is a name or a pattern, with a schema. */
+export function defineHandler<Schema extends StandardSchemaV1>(
+  options: BatchHandlerDefinitionOptions<string | { readonly pattern: RegExp }, StandardSchemaV1.InferOutput<Schema>> &
+    SourcePayload<Schema> & { readonly payload: Schema },
+): HandlerDefinition;
+/** Declares a batch handler. `handle` returns one outcome for the batch or one per delivery. */
+export function defineHandler<const S extends Source, T = unknown>(
+  options: BatchHandlerDefinitionOptions<S, PayloadOf<S, NoInfer<T>>> & SourceCodec<T>,
+): HandlerDefinition;
+/** Declares a handler whose source is a name or a pattern, with a schema. */
+export function defineHandler<Schema extends StandardSchemaV1>(
+  options: HandlerDefinitionOptions<string | { readonly pattern: RegExp }, StandardSchemaV1.InferOutput<Schema>> &
+    SourcePayload<Schema> & { readonly payload: Schema },
+): HandlerDefinition;
+// Keep the most common overload last: the compiler reports that one when none matches.
+/**
+ * Declares a handler without decorators. The payload type is inferred from the topic, or from `payload` for a name or a
+ * pattern. Options are validated when the runtime starts.
+ * @throws ConfigurationError if `options` is not an object.
+ * @example
+ * const billing = defineHandler({
+ *   name: 'charge',
+ *   source: orders,
+ *   subscription: 'billing',
+ *   handle: async ({ payload }) => {
+ *     await charge(payload);
+ *     return success();
+ *   },
+ * });
+ */
+export function defineHandler<const S extends Source, T = unknown>(
+  options: HandlerDefinitionOptions<S, PayloadOf<S, NoInfer<T>>> & SourceCodec<T>,
+): HandlerDefinition;
+export function defineHandler(
+  options: (HandlerDefinitionOptions<Source, never> | BatchHandlerDefinitionOptions<Source, never>) & SourcePayload,
+): HandlerDefinition {
+  const check = new OptionChecker('defineHandler');
+  check.object('options', options, '{ name, source, subscription, handle }');
+  check.throwIfAny();
+  const { name, source, subscription, batch, handle, payload, codec, ...rest } = options;
+  return { kind: 'handler', name, source, subscription, payload, codec, options: rest, batch, handle };
+}
+
+/** The key under which decorators store class metadata for the runtime. */
+export const HANDLER_CLASS: unique symbol = Symbol.for('pulsework.handler-class') as never;
+
+/** One decorated method. */
+export interface HandlerMethod {
+  readonly method: string | symbol;
+  readonly source: Source;
+  readonly options: HandlerOptions &
+    SourcePayload & { readonly subscription?: string | undefined; readonly batch?: BatchOptions | undefined };
+}
+
+/** A class with handler methods. `defaults` is absent when the class itself was not decorated: an error at start. */
+export interface HandlerClassDefinition {
+  readonly defaults: (HandlerOptions & { readonly subscription?: string | undefined }) | undefined;
+  readonly methods: readonly HandlerMethod[];
+}
+
+export type HandlerClass = abstract new (...args: never[]) => object;

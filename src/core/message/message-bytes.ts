@@ -1,0 +1,28 @@
+// Estimates message size, including telemetry and protocol overhead, so that the broker accepts any message that fits.
+import type { EncodedMessage, MessageKey } from './message.js';
+import { utf8Length } from '../base/text.js';
+
+/** Allowance for names, timestamps, protocol fields and a trace context. */
+const ENVELOPE_BYTES = 512;
+/** Protocol overhead per property. */
+const PROPERTY_BYTES = 8;
+
+type Sized = Pick<EncodedMessage, 'payload' | 'key' | 'orderingKey' | 'properties'>;
+
+export function messageBytes(message: Sized): number {
+  const properties = Object.entries(message.properties);
+  return bytesWithoutProperties(message) + properties.reduce((sum, [name, text]) => sum + propertyBytes(name, text), 0);
+}
+
+export function bytesWithoutProperties({ payload, key, orderingKey }: Omit<Sized, 'properties'>): number {
+  return (payload?.length ?? 0) + keyBytes(key) + keyBytes(orderingKey) + ENVELOPE_BYTES;
+}
+
+export function propertyBytes(name: string, text: string): number {
+  return utf8Length(name) + utf8Length(text) + PROPERTY_BYTES;
+}
+
+function keyBytes(key: MessageKey | undefined): number {
+  if (key === undefined) return 0;
+  return typeof key === 'string' ? utf8Length(key) : key.length;
+}

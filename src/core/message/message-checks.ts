@@ -1,0 +1,75 @@
+// Validates outgoing messages before they are counted, copied or written. A mistake in untyped code must not stop the
+// client's other publishers.
+import { ConfigurationError, describeValue } from '../base/errors.js';
+import { areProperties, propertyProblems } from './properties.js';
+import { sequenceIdProblem } from './sequence-id.js';
+
+/** Returns an error for an invalid message or sequence id. Runs on every publish, so the valid case is fast. */
+export function publishProblem(message: unknown, sequenceId: unknown): ConfigurationError | undefined {
+  const wrongId = sequenceIdProblem(sequenceId);
+  if (wrongId === undefined && isMessage(message)) return undefined;
+  const problems = problemsOf(message);
+  if (wrongId !== undefined) problems.push(wrongId);
+  return new ConfigurationError(problems);
+}
+
+/** Like `publishProblem`, for a message without its own sequence id. */
+export function messageProblem(message: unknown): ConfigurationError | undefined {
+  return isMessage(message) ? undefined : new ConfigurationError(problemsOf(message));
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+
+function isMessage(message: unknown): boolean {
+  if (typeof message !== 'object' || message === null) return false;
+  const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = message as Fields;
+  return (
+    (payload === null || isBytes(payload)) &&
+    isKey(key) &&
+    (orderingKey === undefined || isBytes(orderingKey)) &&
+    areProperties(properties) &&
+    isTime(eventTimeMs) &&
+    isTime(deliverAtMs)
+  );
+}
+
+function problemsOf(message: unknown): string[] {
+  if (typeof message === 'object' && message !== null) return fieldProblems(message);
+  return [`a message must be an object with "payload" and "properties", got ${kindOf(message)}`];
+}
+
+function fieldProblems(message: object): string[] {
+  const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = message as Fields;
+  const problems: string[] = [];
+  if (payload !== null && !isBytes(payload)) {
+    problems.push(`"payload" must be bytes (Uint8Array) or null, got ${kindOf(payload)}`);
+  }
+  if (!isKey(key)) problems.push(`"key" must be a string or a Uint8Array, got ${describeValue(key)}`);
+  if (orderingKey !== undefined && !isBytes(orderingKey)) {
+    problems.push(`"orderingKey" must be bytes (Uint8Array), got ${kindOf(orderingKey)}`);
+  }
+  if (properties === undefined) problems.push('"properties" must be an object with string values, got undefined');
+  problems.push(...propertyProblems(properties));
+  for (const [name, value] of Object.entries({ eventTimeMs, deliverAtMs })) {
+    if (!isTime(value)) problems.push(`"${name}" must be a number of milliseconds, got ${describeValue(value)}`);
+  }
+  return problems;
+}
+
+function isBytes(value: unknown): boolean {
+  return value instanceof Uint8Array;
+}
+
+function isKey(key: unknown): boolean {
+  return key === undefined || typeof key === 'string' || isBytes(key);
+}
+
+/** Brokers accept any time, including before 1970 and in the far future. */
+function isTime(time: unknown): boolean {
+  return time === undefined || (typeof time === 'number' && !Number.isNaN(time));
+}
+
+/** Keeps payload contents out of errors and logs. */
+function kindOf(value: unknown): string {
+  return typeof value === 'string' ? 'a string' : describeValue(value);
+}

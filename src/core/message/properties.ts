@@ -1,0 +1,36 @@
+// Message properties are string maps without a prototype, so names such as `__proto__` and `constructor` are safe.
+import { describeValue } from '../base/errors.js';
+
+export type MessageProperties = Readonly<Record<string, string>>;
+
+/** A copy of `source` (own enumerable entries only) that later writers may extend. */
+export function copyProperties(source: Readonly<Record<string, string>> | undefined): Record<string, string> {
+  const copy = Object.create(null) as Record<string, string>;
+  if (source !== undefined) for (const key of Object.keys(source)) copy[key] = source[key] ?? '';
+  return copy;
+}
+
+export const NO_PROPERTIES: MessageProperties = Object.freeze(Object.create(null) as Record<string, string>);
+
+/** Validates user-supplied properties. Returns one sentence per problem. */
+export function propertyProblems(properties: unknown): string[] {
+  if (properties === undefined) return [];
+  if (typeof properties !== 'object' || properties === null || isCollection(properties)) {
+    return [`"properties" must be an object with string values, got ${describeValue(properties)}`];
+  }
+  return Object.entries(properties as Record<string, unknown>)
+    .filter(([, value]) => typeof value !== 'string')
+    .map(([key, value]) => `property ${JSON.stringify(key)} must be a string, got ${describeValue(value)}`);
+}
+
+/** A faster check than `propertyProblems`, for use on every message. */
+export function areProperties(properties: unknown): properties is MessageProperties {
+  if (typeof properties !== 'object' || properties === null || isCollection(properties)) return false;
+  for (const value of Object.values(properties)) if (typeof value !== 'string') return false;
+  return true;
+}
+
+/** Arrays, Maps and Headers are not string maps. Copying them would silently lose data. */
+function isCollection(value: object): boolean {
+  return Symbol.iterator in value;
+}

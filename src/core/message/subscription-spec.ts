@@ -1,0 +1,105 @@
+// The subscription settings that the runtime passes to a transport.
+
+import { describeValue } from '../base/errors.js';
+import type { OptionChecker } from '../base/options.js';
+
+/**
+ * `exclusive`: one consumer. `failover`: one active, others stand by. `shared`: many, no order.
+ * `key-shared`: many, one consumer per key at a time.
+ */
+export type SubscriptionType = 'exclusive' | 'failover' | 'shared' | 'key-shared';
+export const SUBSCRIPTION_TYPES: readonly SubscriptionType[] = ['exclusive', 'failover', 'shared', 'key-shared'];
+
+/** Handles messages one at a time and in order, per `key` or per `partition`. */
+export type Ordering = 'none' | 'key' | 'partition';
+
+/**
+ * Whether the broker withholds a key's later messages after a failure (PIP-493, K-50). `best-effort` uses the feature
+ * if available. With `required`, subscribing fails on a broker without it, and a topic that moves to such a broker is
+ * suspended.
+ */
+export type OrderedNegativeAckMode = 'disabled' | 'best-effort' | 'required';
+export const ORDERED_NEGATIVE_ACK_MODES: readonly OrderedNegativeAckMode[] = ['disabled', 'best-effort', 'required'];
+
+/** Where a new subscription starts. Ignored for an existing subscription (S-27). */
+export type InitialPosition = 'earliest' | 'latest';
+
+export interface SubscriptionSpec {
+  /** Full topic names, at least one; none with `pattern`. A partitioned topic is named without its partitions. */
+  readonly topics: readonly string[];
+  /**
+   * Subscribes to matching current and future topics in one namespace, instead of `topics` (S-42). Requires
+   * `pattern-subscriptions`. The pattern includes its namespace; see `topicPattern`.
+   * @default none
+   */
+  readonly pattern?: RegExp | undefined;
+  readonly subscription: string;
+  readonly type: SubscriptionType;
+  readonly initialPosition: InitialPosition;
+  /** Messages buffered in the client, in addition to those being handled. */
+  readonly prefetch: number;
+  /** Shown by the broker; unique per process. */
+  readonly consumerName: string;
+  /** Key_Shared only. @default 'disabled' */
+  readonly orderedNegativeAck?: OrderedNegativeAckMode | undefined;
+  /**
+   * Delivers an entry that cannot be read (encrypted, corrupt, too large, or with missing chunks) as one message with
+   * `unreadable` set and the stored bytes as its payload. Otherwise the entry is logged and stays unacknowledged.
+   * The runtime sets this and dead-letters such messages. A transport may ignore it. @default false
+   */
+  readonly deliverUnreadable?: boolean | undefined;
+}
+
+export const SUBSCRIPTION_FIELDS: readonly (keyof SubscriptionSpec)[] = [
+  'topics',
+  'pattern',
+  'subscription',
+  'type',
+  'initialPosition',
+  'prefetch',
+  'consumerName',
+  'orderedNegativeAck',
+  'deliverUnreadable',
+];
+
+/** Describes the topics or pattern for logs and errors. */
+export function sourceText({ topics, pattern }: Pick<SubscriptionSpec, 'topics' | 'pattern'>): string {
+  return pattern === undefined ? topics.join(', ') : `pattern ${String(pattern)}`;
+}
+
+/** Whether the type supports individual redelivery. Other types resend all unacknowledged messages (N-31). */
+export function redeliversSingly(type: SubscriptionType): boolean {
+  return type === 'shared' || type === 'key-shared';
+}
+
+/** Validates the known fields of a specification. Ignores unknown fields. */
+export function checkSubscriptionFields(
+  spec: { readonly [K in keyof SubscriptionSpec]: unknown },
+  check: OptionChecker,
+): void {
+  const { topics, pattern, prefetch } = spec;
+  check.required(spec, {
+    topics: 'a non-empty array of topic names',
+    subscription: 'the name of a subscription',
+    consumerName: 'a non-empty string',
+    type: `one of ${SUBSCRIPTION_TYPES.join(', ')}`,
+    initialPosition: 'earliest or latest',
+    prefetch: 'a non-negative integer',
+  });
+  if (pattern !== undefined) {
+    if (!(pattern instanceof RegExp)) check.problem(`"pattern" must be a RegExp, got ${describeValue(pattern)}`);
+    if (!Array.isArray(topics) || topics.length > 0)
+      check.problem('"topics" must be an empty array when "pattern" is set');
+  } else if (topics !== undefined && (!Array.isArray(topics) || topics.length === 0)) {
+    check.problem(`"topics" must be a non-empty array of topic names, got ${describeValue(topics)}`);
+  }
+  check.nonEmptyString('subscription', spec.subscription);
+  check.nonEmptyString('consumerName', spec.consumerName);
+  check.boolean('deliverUnreadable', spec.deliverUnreadable);
+  check.oneOf('type', spec.type, SUBSCRIPTION_TYPES);
+  check.oneOf('initialPosition', spec.initialPosition, ['earliest', 'latest']);
+  check.oneOf('orderedNegativeAck', spec.orderedNegativeAck, ORDERED_NEGATIVE_ACK_MODES);
+  if (prefetch !== undefined && (!Number.isSafeInteger(prefetch) || Number(prefetch) < 0)) {
+    check.problem(`"prefetch" must be a non-negative integer, got ${describeValue(prefetch)}`);
+  }
+}

@@ -1,0 +1,142 @@
+// Parses topic patterns and matches them against the topics of a namespace.
+import { DEFAULT_NAMESPACE, withoutPartition } from './topic-name.js';
+import { toError } from '../base/errors.js';
+import type { SubscriptionSpec } from './subscription-spec.js';
+
+/** Whether a pattern matches persistent topics, non-persistent topics or both. */
+export type PatternDomain = 'persistent' | 'non-persistent' | 'all';
+export const PATTERN_DOMAINS: readonly PatternDomain[] = ['persistent', 'non-persistent', 'all'];
+
+export interface TopicPattern {
+  /** For logs and errors. */
+  readonly text: string;
+  /** `tenant/namespace`. */
+  readonly namespace: string;
+  readonly domain: PatternDomain;
+  /** Patterns to send to the broker, narrowest first. Each selects a superset of `matches`. */
+  readonly forBroker: readonly string[];
+  /** @param topic full name, with or without its partition. */
+  matches(topic: string): boolean;
+}
+
+const FORM = /^(?:(persistent|non-persistent):\/\/)?(?:([-=:.\w]+)\/([-=:.\w]+)\/)?(.+)$/s;
+/**
+ * Syntax that means the same in JavaScript, Java and RE2. For other patterns (lookahead, flags, `/`), the client lists
+ * the whole namespace and filters it, because a broker disconnects on a pattern that it cannot parse.
+ */
+const PORTABLE_SYNTAX =
+  /^(?:[-\w =~!@#%&,;'"<>]|\\[dDwW]|\\[-.*+?()[\]{}|$^\\]|\.|[*+?]|\{\d{1,3}(?:,\d{0,3})?\}|\((?:\?:|(?!\?))|\)|\||\[\^?(?:[-\w.=]|\\[-dDwW.])+\])+$/;
+/** Local names of the broker's system topics. */
+const INTERNAL = /^__|__transaction_pending_ack$|^transaction_coordinator_assign$/;
+
+/** Returns the parsed pattern or a problem message. Excludes the retry and dead letter topics of `subscription`. */
+export function topicPattern(
+  pattern: string | RegExp,
+  subscription: string,
+  asked: PatternDomain | undefined,
+): TopicPattern | string {
+  const parts = partsOf(pattern, DEFAULT_NAMESPACE);
+  if (typeof parts === 'string') return parts;
+  const { namespace, regex, flags, domain } = parts;
+  if (domain !== undefined && asked !== undefined && domain !== asked) {
+    return `names ${domain} topics, but "patternDomain" is ${asked}`;
+  }
+  const expression = compiled(regex, flags);
+  if (typeof expression === 'string') return expression;
+  const means = { namespace, domain: domain ?? asked ?? 'persistent' };
+  return {
+    text: `${namespace}/${regex}`,
+    ...means,
+    forBroker: brokerPatterns(namespace, flags === '' ? regex : undefined),
+    matches: matcher({ ...means, expression, subscription }),
+  };
+}
+
+interface PatternParts {
+  readonly domain: PatternDomain | undefined;
+  readonly namespace: string;
+  readonly regex: string;
+  readonly flags: string;
+}
+
+/** Caches each subscription's compiled pattern. */
+const PATTERNS = new WeakMap<SubscriptionSpec, TopicPattern | string>();
+
+/** Whether a subscription has this topic, by its name or by its pattern. @param topic full name, without its partition. */
+export function takesFrom(spec: SubscriptionSpec, topic: string): boolean {
+  const { topics, pattern, subscription } = spec;
+  if (pattern === undefined) return topics.includes(topic);
+  const parsed = PATTERNS.get(spec) ?? topicPattern(pattern, subscription, undefined);
+  PATTERNS.set(spec, parsed);
+  return typeof parsed !== 'string' && parsed.matches(topic);
+}
+
+/** Adds the namespace to a pattern that lacks one. Invalid patterns are returned unchanged. */
+export function qualifiedPattern(pattern: RegExp, namespace: string): RegExp {
+  const parts = partsOf(pattern, namespace);
+  if (typeof parts === 'string') return pattern;
+  const domain = parts.domain === undefined ? '' : `${parts.domain}://`;
+  return new RegExp(`${domain}${parts.namespace}/${parts.regex}`, parts.flags);
+}
+
+function partsOf(pattern: string | RegExp, ownNamespace: string): PatternParts | string {
+  const [source, flags] = typeof pattern === 'string' ? [pattern, ''] : [plainSource(pattern), pattern.flags];
+  const [, domain, tenant, space, regex = ''] = FORM.exec(withoutAnchors(source)) ?? [];
+  const namesSpace = tenant !== undefined && space !== undefined;
+  // A domain or a slash is valid only together with a namespace.
+  if (regex === '' || (!namesSpace && (domain !== undefined || regex.includes('/')))) {
+    return 'must be like "orders-.*", "tenant/namespace/orders-.*" or "persistent://tenant/namespace/orders-.*"';
+  }
+  return {
+    domain: domain as PatternDomain | undefined,
+    namespace: namesSpace ? `${tenant}/${space}` : ownNamespace,
+    regex,
+    // These flags are irrelevant when matching a whole name.
+    flags: flags.replaceAll(/[gym]/g, ''),
+  };
+}
+
+/** Without the backslashes that a RegExp literal needs before a slash. */
+function plainSource({ source }: RegExp): string {
+  return source.replaceAll('\\/', '/');
+}
+
+interface Meaning {
+  readonly namespace: string;
+  readonly domain: PatternDomain;
+  readonly expression: RegExp;
+  readonly subscription: string;
+}
+
+function matcher({ namespace, domain, expression, subscription }: Meaning): (topic: string) => boolean {
+  const domains = domain === 'all' ? ['persistent', 'non-persistent'] : [domain];
+  const prefixes = domains.map((one) => `${one}://${namespace}/`);
+  const own = [`-${subscription}-RETRY`, `-${subscription}-DLQ`];
+  return (topic) => {
+    const name = withoutPartition(topic);
+    const prefix = prefixes.find((one) => name.startsWith(one));
+    if (prefix === undefined || own.some((end) => name.endsWith(end))) return false;
+    const local = name.slice(prefix.length);
+    return !INTERNAL.test(local) && expression.test(local);
+  };
+}
+
+function brokerPatterns(namespace: string, regex: string | undefined): readonly string[] {
+  const prefix = `persistent://${namespace}/`;
+  const all = `${prefix}.*`;
+  if (regex === undefined || regex === '.*' || !PORTABLE_SYNTAX.test(regex)) return [all];
+  return [`${prefix}${regex.includes('|') ? `(?:${regex})` : regex}`, all];
+}
+
+/** Anchors are redundant, because the whole name must match. */
+function withoutAnchors(source: string): string {
+  return source.replace(/^\^/, '').replace(/(?<!\\)((?:\\\\)*)\$$/, '$1');
+}
+
+function compiled(regex: string, flags: string): RegExp | string {
+  try {
+    return new RegExp(`^(?:${regex})$`, flags);
+  } catch (error) {
+    return `is not a valid regular expression: ${toError(error).message}`;
+  }
+}

@@ -1,0 +1,78 @@
+// Topic declarations: a name, a payload schema and a codec. Shared by publishers and handlers.
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type { Codec } from './codec.js';
+import { jsonCodec } from './codec.js';
+import { describeValue } from '../base/errors.js';
+import type { MessageOptions, OutgoingMessage } from './message.js';
+import { OptionChecker } from '../base/options.js';
+
+export interface TopicOptions<S extends StandardSchemaV1 = StandardSchemaV1> {
+  /** Any Standard Schema (zod, valibot, arktype, ...). Checked when a message is published and when it arrives. @default unchecked */
+  readonly payload?: S | undefined;
+  /** @default jsonCodec */
+  readonly codec?: Codec | undefined;
+}
+
+/** A declared topic. Publishers pass `In` and handlers receive `Out`; they differ if the schema transforms. */
+export interface Topic<In, Out = unknown> {
+  readonly kind: 'topic';
+  /** A short or full name. Short names resolve in the runtime's namespace. */
+  readonly name: string;
+  readonly schema: StandardSchemaV1<unknown, Out> | undefined;
+  readonly codec: Codec;
+  /** Creates a message for this topic without sending it. Pass it to `success()` to publish it. */
+  message(payload: In, options?: MessageOptions): OutgoingMessage;
+}
+
+/**
+ * Declares a topic. The payload type is inferred from the schema, or else from the codec: `Uint8Array` for
+ * `bytesCodec`, `string` for `textCodec`, otherwise `unknown`.
+ * @param name `orders`, `tenant/namespace/orders` or `persistent://tenant/namespace/orders`. Validated at startup.
+ * @throws ConfigurationError if an option is unknown or `payload` is not a Standard Schema.
+ * @example
+ * const orders = topic('orders', { payload: z.object({ id: z.string() }) });
+ */
+export function topic<T = unknown>(
+  name: string,
+  options?: { readonly payload?: undefined; readonly codec?: Codec<T> | undefined },
+): Topic<T, T>;
+export function topic<S extends StandardSchemaV1>(
+  name: string,
+  options: TopicOptions<S>,
+): Topic<StandardSchemaV1.InferInput<S>, StandardSchemaV1.InferOutput<S>>;
+export function topic(name: string, options: TopicOptions = {}): Topic<unknown> {
+  checkTopicOptions(name, options);
+  const made: Topic<unknown> = {
+    kind: 'topic',
+    name,
+    schema: options.payload,
+    codec: options.codec ?? jsonCodec,
+    message: (payload, messageOptions = {}) => ({ topic: made, payload, options: messageOptions }),
+  };
+  return made;
+}
+
+/** A misspelled option would silently disable the schema. The name is validated at startup, with its namespace. */
+function checkTopicOptions(name: string, options: TopicOptions): void {
+  const check = new OptionChecker(typeof (name as unknown) === 'string' ? `topic ${JSON.stringify(name)}` : 'topic');
+  if (typeof (name as unknown) !== 'string') check.problem(`the name must be a string, got ${describeValue(name)}`);
+  if (isSchema(options)) check.problem('pass the schema as an option: topic(name, { payload: schema })');
+  else if (check.object('options', options, '{ payload: schema }')) {
+    const { payload: schema, codec } = options as { payload?: unknown; codec?: unknown };
+    check.unknownOptions(options, ['payload', 'codec']);
+    check.methods('codec', codec, ['encode', 'decode'], 'e.g. jsonCodec');
+    if (schema !== undefined && !isSchema(schema)) {
+      check.problem(`"payload" must be a Standard Schema (zod, valibot, arktype, ...), got ${describeValue(schema)}`);
+    }
+  }
+  check.throwIfAny();
+}
+
+function isSchema(value: unknown): boolean {
+  return (typeof value === 'function' || typeof value === 'object') && value !== null && '~standard' in value;
+}
+
+/** Whether the value was created by `topic()`. */
+export function isTopic(value: unknown): value is Topic<never> {
+  return typeof value === 'object' && value !== null && (value as { kind?: unknown }).kind === 'topic';
+}

@@ -1,0 +1,99 @@
+// Redelivery backoff (PIP-106). The redelivery count starts at 0, so the first delay is the minimum (N-09). Delays are
+// whole milliseconds.
+import { describeValue } from '../base/errors.js';
+import { OptionChecker, hours, minutes, seconds } from '../base/options.js';
+
+/**
+ * Returns the delay before a redelivery, in milliseconds.
+ * @param redeliveries 0 for the first failure.
+ * @param random returns a number in [0, 1), for jitter.
+ */
+export type Backoff = (redeliveries: number, random: () => number) => number;
+
+/** The longest allowed backoff delay. */
+export const MAX_BACKOFF_MS = hours(24 * 365);
+
+export interface ExponentialBackoffOptions {
+  /** The first delay, in milliseconds. @default 1 second */
+  readonly minMs?: number | undefined;
+  /** The longest delay, in milliseconds. @default 10 minutes */
+  readonly maxMs?: number | undefined;
+  /** Growth factor, greater than 1. @default 2 */
+  readonly multiplier?: number | undefined;
+  /** Randomizes the delay: `full` picks from 0 to 100% of it, `equal` from 50 to 100%. @default 'none' */
+  readonly jitter?: 'none' | 'full' | 'equal' | undefined;
+}
+
+export const DEFAULT_BACKOFF = { minMs: seconds(1), maxMs: minutes(10), multiplier: 2, jitter: 'none' } as const;
+
+/**
+ * Starts at `minMs` and multiplies the delay on each redelivery, up to `maxMs`.
+ *
+ * Matches MultiplierRedeliveryBackoff in the Java and Rust clients (Java starts at 10 s, N-02) and the Go client's
+ * schedule (N-04). A minimum of 0 stays 0 (N-06). Delays are truncated to whole milliseconds (N-01) and cannot
+ * overflow.
+ * @throws ConfigurationError if an option is invalid or unknown.
+ * @example
+ * const backoff = exponentialBackoff({ minMs: 500, maxMs: minutes(1), jitter: 'equal' });
+ */
+export function exponentialBackoff(options: ExponentialBackoffOptions = {}): Backoff {
+  const { minMs = DEFAULT_BACKOFF.minMs, maxMs = DEFAULT_BACKOFF.maxMs } = options;
+  const { multiplier = DEFAULT_BACKOFF.multiplier, jitter = DEFAULT_BACKOFF.jitter } = options;
+  const check = new OptionChecker('exponentialBackoff');
+  check.unknownOptions(options, ['minMs', 'maxMs', 'multiplier', 'jitter']);
+  check.durationMs('minMs', minMs);
+  check.durationMs('maxMs', maxMs);
+  if (maxMs < minMs) check.problem(`"maxMs" must be at least "minMs", got minMs ${minMs} and maxMs ${maxMs}`);
+  if (!Number.isFinite(multiplier)) check.problem(`"multiplier" must be finite, got ${multiplier}`);
+  else if (multiplier <= 1) check.problem(`"multiplier" must be greater than 1, got ${multiplier}`);
+  check.oneOf('jitter', jitter, ['none', 'full', 'equal']);
+  check.throwIfAny();
+  return (redeliveries, random) => jittered(exponential(redeliveries, minMs, maxMs, multiplier), jitter, random);
+}
+
+/**
+ * Uses the listed delays in order, then repeats the last one.
+ * @param delaysMs at least one delay in milliseconds; 0 redelivers immediately.
+ * @throws ConfigurationError listing each invalid delay.
+ * @example
+ * const backoff = steppedBackoff([seconds(1), seconds(30), minutes(5)]);
+ */
+export function steppedBackoff(delaysMs: readonly number[]): Backoff {
+  const check = new OptionChecker('steppedBackoff');
+  if (!Array.isArray(delaysMs) || delaysMs.length === 0) {
+    check.problem(`"delaysMs" must be a non-empty array of delays, got ${describeValue(delaysMs)}`);
+  } else {
+    // Iterate by index to detect holes in a sparse array.
+    for (let at = 0; at < delaysMs.length; at++) {
+      const name = `delaysMs[${at}]`;
+      const delayMs = (delaysMs as unknown[])[at];
+      check.required({ [name]: delayMs }, { [name]: 'a duration in milliseconds' });
+      check.durationMs(name, delayMs);
+    }
+  }
+  check.throwIfAny();
+  const steps = delaysMs.map(Math.trunc);
+  return (redeliveries) => steps[Math.min(Math.max(0, redeliveries), steps.length - 1)] as number;
+}
+
+/** Uses the same delay for every redelivery. @param delayMs milliseconds; 0 redelivers immediately. */
+export function fixedBackoff(delayMs: number): Backoff {
+  const check = new OptionChecker('fixedBackoff');
+  check.required({ delayMs }, { delayMs: 'a duration in milliseconds' });
+  check.durationMs('delayMs', delayMs);
+  check.throwIfAny();
+  const wait = Math.trunc(delayMs);
+  return () => wait;
+}
+
+function exponential(redeliveries: number, minMs: number, maxMs: number, multiplier: number): number {
+  if (redeliveries <= 0 || minMs === 0) return Math.trunc(minMs);
+  // A large power overflows to Infinity, which maxMs caps.
+  return Math.trunc(Math.min(minMs * multiplier ** redeliveries, maxMs));
+}
+
+function jittered(delayMs: number, jitter: 'none' | 'full' | 'equal', random: () => number): number {
+  if (jitter === 'none') return delayMs;
+  if (jitter === 'full') return Math.trunc(random() * delayMs);
+  return Math.trunc(delayMs / 2 + (random() * delayMs) / 2);
+}

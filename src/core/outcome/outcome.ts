@@ -1,0 +1,314 @@
+// The outcomes that handlers return. They are data; settlement.ts decides the action. The union is branded, so both the
+// compiler and the runtime reject look-alike objects.
+import type { Backoff } from './backoff.js';
+import type { DeadLetterCause } from './dead-letter.js';
+import { describeValue, isErrorClass, toError } from '../base/errors.js';
+import { errorMessage, errorName } from './failure-report.js';
+import type { OutgoingMessage } from '../message/message.js';
+import { MAX_DURATION_MS, OptionChecker } from '../base/options.js';
+import { backoffHint } from './redelivery-policy.js';
+import { isTopic } from '../message/topic.js';
+
+const BRAND: unique symbol = Symbol.for('pulsework.outcome') as never;
+/** Records invalid arguments. Outcome functions never throw, because they are often called in a `catch`. */
+const PROBLEM: unique symbol = Symbol.for('pulsework.outcome-problem') as never;
+
+interface Branded {
+  readonly [BRAND]: true;
+  readonly [PROBLEM]?: string;
+}
+
+/** A one-line reason for a failure, and the underlying error if there is one. */
+export interface Failure {
+  readonly reason: string;
+  readonly error?: Error | undefined;
+}
+
+/** The message was handled. `messages` are published and confirmed before it is acknowledged. */
+export interface Success extends Branded {
+  readonly kind: 'success';
+  readonly messages: readonly OutgoingMessage[];
+  /** The requested work is unfinished and may be requested again, so `idempotent` does not record the outcome. */
+  readonly askedAgain?: boolean | undefined;
+}
+/** The message is irrelevant to this handler. It is acknowledged, but counted and logged separately. */
+export interface Skip extends Branded {
+  readonly kind: 'skip';
+  readonly failure: Failure;
+}
+/** A transient failure, retried according to the redelivery policy. Counts as an attempt. */
+export interface Retry extends Branded {
+  readonly kind: 'retry';
+  readonly failure: Failure;
+  /** The dead letter cause if this is the last attempt, usually `redeliveries-exhausted`. */
+  readonly cause: DeadLetterCause;
+  /** Overrides the policy's backoff for this failure. */
+  readonly backoff: Backoff | undefined;
+}
+/** A transient failure, retried after at least `delayMs`. Counts as an attempt. */
+export interface RetryAfter extends Branded {
+  readonly kind: 'retry-after';
+  readonly delayMs: number;
+  readonly failure: Failure;
+}
+/** The message is postponed. Does not count as an attempt. */
+export interface Defer extends Branded {
+  readonly kind: 'defer';
+  /** Milliseconds from the end of the run, or a point in time. */
+  readonly until: number | Date;
+  readonly failure: Failure;
+}
+/** A permanent failure. The message is dead-lettered without retries. */
+export interface Poison extends Branded {
+  readonly kind: 'poison';
+  readonly failure: Failure;
+  readonly cause: DeadLetterCause;
+}
+/** A dependency is down. The subscription pauses and retries this message to detect recovery. */
+export interface DependencyDown extends Branded {
+  readonly kind: 'dependency-down';
+  readonly dependency: string;
+  readonly retryAfterMs: number | undefined;
+  /** `key`: only this delivery's key (under `ordering`) waits. */
+  readonly scope: 'subscription' | 'key';
+  readonly failure: Failure;
+}
+/** Stop the runtime: the delivery stays unsettled, the runtime drains and `closed` rejects. */
+export interface Fatal extends Branded {
+  readonly kind: 'fatal';
+  readonly failure: Failure;
+}
+
+export type Outcome = Success | Skip | Retry | RetryAfter | Defer | Poison | DependencyDown | Fatal;
+export type OutcomeKind = Outcome['kind'];
+
+const DONE: Success = { [BRAND]: true, kind: 'success', messages: [] };
+
+/**
+ * Publishes `messages`, waits for the broker to confirm them, then acknowledges the delivery.
+ * @example
+ * return success(invoices.message({ orderId: payload.id }));
+ */
+export function success(...messages: OutgoingMessage[]): Success {
+  return messages.length === 0 ? DONE : { [BRAND]: true, kind: 'success', messages };
+}
+
+/**
+ * Acknowledges a message that is irrelevant to this handler.
+ * @example
+ * if (payload.isTest) return skip('test order');
+ */
+export function skip(reason: string): Skip {
+  return { [BRAND]: true, kind: 'skip', failure: failureOf(reason) };
+}
+
+export interface RetryOptions {
+  /**
+   * Overrides the redelivery policy's backoff. To give an error class its own backoff, use `onError: [on(GatewayBusy,
+   * (error) => retry(error, { backoff }))]`.
+   * @default the policy's
+   */
+  readonly backoff?: Backoff | undefined;
+}
+
+/**
+ * Retries the message according to the redelivery policy. After `maxDeliveries` it is dead-lettered.
+ * @example
+ * if (!response.ok) return retry('payment gateway error');
+ */
+export function retry(reason?: string | Error, options?: RetryOptions): Retry {
+  const made = retryWith(failureOf(reason ?? 'retry requested'), 'redeliveries-exhausted', options?.backoff);
+  return withProblem(made, optionsProblem('retry()', options, ['backoff']));
+}
+
+function retryWith(failure: Failure, cause: DeadLetterCause, backoff?: Backoff): Retry {
+  return { [BRAND]: true, kind: 'retry', failure, cause, backoff };
+}
+
+/**
+ * Retries the message after `delayMs` milliseconds (0 or more). Counts as an attempt.
+ * @example
+ * if (response.status === 429) return retryAfter(seconds(30), 'rate limited');
+ */
+export function retryAfter(delayMs: number, reason?: string | Error): RetryAfter {
+  return { [BRAND]: true, kind: 'retry-after', delayMs, failure: failureOf(reason ?? 'retry requested') };
+}
+
+/**
+ * Postpones the message by a number of milliseconds or until a Date. Does not count as an attempt.
+ * @example
+ * if (!shop.isOpen) return defer(minutes(5), 'shop is closed');
+ */
+export function defer(until: number | Date, reason?: string | Error): Defer {
+  return { [BRAND]: true, kind: 'defer', until, failure: failureOf(reason ?? 'deferred') };
+}
+
+/**
+ * Dead-letters the message without retrying it.
+ * @example
+ * if (payload.amount < 0) return poison('negative amount');
+ */
+export function poison(reason: string | Error): Poison {
+  return { [BRAND]: true, kind: 'poison', failure: failureOf(reason), cause: 'poison' };
+}
+
+export interface DependencyDownOptions {
+  /** Delay before the first recovery probe, in milliseconds. Doubles up to a minute. @default 1 second */
+  readonly retryAfterMs?: number | undefined;
+  /** @default `<dependency> is down` */
+  readonly reason?: string | Error | undefined;
+  /**
+   * `key` pauses only this message's key, for example when one customer's endpoint is down. Requires `ordering`.
+   * @default 'subscription'
+   */
+  readonly scope?: 'subscription' | 'key' | undefined;
+}
+
+/**
+ * Pauses the subscription and retries this message until the dependency recovers. Does not count as an attempt.
+ * @example
+ * if (response.status === 503) return dependencyDown('payments');
+ */
+export function dependencyDown(dependency: string, options?: DependencyDownOptions): DependencyDown {
+  const { retryAfterMs, scope = 'subscription', reason = `${dependency} is down` } = options ?? {};
+  const failure = failureOf(reason);
+  const made: DependencyDown = { [BRAND]: true, kind: 'dependency-down', dependency, retryAfterMs, scope, failure };
+  return withProblem(made, optionsProblem('dependencyDown()', options, ['retryAfterMs', 'reason', 'scope']));
+}
+
+function optionsProblem(call: string, options: unknown, known: readonly string[]): string | undefined {
+  if (options === undefined) return undefined;
+  const check = new OptionChecker(call);
+  if (check.object('options', options, `{ ${known.join(', ')} }`)) check.unknownOptions(options, known);
+  return check.problems.length === 0 ? undefined : check.problems.join('; ');
+}
+
+function withProblem<O extends Branded>(made: O, problem: string | undefined): O {
+  return problem === undefined ? made : { ...made, [PROBLEM]: problem };
+}
+
+/** Shuts down the runtime and rejects `runtime.closed` with this reason. The message stays unacknowledged. */
+export function fatal(reason: string | Error): Fatal {
+  return { [BRAND]: true, kind: 'fatal', failure: failureOf(reason) };
+}
+
+const NO_REASON: Failure = { reason: 'no reason given' };
+
+/** Dead-letters a message whose payload cannot be decoded. @internal */
+export function undecodable(error: Error): Poison {
+  return { [BRAND]: true, kind: 'poison', failure: failureOf(error), cause: 'undecodable' };
+}
+
+/** Dead-letters a message that crashed the process when run in isolation. @internal */
+export function processDied(attempts: number, deaths: number): Poison {
+  const reason = `the process crashed in ${deaths} of ${attempts} deliveries while handling only this message`;
+  return { [BRAND]: true, kind: 'poison', failure: failureOf(reason), cause: 'process-died' };
+}
+
+/** Fails a run whose outgoing message was permanently rejected. @internal */
+export function publishRefused(error: Error): Retry {
+  return retryWith(failureOf(error), 'publish-refused');
+}
+
+/** Whether a value was made by one of the functions above (also by another copy of this package). */
+export function isOutcome(value: unknown): value is Outcome {
+  return typeof value === 'object' && value !== null && (value as Partial<Branded>)[BRAND] === true;
+}
+
+/** Describes an invalid outcome, which untyped handlers can return. Undefined if it is valid. */
+export function outcomeProblem(outcome: Outcome): string | undefined {
+  const { messages, failure } = outcome as { messages?: unknown; failure?: unknown };
+  const whole = outcome.kind === 'success' ? Array.isArray(messages) : typeof failure === 'object' && failure !== null;
+  return whole ? (outcome[PROBLEM] ?? valueProblem(outcome)) : malformedOutcome(outcome);
+}
+
+function valueProblem(outcome: Outcome): string | undefined {
+  switch (outcome.kind) {
+    case 'success':
+      return outcome.messages.every(isMessage)
+        ? undefined
+        : 'success() expects messages created by topic.message(...) as separate arguments, not as an array';
+    case 'retry-after':
+      return isDelay(outcome.delayMs)
+        ? undefined
+        : `retryAfter() expects a delay of 0 ms or more, such as seconds(30), got ${describeValue(outcome.delayMs)}`;
+    case 'defer':
+      return isDue(outcome.until)
+        ? undefined
+        : `defer() expects a valid Date or a delay of 0 ms or more, got ${describeValue(outcome.until)}`;
+    case 'dependency-down':
+      return dependencyDownProblem(outcome);
+    case 'retry':
+      return outcome.backoff === undefined || typeof outcome.backoff === 'function'
+        ? undefined
+        : `retry() expects a "backoff" function such as ${backoffHint(outcome.backoff)}, got ${describeValue(outcome.backoff)}`;
+    case 'skip':
+    case 'poison':
+    case 'fatal':
+      return undefined;
+    default:
+      return malformedOutcome(outcome);
+  }
+}
+
+function dependencyDownProblem({ dependency, retryAfterMs = 0, scope }: DependencyDown): string | undefined {
+  if (typeof (dependency as unknown) !== 'string' || dependency.trim() === '')
+    return `dependencyDown() expects the name of the dependency, got ${describeValue(dependency)}`;
+  if (!isDelay(retryAfterMs))
+    return `dependencyDown() expects "retryAfterMs" to be 0 or more, got ${describeValue(retryAfterMs)}`;
+  if (['subscription', 'key'].includes(scope)) return undefined;
+  return `dependencyDown() expects "scope" to be "subscription" or "key", got ${describeValue(scope)}`;
+}
+
+function malformedOutcome({ kind }: { readonly kind?: unknown }): string {
+  return `an outcome must be created by a function such as success() or retry(), got an object of kind ${describeValue(kind)}`;
+}
+
+function isMessage(value: unknown): boolean {
+  return isTopic((value as Partial<OutgoingMessage> | null | undefined)?.topic);
+}
+
+function isDue(until: number | Date): boolean {
+  return until instanceof Date ? !Number.isNaN(until.getTime()) : isDelay(until);
+}
+
+function isDelay(value: unknown): boolean {
+  return typeof value === 'number' && value >= 0 && value <= MAX_DURATION_MS;
+}
+
+/** Converts a string or an error to a Failure. A missing or empty reason becomes "no reason given". */
+export function failureOf(reason: string | Error): Failure {
+  if ((reason as unknown) === undefined || (reason as unknown) === null || reason === '') return NO_REASON;
+  if (typeof reason === 'string') return { reason };
+  const error = toError(reason);
+  return { reason: errorMessage(error) || errorName(error), error };
+}
+
+/** A rule for a handler's `onError` option, created by `on()`. */
+export interface ErrorRule {
+  readonly errorClass: abstract new (...args: never[]) => Error;
+  readonly outcome: (error: never) => Outcome;
+}
+
+/**
+ * Maps errors of `errorClass` and its subclasses to an outcome. The first matching rule wins.
+ * @throws ConfigurationError unless the arguments are an error class and a function.
+ * @example
+ * const onError = [on(CardDeclined, poison), on(RateLimited, (error) => retryAfter(seconds(30), error))];
+ */
+export function on<E extends Error>(
+  errorClass: abstract new (...args: never[]) => E,
+  outcome: (error: E) => Outcome,
+): ErrorRule {
+  const check = new OptionChecker('on()');
+  if (!isErrorClass(errorClass)) {
+    check.problem(`the first argument must be an error class, got ${describeValue(errorClass)}`);
+  }
+  const isRule = typeof (outcome as unknown) === 'function' && !isErrorClass(outcome);
+  if (!isRule)
+    check.problem(
+      `the second argument must be a function that maps the error to an outcome, such as poison, got ${describeValue(outcome)}`,
+    );
+  check.throwIfAny();
+  return { errorClass, outcome };
+}

@@ -1,0 +1,34 @@
+// Redacts secrets from dead letter properties and log lines.
+import { describeValue } from '../base/errors.js';
+import type { OptionChecker } from '../base/options.js';
+
+/** Patterns whose matches are replaced, or a function that returns the redacted string. */
+export type Redact = readonly RegExp[] | ((text: string) => string);
+
+const REPLACEMENT = '[redacted]';
+const FAILED = '[redaction failed]';
+
+/** If the function throws or returns a non-string, everything is redacted so that a bug cannot leak a secret. */
+export function redactText(text: string, redact: Redact | undefined): string {
+  if (redact === undefined) return text;
+  if (typeof redact === 'function') {
+    try {
+      const result: unknown = redact(text);
+      return typeof result === 'string' ? result : FAILED;
+    } catch {
+      return FAILED;
+    }
+  }
+  return redact.reduce((result, pattern) => result.replace(everywhere(pattern), REPLACEMENT), text);
+}
+
+export function checkRedact(value: unknown, check: OptionChecker): void {
+  if (value === undefined || typeof value === 'function') return;
+  if (Array.isArray(value) && value.every((pattern) => pattern instanceof RegExp)) return;
+  check.problem(`"redact" must be an array of regular expressions or a function, got ${describeValue(value)}`);
+}
+
+/** A pattern that finds every match: with `g`, and without `y`, which would end the search at the first gap. */
+function everywhere(pattern: RegExp): RegExp {
+  return new RegExp(pattern.source, `${pattern.flags.replace(/[gy]/g, '')}g`);
+}

@@ -1,0 +1,127 @@
+// Builds and reads retry letters: the original message, its attempt count and its due time. Property names match the
+// Java client (D-21), so each can read the other's letters.
+import type { EncodedMessage, ReceivedMessage } from '../message/message.js';
+import { formatMessageId } from '../message/message-id.js';
+import { copyProperties } from '../message/properties.js';
+import type { MessageProperties } from '../message/properties.js';
+import { fullTopicName, withoutPartition } from '../message/topic-name.js';
+
+/** Metadata read from a retry letter. */
+export interface RetryLetter {
+  /** The original message id, in the Java client's format. */
+  readonly originId: string;
+  /** Full name of the original topic, without a partition, if recorded. */
+  readonly originTopic: string | undefined;
+  /** Deliveries to a handler that failed so far. */
+  readonly attempts: number;
+  /** Number of times the message was republished. */
+  readonly republished: number;
+  /** Earliest time of the next run, in epoch milliseconds; 0 if not recorded. */
+  readonly dueMs: number;
+  /** Time of the first failure, in epoch milliseconds, if recorded. */
+  readonly firstFailureMs: number | undefined;
+}
+
+export interface RetryFacts {
+  /** Failed deliveries so far. */
+  readonly attempts: number;
+  readonly delayMs: number;
+  /** Epoch milliseconds. */
+  readonly now: number;
+  readonly firstFailureMs: number | undefined;
+}
+
+/** Added to each letter and removed before the handler sees it. */
+const LETTER_PROPERTIES = [
+  'REAL_TOPIC',
+  'ORIGIN_MESSAGE_ID',
+  'ORIGIN_MESSAGE_IDY_TIME',
+  'REAL_SUBSCRIPTION',
+  'RECONSUMETIMES',
+  'DELAY_TIME',
+  'pulsework-attempt',
+  'pulsework-republished',
+  'pulsework-not-before',
+  'pulsework-first-failure-time',
+  'pulsework-deliver-at',
+] as const;
+
+/** Prefix that preserves original properties with conflicting names, as on a replayed dead letter. */
+const ORIGINAL_PREFIX = 'pulsework-original.';
+
+/** Builds the message for the retry topic. @param letter its metadata, if it arrived as a retry letter. */
+export function retryLetterMessage(
+  message: ReceivedMessage,
+  letter: RetryLetter | undefined,
+  facts: RetryFacts,
+): EncodedMessage {
+  const properties = copyProperties(message.properties);
+  for (const name of LETTER_PROPERTIES) {
+    const original = properties[name];
+    if (original !== undefined) properties[ORIGINAL_PREFIX + name] = original;
+    // oxlint-disable-next-line typescript/no-dynamic-delete -- a set without prototype, used as a map
+    delete properties[name];
+  }
+  const dueMs = facts.now + facts.delayMs;
+  properties['REAL_TOPIC'] = letter?.originTopic ?? withoutPartition(message.id.topic);
+  properties['ORIGIN_MESSAGE_ID'] = letter?.originId ?? formatMessageId(message.id);
+  const republished = String((letter?.republished ?? 0) + 1);
+  properties['RECONSUMETIMES'] = republished;
+  properties['pulsework-republished'] = republished;
+  properties['DELAY_TIME'] = String(facts.delayMs);
+  properties['pulsework-attempt'] = String(facts.attempts);
+  properties['pulsework-not-before'] = String(dueMs);
+  if (facts.firstFailureMs !== undefined)
+    properties['pulsework-first-failure-time'] = new Date(facts.firstFailureMs).toISOString();
+  const { payload, key, orderingKey, eventTimeMs } = message;
+  return { payload, key, orderingKey, eventTimeMs, properties, deliverAtMs: dueMs };
+}
+
+/** Reads retry metadata and restores the original properties. Tolerates missing and invalid values. */
+export function readRetryLetter(message: ReceivedMessage): {
+  readonly letter: RetryLetter;
+  readonly properties: MessageProperties;
+} {
+  const written = message.properties;
+  const republished = count(written['RECONSUMETIMES']);
+  const firstFailureMs = Date.parse(written['pulsework-first-failure-time'] ?? '');
+  const letter = {
+    originId: written['ORIGIN_MESSAGE_ID'] ?? formatMessageId(message.id),
+    originTopic: topicOf(written['REAL_TOPIC']),
+    // Add the retries made by Java clients, which update only RECONSUMETIMES. Our own letters may be deferrals.
+    attempts: count(written['pulsework-attempt']) + Math.max(0, republished - count(written['pulsework-republished'])),
+    republished,
+    dueMs: count(written['pulsework-not-before']),
+    firstFailureMs: Number.isNaN(firstFailureMs) ? undefined : firstFailureMs,
+  };
+  return { letter, properties: originalProperties(written) };
+}
+
+/** Ignores an invalid name, because retry and dead letter topic names are derived from it. */
+function topicOf(name: string | undefined): string | undefined {
+  try {
+    return name === undefined ? undefined : withoutPartition(fullTopicName(name));
+  } catch {
+    return undefined;
+  }
+}
+
+function originalProperties(written: MessageProperties): MessageProperties {
+  const properties = copyProperties(written);
+  for (const name of LETTER_PROPERTIES) {
+    // oxlint-disable-next-line typescript/no-dynamic-delete -- a set without prototype, used as a map
+    delete properties[name];
+  }
+  for (const name of LETTER_PROPERTIES) {
+    const original = properties[ORIGINAL_PREFIX + name];
+    if (original !== undefined) properties[name] = original;
+    // oxlint-disable-next-line typescript/no-dynamic-delete -- a set without prototype, used as a map
+    delete properties[ORIGINAL_PREFIX + name];
+  }
+  return properties;
+}
+
+/** Parses a non-negative integer. Returns 0 for anything else. */
+function count(text: string | undefined): number {
+  return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : 0;
+}

@@ -1,0 +1,197 @@
+// A pure mapping from a handler's outcome to the settlement that the Settler performs. A test compares it with the
+// table in docs/reference/settlement.md.
+import type { DeadLetterCause } from './dead-letter.js';
+import { MAX_DURATION_MS, minutes, seconds } from '../base/options.js';
+import type { OutgoingMessage } from '../message/message.js';
+import type { Defer, DependencyDown, Failure, Outcome, Retry, RetryAfter } from './outcome.js';
+import type { RedeliveryPolicy } from './redelivery-policy.js';
+import { redeliveryDelayMs } from './redelivery-policy.js';
+import type { Ordering, SubscriptionType } from '../message/subscription-spec.js';
+import { redeliversSingly } from '../message/subscription-spec.js';
+
+/**
+ * How a message waits for its retry.
+ * - `hold`: a delayed nack. Only the id is kept, and the broker redelivers the message.
+ * - `local`: the message is kept and retried in memory.
+ * - `republish`: the message is published to the retry topic and acknowledged.
+ */
+export type RedeliveryStrategy = 'hold' | 'local' | 'republish';
+
+/** Publish `messages`, await every receipt, then acknowledge. */
+export interface Acknowledge {
+  readonly kind: 'acknowledge';
+  readonly messages: readonly OutgoingMessage[];
+}
+export interface Outage {
+  readonly dependency: string;
+  readonly scope: 'subscription' | 'key';
+}
+
+/** Wait `delayMs`, then deliver to the handler again. */
+export interface Redeliver {
+  readonly kind: 'redeliver';
+  readonly strategy: RedeliveryStrategy;
+  readonly delayMs: number;
+  readonly spendsAttempt: boolean;
+  readonly failure: Failure;
+  /** If set, the subscription or key pauses until a retry of this delivery succeeds. */
+  readonly outage: Outage | undefined;
+}
+/** Publish the dead letter, await its receipt, then acknowledge. */
+export interface DeadLetterSettlement {
+  readonly kind: 'dead-letter';
+  readonly cause: DeadLetterCause;
+  readonly failure: Failure;
+}
+/**
+ * A permanent failure without a dead letter. `skip` acknowledges the message. `block` keeps it until an operator
+ * intervenes, and with `onDeadLetter: 'block-key'` also blocks its key.
+ */
+export interface GiveUp {
+  readonly kind: 'skip' | 'block';
+  readonly cause: DeadLetterCause;
+  readonly failure: Failure;
+}
+/** Leave unsettled: the broker delivers it again after the subscription closes. */
+export interface Leave {
+  readonly kind: 'leave';
+  readonly failure: Failure;
+}
+
+export type Settlement = Acknowledge | Redeliver | DeadLetterSettlement | GiveUp | Leave;
+
+/** The action for a message that failed permanently. */
+export type DeadLetterChoice = 'publish' | 'block' | 'skip';
+export const DEAD_LETTER_CHOICES: readonly DeadLetterChoice[] = ['publish', 'block', 'skip'];
+
+export interface SettlementFacts {
+  /** 1 for the first delivery. */
+  readonly attempt: number;
+  readonly policy: RedeliveryPolicy;
+  readonly type: SubscriptionType;
+  readonly ordering: Ordering;
+  /** Whether the broker can redeliver the message. False on non-persistent topics. */
+  readonly comesAgain: boolean;
+  /** With `ordering: 'key'`, whether the broker withholds the key's later messages until the ack (PIP-493). */
+  readonly brokerKeepsOrder: boolean;
+  readonly deadLetter: DeadLetterChoice;
+  /** Whether a permanent failure blocks the key (`onDeadLetter: 'block-key'`). */
+  readonly keyBlocks: boolean;
+  /** Whether there is a retry letter topic to publish to. */
+  readonly republishes: boolean;
+  /** Whether the limit on waiting deliveries is reached. */
+  readonly heldFull: boolean;
+  /** Epoch milliseconds. */
+  readonly now: number;
+  readonly random: () => number;
+}
+
+/** How long a probe waits after `dependencyDown` without `retryAfterMs`, doubling each time up to a minute. */
+const PROBE_MIN_MS = 1_000;
+const PROBE_MAX_MS = 60_000;
+
+/** Longer delays use the retry topic, if any, because an unacknowledged message pins the backlog. */
+const MAX_HOLD_MS = minutes(10);
+/** On Key_Shared a held message keeps its hash with this consumer when others join. */
+const MAX_KEY_SHARED_HOLD_MS = seconds(60);
+
+/** @throws PulseworkError POLICY_FAILED when the policy's own code fails; the caller then uses the default policy. */
+export function settlementFor(outcome: Outcome, facts: SettlementFacts): Settlement {
+  switch (outcome.kind) {
+    case 'success':
+      return { kind: 'acknowledge', messages: outcome.messages };
+    case 'skip':
+      return { kind: 'acknowledge', messages: [] };
+    case 'retry':
+    case 'retry-after':
+      return failedRun(outcome, facts);
+    case 'defer':
+      return deferred(outcome, facts);
+    case 'dependency-down':
+      return { ...keep(outcome.failure, outcome.retryAfterMs ?? PROBE_MIN_MS), outage: outageOf(outcome) };
+    case 'poison':
+      return givenUp(outcome.cause, outcome.failure, facts);
+    case 'fatal':
+      return { kind: 'leave', failure: outcome.failure };
+  }
+}
+
+/** Delay before a recovery probe (`probes` is 0 for the first). At least 1 ms, to avoid a busy loop. */
+export function probeDelayMs(delayMs: number, probes: number): number {
+  const first = Math.max(delayMs, 1);
+  return Math.max(first, Math.min(first * 2 ** Math.min(probes, 30), PROBE_MAX_MS));
+}
+
+/** `maxDeliveries` counts deliveries to the handler, the first included: attempt 3 of 3 failed means dead letter. */
+function failedRun(outcome: Retry | RetryAfter, facts: SettlementFacts): Settlement {
+  const { failure } = outcome;
+  if (facts.attempt >= facts.policy.maxDeliveries) {
+    return givenUp(outcome.kind === 'retry' ? outcome.cause : 'redeliveries-exhausted', failure, facts);
+  }
+  const delayMs =
+    outcome.kind === 'retry-after'
+      ? outcome.delayMs
+      : redeliveryDelayMs(policyOf(outcome, facts), facts.attempt, facts.random);
+  const strategy = redeliveryStrategy(delayMs, facts);
+  return { kind: 'redeliver', strategy, delayMs, spendsAttempt: true, failure, outage: undefined };
+}
+
+function policyOf({ backoff }: Retry, { policy }: SettlementFacts): RedeliveryPolicy {
+  return backoff === undefined ? policy : { ...policy, backoff };
+}
+
+function givenUp(cause: DeadLetterCause, failure: Failure, facts: SettlementFacts): Settlement {
+  return facts.keyBlocks
+    ? { kind: 'block', cause, failure }
+    : settlementOfGivenUp({ cause, failure }, facts.deadLetter);
+}
+
+/** The settlement for a permanent failure, or for a blocked message that an operator skips. */
+export function settlementOfGivenUp(
+  { cause, failure }: Pick<GiveUp, 'cause' | 'failure'>,
+  deadLetter: DeadLetterChoice,
+): DeadLetterSettlement | GiveUp {
+  return deadLetter === 'publish' ? { kind: 'dead-letter', cause, failure } : { kind: deadLetter, cause, failure };
+}
+
+export type StrategyFacts = Pick<
+  SettlementFacts,
+  'type' | 'ordering' | 'comesAgain' | 'brokerKeepsOrder' | 'republishes' | 'heldFull'
+>;
+
+/**
+ * Broker redelivery raises the redelivery count and lets later messages overtake. Exclusive and Failover therefore
+ * retry in memory, as do ordered handlers unless the broker preserves order.
+ */
+export function redeliveryStrategy(delayMs: number, facts: StrategyFacts): RedeliveryStrategy {
+  if (isPublishedAgain(delayMs, facts)) return 'republish';
+  const orderHolds = facts.ordering === 'none' || facts.brokerKeepsOrder;
+  return facts.comesAgain && redeliversSingly(facts.type) && orderHolds ? 'hold' : 'local';
+}
+
+function isPublishedAgain(delayMs: number, { type, republishes, heldFull }: StrategyFacts): boolean {
+  return republishes && (heldFull || delayMs > longestHoldMs(type));
+}
+
+/** Longer delays use the retry topic, if there is one. */
+export function longestHoldMs(type: SubscriptionType): number {
+  return type === 'key-shared' ? MAX_KEY_SHARED_HOLD_MS : MAX_HOLD_MS;
+}
+
+/** A deferral must not raise the broker's redelivery count, so it waits in memory or on the retry topic. */
+function deferred({ until, failure }: Defer, facts: SettlementFacts): Redeliver {
+  const kept = keep(failure, deferMs(until, facts.now));
+  return isPublishedAgain(kept.delayMs, facts) ? { ...kept, strategy: 'republish' } : kept;
+}
+
+function keep(failure: Failure, delayMs: number): Redeliver {
+  return { kind: 'redeliver', strategy: 'local', delayMs, spendsAttempt: false, failure, outage: undefined };
+}
+
+function outageOf({ dependency, scope }: DependencyDown): Outage {
+  return { dependency, scope };
+}
+
+function deferMs(until: number | Date, now: number): number {
+  return until instanceof Date ? Math.min(Math.max(0, until.getTime() - now), MAX_DURATION_MS) : until;
+}

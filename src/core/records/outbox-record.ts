@@ -1,0 +1,88 @@
+// The stored form of an outbox message: raw payload bytes, and strings that any database preserves.
+import { describeValue, PulseworkError } from '../base/errors.js';
+import { murmur3 } from '../message/key-hash.js';
+import type { EncodedMessage } from '../message/message.js';
+import type { RecordedMessage } from './recorded-outcome.js';
+import { PreparedMessage, preparedMessage, recordedMessage } from './recorded-outcome.js';
+
+export interface OutboxRecord {
+  /** Short or full topic name. The relaying runtime resolves it unless `headers` marks it as a full name. */
+  readonly topic: string;
+  /** Messages with the same topic and value stay in order. Undefined without a key or ordering key. */
+  readonly orderedBy: string | undefined;
+  /** null is Pulsar's null value. */
+  readonly payload: Uint8Array | null;
+  /** The remaining message fields, as JSON. */
+  readonly headers: string;
+}
+
+/**
+ * Concurrent publishes per topic. Each lane has its own producer and sends one message at a time, because a
+ * deduplicating broker would drop a failed message that had been overtaken. Never change this number: a message could
+ * be resent by a different producer and escape deduplication.
+ */
+export const OUTBOX_LANES = 16;
+
+/** Caps the cost of counting waiting rows, which happens once a second. */
+export const MAX_WAITING_COUNTED = 100_000;
+
+type Headers = Omit<RecordedMessage, 'topic' | 'payload'> & {
+  readonly version: unknown;
+  readonly hasFullName?: boolean | undefined;
+};
+
+/** Format version of `headers`. Increase it for incompatible changes. */
+const VERSION = 1;
+
+/** @param replyTo full name of the reply topic chosen by the requester. */
+export function outboxRecord(topic: string, message: EncodedMessage, replyTo?: string): OutboxRecord {
+  const {
+    topic: _topic,
+    payload: _payload,
+    ...rest
+  } = recordedMessage(new PreparedMessage(topic, { ...message, payload: null }));
+  const { key, orderingKey } = rest;
+  const order = key ?? (orderingKey === undefined ? undefined : { ordering: orderingKey });
+  return {
+    topic: replyTo ?? topic,
+    // JSON distinguishes string keys from binary keys, and escapes characters that databases reject.
+    orderedBy: order === undefined ? undefined : JSON.stringify(order),
+    payload: message.payload,
+    headers: JSON.stringify({ version: VERSION, ...(replyTo !== undefined && { hasFullName: true }), ...rest }),
+  };
+}
+
+export interface OutboxMessage {
+  readonly message: EncodedMessage;
+  /** Whether the row's `topic` is a full name that the runtime must not remap. */
+  readonly hasFullName: boolean;
+}
+
+/** @throws PulseworkError STORE_FORMAT_UNKNOWN if the format version is unsupported. */
+export function messageOfOutbox({
+  topic,
+  payload,
+  headers,
+}: Pick<OutboxRecord, 'topic' | 'payload' | 'headers'>): OutboxMessage {
+  const { version, hasFullName, ...rest } = JSON.parse(headers) as Headers;
+  if (version !== VERSION)
+    throw new PulseworkError(
+      'STORE_FORMAT_UNKNOWN',
+      `an outbox message has unsupported format version ${describeValue(version)}; upgrade Pulsework`,
+    );
+  const message = { ...preparedMessage({ ...rest, topic, payload: null }).message, payload };
+  return { message, hasFullName: hasFullName === true };
+}
+
+/** Chooses a stable lane by key, or by row id for a message without a key. */
+export function outboxLane({ id, orderedBy }: { readonly id: number; readonly orderedBy: string | undefined }): number {
+  return orderedBy === undefined ? id % OUTBOX_LANES : murmur3(orderedBy) % OUTBOX_LANES;
+}
+
+/**
+ * Returns the next sequence id. It follows the clock in microseconds, so that a database restored from a backup does
+ * not reuse ids that the broker would drop as duplicates.
+ */
+export function nextOutboxNumber(last: number, nowMs: number): number {
+  return Math.max(last + 1, Math.floor(nowMs) * 1_000);
+}

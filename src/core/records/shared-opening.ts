@@ -1,0 +1,55 @@
+// Reference counting for a shared resource: the first user opens it and the last closes it. Calls are serialized.
+import { PulseworkError } from '../base/errors.js';
+
+export class SharedOpening {
+  readonly #subject: string;
+  #state: 'new' | 'open' | 'closed' = 'new';
+  #users = 0;
+  /** The most recently queued open or close. */
+  #turn: Promise<unknown> = Promise.resolve();
+
+  /** @param subject for errors, e.g. `attempt store "file attempts.log"` */
+  constructor(subject: string) {
+    this.#subject = subject;
+  }
+
+  /** Runs `first` if the resource is not open yet, then returns `opened()`. @throws any error from `first`. */
+  open<T>(first: () => Promise<void>, opened: () => T): Promise<T> {
+    return this.#inTurn(async () => {
+      if (this.#users === 0) await first();
+      this.#users += 1;
+      this.#state = 'open';
+      return opened();
+    });
+  }
+
+  /** Runs `last` when the last user closes the resource. Extra calls are ignored. */
+  close(last: () => Promise<void>): Promise<void> {
+    return this.#inTurn(async () => {
+      if (this.#users === 0) return;
+      this.#users -= 1;
+      if (this.#users > 0) return;
+      this.#state = 'closed';
+      await last();
+    });
+  }
+
+  /** Undefined while it is open. */
+  problem(): PulseworkError | undefined {
+    switch (this.#state) {
+      case 'open':
+        return undefined;
+      case 'closed':
+        return new PulseworkError('ALREADY_CLOSED', `${this.#subject} was closed before the call`);
+      case 'new':
+        return new PulseworkError('ILLEGAL_STATE', `${this.#subject} is not open yet; call open() first`);
+    }
+  }
+
+  /** Runs `act` after the previous operation, even if that failed. */
+  #inTurn<T>(act: () => Promise<T>): Promise<T> {
+    const done = this.#turn.then(act, act);
+    this.#turn = done.catch(() => undefined);
+    return done;
+  }
+}

@@ -1,0 +1,115 @@
+// The workflow journal: append-only, JSON-safe entries. Replaying the workflow method against it restores the state.
+import { cutStack, errorMessage, errorName, errorStack } from '../outcome/failure-report.js';
+import { isError } from '../base/errors.js';
+
+/**
+ * End statuses are final. `blocked` means that the code does not match the journal; deploy a fix to continue. `stuck`
+ * means that a compensation failed permanently; call `resume` to continue.
+ */
+export type WorkflowStatus = 'running' | 'blocked' | 'stuck' | WorkflowEndStatus;
+export type WorkflowEndStatus = 'completed' | 'failed' | 'cancelled' | 'terminated';
+
+export const WORKFLOW_STATUSES = [
+  'running',
+  'blocked',
+  'stuck',
+  'completed',
+  'failed',
+  'cancelled',
+  'terminated',
+] as const satisfies readonly WorkflowStatus[];
+
+export function hasEnded(status: WorkflowStatus): status is WorkflowEndStatus {
+  return status !== 'running' && status !== 'blocked' && status !== 'stuck';
+}
+
+/** The recorded operations of a workflow. The engine issues `compensate` after the workflow method fails. */
+export type CommandKind = 'step' | 'compensate' | 'sleep' | 'signal' | 'child' | 'publish' | 'patched';
+
+/** An error as stored in a journal. */
+export interface JournalError {
+  readonly name: string;
+  readonly message: string;
+  readonly code?: string | undefined;
+  readonly stack?: string | undefined;
+}
+
+/** One event in a workflow's history. Times are epoch milliseconds. `at` numbers the commands in call order. */
+export type JournalEntry =
+  /** The workflow issued a command. */
+  | {
+      readonly kind: 'command';
+      readonly at: number;
+      readonly command: CommandKind;
+      readonly name: string;
+      readonly atMs: number;
+      /** When the sleep ends or the signal wait times out. */
+      readonly dueMs?: number | undefined;
+      /** The id of a child. */
+      readonly child?: string | undefined;
+    }
+  /**
+   * A step attempt is starting. Its result is unknown until a later entry records it. `sent` marks a remote step, whose
+   * request is sent with this entry.
+   */
+  | {
+      readonly kind: 'attempt';
+      readonly at: number;
+      readonly attempt: number;
+      readonly atMs: number;
+      readonly sent?: true | undefined;
+    }
+  /** An attempt failed and will be retried. If `spent`, it counts towards `maxDeliveries`. */
+  | {
+      readonly kind: 'attempt-failed';
+      readonly at: number;
+      readonly attempt: number;
+      readonly atMs: number;
+      readonly spent: boolean;
+      readonly nextMs: number;
+      readonly error: JournalError;
+    }
+  /** A command completed. An undefined `value` is omitted. `timedOut` means that the signal did not arrive. */
+  | {
+      readonly kind: 'completed';
+      readonly at: number;
+      readonly atMs: number;
+      readonly value?: unknown;
+      readonly timedOut?: true | undefined;
+    }
+  /** A command failed permanently. */
+  | { readonly kind: 'failed'; readonly at: number; readonly atMs: number; readonly error: JournalError }
+  /** A cancellation reached the method. */
+  | { readonly kind: 'cancelled'; readonly atMs: number }
+  /** A compensation failed permanently, so the workflow is stuck. */
+  | { readonly kind: 'stuck'; readonly at: number; readonly atMs: number; readonly error: JournalError }
+  /** An operator resumed the stuck workflow, which resets the compensation's attempts. */
+  | { readonly kind: 'resumed'; readonly atMs: number }
+  | {
+      readonly kind: 'ended';
+      readonly atMs: number;
+      readonly status: WorkflowEndStatus;
+      readonly value?: unknown;
+      readonly error?: JournalError | undefined;
+    };
+
+export type CommandEntry = Extract<JournalEntry, { kind: 'command' }>;
+
+/** A command that the workflow is waiting for. */
+export interface WorkflowWait {
+  readonly command: CommandKind;
+  readonly name: string;
+  /** When the wait expires. Absent if it has no deadline. */
+  readonly untilMs?: number | undefined;
+}
+
+export function journalError(error: unknown): JournalError {
+  if (!isError(error)) return { name: 'Error', message: `a value that is not an Error was thrown: ${String(error)}` };
+  const { code } = error as { readonly code?: unknown };
+  return {
+    name: errorName(error),
+    message: errorMessage(error),
+    ...(typeof code === 'string' && { code }),
+    stack: cutStack(errorStack(error)),
+  };
+}

@@ -1,0 +1,124 @@
+// Validates and encodes outgoing messages. Invalid messages are rejected before anything is sent.
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { PulseworkError, describeValue, toError } from '../../core/base/errors.js';
+import type { EncodedMessage, MessageOptions, OutgoingMessage } from '../../core/message/message.js';
+import { OptionChecker } from '../../core/base/options.js';
+import { copyProperties, propertyProblems } from '../../core/message/properties.js';
+import type { Clock } from '../../ports/clock.js';
+import { isPromiseLike, issuesText } from './payload.js';
+
+const OPTION_NAMES = [
+  'key',
+  'orderingKey',
+  'properties',
+  'eventTime',
+  'deliverAt',
+  'deliverAfterMs',
+  'correlationId',
+] as const satisfies readonly (keyof MessageOptions)[];
+
+/** Ids that link a message to the delivery that caused it. */
+export interface Provenance {
+  /** Stable across retries, so that consumers can detect duplicates. */
+  readonly messageId?: string | undefined;
+  readonly correlationId?: string | undefined;
+  /** The id of the message that caused this one. */
+  readonly causationId?: string | undefined;
+}
+
+/** @throws PulseworkError PUBLISH_REFUSED when the payload or an option is wrong. */
+export async function encodeMessage(
+  outgoing: OutgoingMessage,
+  clock: Clock,
+  provenance: Provenance = {},
+): Promise<EncodedMessage> {
+  return encodeMessageNow(outgoing, clock, provenance);
+}
+
+/** Like `encodeMessage`, but returns and throws synchronously unless the schema is asynchronous. */
+export function encodeMessageNow(
+  outgoing: OutgoingMessage,
+  clock: Clock,
+  provenance: Provenance = {},
+): EncodedMessage | Promise<EncodedMessage> {
+  const { topic, options } = outgoing;
+  const problems = optionProblems(options);
+  if (problems.length > 0) throw refused(topic.name, problems.join('; '));
+  const payload = encodePayload(outgoing);
+  if (payload instanceof Promise) return payload.then((bytes) => encoded(bytes, outgoing, clock, provenance));
+  return encoded(payload, outgoing, clock, provenance);
+}
+
+function encoded(
+  payload: Uint8Array,
+  { options }: OutgoingMessage,
+  clock: Clock,
+  provenance: Provenance,
+): EncodedMessage {
+  const properties = copyProperties(options.properties);
+  const correlationId = options.correlationId ?? provenance.correlationId;
+  if (provenance.messageId !== undefined) properties['pulsework-message-id'] = provenance.messageId;
+  if (correlationId !== undefined) properties['pulsework-correlation-id'] = correlationId;
+  if (provenance.causationId !== undefined) properties['pulsework-causation-id'] = provenance.causationId;
+  return {
+    payload,
+    key: options.key,
+    orderingKey: options.orderingKey,
+    properties,
+    eventTimeMs: options.eventTime?.getTime(),
+    deliverAtMs:
+      options.deliverAfterMs === undefined ? options.deliverAt?.getTime() : clock.now() + options.deliverAfterMs,
+  };
+}
+
+function encodePayload(outgoing: OutgoingMessage): Uint8Array | Promise<Uint8Array> {
+  const { topic, payload } = outgoing;
+  const result = topic.schema?.['~standard'].validate(payload);
+  if (isPromiseLike(result)) return Promise.resolve(result).then((checked) => bytesOf(outgoing, checked));
+  return bytesOf(outgoing, result);
+}
+
+function bytesOf(
+  { topic, payload }: OutgoingMessage,
+  result: StandardSchemaV1.Result<unknown> | undefined,
+): Uint8Array {
+  if (result?.issues !== undefined)
+    throw refused(topic.name, `payload does not match its schema: ${issuesText(result.issues)}`);
+  try {
+    return topic.codec.encode(payload);
+  } catch (error) {
+    throw refused(topic.name, `payload cannot be encoded as ${topic.codec.name}: ${toError(error).message}`, error);
+  }
+}
+
+function optionProblems(options: MessageOptions): readonly string[] {
+  const check = new OptionChecker();
+  const given: unknown = options;
+  if (!check.object('options', given)) return check.problems;
+  check.unknownOptions(options, OPTION_NAMES);
+  if (
+    options.key !== undefined &&
+    typeof options.key !== 'string' &&
+    !((options.key as unknown) instanceof Uint8Array)
+  ) {
+    check.problem(`"key" must be a string or a Uint8Array, got ${describeValue(options.key)}`);
+  }
+  if (options.orderingKey !== undefined && !((options.orderingKey as unknown) instanceof Uint8Array)) {
+    check.problem(`"orderingKey" must be a Uint8Array, got ${describeValue(options.orderingKey)}`);
+  }
+  for (const name of ['eventTime', 'deliverAt'] as const) {
+    const date: unknown = options[name];
+    if (date !== undefined && !(date instanceof Date && !Number.isNaN(date.getTime()))) {
+      check.problem(`"${name}" must be a valid Date, got ${describeValue(date)}`);
+    }
+  }
+  check.durationMs('deliverAfterMs', options.deliverAfterMs);
+  if (options.deliverAt !== undefined && options.deliverAfterMs !== undefined)
+    check.problem('set "deliverAt" or "deliverAfterMs", not both');
+  check.nonEmptyString('correlationId', options.correlationId);
+  return [...check.problems, ...propertyProblems(options.properties)];
+}
+
+function refused(topic: string, rule: string, cause?: unknown): PulseworkError {
+  return new PulseworkError('PUBLISH_REFUSED', `message for topic ${JSON.stringify(topic)}: ${rule}`, { cause });
+}

@@ -1,0 +1,55 @@
+// Decodes a payload and validates it against its schema. An invalid payload yields Undecodable. An exception from the
+// schema is a program error and propagates.
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { PulseworkError, containRejection, toError } from '../../core/base/errors.js';
+import type { PayloadReader } from '../plan/handler-plan.js';
+
+/** Keeps the failure reason on a dead letter short. */
+const MAX_ISSUES_SHOWN = 20;
+
+/** Why a payload cannot be given to a handler. */
+export class Undecodable {
+  readonly error: PulseworkError;
+
+  constructor(reason: string, cause?: unknown) {
+    this.error = new PulseworkError('PAYLOAD_UNDECODABLE', reason, { cause });
+  }
+}
+
+/** Returns the validated payload or an Undecodable. Returns a promise only if the schema is asynchronous. */
+export function readPayload(bytes: Uint8Array | null, reader: PayloadReader): unknown {
+  let value: unknown = null;
+  if (bytes !== null) {
+    try {
+      value = reader.codec.decode(bytes);
+      containRejection(value);
+      if (isPromiseLike(value)) throw new TypeError('a codec must decode synchronously, but it returned a promise');
+    } catch (error) {
+      return new Undecodable(`payload is not valid ${reader.codec.name}: ${toError(error).message}`, error);
+    }
+  }
+  if (reader.schema === undefined) return value;
+  const result = reader.schema['~standard'].validate(value);
+  return isPromiseLike(result) ? Promise.resolve(result).then(checked) : checked(result);
+}
+
+/** A schema may return any thenable. */
+export function isPromiseLike<T>(value: T | PromiseLike<T>): value is PromiseLike<T> {
+  return typeof value === 'object' && value !== null && typeof (value as { then?: unknown }).then === 'function';
+}
+
+function checked(result: StandardSchemaV1.Result<unknown>): unknown {
+  return result.issues === undefined
+    ? result.value
+    : new Undecodable(`payload does not match its schema: ${issuesText(result.issues)}`);
+}
+
+/** `customer.email: Invalid email; items.0.quantity: Too small`. */
+export function issuesText(issues: readonly StandardSchemaV1.Issue[]): string {
+  const shown = issues.slice(0, MAX_ISSUES_SHOWN).map((issue) => {
+    const path = (issue.path ?? []).map((part) => String(typeof part === 'object' ? part.key : part)).join('.');
+    return path === '' ? issue.message : `${path}: ${issue.message}`;
+  });
+  const more = issues.length - shown.length;
+  return more > 0 ? `${shown.join('; ')}; and ${more} more` : shown.join('; ');
+}

@@ -1,0 +1,100 @@
+// Applies `callTimeoutMs` to transport and store calls. After a timeout the result is unknown and the caller retries. A
+// late result is ignored.
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import type { Clock } from '../../ports/clock.js';
+import type { RuntimeStall, StallReporter } from '../../ports/stall-slot.js';
+import type { Deadline } from './deadlines.js';
+import { Deadlines } from './deadlines.js';
+import { OperationStalls } from './operation-stalls.js';
+
+/** A call that takes longer is reported as a stall. */
+const SLOW_CALL_MS = 8_000;
+/** How long the stall of a timed-out call waits for a retry or a late answer. */
+const RETRY_WITHIN_MS = 60_000;
+/** A slow call that fails has not recovered. Its stall lasts until the caller's own stall, or the next slow call, is reported. */
+const HANDOVER_MS = 15_000;
+
+export class PortCalls {
+  /** Where callers report a port that keeps failing. */
+  readonly stalls: StallReporter;
+  /** The timeout has two stages, so that a fast call costs only one deadline. */
+  readonly #untilSlow: Deadlines;
+  readonly #untilTimeout: Deadlines;
+  readonly #slowCalls: OperationStalls;
+  readonly #timeoutMs: number;
+
+  #closed = false;
+
+  constructor(clock: Clock, timeoutMs: number, stalls: StallReporter<RuntimeStall>) {
+    this.stalls = stalls;
+    const slowMs = Math.min(SLOW_CALL_MS, timeoutMs);
+    this.#untilSlow = new Deadlines(clock, slowMs);
+    this.#untilTimeout = new Deadlines(clock, timeoutMs - slowMs);
+    const scope = { kind: 'slow-call', graceMs: SLOW_CALL_MS - slowMs } as const;
+    this.#slowCalls = new OperationStalls({ clock, stalls, scope, expiryMs: RETRY_WITHIN_MS });
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /** Resolves with the result of `call`, or rejects with CALL_TIMED_OUT. A synchronous throw becomes a rejection. */
+  run<T>(what: string, call: () => Promise<T>): Promise<T> {
+    if (this.#closed) return Promise.reject(this.#over(what));
+    return new Promise<T>((resolve, reject) => {
+      let deadline: Deadline = this.#untilSlow.add(() => (deadline = this.#awaitSlowCall(what, reject)));
+      const succeeded = (value: T): void => {
+        deadline.remove();
+        this.#slowCalls.clear(what);
+        resolve(value);
+      };
+      const failed = (error: unknown): void => {
+        deadline.remove();
+        this.#slowCalls.clearAfter(what, HANDOVER_MS);
+        reject(toError(error));
+      };
+      try {
+        call().then(succeeded, failed);
+      } catch (error) {
+        failed(error);
+      }
+    });
+  }
+
+  /** Whether the runtime has closed: nothing reaches the broker any more. */
+  get closed(): boolean {
+    return this.#closed;
+  }
+
+  /** Rejects pending and future calls. The broker redelivers unsettled messages. */
+  close(): void {
+    this.#closed = true;
+    this.#slowCalls.close();
+    this.#untilSlow.expireAll();
+    this.#untilTimeout.expireAll();
+  }
+
+  /** Reports the call as a stall and starts the rest of its timeout. */
+  #awaitSlowCall(what: string, reject: (error: Error) => void): Deadline {
+    const error = new Error(`${what} is not getting an answer; check the broker or store behind it`);
+    let release: (() => void) | undefined = this.#slowCalls.hanging(what, error);
+    const remove = (): void => {
+      timeout.remove();
+      release?.();
+      release = undefined;
+    };
+    const timeout = this.#untilTimeout.add(() => {
+      remove();
+      reject(this.#closed ? this.#over(what) : this.#timedOut(what));
+    });
+    return { remove };
+  }
+
+  #over(what: string): PulseworkError {
+    return new PulseworkError('ALREADY_CLOSED', `${what}: the runtime is closed`);
+  }
+
+  #timedOut(what: string): PulseworkError {
+    return new PulseworkError(
+      'CALL_TIMED_OUT',
+      `${what} timed out after ${this.#timeoutMs} ms; it may still have succeeded`,
+    );
+  }
+}

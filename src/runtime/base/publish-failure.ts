@@ -1,0 +1,94 @@
+// Decides whether a failed publish is the fault of the message or of its destination.
+import { PulseworkError, TransportError, isError, isRefusedForGood, toError } from '../../core/base/errors.js';
+import type { ErrorCode } from '../../core/base/errors.js';
+import type { EncodedMessage } from '../../core/message/message.js';
+
+export interface PublishFailure {
+  /**
+   * - `passing`: a transient failure. The message may or may not be stored.
+   * - `destination`: the broker rejects every message for the topic, for example because the topic is missing.
+   * - `refused`: this message can never be published as it is.
+   * - `own-code`: a plugin or a schema threw.
+   */
+  readonly kind: 'passing' | 'destination' | 'refused' | 'own-code';
+  readonly error: Error;
+  /** Full name of the topic. Omitted if the message did not reach the transport. */
+  readonly topic?: string | undefined;
+}
+
+const DESTINATION_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'AUTHENTICATION_FAILED',
+  'BROKER_ERROR',
+  'CERTIFICATE_EXPIRED',
+  'CERTIFICATE_NAME_MISMATCH',
+  'CERTIFICATE_UNTRUSTED',
+  'CONNECTION_LOST',
+  'CREDENTIALS_UNAVAILABLE',
+  'NOT_ALLOWED',
+  'PRODUCER_BUSY',
+  'PRODUCER_FENCED',
+  'SCHEMA_INCOMPATIBLE',
+  'TOPIC_NOT_FOUND',
+  'TOPIC_TERMINATED',
+  'TRANSACTIONS_UNAVAILABLE',
+]);
+
+/** Limits the search through `cause`, which may form a cycle. */
+const MAX_CAUSE_DEPTH = 8;
+
+/** Errors that were thrown to user code because of an outage. */
+const outages: WeakMap<Error, PublishFailure> = new WeakMap();
+
+/** Classifies an error from the transport. @param message omitted if the producer could not be opened. */
+export function publishFailure(thrown: unknown, topic: string | undefined, message?: EncodedMessage): PublishFailure {
+  const error = toError(thrown);
+  if (!isRefusedForGood(error)) return { kind: 'passing', error, topic };
+  const isDestination =
+    error instanceof TransportError && DESTINATION_CODES.has(error.code) && !exceedsMaxDelay(error, message);
+  return { kind: isDestination ? 'destination' : 'refused', error, topic };
+}
+
+/** Whether the publish should be retried without using an attempt. */
+export function isOutage({ kind }: PublishFailure): boolean {
+  return kind === 'passing' || kind === 'destination';
+}
+
+/** Whether waiting cannot help: the message is invalid, or the topic is terminated. */
+export function isPermanent({ kind, error }: PublishFailure): boolean {
+  return kind === 'refused' || (error instanceof TransportError && error.code === 'TOPIC_TERMINATED');
+}
+
+/** Call before throwing a failure to user code, so that `outageBehind` recognises it if that code rethrows it. */
+export function rememberOutage(failure: PublishFailure): void {
+  // Any other error is unexpected and may come from the message itself.
+  if (isOutage(failure) && failure.error instanceof PulseworkError) outages.set(failure.error, failure);
+}
+
+/** The outage that caused an error from a handler or a workflow step, if any. */
+export function outageBehind(thrown: unknown): PublishFailure | undefined {
+  let error = thrown;
+  for (let depth = 0; depth < MAX_CAUSE_DEPTH && isError(error); depth++) {
+    const failure = outages.get(error);
+    if (failure !== undefined) return failure;
+    error = causeOf(error);
+  }
+  return undefined;
+}
+
+/** A getter on a user's error may throw. */
+function causeOf(error: Error): unknown {
+  try {
+    return error.cause;
+  } catch {
+    return undefined;
+  }
+}
+
+/** NOT_ALLOWED covers two broker errors: AuthorizationError, and NotAllowedError for a delay above the topic's limit. */
+function exceedsMaxDelay(error: TransportError, message: EncodedMessage | undefined): boolean {
+  return (
+    error.code === 'NOT_ALLOWED' &&
+    message?.deliverAtMs !== undefined &&
+    /NotAllowedError|delivery delay/.test(error.message)
+  );
+}

@@ -1,0 +1,64 @@
+// Reports one stall per topic, however many messages wait for that topic.
+import { StallSlot } from '../../ports/stall-slot.js';
+import type { RuntimeStall, StallReporter } from '../../ports/stall-slot.js';
+
+/** Why a message cannot proceed. */
+export interface StallCause {
+  readonly error: Error;
+  /** The topic that does not accept the message. Omitted for other broker calls, such as an acknowledgement. */
+  readonly topic?: string | undefined;
+}
+
+/** The affected handler. Empty if the stall concerns the whole runtime. */
+type Scope = Pick<RuntimeStall, 'handler' | 'subscription'>;
+
+interface Group {
+  readonly topic: string | undefined;
+  readonly slot: StallSlot;
+  waiters: number;
+}
+
+export class TopicStalls<Waiter> {
+  readonly #reporter: StallReporter;
+  readonly #scope: Scope;
+  readonly #byTopic: Map<string | undefined, Group> = new Map();
+  readonly #byWaiter: Map<Waiter, Group> = new Map();
+
+  constructor(reporter: StallReporter, scope: Scope = {}) {
+    this.#reporter = reporter;
+    this.#scope = scope;
+  }
+
+  set(waiter: Waiter, { topic, error }: StallCause): void {
+    const group = this.#byTopic.get(topic) ?? this.#addGroup(topic);
+    group.slot.set(error);
+    if (this.#byWaiter.get(waiter) === group) return;
+    this.delete(waiter);
+    this.#byWaiter.set(waiter, group);
+    group.waiters += 1;
+  }
+
+  /** The stall of a topic ends with its last waiter. */
+  delete(waiter: Waiter): void {
+    const group = this.#byWaiter.get(waiter);
+    if (group === undefined) return;
+    this.#byWaiter.delete(waiter);
+    group.waiters -= 1;
+    if (group.waiters > 0) return;
+    this.#byTopic.delete(group.topic);
+    group.slot.clear();
+  }
+
+  /** Deletes every waiter that does not match. */
+  retain(stillWaits: (waiter: Waiter) => boolean): void {
+    for (const waiter of this.#byWaiter.keys()) if (!stillWaits(waiter)) this.delete(waiter);
+  }
+
+  #addGroup(topic: string | undefined): Group {
+    const kind = topic === undefined ? 'connection' : 'publish';
+    const slot = new StallSlot(this.#reporter, { kind, topic, ...this.#scope });
+    const group: Group = { topic, slot, waiters: 0 };
+    this.#byTopic.set(topic, group);
+    return group;
+  }
+}

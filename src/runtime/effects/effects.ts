@@ -1,0 +1,293 @@
+// The transactional inbox. Commits a handler's database writes, outbox messages and deduplication record in one
+// transaction. A duplicate finds the record and is only acknowledged.
+import { PulseworkError, describeValue, toError } from '../../core/base/errors.js';
+import type { Delivery } from '../../core/handler/delivery.js';
+import type { PayloadOf } from '../../core/handler/handler-definition.js';
+import { OptionChecker, seconds } from '../../core/base/options.js';
+import type { Outcome, Skip, Success } from '../../core/outcome/outcome.js';
+import { defer, dependencyDown, isOutcome, outcomeProblem, retry } from '../../core/outcome/outcome.js';
+import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
+import { outcomeOf, recordedOutcome } from '../../core/records/recorded-outcome.js';
+import type { Topic } from '../../core/message/topic.js';
+import { isTopic } from '../../core/message/topic.js';
+import type { EffectAnswer, EffectStore, EffectTransaction } from '../../ports/effect-store.js';
+import type { HandlerRun } from '../invoke/handler-run.js';
+import type { IdempotencyContext } from './idempotent.js';
+import { idempotencyKey } from './idempotency-key.js';
+import { enterOrigin, leaveOrigin } from './transaction-origins.js';
+
+export interface EffectsOptions<Tx extends object, P = unknown> {
+  /** The handler's database: `postgresEffects({ pool })` or `sqliteEffects({ database })`. */
+  readonly store: EffectStore<Tx>;
+  /**
+   * How long a processed key is remembered, in milliseconds. A later duplicate is processed again, so this must exceed
+   * the longest delay, including manual replay of dead letters.
+   */
+  readonly ttlMs: number;
+  /** Returns the idempotency key, 1 to 1,024 characters. @default the original topic and message id */
+  readonly key?: ((delivery: Delivery<P>) => string) | undefined;
+  /**
+   * The namespace of the keys. Before renaming a handler, set this to its current default to keep its records.
+   * @default `<subscription>/<handler>`
+   */
+  readonly scope?: string | undefined;
+}
+
+/** Services that the runtime provides to each run. */
+export interface EffectsContext extends IdempotencyContext {
+  /** The handler timeout excludes the time to begin and commit the transaction. */
+  readonly run: Pick<HandlerRun, 'interruption' | 'limit'>;
+  /** Applies the handler's error rules. Returns undefined if none matches. */
+  readonly ruled: (error: Error) => Outcome | undefined;
+}
+
+/** How long to wait for another run with the same key. Afterwards the message waits without a connection. */
+const LOCK_WAIT_MS = seconds(5);
+/** Delay before checking the result of an unconfirmed commit. */
+const COMMIT_AGAIN_MS = seconds(1);
+
+type TopicSource = Topic<never> | readonly Topic<never>[];
+
+/**
+ * Creates a transactional inbox, which applies a handler's database writes once per message. Pass it as the handler's
+ * `effects` option. `source` sets the payload type for `key`.
+ * @throws ConfigurationError listing every invalid option.
+ * @example
+ * const inbox = effects(orders, { store: postgresEffects({ pool }), ttlMs: days(7) });
+ * // In a handler with `effects: inbox`:
+ * await inbox.transaction(delivery).query('INSERT INTO orders (id) VALUES ($1)', [delivery.payload.id]);
+ */
+export function effects<const S extends TopicSource, Tx extends object>(
+  source: S,
+  options: EffectsOptions<Tx, PayloadOf<S>>,
+): Effects<Tx, PayloadOf<S>>;
+/** Creates a transactional inbox for a handler with any source. */
+export function effects<Tx extends object, P = unknown>(options: EffectsOptions<Tx, P>): Effects<Tx, P>;
+export function effects<Tx extends object, P>(
+  first: TopicSource | EffectsOptions<Tx, P>,
+  second?: EffectsOptions<Tx, P>,
+): Effects<Tx, P> {
+  const source = isTopic(first) ? [first] : Array.isArray(first) ? (first as readonly Topic<never>[]) : undefined;
+  const options = (source === undefined ? first : second) as EffectsOptions<Tx, P>;
+  const check = new OptionChecker('effects');
+  if (check.object('options', options, '{ store, ttlMs }')) checkOptions(options, check);
+  check.throwIfAny();
+  return new Effects(
+    options,
+    source?.map(({ name }) => name),
+  );
+}
+
+function checkOptions(options: Record<string, unknown>, check: OptionChecker): void {
+  const { store, ttlMs, key, scope } = options;
+  check.required(options, { store: 'postgresEffects() or sqliteEffects()', ttlMs: 'a duration in milliseconds' });
+  check.unknownOptions(options, ['store', 'ttlMs', 'key', 'scope']);
+  check.methods('store', store, ['open', 'begin'], 'e.g. postgresEffects()');
+  check.durationMs('ttlMs', ttlMs, { minMs: 1 });
+  check.function('key', key);
+  check.nonEmptyString('scope', scope);
+}
+
+/** A transactional inbox created by `effects()`. Handlers can share it. */
+export class Effects<Tx extends object = object, P = unknown> {
+  /** The topics that `key` supports. Undefined means any topic. */
+  readonly topics: readonly string[] | undefined;
+  readonly #options: EffectsOptions<Tx, P>;
+  readonly #running = new WeakMap<object, Tx>();
+
+  constructor(options: EffectsOptions<Tx, P>, topics?: readonly string[]) {
+    this.#options = options;
+    this.topics = topics;
+  }
+
+  /** The runtime opens this store at startup. */
+  get store(): Pick<EffectStore<Tx>, 'name' | 'open'> {
+    return this.#options.store;
+  }
+
+  /**
+   * Returns the delivery's database transaction. Use it for writes and `outbox.add(tx, ...)`. Do not commit it or roll
+   * it back.
+   * @throws PulseworkError ILLEGAL_STATE outside the handler run.
+   */
+  transaction(delivery: Delivery<P>): Tx {
+    const tx = this.#running.get(delivery);
+    if (tx !== undefined) return tx;
+    throw new PulseworkError(
+      'ILLEGAL_STATE',
+      'effects: there is no transaction for this delivery; call transaction(delivery) inside the handler that uses these effects',
+    );
+  }
+
+  /**
+   * Called by the runtime. Runs `next` in a transaction, or returns the recorded outcome. A failure to begin the
+   * transaction is an outage, unless an error rule matches.
+   * @throws the error from `next`, IDEMPOTENCY_KEY_INVALID, HANDLER_TIMED_OUT or STORE_*. Nothing is committed.
+   */
+  async around(
+    delivery: Delivery<P>,
+    next: () => Outcome | Promise<Outcome>,
+    context: EffectsContext,
+  ): Promise<Outcome> {
+    const key = this.#keyOf(delivery);
+    context.run.limit(false);
+    const answer = await this.#begin(key, context).catch(toError);
+    if (answer instanceof Error) return this.#notBegun(answer, context);
+    if (answer.kind === 'recorded') return this.#recorded(answer.outcome, context);
+    if (answer.kind === 'busy')
+      return defer(
+        Math.max(1, answer.remainingMs),
+        'another handler run has an open transaction for the same idempotency key',
+      );
+    const { transaction } = answer;
+    context.run.limit(true);
+    try {
+      const outcome = await this.#within(transaction, delivery, next, context);
+      return await this.#end(transaction, outcome, context);
+    } catch (error) {
+      await this.#rollBack(transaction, context);
+      throw error;
+    }
+  }
+
+  #keyOf(delivery: Delivery<P>): string {
+    const { scope, key = ({ topic, originId }) => `${topic} ${originId}` } = this.#options;
+    return idempotencyKey('effects()', { key, scope }, delivery);
+  }
+
+  #recorded(outcome: RecordedOutcome, context: EffectsContext): Outcome {
+    try {
+      return outcomeOf(outcome);
+    } catch (error) {
+      // A newer version wrote the record. The message was processed and must not run again.
+      return this.#notBegun(toError(error), context);
+    }
+  }
+
+  #notBegun(error: Error, { run, ruled }: EffectsContext): Outcome {
+    if (run.interruption !== undefined) throw run.interruption;
+    return ruled(error) ?? dependencyDown(this.#options.store.name, { reason: error });
+  }
+
+  #begin(key: string, context: EffectsContext): Promise<EffectAnswer<Tx>> {
+    const { store, ttlMs } = this.#options;
+    let late: Promise<EffectAnswer<Tx>> | undefined;
+    const begin = (): Promise<EffectAnswer<Tx>> => (late = store.begin(key, { ttlMs, waitMs: LOCK_WAIT_MS }));
+    return this.#call('beginning a transaction', begin, context).catch(async (error: unknown) => {
+      // Roll back a transaction that begins after the timeout.
+      void late?.then(rollBackLate).catch(() => undefined);
+      throw error;
+    });
+  }
+
+  async #within(
+    { tx }: EffectTransaction<Tx>,
+    delivery: Delivery<P>,
+    next: () => Outcome | Promise<Outcome>,
+    context: EffectsContext,
+  ): Promise<Outcome> {
+    let messages = 0;
+    enterOrigin(tx, { provenanceOf: (message) => context.provenanceOf(message, messages++) });
+    this.#running.set(delivery, tx);
+    try {
+      // The run may have been interrupted while it waited for the transaction.
+      delivery.signal.throwIfAborted();
+      return await next();
+    } finally {
+      this.#running.delete(delivery);
+      leaveOrigin(tx);
+    }
+  }
+
+  /** Commits on success or skip, and rolls back otherwise. */
+  async #end(transaction: EffectTransaction<Tx>, outcome: Outcome, context: EffectsContext): Promise<Outcome> {
+    // The caller reports invalid outcomes.
+    const isRight = isOutcome(outcome) && outcomeProblem(outcome) === undefined;
+    if (!isRight || (outcome.kind !== 'success' && outcome.kind !== 'skip')) {
+      await this.#rollBack(transaction, context);
+      return outcome;
+    }
+    if (outcome.kind === 'success' && outcome.messages.length > 0) {
+      await this.#rollBack(transaction, context);
+      return retry(outcomeRefused());
+    }
+    const { run } = context;
+    // A timed-out run has failed and must be rolled back.
+    if (hasTimedOut(run.interruption)) throw run.interruption;
+    // The commit does not count towards the handler timeout.
+    run.limit(false);
+    return this.#commit(transaction, outcome, context);
+  }
+
+  /** @throws PulseworkError STORE_*: nothing is committed. */
+  async #commit(
+    transaction: EffectTransaction<Tx>,
+    outcome: Success | Skip,
+    context: EffectsContext,
+  ): Promise<Outcome> {
+    try {
+      await this.#call('committing', () => transaction.commit(recordedOutcome(outcome, [])), context);
+      return outcome;
+    } catch (error) {
+      if (!(error instanceof PulseworkError && error.code === 'STORE_COMMIT_UNKNOWN')) throw error;
+      await this.#rollBack(transaction, context);
+      const { store } = this.#options;
+      context.logger.warn(
+        'the database did not confirm the commit; the message will be retried, and skipped if it was committed',
+        {
+          store: store.name,
+          againInMs: COMMIT_AGAIN_MS,
+          error,
+        },
+      );
+      return defer(COMMIT_AGAIN_MS, error);
+    }
+  }
+
+  /** Starts the rollback directly, so that the connection is released even after the runtime has closed. */
+  async #rollBack(transaction: EffectTransaction<Tx>, { calls }: EffectsContext): Promise<void> {
+    const ended = transaction.rollback();
+    await calls.run('rolling back in the effect store', () => ended).catch(() => undefined);
+  }
+
+  /** @throws PulseworkError the store's STORE_* error, or else STORE_COMMIT_UNKNOWN or STORE_FAILED. */
+  async #call<T>(
+    doing: 'beginning a transaction' | 'committing',
+    call: () => Promise<T>,
+    { calls, storeStalls }: EffectsContext,
+  ): Promise<T> {
+    const { store } = this.#options;
+    try {
+      const answer = await calls.run(`${doing} in the effect store`, call);
+      storeStalls?.clear(doing);
+      return answer;
+    } catch (error) {
+      const cause = toError(error);
+      storeStalls?.failed(doing, cause);
+      if (cause instanceof PulseworkError && cause.code.startsWith('STORE_')) throw cause;
+      const subject = `effect store ${describeValue(store.name)}: ${doing}`;
+      throw doing === 'committing'
+        ? new PulseworkError(
+            'STORE_COMMIT_UNKNOWN',
+            `${subject} was not confirmed; the retry checks whether it succeeded`,
+            { cause },
+          )
+        : new PulseworkError('STORE_FAILED', `${subject} failed; the handler did not run`, { cause });
+    }
+  }
+}
+
+function hasTimedOut(interruption: Error | undefined): interruption is PulseworkError {
+  return interruption instanceof PulseworkError && interruption.code === 'HANDLER_TIMED_OUT';
+}
+
+async function rollBackLate(answer: EffectAnswer<object>): Promise<void> {
+  if (answer.kind === 'begun') await answer.transaction.rollback();
+}
+
+function outcomeRefused(): PulseworkError {
+  return new PulseworkError(
+    'EFFECTS_OUTCOME_REFUSED',
+    'a handler with "effects" must return success() without messages: they would not be committed with its effects; add them by outbox.add(transaction, ...)',
+  );
+}

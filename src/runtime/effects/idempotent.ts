@@ -1,0 +1,317 @@
+// Deduplicates handler runs by key. The key is claimed before the run. A final outcome (success, skip, poison) must be
+// recorded before settlement, and is replayed for duplicates. Any other outcome releases the key.
+import { PulseworkError, describeValue, isRefusedForGood, toError } from '../../core/base/errors.js';
+import type { Delivery } from '../../core/handler/delivery.js';
+import type { OutgoingMessage } from '../../core/message/message.js';
+import type { PayloadOf } from '../../core/handler/handler-definition.js';
+import { OptionChecker, seconds } from '../../core/base/options.js';
+import type { Outcome } from '../../core/outcome/outcome.js';
+import { defer, isOutcome, outcomeProblem, publishRefused, success } from '../../core/outcome/outcome.js';
+import type { FinalOutcome, PreparedMessage } from '../../core/records/recorded-outcome.js';
+import { isFinal, outcomeOf, recordedOutcome } from '../../core/records/recorded-outcome.js';
+import type { Topic } from '../../core/message/topic.js';
+import { isTopic } from '../../core/message/topic.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import type { ClaimAnswer, IdempotencyStore } from '../../ports/idempotency-store.js';
+import type { Logger } from '../../ports/logger.js';
+import { idempotencyKey } from './idempotency-key.js';
+import type { Provenance } from '../base/message-encoder.js';
+import type { OperationStalls } from '../base/operation-stalls.js';
+import type { PortCalls } from '../base/port-calls.js';
+
+export interface IdempotentOptions<P = unknown> {
+  /**
+   * Returns the idempotency key, e.g. `({ payload }) => payload.id`. Must be 1 to 1,024 characters and unique within
+   * `scope`.
+   */
+  readonly key: (delivery: Delivery<P>) => string;
+  /**
+   * Stores claims and outcomes. All workers that may receive the same key must share it. `memoryIdempotencyStore()`
+   * covers one process and is lost on exit.
+   */
+  readonly store: IdempotencyStore;
+  /** How long an outcome is remembered, in milliseconds. A later duplicate is processed again. */
+  readonly ttlMs: number;
+  /**
+   * The lease of a claim in milliseconds, which is how long a retry may wait after a crash. It is renewed every third
+   * of this time until the run ends or its signal aborts.
+   * @default 30 s
+   */
+  readonly leaseMs?: number | undefined;
+  /**
+   * The namespace of the keys. Before renaming a handler, set this to its current default to keep its records.
+   * @default `<subscription>/<handler>`
+   */
+  readonly scope?: string | undefined;
+}
+
+/** Services that the runtime provides to each run. */
+export interface IdempotencyContext {
+  readonly clock: Clock;
+  /** Applies a timeout to store calls. */
+  readonly calls: Pick<PortCalls, 'run'>;
+  readonly storeStalls?: Pick<OperationStalls, 'failed' | 'clear'> | undefined;
+  readonly logger: Logger;
+  /** Names this process among others, e.g. host and process id. */
+  readonly processName: string;
+  /** A number in [0, 1). */
+  readonly random: () => number;
+  /** Encodes an outgoing message and assigns its id. @throws PulseworkError PUBLISH_REFUSED */
+  readonly prepare: (message: OutgoingMessage, index: number) => Promise<PreparedMessage>;
+  /** Returns the ids that link an outgoing message to its delivery. @throws PulseworkError PUBLISH_REFUSED */
+  readonly provenanceOf: (message: OutgoingMessage, index: number) => Provenance;
+}
+
+const DEFAULT_LEASE_MS = seconds(30);
+/** A shorter lease would need constant renewal and expire during garbage collection. */
+const MIN_LEASE_MS = 100;
+
+/** Keeps owner ids unique even with seeded randomness. */
+let claims = 0;
+
+/** The handler's source, used to infer the payload type. */
+type TopicSource = Topic<never> | readonly Topic<never>[];
+
+/**
+ * Deduplicates messages by key. A duplicate gets the recorded outcome, including its outgoing messages. Pass the result
+ * as the handler's `idempotent` option. `source` sets the payload type and must match the handler's source.
+ * @throws ConfigurationError listing every invalid option.
+ * @example
+ * const once = idempotent(orders, { key: ({ payload }) => payload.id, store, ttlMs: days(7) });
+ */
+export function idempotent<const S extends TopicSource>(
+  source: S,
+  options: IdempotentOptions<PayloadOf<S>>,
+): Idempotency<PayloadOf<S>>;
+/** Deduplicates messages from any source. The payload is `unknown` unless `P` or the parameter of `key` is typed. */
+export function idempotent<P = unknown>(options: IdempotentOptions<P>): Idempotency<P>;
+export function idempotent<P>(
+  first: TopicSource | IdempotentOptions<P>,
+  second?: IdempotentOptions<P>,
+): Idempotency<P> {
+  const source = isTopicSource(first) ? first : undefined;
+  const options = (source === undefined ? first : second) as IdempotentOptions<P>;
+  const check = new OptionChecker('idempotent');
+  if (source === undefined && second !== undefined)
+    check.problem(`the first argument must be a topic or an array of topics, got ${describeValue(first)}`);
+  else checkIdempotentOptions(options, check);
+  check.throwIfAny();
+  return new Idempotency(options, source);
+}
+
+function checkIdempotentOptions(options: unknown, check: OptionChecker): void {
+  if (!check.object('options', options, '{ key, store, ttlMs }')) return;
+  const { key, store, ttlMs, leaseMs, scope } = options;
+  check.required(options, {
+    key: 'a function that returns a string for a delivery',
+    store: 'an idempotency store such as memoryIdempotencyStore()',
+    ttlMs: 'a duration in milliseconds',
+  });
+  check.unknownOptions(options, ['key', 'store', 'ttlMs', 'leaseMs', 'scope']);
+  check.function('key', key);
+  check.methods('store', store, ['claim', 'renew', 'record', 'release'], 'e.g. memoryIdempotencyStore()');
+  check.durationMs('ttlMs', ttlMs, { minMs: 1 });
+  check.durationMs('leaseMs', leaseMs, { minMs: MIN_LEASE_MS });
+  check.nonEmptyString('scope', scope);
+}
+
+function isTopicSource(value: unknown): value is TopicSource {
+  return isTopic(value) || (Array.isArray(value) && value.every(isTopic));
+}
+
+/** The result of `idempotent()`. Only the runtime calls its methods. */
+export class Idempotency<P = unknown> {
+  readonly #options: IdempotentOptions<P>;
+  readonly #source: TopicSource | undefined;
+
+  /** @param source the topics that `key` supports. Omit for any topic. */
+  constructor(options: IdempotentOptions<P>, source?: TopicSource) {
+    this.#options = options;
+    this.#source = source;
+  }
+
+  /** The topics that `key` supports. Undefined means any topic. */
+  get topics(): readonly string[] | undefined {
+    if (this.#source === undefined) return undefined;
+    return topicsOf(this.#source).map(({ name }) => name);
+  }
+
+  /**
+   * Runs `next` unless the key is already recorded or claimed.
+   * @param next the handler with its error rules applied, so that their outcomes are recorded too. Called at most once.
+   * @throws the error from `next`, IDEMPOTENCY_KEY_INVALID, STORE_FAILED, STORE_FULL, STORE_FORMAT_UNKNOWN or
+   * IDEMPOTENCY_LEASE_LOST. The run then counts as failed.
+   */
+  async around(
+    delivery: Delivery<P>,
+    next: () => Outcome | Promise<Outcome>,
+    context: IdempotencyContext,
+  ): Promise<Outcome> {
+    const claim = new ClaimedKey(
+      idempotencyKey('idempotent()', this.#options, delivery),
+      delivery,
+      this.#options,
+      context,
+    );
+    const answer = await claim.take();
+    if (answer.kind !== 'claimed') return answerOf(answer);
+    try {
+      // The run may have been interrupted while claiming the key.
+      delivery.signal.throwIfAborted();
+      const outcome = await next();
+      // The caller reports invalid outcomes.
+      if (!isOutcome(outcome) || outcomeProblem(outcome) !== undefined || !isFinal(outcome)) {
+        await claim.release();
+        return outcome;
+      }
+      return await recordIn(claim, outcome, context);
+    } catch (error) {
+      await claim.release();
+      throw error;
+    } finally {
+      claim.stopRenewing();
+    }
+  }
+}
+
+function answerOf(answer: Exclude<ClaimAnswer, { readonly kind: 'claimed' }>): Outcome {
+  if (answer.kind === 'recorded') return outcomeOf(answer.outcome);
+  return defer(Math.max(1, answer.remainingMs), 'another run has claimed its idempotency key');
+}
+
+/** Records and returns the outcome. If the claim was lost, the new owner's result applies. */
+async function recordIn(claim: ClaimedKey, outcome: FinalOutcome, { prepare }: IdempotencyContext): Promise<Outcome> {
+  let messages: readonly PreparedMessage[] = [];
+  try {
+    if (outcome.kind === 'success') messages = await Promise.all(outcome.messages.map(prepare));
+  } catch (error) {
+    if (!isRefusedForGood(error)) throw error;
+    await claim.release();
+    return publishRefused(toError(error));
+  }
+  const recorded = recordedOutcome(outcome, messages);
+  const done = outcome.kind === 'success' ? success(...messages) : outcome;
+  if (await claim.record(recorded)) return done;
+  const answer = await claim.take();
+  if (answer.kind !== 'claimed') return answerOf(answer);
+  // The other owner released the key, so this run's result can still be recorded.
+  if (await claim.record(recorded)) return done;
+  throw new PulseworkError(
+    'IDEMPOTENCY_LEASE_LOST',
+    'the idempotency key was taken by another run twice; raise leaseMs',
+  );
+}
+
+/** The claim of one run. */
+class ClaimedKey {
+  readonly #key: string;
+  readonly #delivery: Pick<Delivery, 'handler' | 'topic' | 'originId' | 'attempt' | 'signal'>;
+  readonly #options: Pick<IdempotentOptions, 'store' | 'ttlMs' | 'leaseMs'>;
+  readonly #context: IdempotencyContext;
+  #owner = '';
+  #timer: Timer | undefined;
+  #ended = false;
+  /** Stops renewal, so that a run that ignores its signal cannot hold the key or keep the process alive. */
+  readonly #onAbort = (): void => this.#timer?.cancel();
+
+  constructor(
+    key: string,
+    delivery: Pick<Delivery, 'handler' | 'topic' | 'originId' | 'attempt' | 'signal'>,
+    options: Pick<IdempotentOptions, 'store' | 'ttlMs' | 'leaseMs'>,
+    context: IdempotencyContext,
+  ) {
+    this.#key = key;
+    this.#delivery = delivery;
+    this.#options = options;
+    this.#context = context;
+  }
+
+  /** Uses a new owner id each time, so that late calls from an earlier claim have no effect. */
+  async take(): Promise<ClaimAnswer> {
+    this.#owner = newOwner(this.#context);
+    const answer = await this.#call('claiming', () => this.#options.store.claim(this.#key, this.#owner, this.#lease()));
+    if (answer.kind === 'claimed') this.#renewLater();
+    return answer;
+  }
+
+  record(outcome: Parameters<IdempotencyStore['record']>[2]): Promise<boolean> {
+    // Ignore the result of any renewal in flight.
+    this.stopRenewing();
+    const { store, ttlMs } = this.#options;
+    const times = { nowMs: this.#context.clock.now(), ttlMs };
+    return this.#call('recording', () => store.record(this.#key, this.#owner, outcome, times));
+  }
+
+  /** Never rejects: a claim that cannot be released ends with its lease. */
+  async release(): Promise<void> {
+    this.stopRenewing();
+    const { store } = this.#options;
+    await this.#call('releasing', () => store.release(this.#key, this.#owner)).catch(() => undefined);
+  }
+
+  stopRenewing(): void {
+    this.#ended = true;
+    this.#timer?.cancel();
+    this.#delivery.signal.removeEventListener('abort', this.#onAbort);
+  }
+
+  #renewLater(): void {
+    const { signal } = this.#delivery;
+    this.#ended = false;
+    if (signal.aborted) return;
+    signal.addEventListener('abort', this.#onAbort);
+    this.#timer = this.#context.clock.setTimer(this.#lease().leaseMs / 3, () => void this.#renew());
+  }
+
+  /** An interrupted run must not hold its key forever. */
+  async #renew(): Promise<void> {
+    if (this.#delivery.signal.aborted) return;
+    const owner = this.#owner;
+    const { store } = this.#options;
+    const held = await this.#call('renewing', () => store.renew(this.#key, owner, this.#lease())).catch(() => true);
+    if (this.#ended || owner !== this.#owner) return;
+    if (held) this.#renewLater();
+    else
+      this.#log(
+        'warn',
+        'another run took over the idempotency key, so the work may be done twice; consider raising leaseMs',
+      );
+  }
+
+  #lease(): { readonly nowMs: number; readonly leaseMs: number } {
+    return { nowMs: this.#context.clock.now(), leaseMs: this.#options.leaseMs ?? DEFAULT_LEASE_MS };
+  }
+
+  /** @throws PulseworkError the store's STORE_* error, or else STORE_FAILED. */
+  async #call<T>(doing: string, call: () => Promise<T>): Promise<T> {
+    const { store } = this.#options;
+    try {
+      const answer = await this.#context.calls.run(`${doing} an idempotency key`, call);
+      this.#context.storeStalls?.clear(doing);
+      return answer;
+    } catch (error) {
+      const cause = toError(error);
+      // The message proceeds after a failed renewal or release.
+      if (doing === 'claiming' || doing === 'recording') this.#context.storeStalls?.failed(doing, cause);
+      this.#log('error', `${doing} an idempotency key failed`, cause);
+      if (cause instanceof PulseworkError && cause.code.startsWith('STORE_')) throw cause;
+      const message = `idempotency store ${describeValue(store.name)}: ${doing} the key failed; the run counts as failed`;
+      throw new PulseworkError('STORE_FAILED', message, { cause });
+    }
+  }
+
+  #log(level: 'warn' | 'error', message: string, error?: Error): void {
+    const { handler, topic, originId, attempt } = this.#delivery;
+    const store = this.#options.store.name;
+    this.#context.logger[level](message, { handler, topic, messageId: originId, attempt, store, error });
+  }
+}
+
+function newOwner({ processName, clock, random }: IdempotencyContext): string {
+  claims += 1;
+  return `${processName}/${clock.now()}/${claims}/${random().toString(36).slice(2)}`;
+}
+
+function topicsOf(source: TopicSource): readonly Topic<never>[] {
+  return isTopic(source) ? [source] : source;
+}

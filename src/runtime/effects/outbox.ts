@@ -1,0 +1,181 @@
+// The public outbox API. Validates and encodes messages, and stores them in the caller's database transaction. A
+// runtime relays them after the commit.
+import { ConfigurationError, PulseworkError, containRejection, describeValue } from '../../core/base/errors.js';
+import { OptionChecker } from '../../core/base/options.js';
+import type { EncodedMessage, OutgoingMessage } from '../../core/message/message.js';
+import { outboxRecord } from '../../core/records/outbox-record.js';
+import type { OutboxRecord } from '../../core/records/outbox-record.js';
+import { PreparedMessage } from '../../core/records/recorded-outcome.js';
+import { fullTopicName } from '../../core/message/topic-name.js';
+import type { Clock } from '../../ports/clock.js';
+import type { OutboxStore, RefusedRow } from '../../ports/outbox-store.js';
+import { encodeMessageNow } from '../base/message-encoder.js';
+import type { Provenance } from '../base/message-encoder.js';
+import { originOf } from './transaction-origins.js';
+
+/** A permanently rejected outbox message. It blocks later messages with the same topic and key. */
+export interface RefusedMessage {
+  readonly id: number;
+  /** The topic name that was used when the message was added. */
+  readonly topic: string;
+  /** The key as JSON: a string, or `{ "base64": ... }` for bytes. Undefined if there is no key. */
+  readonly key: string | undefined;
+  readonly payload: Uint8Array | null;
+  readonly reason: string;
+  /** When the message was rejected, in epoch milliseconds. */
+  readonly refusedMs: number;
+}
+
+/** The default `limit` of `refused()`. */
+const MAX_LISTED = 100;
+
+/**
+ * A transactional outbox. Create one with `postgresOutbox()`, `sqliteOutbox()` or `memoryOutbox()`, and pass it to a
+ * runtime to publish its messages.
+ * @example
+ * const outbox = postgresOutbox({ pool });
+ * await Runtime.start({ transport, handlers: [], outbox });
+ * // Inside your database transaction:
+ * await outbox.add(client, orders.message(order));
+ */
+export abstract class Outbox<Tx = never> {
+  /** Used by the runtime to relay messages. */
+  readonly store: OutboxStore<Tx>;
+  readonly #clock: Clock;
+
+  /** @param clock for delays: `deliverAfterMs` counts from the moment when a message is added. */
+  constructor(store: OutboxStore<Tx>, clock: Clock) {
+    this.store = store;
+    this.#clock = clock;
+  }
+
+  /**
+   * Creates or migrates the tables. A runtime does this at startup. Otherwise, call it before the first `add`.
+   * @throws PulseworkError from the store, such as STORE_FORMAT_UNKNOWN or STORE_FAILED.
+   */
+  open(): Promise<void> {
+    return this.store.open();
+  }
+
+  /**
+   * Validates and encodes a message for a later `add`. Use it for an asynchronous schema with a synchronous outbox, or
+   * to keep a transaction short.
+   * @throws PulseworkError PUBLISH_REFUSED if the message is invalid.
+   */
+  async prepare(message: OutgoingMessage): Promise<OutgoingMessage> {
+    checkTopic(message);
+    return new PreparedMessage(message.topic.name, await encodeMessageNow(message, this.#clock), message.replyTo);
+  }
+
+  /** Lists rejected messages that need `release` or `skip`, oldest first. @param options `limit` defaults to 100. */
+  async refused(options: { readonly limit?: number | undefined } = {}): Promise<readonly RefusedMessage[]> {
+    const check = new OptionChecker('outbox.refused');
+    check.options(options, ['limit']);
+    check.positiveInteger('limit', options.limit);
+    check.throwIfAny();
+    return (await this.store.refused(options.limit ?? MAX_LISTED)).map(refusedMessage);
+  }
+
+  /**
+   * Retries a rejected message unchanged, followed by those it blocks. Returns false if it is not currently rejected.
+   */
+  release(id: number): Promise<boolean> {
+    return this.store.release(id);
+  }
+
+  /** Permanently deletes a rejected message and unblocks its key. Returns false if it is not currently rejected. */
+  skip(id: number): Promise<boolean> {
+    return this.store.skip(id);
+  }
+
+  /**
+   * Encodes messages. An asynchronous schema yields a promise.
+   * @throws PulseworkError PUBLISH_REFUSED, or CONFIGURATION_INVALID without a transaction.
+   */
+  protected recordsOf(tx: Tx, messages: readonly OutgoingMessage[]): (OutboxRecord | Promise<OutboxRecord>)[] {
+    if (typeof tx !== 'object' || tx === null)
+      throw new ConfigurationError([
+        'outbox.add takes your open transaction first, then messages, got ' + describeValue(tx),
+      ]);
+    const origin = originOf(tx);
+    return messages.map((message) => {
+      checkTopic(message);
+      const { topic, replyTo } = message;
+      const recordOf = (encoded: EncodedMessage): OutboxRecord => outboxRecord(topic.name, encoded, replyTo);
+      const provenance = origin?.provenanceOf(message) ?? {};
+      if (message instanceof PreparedMessage) return recordOf(withProvenance(message.message, provenance));
+      const encoded = encodeMessageNow(message, this.#clock, provenance);
+      if (!(encoded instanceof Promise)) return recordOf(encoded);
+      // If a later message throws, this promise is never awaited.
+      containRejection(encoded);
+      return encoded.then(recordOf);
+    });
+  }
+}
+
+/** An outbox for a database with an asynchronous driver. */
+export class AsyncOutbox<Tx> extends Outbox<Tx> {
+  /**
+   * Adds messages to your transaction `tx`. Await this before committing. The messages are published only if `tx`
+   * commits, in the order added for each topic and key.
+   * @throws PulseworkError PUBLISH_REFUSED if any message is invalid, in which case none is added. Database errors
+   * propagate.
+   */
+  async add(tx: Tx, ...messages: readonly OutgoingMessage[]): Promise<void> {
+    const records = await Promise.all(this.recordsOf(tx, messages).map(async (record) => record));
+    if (records.length > 0) await this.store.append(tx, records);
+  }
+}
+
+/** An outbox for a synchronous database. Works inside `database.transaction(() => ...)`, which forbids promises. */
+export class SyncOutbox<Tx> extends Outbox<Tx> {
+  /**
+   * Adds messages to your transaction `tx`. They are published only if `tx` commits, in the order added for each topic
+   * and key.
+   * @throws PulseworkError PUBLISH_REFUSED if any message is invalid or has an asynchronous schema (call `prepare`
+   * first), in which case none is added. Database errors propagate.
+   */
+  add(tx: Tx, ...messages: readonly OutgoingMessage[]): void {
+    const records = this.recordsOf(tx, messages).map((record, index) => {
+      if (!(record instanceof Promise)) return record;
+      containRejection(record);
+      const name = JSON.stringify(messages[index]?.topic.name);
+      const rule = `message for topic ${name}: an asynchronous schema cannot be validated in a synchronous transaction`;
+      throw new PulseworkError(
+        'PUBLISH_REFUSED',
+        `${rule}; call "await outbox.prepare(message)" first and add the result`,
+      );
+    });
+    if (records.length > 0) void this.store.append(tx, records);
+  }
+}
+
+function withProvenance(message: EncodedMessage, own: Provenance): EncodedMessage {
+  const { messageId, correlationId, causationId } = own;
+  const { properties } = message;
+  return {
+    ...message,
+    properties: {
+      ...properties,
+      ...(messageId !== undefined && { 'pulsework-message-id': messageId }),
+      ...(correlationId !== undefined && {
+        'pulsework-correlation-id': properties['pulsework-correlation-id'] ?? correlationId,
+      }),
+      ...(causationId !== undefined && { 'pulsework-causation-id': causationId }),
+    },
+  };
+}
+
+/** Rejects an invalid name while the caller can still see the error. @throws PulseworkError PUBLISH_REFUSED */
+function checkTopic({ topic, replyTo = topic.name }: OutgoingMessage): void {
+  try {
+    fullTopicName(replyTo);
+  } catch (error) {
+    const rule = `message for topic ${JSON.stringify(replyTo)}: the topic name is invalid`;
+    throw new PulseworkError('PUBLISH_REFUSED', rule, { cause: error });
+  }
+}
+
+function refusedMessage({ id, topic, orderedBy, payload, reason, refusedMs }: RefusedRow): RefusedMessage {
+  return { id, topic, key: orderedBy, payload, reason, refusedMs };
+}

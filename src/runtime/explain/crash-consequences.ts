@@ -1,0 +1,109 @@
+// Describes the effect of a crash at each stage of the Settler's work. Persistent messages are never lost. The stages
+// differ in which work is repeated, how soon, and with which attempt number.
+import { durationText } from '../../core/base/duration-text.js';
+import { redeliversSingly } from '../../core/message/subscription-spec.js';
+import type { CrashConsequence, ExplanationFacts, WaitExplanation } from './explanation.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+import { placelessOf } from '../state/non-persistent-messages.js';
+
+export function crashConsequences(
+  plan: HandlerPlan,
+  waits: readonly WaitExplanation[],
+  { recordsAttempts }: ExplanationFacts,
+): readonly CrashConsequence[] {
+  const placeless = placelessOf(plan.spec);
+  if (placeless === 'all') return [GONE];
+  const waiting = recordsAttempts
+    ? 'the message is redelivered at once and waits until the retry time in the attempt store'
+    : 'the message is redelivered at once, skipping the remaining delay';
+  const uncounted = recordsAttempts ? '' : ', and the broker has not counted the last failure';
+  const holds = waits.some(({ strategies }) => strategies.includes('hold'));
+  return [
+    { stage: 'before the handler runs', consequence: 'the message is redelivered without using an attempt' },
+    { stage: 'while the handler runs', consequence: duringRun(recordsAttempts) },
+    followUps(plan),
+    ...(holds ? [{ stage: 'during a delayed nack', consequence: waiting + uncounted }] : []),
+    { stage: 'while waiting in memory', consequence: waiting },
+    ...(plan.retry === undefined ? [] : republished()),
+    givenUp(plan),
+    { stage: 'attempt number after the crash', consequence: attemptsKnown(plan, recordsAttempts) },
+    ...(placeless === 'some' ? [GONE] : []),
+  ];
+}
+
+/** Applies even with an attempt store. */
+const GONE: CrashConsequence = {
+  stage: 'at any time, on a non-persistent topic',
+  consequence: 'the message is lost because the broker does not store it',
+};
+
+/** Describes the source of the attempt count after a crash. */
+function attemptsKnown({ spec, ordering, retry, brokerMayKeepOrder }: HandlerPlan, recordsAttempts: boolean): string {
+  if (recordsAttempts) return 'continues from the attempt store';
+  const letters = retry === undefined ? '' : 'read from the message if it came from the retry topic; otherwise ';
+  if (brokerMayKeepOrder)
+    return 'taken from the redelivery count if the broker supports ordered nacks and another consumer is connected, or else reset to 1';
+  if (!redeliversSingly(spec.type) || ordering !== 'none')
+    return 'reset to 1, because failures were only counted in memory';
+  return `${letters}taken from the redelivery count if another consumer is connected and the message is not batched, or else reset to 1`;
+}
+
+function duringRun(recordsAttempts: boolean): string {
+  return recordsAttempts
+    ? 'the message is retried alone; only a crash while it runs alone counts as an attempt, and the last one fails it with cause process-died'
+    : 'the message is retried without counting the crash, so a message that crashes the worker causes a crash loop';
+}
+
+function followUps({ publishes, transactional }: HandlerPlan): CrashConsequence {
+  if (transactional !== undefined) {
+    const stage = 'during the transaction';
+    const limit = durationText(transactional.timeoutMs);
+    return {
+      stage,
+      consequence: `the transaction is atomic; if it did not commit, the message is retried when the transaction times out, after ${limit}`,
+    };
+  }
+  const stage = 'after an outgoing message was published, before the acknowledgement';
+  if (publishes?.size === 0) return { stage, consequence: 'not applicable: the handler publishes nothing' };
+  return {
+    stage,
+    consequence:
+      'the handler runs again and republishes its outgoing messages, each with the same pulsework-message-id',
+  };
+}
+
+function republished(): readonly CrashConsequence[] {
+  return [
+    {
+      stage: 'after its retry letter was published, before the acknowledgement',
+      consequence:
+        'the message is duplicated: the original is redelivered at once, and the retry letter runs when it is due',
+    },
+    {
+      stage: 'while it waits in the retry letter topic',
+      consequence: 'no effect: the broker stores the delay and the attempt count',
+    },
+  ];
+}
+
+function givenUp({ deadLetter, keyBlocks }: HandlerPlan): CrashConsequence {
+  if (keyBlocks)
+    return {
+      stage: 'while its key is blocked',
+      consequence: 'the message is redelivered, followed by later messages with its key',
+    };
+  switch (deadLetter) {
+    case 'publish':
+      return {
+        stage: 'after its dead letter was published, before the acknowledgement',
+        consequence: 'the message is redelivered; a second dead letter would have the same ORIGIN_MESSAGE_ID',
+      };
+    case 'skip':
+      return {
+        stage: 'after the final failure, before the acknowledgement',
+        consequence: 'the message is redelivered',
+      };
+    case 'block':
+      return { stage: 'while it is blocked', consequence: 'the message is redelivered' };
+  }
+}

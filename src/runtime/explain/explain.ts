@@ -1,0 +1,120 @@
+// Describes how handlers will behave, without starting them or connecting to a broker.
+import { ConfigurationError, describeValue } from '../../core/base/errors.js';
+import type { HandlerClass, HandlerDefinition } from '../../core/handler/handler-definition.js';
+import { OptionChecker } from '../../core/base/options.js';
+import type { RedeliveryPolicyOptions } from '../../core/outcome/redelivery-policy.js';
+import { checkRedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
+import { DEFAULT_NAMESPACE, namespaceProblem } from '../../core/message/topic-name.js';
+import type { AttemptStore } from '../../ports/attempt-store.js';
+import type { Capability } from '../../ports/transport.js';
+import type { ExplanationFacts, HandlerExplanation } from './explanation.js';
+import { explainHandler } from './explanation.js';
+import { explanationText } from './explanation-text.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+import { topicResolver } from '../plan/handler-plan.js';
+import type { Runtime } from '../runtime.js';
+import type { HandlersContext } from '../plan/start-checks.js';
+import { planHandlers } from '../plan/start-checks.js';
+
+export interface ExplainOptions {
+  /** As for `Runtime.start`. @default 'public/default' */
+  readonly namespace?: string | undefined;
+  /** As for `Runtime.start`. @default unchanged */
+  readonly topics?: ((name: string) => string) | undefined;
+  /** As for `Runtime.start`. @default exponential 1 s to 10 min, 10 deliveries */
+  readonly redelivery?: RedeliveryPolicyOptions | undefined;
+  /** As for `Runtime.start`. With a store, crashes count as attempts. The store is not opened. @default none */
+  readonly attemptStore?: AttemptStore | undefined;
+}
+
+export interface Explanation {
+  /** In the order given. The handlers of a class are in method order. */
+  readonly handlers: readonly HandlerExplanation[];
+  /** A readable report on all handlers. */
+  readonly text: string;
+}
+
+/**
+ * Describes each handler's retry schedule, time to final failure, topics, ordering guarantee and crash behaviour.
+ * Accepts a runtime or an array of handlers, and needs no broker. Backoff functions are called for every retry, so they
+ * must have no side effects.
+ * @throws ConfigurationError listing every problem with the handlers, as `Runtime.start` does.
+ * @example
+ * console.log(explain([chargeOrder]).text);
+ */
+export function explain(runtime: Runtime): Explanation;
+export function explain(handlers: readonly (HandlerDefinition | HandlerClass)[], options?: ExplainOptions): Explanation;
+export function explain(
+  target: Runtime | readonly (HandlerDefinition | HandlerClass)[],
+  options: ExplainOptions = {},
+): Explanation {
+  const { plans, facts } = explained.get(target) ?? plansOf(target, options);
+  const handlers = plans.map((plan) => explainHandler(plan, facts));
+  return { handlers, text: textOf(handlers) };
+}
+
+/** Identical crash sections are printed only once. */
+function textOf(handlers: readonly HandlerExplanation[]): string {
+  const told = new Map<string, string>();
+  const texts = handlers.map((explained) => {
+    const crashes = JSON.stringify(explained.crashes);
+    const same = told.get(crashes);
+    if (same === undefined) told.set(crashes, explained.handler);
+    return same === undefined ? explained.text : explanationText(explained, same);
+  });
+  return texts.join('\n\n');
+}
+
+interface Explained {
+  readonly plans: readonly HandlerPlan[];
+  readonly facts: ExplanationFacts;
+}
+
+/** Stored here so that runtimes need not expose their plans. */
+const explained = new WeakMap<object, Explained>();
+
+/** Registers the plans that `explain(runtime)` describes. */
+export function explainable(runtime: Runtime, plans: readonly HandlerPlan[], facts: ExplanationFacts): void {
+  explained.set(runtime, { plans, facts });
+}
+
+/** The transport is unknown, so assume that it supports every handler option. */
+const ANY_TRANSPORT: HandlersContext['transport'] = {
+  name: 'any',
+  capabilities: new Set<Capability>([
+    'delayed-delivery',
+    'pattern-subscriptions',
+    'ordered-negative-ack',
+    'transactions',
+  ]),
+};
+
+function plansOf(handlers: unknown, options: ExplainOptions): Explained {
+  const problems = optionProblems(handlers, options);
+  if (problems.length > 0) throw new ConfigurationError(problems);
+  const { namespace = DEFAULT_NAMESPACE, topics = (name: string) => name, redelivery } = options;
+  const planned = planHandlers(handlers as readonly HandlerDefinition[], {
+    fullName: topicResolver(topics, namespace),
+    namespace,
+    redelivery,
+    transport: ANY_TRANSPORT,
+    consumerName: (handler) => handler,
+    hasResolver: true, // no instance is made
+  });
+  if (planned.problems.length > 0) throw new ConfigurationError(planned.problems);
+  return { plans: planned.plans, facts: { recordsAttempts: options.attemptStore !== undefined } };
+}
+
+function optionProblems(handlers: unknown, options: ExplainOptions): readonly string[] {
+  const check = new OptionChecker('explain');
+  if (!Array.isArray(handlers))
+    check.problem(`expected a runtime or an array of handlers, got ${describeValue(handlers)}`);
+  if (!check.object('options', options)) return check.problems;
+  check.unknownOptions(options, ['namespace', 'topics', 'redelivery', 'attemptStore']);
+  const { namespace, topics, redelivery } = options;
+  const badNamespace = namespace === undefined ? undefined : namespaceProblem(namespace);
+  if (badNamespace !== undefined) check.problem(badNamespace);
+  check.function('topics', topics);
+  checkRedeliveryPolicy(redelivery, check);
+  return check.problems;
+}

@@ -1,0 +1,230 @@
+// Formats the `explain` report and the log line for each handler at startup.
+import { durationText } from '../../core/base/duration-text.js';
+import type { RedeliveryStrategy } from '../../core/outcome/settlement.js';
+import { redeliversSingly } from '../../core/message/subscription-spec.js';
+import type { LogFields } from '../../ports/logger.js';
+import type { HandlerExplanation, WaitExplanation } from './explanation.js';
+
+type Explained = Omit<HandlerExplanation, 'text'>;
+
+const STRATEGY_WORDS: Readonly<Record<RedeliveryStrategy, string>> = {
+  hold: 'delayed nack',
+  local: 'kept in memory',
+  republish: 'sent to the retry topic',
+};
+
+/**
+ * Formats one handler as labelled sections.
+ * @param crashesAs an earlier handler with the same crash section, to refer to instead of repeating it.
+ */
+export function explanationText(explained: Explained, crashesAs?: string): string {
+  const { handler, subscription, type } = explained;
+  const sections: readonly (readonly [name: string, lines: readonly string[]])[] = [
+    ['from', explained.from],
+    ['subscription', [`${subscription}, ${type}, ${runsText(explained)} at a time`]],
+    ['to', toLines(explained)],
+    ['order', [explained.orderingPromise]],
+    ['errors', errorLines(explained)],
+    ['deliveries', [deliveriesLine(explained)]],
+    ['waits', waitLines(explained)],
+    ['deferrals', [deferralsLine(explained)]],
+    ['deliverAt', [delayLine(explained)]],
+    ['limit', [limitLine(explained)]],
+    ['last failure', [...givenUpLines(explained), worstCaseLine(explained)]],
+  ];
+  const width = Math.max(...sections.map(([name]) => name.length)) + 2;
+  const body = sections.flatMap(([name, lines]) =>
+    lines.map((line, i) => `  ${(i === 0 ? name : '').padEnd(width)}${line}`),
+  );
+  return [handler, ...body, ...crashLines(explained, crashesAs)].join('\n');
+}
+
+function toLines({ to, transactionTimeoutMs }: Explained): readonly string[] {
+  const where = to === undefined ? ['anywhere'] : to.length === 0 ? ['nowhere'] : to;
+  if (transactionTimeoutMs === undefined) return where;
+  const limit = durationText(transactionTimeoutMs);
+  return [...where, `in one transaction with the acknowledgement, for ${limit} at most`];
+}
+
+function crashLines({ crashes }: Explained, crashesAs: string | undefined): readonly string[] {
+  if (crashesAs !== undefined) return [`  if the process crashes: same as ${crashesAs} above`];
+  return [
+    '  if the process crashes',
+    ...crashes.flatMap(({ stage, consequence }) => [`    ${stage}:`, `      ${consequence}`]),
+  ];
+}
+
+/** The fields of the `handler started` log line. */
+export function startReport(explained: HandlerExplanation): LogFields {
+  const { handler, subscription, type, ordering, from, maxDeliveries, delayedDelivery } = explained;
+  return {
+    handler,
+    subscription,
+    type,
+    ordering,
+    topics: from,
+    maxDeliveries,
+    waits: strategiesLine(explained),
+    deferrals: deferralsLine(explained),
+    delayedDelivery,
+    givenUp: givenUpLines(explained)[0],
+  };
+}
+
+function runsText({ concurrency, batch }: Explained): string {
+  if (batch === undefined) return counted(concurrency, 'run');
+  const { maxMessages, maxWaitMs } = batch;
+  return `${counted(concurrency, 'batch', 'batches')} of up to ${counted(maxMessages, 'message')}, collected for ${durationText(maxWaitMs)} at most,`;
+}
+
+function errorLines({ errorRules, outageRules }: Explained): readonly string[] {
+  if (errorRules.length + outageRules.length === 0) return ['every error is retried'];
+  return [
+    ...(errorRules.length > 0 ? [`onError has rules for ${errorRules.join(', ')}`] : []),
+    ...outageRules.map(({ dependency, errors }) =>
+      errors.length > 0
+        ? `${dependency} is down: ${errors.join(', ')}`
+        : `pauses while another handler reports that ${dependency} is down`,
+    ),
+    'every other error is retried',
+  ];
+}
+
+function deliveriesLine({ maxDeliveries, timeoutMs, abandonAfterMs, ackTimeoutMs }: Explained): string {
+  const most = `${maxDeliveries} at most`;
+  const asked = ackTimeoutMs === undefined ? '' : `; redelivered after an ack timeout of ${durationText(ackTimeoutMs)}`;
+  if (timeoutMs === undefined) return `${most}, no handler timeout${asked}`;
+  return `${most}, handler timeout ${durationText(timeoutMs)}, abandoned after another ${durationText(abandonAfterMs)}${asked}`;
+}
+
+/** Consecutive equal delays share a line. */
+function waitLines(explained: Explained): readonly string[] {
+  if (explained.waits.length === 0) return ['none: a message is delivered once'];
+  const lines: string[] = [];
+  let start = 0;
+  explained.waits.forEach((wait, i) => {
+    const next = explained.waits[i + 1];
+    if (next !== undefined && isSameWait(wait, next)) return;
+    const first = explained.waits[start]?.afterDelivery ?? 1;
+    const which = first === wait.afterDelivery ? `delivery ${first}` : `deliveries ${first} to ${wait.afterDelivery}`;
+    lines.push(`after ${which}: ${rangeText(wait)}, ${waitWords(wait, explained)}`);
+    start = i + 1;
+  });
+  const unlisted = explained.maxDeliveries - 1 - explained.waits.length;
+  return unlisted > 0 ? [...lines, `and ${unlisted} more`] : lines;
+}
+
+function isSameWait(a: WaitExplanation, b: WaitExplanation): boolean {
+  const sameStrategies = a.strategies.join() === b.strategies.join();
+  return a.minMs === b.minMs && a.maxMs === b.maxMs && sameStrategies && failed(a) === failed(b);
+}
+
+function failed({ policyFailure }: WaitExplanation): boolean {
+  return policyFailure !== undefined;
+}
+
+function waitWords(wait: WaitExplanation, explained: Explained): string {
+  const words = wait.strategies.map((strategy) => strategyWords(strategy, explained)).join(' or ');
+  const held = isLongHold(wait, explained) ? ' (long, but there is no retry letter topic)' : '';
+  const failure = failed(wait) ? ` (the default: ${wait.policyFailure ?? ''})` : '';
+  return words + held + failure;
+}
+
+function strategyWords(strategy: RedeliveryStrategy, { ordering, orderedNegativeAck }: Explained): string {
+  const words = STRATEGY_WORDS[strategy];
+  if (strategy !== 'hold' || ordering === 'none' || orderedNegativeAck === 'required') return words;
+  return `${words} if the broker supports ordered nacks, otherwise kept in memory`;
+}
+
+/** Whether a long delay uses a delayed nack only because there is no retry topic. */
+function isLongHold({ maxMs }: WaitExplanation, { type, ordering, retryLetters, longestHoldMs }: Explained): boolean {
+  return retryLetters.length === 0 && redeliversSingly(type) && ordering === 'none' && maxMs > longestHoldMs;
+}
+
+/** Groups delays by strategy: `delayed nack (1 s to 8 min 32 s), sent to the retry topic (17 min 4 s)`. */
+function strategiesLine(explained: HandlerExplanation): string {
+  const byWords = new Map<string, WaitExplanation[]>();
+  for (const wait of explained.waits) {
+    const words = waitWords({ ...wait, policyFailure: undefined }, explained);
+    byWords.set(words, [...(byWords.get(words) ?? []), wait]);
+  }
+  if (byWords.size === 0) return 'none: a message is delivered once';
+  const parts = [...byWords].map(([words, waits]) => {
+    const minMs = Math.min(...waits.map((wait) => wait.minMs));
+    const maxMs = Math.max(...waits.map((wait) => wait.maxMs));
+    return `${words} (${rangeText({ minMs, maxMs })})`;
+  });
+  const failure = explained.waits.find(failed)?.policyFailure;
+  return parts.join(', ') + (failure === undefined ? '' : `; using the default because the policy failed: ${failure}`);
+}
+
+function deferralsLine({ retryLetters, longestHoldMs }: Explained): string {
+  if (retryLetters.length === 0) return 'kept in memory';
+  return `kept in memory; if longer than ${durationText(longestHoldMs)}, sent to ${retryLetters.join(', ')}`;
+}
+
+function delayLine({ delayedDelivery, type, ordering, keptByBroker }: Explained): string {
+  const single = redeliversSingly(type);
+  if (keptByBroker === 'none')
+    return delayedDelivery === 'client'
+      ? 'kept in memory until due'
+      : 'ignored: brokers do not delay messages on non-persistent topics';
+  if (delayedDelivery === 'client')
+    return single && ordering === 'none' ? 'delayed nack until due' : 'kept in memory until due';
+  return single
+    ? 'kept by the broker until due'
+    : `ignored: brokers do not delay messages on subscription type ${type}`;
+}
+
+function limitLine({ maxHeld, retryLetters, delayedDelivery }: Explained): string {
+  const beyond =
+    retryLetters.length === 0 || delayedDelivery === 'client'
+      ? 'the subscription pauses'
+      : 'all further retries go to the retry topic';
+  return `${counted(maxHeld, 'message')} waiting in this worker; then ${beyond}`;
+}
+
+function givenUpLines(explained: Explained): string[] {
+  const lines = deadLetterLines(explained);
+  return explained.onDeadLetter === 'continue'
+    ? lines
+    : ['stays unacknowledged and blocks its key until you call release() or skip(); after skip():', ...lines];
+}
+
+function deadLetterLines({
+  deadLetter,
+  deadLetters,
+  deadLetterSubscription,
+  onDeadLetterRefused,
+}: Explained): string[] {
+  if (deadLetter === 'skip') return ['acknowledged without a dead letter: the message is dropped'];
+  if (deadLetter === 'block') return ['kept unacknowledged until a restart, no dead letter'];
+  const kept =
+    deadLetterSubscription === undefined
+      ? 'no initial subscription is created'
+      : `kept for subscription ${deadLetterSubscription}`;
+  const rule =
+    typeof onDeadLetterRefused === 'object'
+      ? `goes to ${onDeadLetterRefused.fallbackTopic}`
+      : { hold: 'is retried, and the original stays unacknowledged', function: 'is passed to onDeadLetterRefused' }[
+          onDeadLetterRefused
+        ];
+  return [`dead letter to ${deadLetters.join(', ')}, ${kept}`, `a permanently rejected dead letter ${rule}`];
+}
+
+function worstCaseLine({ worstCaseMs, timeoutMs, maxDeliveries, waits }: Explained): string {
+  if (worstCaseMs === undefined) return `the total time is not calculated for ${maxDeliveries} deliveries`;
+  const parts = [
+    ...(waits.length > 0 || worstCaseMs > 0 ? [durationText(worstCaseMs)] : []),
+    ...(timeoutMs === undefined ? [`the time of ${counted(maxDeliveries, 'run')}`] : []),
+  ];
+  return `at most ${parts.join(' and ')} after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome`;
+}
+
+function rangeText({ minMs, maxMs }: Pick<WaitExplanation, 'minMs' | 'maxMs'>): string {
+  return minMs === maxMs ? durationText(minMs) : `${durationText(minMs)} to ${durationText(maxMs)}`;
+}
+
+function counted(count: number, noun: string, plural = `${noun}s`): string {
+  return `${count} ${count === 1 ? noun : plural}`;
+}

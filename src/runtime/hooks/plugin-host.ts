@@ -1,0 +1,204 @@
+// Runs plugin hooks in order. Observer errors are logged. A hanging shutdown hook is reported and does not block other
+// plugins.
+import { endsWithin } from '../../core/base/ends-within.js';
+import { PulseworkError, containRejection, toError } from '../../core/base/errors.js';
+import type { Delivery } from '../../core/handler/delivery.js';
+import { seconds } from '../../core/base/options.js';
+import type { Outcome } from '../../core/outcome/outcome.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Logger } from '../../ports/logger.js';
+import type { Plugin, PublishRequest } from '../../ports/plugin.js';
+import type { RuntimeControl } from '../../ports/runtime-view.js';
+import type { SettlementReport } from '../../ports/telemetry.js';
+import { startFailed } from '../base/lifecycle.js';
+import { NextCall } from './next-call.js';
+import type { Shutdown } from '../base/shutdown.js';
+
+type Run = (delivery: Delivery) => Outcome | Promise<Outcome>;
+type Publish = (request: PublishRequest) => Promise<void>;
+
+/**
+ * Warn about a slow `onStart` after one default Kubernetes probe period, well before three failed probes restart the
+ * process.
+ */
+const START_WARNING_MS = seconds(10);
+
+export interface PluginHostOptions {
+  readonly logger: Logger;
+  readonly clock: Clock;
+  /** Milliseconds that closing waits for all plugins together. */
+  readonly closeLimitMs: number;
+}
+
+export class PluginHost {
+  readonly #plugins: readonly Plugin[];
+  readonly #logger: Logger;
+  readonly #clock: Clock;
+  readonly #closeLimitMs: number;
+  /** Plugins whose `onStart` succeeded. Only these receive shutdown hooks. */
+  readonly #started: Plugin[] = [];
+  /** Rejects pending `aroundPublish` calls on close, so that a hanging plugin cannot block publishers forever. */
+  readonly #publishing = new Set<(error: Error) => void>();
+  /** Plugins whose `onDrain` is still running. */
+  readonly #draining = new Set<Plugin>();
+  readonly #settledObservers: readonly Plugin[];
+  readonly #deadLetterObservers: readonly Plugin[];
+
+  /** @param plugins in the order of `orderPlugins`. */
+  constructor(plugins: readonly Plugin[], { logger, clock, closeLimitMs }: PluginHostOptions) {
+    this.#plugins = plugins;
+    this.#logger = logger;
+    this.#clock = clock;
+    this.#closeLimitMs = closeLimitMs;
+    this.#settledObservers = plugins.filter((plugin) => plugin.onSettled !== undefined);
+    this.#deadLetterObservers = plugins.filter((plugin) => plugin.onDeadLettered !== undefined);
+  }
+
+  get wrapsPublish(): boolean {
+    return this.#plugins.some((plugin) => plugin.aroundPublish !== undefined);
+  }
+
+  get observesSettlements(): boolean {
+    return this.#settledObservers.length + this.#deadLetterObservers.length > 0;
+  }
+
+  /** `run` inside every `aroundHandler`, the first plugin outermost. Without such plugins it is `run` itself. */
+  wrapHandler(run: Run): Run {
+    return this.#plugins.reduceRight<Run>((inner, plugin) => {
+      const around = plugin.aroundHandler?.bind(plugin);
+      if (around === undefined) return inner;
+      return async (delivery) => {
+        const next = new NextCall(plugin, 'aroundHandler', () => inner(delivery));
+        try {
+          return await around(delivery, () => {
+            const outcome = next.run();
+            // Prevents an unhandled rejection if the plugin does not await `next`.
+            containRejection(outcome);
+            return outcome;
+          });
+        } finally {
+          next.end();
+        }
+      };
+    }, run);
+  }
+
+  wrapPublish(publish: Publish): Publish {
+    return this.#plugins.reduceRight<Publish>((inner, plugin) => {
+      const around = plugin.aroundPublish?.bind(plugin);
+      if (around === undefined) return inner;
+      return async (request) => {
+        const next = new NextCall(plugin, 'aroundPublish', inner);
+        let giveUp: (error: Error) => void = () => undefined;
+        const over = new Promise<never>((_, reject) => (giveUp = reject));
+        this.#publishing.add(giveUp);
+        try {
+          await Promise.race([around(request, (passed) => next.run(passed)), over]);
+        } finally {
+          this.#publishing.delete(giveUp);
+          next.end();
+        }
+      };
+    }, publish);
+  }
+
+  /** @throws PulseworkError START_FAILED at the first failing `onStart`: a runtime must not run without a plugin it was given. */
+  async start(runtime: RuntimeControl): Promise<void> {
+    for (const plugin of this.#plugins) {
+      try {
+        await this.#warnIfSlow(plugin, plugin.onStart?.(runtime));
+      } catch (error) {
+        throw startFailed(`plugin ${JSON.stringify(plugin.name)}`, error);
+      }
+      this.#started.push(plugin);
+    }
+  }
+
+  settled(report: SettlementReport): void {
+    for (const plugin of this.#settledObservers) this.#contain(plugin, 'onSettled', () => plugin.onSettled?.(report));
+    if (report.settlement !== 'dead-letter') return;
+    for (const plugin of this.#deadLetterObservers)
+      this.#contain(plugin, 'onDeadLettered', () => plugin.onDeadLettered?.(report));
+  }
+
+  /** Calls every `onDrain` in order before awaiting any, so that a slow plugin does not delay the others. */
+  async drain(): Promise<void> {
+    await Promise.all(
+      this.#started.map(async (plugin) => {
+        this.#draining.add(plugin);
+        await this.#containAsync(plugin, 'onDrain', () => plugin.onDrain?.());
+        this.#draining.delete(plugin);
+      }),
+    );
+  }
+
+  /** Logs the plugins whose `onDrain` is still running. */
+  warnOfDraining(): void {
+    for (const plugin of this.#draining) this.#warnOfHanging(plugin, 'onDrain');
+  }
+
+  /**
+   * Closes plugins in reverse order. Each gets a share of the remaining time before the next starts. Then waits for all
+   * of them until the timeout.
+   */
+  async close(shutdown: Shutdown): Promise<void> {
+    await this.#closeHooks(shutdown);
+    const held =
+      'the runtime closed while an aroundPublish hook was running; the message may or may not have been sent';
+    for (const giveUp of this.#publishing) giveUp(new PulseworkError('ALREADY_CLOSED', held));
+  }
+
+  async #closeHooks({ forced, abandoned }: Shutdown): Promise<void> {
+    const startMs = this.#clock.now();
+    const endMs = startMs + this.#closeLimitMs;
+    const over = new AbortController();
+    const open = new Map<Plugin, Promise<void>>();
+    for (const [i, plugin] of this.#started.toReversed().entries()) {
+      const closing = this.#containAsync(plugin, 'onClose', () => plugin.onClose?.(over.signal));
+      open.set(plugin, closing);
+      void closing.then(() => open.delete(plugin));
+      await endsWithin(this.#clock, closing, (endMs - this.#clock.now()) / (this.#started.length - i), forced);
+    }
+    if (await endsWithin(this.#clock, Promise.all(open.values()), endMs - this.#clock.now(), abandoned)) return;
+    for (const plugin of open.keys()) this.#warnOfHanging(plugin, 'onClose');
+    over.abort(
+      new PulseworkError('CALL_TIMED_OUT', `closing the plugins timed out after ${this.#clock.now() - startMs} ms`),
+    );
+  }
+
+  /** Startup has no timeout, because a plugin may need a long time to load. */
+  async #warnIfSlow(plugin: Plugin, starting: void | Promise<void>): Promise<void> {
+    if (starting === undefined) return;
+    const timer = this.#clock.setTimer(START_WARNING_MS, () => this.#warnOfHanging(plugin, 'onStart'));
+    try {
+      await starting;
+    } finally {
+      timer.cancel();
+    }
+  }
+
+  #warnOfHanging(plugin: Plugin, hook: string): void {
+    this.#logger.warn('plugin hook is still running', { plugin: plugin.name, hook });
+  }
+
+  /** Observers are not awaited. Errors and rejections are logged. */
+  #contain(plugin: Plugin, hook: string, call: () => unknown): void {
+    try {
+      containRejection(call(), (error) => this.#report(plugin, hook, error));
+    } catch (error) {
+      this.#report(plugin, hook, error);
+    }
+  }
+
+  async #containAsync(plugin: Plugin, hook: string, call: () => void | Promise<void>): Promise<void> {
+    try {
+      await call();
+    } catch (error) {
+      this.#report(plugin, hook, error);
+    }
+  }
+
+  #report(plugin: Plugin, hook: string, error: unknown): void {
+    this.#logger.error('plugin hook failed', { plugin: plugin.name, hook, error: toError(error) });
+  }
+}

@@ -1,0 +1,240 @@
+// Groups concurrent deliveries into calls of a batch handler. To the Dispatcher it looks like an ordinary handler. Each
+// delivery gets its own outcome and is settled separately.
+import type { BatchHandlerFunction, BatchLimits } from '../../core/handler/batch-handler.js';
+import type { Delivery } from '../../core/handler/delivery.js';
+import { PulseworkError, containRejection, describeValue } from '../../core/base/errors.js';
+import type { Outcome } from '../../core/outcome/outcome.js';
+import { isOutcome, retry } from '../../core/outcome/outcome.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import type { Logger } from '../../ports/logger.js';
+import type { BatchRun, HandlerRun } from './handler-run.js';
+
+export interface BatchCollectorOptions {
+  /** The handler's name. */
+  readonly name: string;
+  readonly handle: BatchHandlerFunction<never>;
+  readonly limits: BatchLimits;
+  /** Maximum number of concurrent batches. */
+  readonly concurrency: number;
+  /** False if the delivery's connection is lost or its subscription is paused. */
+  readonly mayStart: (delivery: Delivery) => boolean;
+  /** Calls the batch handler for these deliveries. */
+  readonly around: (deliveries: readonly Delivery[], run: () => Promise<unknown>) => Promise<unknown>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** A delivery that may run now. */
+export interface BatchMember {
+  readonly delivery: Delivery;
+  readonly run: HandlerRun;
+  readonly payloadBytes: number;
+}
+
+interface WaitingMember extends BatchMember {
+  readonly joinedMs: number;
+  /** It has waited for `maxWaitMs`. */
+  due: boolean;
+  readonly resolve: (outcome: Outcome) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+export class BatchCollector {
+  readonly #options: BatchCollectorOptions;
+  /** Oldest first. */
+  readonly #waiting: WaitingMember[] = [];
+  #waitingBytes = 0;
+  #running = 0;
+  #flushing = false;
+  #timer: Timer | undefined;
+
+  constructor(options: BatchCollectorOptions) {
+    this.#options = options;
+  }
+
+  /** Resolves with the delivery's outcome. Rejects if the batch handler throws or does not start. */
+  join(member: BatchMember): Promise<Outcome> {
+    const { run } = member;
+    if (run.interruption !== undefined) return Promise.reject(run.interruption);
+    return new Promise((resolve, reject) => {
+      run.collect();
+      this.#waiting.push({ ...member, joinedMs: this.#options.clock.now(), due: false, resolve, reject });
+      this.#waitingBytes += member.payloadBytes;
+      this.#startDue();
+    });
+  }
+
+  /** Stops waiting for full batches, now and for later deliveries. */
+  flush(): void {
+    this.#flushing = true;
+    this.#startDue();
+  }
+
+  /** Rejects every delivery that has not started. */
+  interrupt(reason: Error): void {
+    this.#waitingBytes = 0;
+    for (const { reject } of this.#waiting.splice(0)) reject(reason);
+  }
+
+  close(): void {
+    this.#timer?.cancel();
+    this.#waiting.length = 0;
+  }
+
+  #startDue(): void {
+    while (this.#running < this.#options.concurrency && this.#isDue()) void this.#start(this.#take());
+    this.#setTimer();
+  }
+
+  #isDue(): boolean {
+    const [first] = this.#waiting;
+    if (first === undefined) return false;
+    const { maxMessages, maxBytes } = this.#options.limits;
+    const full = this.#waiting.length >= maxMessages || this.#waitingBytes >= maxBytes;
+    return full || first.due || this.#flushing;
+  }
+
+  /** Removes the oldest deliveries that fit. An oversized message forms its own batch. */
+  #take(): readonly WaitingMember[] {
+    const { maxMessages, maxBytes } = this.#options.limits;
+    let count = 0;
+    let bytes = 0;
+    for (const { payloadBytes } of this.#waiting) {
+      if (count === maxMessages || (count > 0 && bytes + payloadBytes > maxBytes)) break;
+      count++;
+      bytes += payloadBytes;
+    }
+    this.#waitingBytes -= bytes;
+    return this.#waiting.splice(0, count);
+  }
+
+  /** One timer tracks the oldest delivery, which may have changed by the time it fires. */
+  #setTimer(): void {
+    const [first] = this.#waiting;
+    if (first === undefined || first.due || this.#timer !== undefined) return;
+    const { clock, limits } = this.#options;
+    const waitMs = Math.max(0, first.joinedMs + limits.maxWaitMs - clock.now());
+    this.#timer = clock.setTimer(waitMs, () => {
+      this.#timer = undefined;
+      this.#markDue();
+      this.#startDue();
+    });
+  }
+
+  #markDue(): void {
+    const { clock, limits } = this.#options;
+    const dueIfJoinedMs = clock.now() - limits.maxWaitMs;
+    for (const member of this.#waiting) {
+      if (member.joinedMs > dueIfJoinedMs) return;
+      member.due = true;
+    }
+  }
+
+  async #start(taken: readonly WaitingMember[]): Promise<void> {
+    // A plugin can end a run early by returning an outcome without awaiting the handler.
+    const collecting = taken.filter(({ run }) => run.collecting);
+    const members = collecting.filter((member) => this.#mayStart(member));
+    if (members.length === 0) return;
+    this.#running++;
+    const batch = new RunningBatch(() => {
+      this.#running--;
+      this.#startDue();
+    });
+    for (const { run } of members) run.begin(batch);
+    try {
+      this.#answer(members, await this.#handle(members));
+    } catch (error) {
+      for (const { reject } of members) reject(error);
+    }
+    batch.end();
+  }
+
+  /** A pause or disconnect may have occurred since the delivery joined. */
+  #mayStart({ delivery, run, reject }: WaitingMember): boolean {
+    if (this.#options.mayStart(delivery)) return true;
+    reject(run.putOff());
+    return false;
+  }
+
+  /** Async, so that a throw is a rejection and never comes before the batch has started. */
+  async #handle(members: readonly WaitingMember[]): Promise<unknown> {
+    const deliveries = members.map(({ delivery }) => delivery);
+    return this.#options.around(deliveries, async () =>
+      this.#options.handle(deliveries.map((delivery) => delivery as never)),
+    );
+  }
+
+  #answer(members: readonly WaitingMember[], result: unknown): void {
+    if (Array.isArray(result)) return this.#answerEach(members, result);
+    const problem = problemForAll(result);
+    for (const { resolve } of members) resolve(problem === undefined ? (result as Outcome) : this.#failed(problem));
+  }
+
+  /**
+   * Deliveries without an outcome are retried. The others keep theirs, because their work may be done. If there are too
+   * many outcomes, none can be matched, so all deliveries are retried.
+   */
+  #answerEach(members: readonly WaitingMember[], outcomes: readonly unknown[]): void {
+    const deliveries = members.length;
+    if (outcomes.length !== deliveries) {
+      this.#options.logger.error('a batch handler returned a wrong number of outcomes', {
+        handler: this.#options.name,
+        deliveries,
+        outcomes: outcomes.length,
+      });
+    }
+    for (const outcome of outcomes) containRejection(outcome);
+    const returned = `it returned ${outcomes.length} outcomes for ${deliveries} deliveries`;
+    const rule = 'return a single outcome or one per delivery';
+    for (const [i, { resolve }] of members.entries()) {
+      const outcome = outcomes[i];
+      if (outcomes.length > deliveries)
+        resolve(this.#failed(`${returned}, so they cannot be matched to messages; ${rule}`));
+      else if (i >= outcomes.length) resolve(this.#failed(`${returned} and none for this one; ${rule}`));
+      else resolve(isOutcome(outcome) ? outcome : this.#failed(notAnOutcome(outcome)));
+    }
+  }
+
+  #failed(problem: string): Outcome {
+    const message = `handler ${JSON.stringify(this.#options.name)}: ${problem}`;
+    return retry(new PulseworkError('HANDLER_RETURNED_NO_OUTCOME', message));
+  }
+}
+
+/** One call of the batch handler. Frees its slot when it ends or is abandoned. */
+class RunningBatch implements BatchRun {
+  readonly #free: () => void;
+  #state: 'running' | 'given up' | 'ended' = 'running';
+
+  constructor(free: () => void) {
+    this.#free = free;
+  }
+
+  giveUp(): boolean {
+    if (this.#state === 'given up') return false;
+    if (this.#state === 'running') {
+      this.#state = 'given up';
+      this.#free();
+    }
+    return true;
+  }
+
+  end(): void {
+    const wasRunning = this.#state === 'running';
+    this.#state = 'ended';
+    if (wasRunning) this.#free();
+  }
+}
+
+function problemForAll(result: unknown): string | undefined {
+  if (!isOutcome(result)) {
+    return `a batch handler must return a single outcome or an array with one per delivery, got ${describeValue(result)}`;
+  }
+  if (result.kind !== 'success' || !Array.isArray(result.messages) || result.messages.length === 0) return undefined;
+  return 'a single success(message) would publish the message once per delivery; return one outcome per delivery and add the message to one of them';
+}
+
+function notAnOutcome(value: unknown): string {
+  const hint = value instanceof Promise ? ' (await the list: Promise.all(...))' : '';
+  return `each element that a batch handler returns must be an outcome such as success(), got ${describeValue(value)}${hint}`;
+}

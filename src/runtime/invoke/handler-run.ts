@@ -1,0 +1,172 @@
+// The state of one handler run and the Delivery passed to user code. The AbortController is created lazily, because few
+// handlers read `signal` and it costs more than the rest of a run.
+import type { Delivery } from '../../core/handler/delivery.js';
+import { PulseworkError } from '../../core/base/errors.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import { positionText } from '../../core/message/message-id.js';
+import { shownKey } from '../../core/message/message-key.js';
+import type { MessageProperties } from '../../core/message/properties.js';
+import type { DeliveryRecord } from '../state/delivery-record.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+
+/** The call that several runs share. */
+export interface BatchRun {
+  /** Abandons the run and frees its slot. Returns false if its batch was already abandoned. */
+  giveUp(): boolean;
+}
+
+export class HandlerRun {
+  #controller: AbortController | undefined;
+  #interruption: Error | undefined;
+  #phase: 'reading' | 'collecting' | 'running' | 'ended' = 'reading';
+  #batch: BatchRun | undefined;
+  #limited = true;
+  #onLimited: ((limited: boolean) => void) | undefined;
+  #onCollecting: ((collecting: boolean) => void) | undefined;
+
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.#interruption !== undefined) this.#controller.abort(this.#interruption);
+    return this.#controller.signal;
+  }
+
+  /** The reason, if the run was interrupted. */
+  get interruption(): Error | undefined {
+    return this.#interruption;
+  }
+
+  /** Whether it waits for its batch to start. */
+  get collecting(): boolean {
+    return this.#phase === 'collecting';
+  }
+
+  /** Whether the timeout applies. It does not during batch collection or a database begin or commit. */
+  get limited(): boolean {
+    return this.#limited;
+  }
+
+  /** Whether the handler has started. No work can have been done before that. */
+  get begun(): boolean {
+    return this.#phase === 'running';
+  }
+
+  /** Calls `changed` when the wait for a batch begins and when it is over. */
+  whenCollecting(changed: (collecting: boolean) => void): void {
+    this.#onCollecting = changed;
+  }
+
+  /** Calls `changed` with each change of `limited`. */
+  whenLimited(changed: (limited: boolean) => void): void {
+    this.#onLimited = changed;
+  }
+
+  /** Restarts or suspends the timeout. */
+  limit(counts: boolean): void {
+    this.#limited = counts;
+    this.#onLimited?.(counts);
+  }
+
+  /** Marks the run as waiting for its batch. */
+  collect(): void {
+    this.#phase = 'collecting';
+    this.limit(false);
+    this.#onCollecting?.(true);
+  }
+
+  /** Marks the start of the handler call. */
+  begin(batch?: BatchRun): void {
+    this.#phase = 'running';
+    this.#batch = batch;
+    if (batch === undefined) return;
+    this.limit(true);
+    this.#onCollecting?.(false);
+  }
+
+  /** Postpones the run. @returns the error that plugins receive. */
+  putOff(): Error {
+    const reason = new PulseworkError(
+      'DELIVERY_PUT_OFF',
+      'the delivery was postponed because the subscription is paused or disconnected',
+    );
+    this.interrupt(reason);
+    return reason;
+  }
+
+  end(): void {
+    this.#phase = 'ended';
+  }
+
+  /** Abandons the run and frees its slot. Returns false if its batch was already abandoned. */
+  giveUp(): boolean {
+    return this.#batch?.giveUp() ?? true;
+  }
+
+  /** Aborts the signal. Only the first reason is kept. */
+  interrupt(reason: Error): void {
+    if (this.#interruption !== undefined) return;
+    this.#interruption = reason;
+    this.#controller?.abort(reason);
+  }
+}
+
+/**
+ * Plain fields, so that user code may spread and log it. A class and not a literal: a getter in a literal costs
+ * microseconds per message.
+ */
+export class RunDelivery implements Delivery {
+  readonly payload: unknown;
+  readonly id: MessageId;
+  readonly topic: string;
+  readonly subscription: string;
+  readonly handler: string;
+  readonly key: string | undefined;
+  readonly orderingKey: Uint8Array | undefined;
+  readonly properties: MessageProperties;
+  readonly publishTimeMs: number;
+  readonly eventTimeMs: number | undefined;
+  readonly attempt: number;
+  readonly maxDeliveries: number;
+  readonly redeliveryCount: number;
+  readonly correlationId: string | undefined;
+  readonly #record: DeliveryRecord;
+  readonly #run: HandlerRun;
+
+  constructor(record: DeliveryRecord, plan: HandlerPlan, payload: unknown, run: HandlerRun) {
+    const { id, key, orderingKey, properties, publishTimeMs, eventTimeMs, redeliveryCount } = record.message;
+    this.payload = payload;
+    this.id = id;
+    this.topic = record.originTopic;
+    this.subscription = plan.spec.subscription;
+    this.handler = plan.name;
+    this.key = shownKey(key);
+    this.orderingKey = orderingKey;
+    this.properties = properties;
+    this.publishTimeMs = publishTimeMs;
+    this.eventTimeMs = eventTimeMs;
+    this.attempt = record.attempt;
+    this.maxDeliveries = plan.policy.maxDeliveries;
+    this.redeliveryCount = redeliveryCount;
+    this.correlationId = properties['pulsework-correlation-id'];
+    this.#record = record;
+    this.#run = run;
+  }
+
+  /** Returns the internal state behind a delivery. */
+  static partsOf(delivery: Delivery): { readonly record: DeliveryRecord; readonly run: HandlerRun } {
+    if (!(#record in delivery))
+      throw new Error('this delivery was not created by the runtime; pass the original delivery object');
+    return { record: delivery.#record, run: delivery.#run };
+  }
+
+  get position(): string {
+    return positionText(this.id);
+  }
+
+  get originId(): string {
+    return this.#record.originId;
+  }
+
+  get signal(): AbortSignal {
+    return this.#run.signal;
+  }
+}

@@ -1,0 +1,86 @@
+// Converts a handler's result or error to an Outcome. Errors are matched against `onError`, then `outage`, and are
+// otherwise retried. An invalid outcome fails the run.
+import { PulseworkError, containRejection, describeValue, toError } from '../../core/base/errors.js';
+import type { Outcome } from '../../core/outcome/outcome.js';
+import { dependencyDown, isOutcome, outcomeProblem, retry } from '../../core/outcome/outcome.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+import { outageBehind } from '../base/publish-failure.js';
+
+export class OutcomeRules {
+  readonly #plan: Pick<HandlerPlan, 'name' | 'ordering' | 'onError' | 'outage'>;
+
+  constructor(plan: Pick<HandlerPlan, 'name' | 'ordering' | 'onError' | 'outage'>) {
+    this.#plan = plan;
+  }
+
+  /** Validates a handler's return value. */
+  ofResult(result: unknown): Outcome {
+    const problem = this.#problemOf(result);
+    if (problem === undefined) return result as Outcome;
+    return retry(
+      new PulseworkError('HANDLER_RETURNED_NO_OUTCOME', `handler ${JSON.stringify(this.#plan.name)}${problem}`),
+    );
+  }
+
+  /** Applies the first matching rule, or retries. */
+  ofError(thrown: unknown): Outcome {
+    const error = toError(thrown);
+    return this.ruled(error) ?? retry(error);
+  }
+
+  /** The outcome of the first matching rule, if any. */
+  ruled(error: Error): Outcome | undefined {
+    try {
+      const rule = this.#plan.onError.find(({ errorClass }) => error instanceof errorClass);
+      if (rule === undefined) return this.#outageOf(error);
+      const outcome: unknown = rule.outcome(error as never);
+      if (this.#problemOf(outcome) === undefined) return outcome as Outcome;
+      containRejection(outcome);
+      const message = `the onError rule for ${rule.errorClass.name} must return an outcome, got ${describeValue(outcome)}`;
+      return ruleFailed(message, error);
+    } catch (ruleError) {
+      return ruleFailed(`an onError rule threw: ${toError(ruleError).message}`, error);
+    }
+  }
+
+  /**
+   * Calls `run` and converts its result or error.
+   * @param isCutShort whether the run was interrupted, in which case error rules do not apply.
+   */
+  async of(run: () => unknown, isCutShort: () => boolean): Promise<Outcome> {
+    try {
+      return this.ofResult(await run());
+    } catch (error) {
+      return isCutShort() ? retry(toError(error)) : this.ofError(error);
+    }
+  }
+
+  #outageOf(error: Error): Outcome | undefined {
+    const rule = this.#plan.outage.find(({ errors }) => errors.some((errorClass) => error instanceof errorClass));
+    if (rule === undefined) return publishOutageOf(error);
+    return dependencyDown(rule.dependency, { retryAfterMs: rule.retryAfterMs, reason: error });
+  }
+
+  /** Describes an invalid outcome. The text is appended to the handler's name. */
+  #problemOf(value: unknown): string | undefined {
+    if (!isOutcome(value)) return ` must return an outcome such as success(), got ${describeValue(value)}`;
+    const problem = outcomeProblem(value) ?? this.#scopeProblem(value);
+    return problem === undefined ? undefined : `: ${problem}`;
+  }
+
+  #scopeProblem(outcome: Outcome): string | undefined {
+    if (outcome.kind !== 'dependency-down' || outcome.scope === 'subscription' || this.#plan.ordering !== 'none')
+      return undefined;
+    return 'dependencyDown() with "scope: key" requires the handler option "ordering"';
+  }
+}
+
+/** Only this delivery waits. `StalledDeliveries` decides when the whole subscription pauses. */
+function publishOutageOf(error: Error): Outcome | undefined {
+  const outage = outageBehind(error);
+  return outage && dependencyDown(outage.topic ?? 'broker', { scope: 'key', reason: error });
+}
+
+function ruleFailed(message: string, cause: Error): Outcome {
+  return retry(new PulseworkError('POLICY_FAILED', message, { cause }));
+}

@@ -1,0 +1,52 @@
+// Validates the ordering options against the subscription type, the transport and each other.
+import type { HandlerOptions } from '../../core/handler/handler-definition.js';
+import type { OptionChecker } from '../../core/base/options.js';
+import { redeliversSingly } from '../../core/message/subscription-spec.js';
+import type { Transport } from '../../ports/transport.js';
+
+export function checkOrdering(
+  options: HandlerOptions,
+  transport: Pick<Transport, 'name' | 'capabilities'>,
+  check: OptionChecker,
+): void {
+  const { type = 'shared', ordering = 'none', deadLetter, onDeadLetter } = options;
+  if (ordering === 'key' && type === 'shared') {
+    check.problem(
+      '"ordering: key" cannot be guaranteed on a shared subscription, which spreads a key over consumers; use type "key-shared"',
+    );
+  }
+  if (ordering === 'partition' && redeliversSingly(type)) {
+    check.problem(
+      `"ordering: partition" cannot be guaranteed on a ${type} subscription, which spreads a partition over consumers; use type "failover"`,
+    );
+  }
+  if (onDeadLetter === 'block-key' && ordering === 'none')
+    check.problem('"onDeadLetter: block-key" requires "ordering"');
+  if (deadLetter === 'block' && ordering !== 'none')
+    check.problem('"deadLetter: block" cannot be used with "ordering"; use "onDeadLetter: block-key"');
+  checkSharesOfKeys(options, check);
+  checkOrderedNegativeAck(options, transport, check);
+}
+
+/** Rejects a quota that would have no effect. */
+function checkSharesOfKeys({ ordering, fairness }: HandlerOptions, check: OptionChecker): void {
+  const { by, maxConcurrent } = (fairness as Partial<HandlerOptions['fairness']> | null) ?? {};
+  if (ordering === 'key' && maxConcurrent !== undefined && by === undefined)
+    check.problem(
+      '"fairness.maxConcurrent" has no effect because "ordering: key" already runs one message per key; remove it, or set "fairness.by", for example to the tenant',
+    );
+}
+
+function checkOrderedNegativeAck(
+  { type, ordering, orderedNegativeAck: mode = 'disabled' }: HandlerOptions,
+  transport: Pick<Transport, 'name' | 'capabilities'>,
+  check: OptionChecker,
+): void {
+  if (mode === 'disabled') return;
+  if (type !== 'key-shared' || ordering !== 'key')
+    check.problem('"orderedNegativeAck" requires type "key-shared" and "ordering: key"; set both, or remove it');
+  else if (mode === 'required' && !transport.capabilities.has('ordered-negative-ack'))
+    check.problem(
+      `"orderedNegativeAck: required" is not supported by the ${transport.name} transport; use "best-effort"`,
+    );
+}

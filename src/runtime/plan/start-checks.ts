@@ -1,0 +1,134 @@
+// Validates options, classes, handlers and plugins before startup. Throws one ConfigurationError for all problems.
+import { ConfigurationError } from '../../core/base/errors.js';
+import type { HandlerDefinition } from '../../core/handler/handler-definition.js';
+import { OptionChecker } from '../../core/base/options.js';
+import type { Plugin } from '../../ports/plugin.js';
+import type { Transport } from '../../ports/transport.js';
+import { handlerProblems } from './handler-checks.js';
+import type { ClassHandlers } from './handler-classes.js';
+import { readHandlerClass } from './handler-classes.js';
+import type { HandlerPlan, PlanContext } from './handler-plan.js';
+import { planHandler, topicResolver } from './handler-plan.js';
+import { checkConflicts, checkLetterLoops, checkNames, checkPatternConflicts } from './plan-conflicts.js';
+import { orderPlugins } from './plugin-order.js';
+import type { ResolvedRuntimeOptions, RuntimeOptions } from './runtime-options.js';
+import { resolveRuntimeOptions, runtimeOptionProblems } from './runtime-options.js';
+
+/** The validated startup configuration. */
+export interface StartPlan {
+  readonly options: ResolvedRuntimeOptions;
+  readonly plans: readonly HandlerPlan[];
+  readonly classes: readonly ClassHandlers[];
+  readonly plugins: readonly Plugin[];
+  readonly fullName: (name: string) => string;
+  /** Used to plan handlers that are added later. */
+  readonly context: HandlersContext;
+}
+
+/** @throws ConfigurationError with every problem found. */
+export function planStart(given: RuntimeOptions): StartPlan {
+  const ownProblems = runtimeOptionProblems(given);
+  if (typeof (given as unknown) !== 'object' || (given as unknown) === null) throw new ConfigurationError(ownProblems);
+  const { handlers, transport, plugins = [], topics } = given as Partial<RuntimeOptions>;
+  // Handlers and plugins cannot be validated without these options.
+  const usable =
+    Array.isArray(handlers) &&
+    Array.isArray(plugins) &&
+    typeof transport === 'object' &&
+    (transport as unknown) !== null;
+  if (!usable || (topics !== undefined && typeof topics !== 'function')) throw new ConfigurationError(ownProblems);
+  const options = resolveRuntimeOptions(given);
+  const problems = [...ownProblems];
+  const fullName = topicResolver(options.topics, options.namespace);
+  const { environment, redelivery } = options;
+  const suffix = Math.floor(environment.random() * 0x7fffffff).toString(36);
+  const consumerName = (handler: string): string => `${handler}@${environment.host}:${environment.processId}-${suffix}`;
+  const hasResolver = given.resolve !== undefined;
+  const { namespace } = options;
+  const context = { fullName, namespace, redelivery, transport, consumerName, hasResolver };
+  const { plans, classes, problems: handlersProblems } = planHandlers(handlers, context);
+  problems.push(...handlersProblems);
+  const { ordered, problems: pluginProblems } = orderPlugins(options.plugins);
+  problems.push(...pluginProblems);
+  if (problems.length > 0) throw new ConfigurationError(problems);
+  return { options, plans, classes, plugins: ordered, fullName, context };
+}
+
+/**
+ * Adds handlers from `defineHandler` to a plan.
+ * @throws ConfigurationError listing their problems, including conflicts with existing handlers.
+ */
+export function planMore(
+  plan: StartPlan,
+  handlers: RuntimeOptions['handlers'],
+): { readonly plan: StartPlan; readonly added: readonly HandlerPlan[] } {
+  const { plans: added, problems } = planHandlers(handlers, plan.context);
+  const plans = [...plan.plans, ...added];
+  const all = [...problems, ...problemsTogether(plans)];
+  if (all.length > 0) throw new ConfigurationError([...new Set(all)]);
+  return { plan: { ...plan, plans }, added };
+}
+
+export interface HandlersContext extends Omit<PlanContext, 'capabilities'> {
+  readonly transport: Pick<Transport, 'name' | 'capabilities'>;
+  /** Whether the `resolve` option is set. */
+  readonly hasResolver: boolean;
+}
+
+/** Returns plans for the valid handlers and problems for the others. */
+export function planHandlers(
+  handlers: RuntimeOptions['handlers'],
+  { transport, hasResolver, ...context }: HandlersContext,
+): Pick<StartPlan, 'plans' | 'classes'> & { readonly problems: readonly string[] } {
+  const problems: string[] = [];
+  const { definitions, classes } = collectHandlers(handlers, hasResolver, problems);
+  const methods = new Set(classes.flatMap((handlers) => handlers.definitions));
+  const plans: HandlerPlan[] = [];
+  for (const definition of definitions) {
+    const place = methods.has(definition) ? 'method' : 'function';
+    const own = handlerProblems(definition, { place, ...context, transport });
+    problems.push(...own);
+    // Valid handlers are still checked for conflicts when another is invalid.
+    if (own.length === 0) plans.push(planHandler(definition, { ...context, capabilities: transport.capabilities }));
+  }
+  problems.push(...problemsTogether(plans));
+  return { plans, classes, problems };
+}
+
+function collectHandlers(
+  handlers: RuntimeOptions['handlers'],
+  hasResolver: boolean,
+  problems: string[],
+): { definitions: HandlerDefinition[]; classes: ClassHandlers[] } {
+  const definitions: HandlerDefinition[] = [];
+  const classes: ClassHandlers[] = [];
+  for (const [at, handler] of handlers.entries()) {
+    if (isDefinition(handler)) {
+      definitions.push(handler);
+      continue;
+    }
+    const read = readHandlerClass(handler, hasResolver, at);
+    problems.push(...read.problems);
+    if (read.handlers === undefined) continue;
+    classes.push(read.handlers);
+    definitions.push(...read.handlers.definitions);
+  }
+  return { definitions, classes };
+}
+
+function problemsTogether(plans: readonly HandlerPlan[]): readonly string[] {
+  const check = new OptionChecker();
+  checkNames(plans, check);
+  checkConflicts(plans, check);
+  checkPatternConflicts(plans, check);
+  for (const plan of plans) {
+    const own = new OptionChecker(`handler ${JSON.stringify(plan.name)}`);
+    checkLetterLoops(plan, own);
+    check.problems.push(...own.problems);
+  }
+  return check.problems;
+}
+
+function isDefinition(handler: unknown): handler is HandlerDefinition {
+  return typeof handler === 'object' && handler !== null && (handler as { kind?: unknown }).kind === 'handler';
+}

@@ -1,0 +1,140 @@
+// Routes claimed outbox rows to lanes and collects the results for the relay to store.
+import { outboxLane } from '../../core/records/outbox-record.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Logger } from '../../ports/logger.js';
+import type { ClaimedRow } from '../../ports/outbox-store.js';
+import type { PortCalls } from '../base/port-calls.js';
+import { TopicStalls } from '../base/topic-stalls.js';
+import { OutboxLane } from './outbox-lane.js';
+import type { OutboxSender } from './outbox-sender.js';
+
+/** Keeps a stalled topic from filling memory or starving other topics. */
+const MAX_ROWS_OF_TOPIC = 1_024;
+
+export interface OutboxLanesParts {
+  readonly clock: Clock;
+  readonly random: () => number;
+  readonly logger: Logger;
+  readonly calls: Pick<PortCalls, 'stalls'>;
+  readonly sender: OutboxSender;
+  readonly store: { readonly name: string };
+  /** Called when there are results to store. */
+  readonly wake: () => void;
+}
+
+export interface Refusal {
+  readonly row: ClaimedRow;
+  readonly reason: string;
+  /** Call once the rejection is stored, before claiming more rows. */
+  written(): void;
+}
+
+export class OutboxLanes {
+  readonly #parts: OutboxLanesParts;
+  readonly #lanes = new Map<string, OutboxLane>();
+  readonly #sizes = new Map<string, number>();
+  /** By row id. */
+  readonly #stalls: TopicStalls<number>;
+  #published: number[] = [];
+  #refusals: Refusal[] = [];
+  #failure: { readonly topic: string; readonly message: string } | undefined;
+
+  constructor(parts: OutboxLanesParts) {
+    this.#parts = parts;
+    this.#stalls = new TopicStalls(parts.calls.stalls);
+  }
+
+  /** Rows that are not published yet. */
+  get size(): number {
+    return [...this.#sizes.values()].reduce((sum, size) => sum + size, 0);
+  }
+
+  /** Topics that have reached the limit of claimed rows. */
+  get fullTopics(): readonly string[] {
+    return [...this.#sizes].filter(([, size]) => size >= MAX_ROWS_OF_TOPIC).map(([topic]) => topic);
+  }
+
+  /** The last failure of a publish, while nothing was published to that topic since. */
+  get failure(): string | undefined {
+    return this.#failure?.message;
+  }
+
+  add(rows: readonly ClaimedRow[]): void {
+    for (const row of rows) {
+      this.#count(row.topic, 1);
+      this.#laneOf(row).add(row);
+    }
+  }
+
+  /** Returns and clears the ids of the rows to delete. */
+  takePublished(): readonly number[] {
+    const published = this.#published;
+    this.#published = [];
+    return published;
+  }
+
+  /** Returns and clears the rejections to store. Their lanes are blocked until `written` is called. */
+  takeRefusals(): readonly Refusal[] {
+    const refusals = this.#refusals;
+    this.#refusals = [];
+    return refusals;
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([...this.#lanes.values()].map((lane) => lane.stop()));
+    this.#stalls.retain(() => false);
+  }
+
+  #laneOf(row: ClaimedRow): OutboxLane {
+    // Two names of one topic share a producer, so they must share a lane.
+    const key = `${outboxLane(row)} ${this.#parts.sender.destinationOf(row)}`;
+    const known = this.#lanes.get(key);
+    if (known !== undefined) return known;
+    const { clock, random, sender } = this.#parts;
+    const lane: OutboxLane = new OutboxLane({
+      clock,
+      random,
+      send: (sent) => sender.send(sent),
+      published: (done) => this.#done(done),
+      refused: (refused, reason) => this.#refused(lane, refused, reason),
+      failed: (failed, error, againInMs) => this.#failed(failed, error, againInMs),
+    });
+    this.#lanes.set(key, lane);
+    return lane;
+  }
+
+  #done({ id, topic }: ClaimedRow): void {
+    this.#published.push(id);
+    this.#stalls.delete(id);
+    this.#count(topic, -1);
+    if (this.#failure?.topic === topic) this.#failure = undefined;
+    this.#parts.wake();
+  }
+
+  #refused(lane: OutboxLane, row: ClaimedRow, reason: string): void {
+    const { logger, store, wake } = this.#parts;
+    const fields = { store: store.name, id: row.id, topic: row.topic, key: row.orderedBy, reason };
+    const written = (): void => {
+      this.#count(row.topic, -lane.drop(row));
+      logger.error(
+        'outbox message permanently rejected; its key is blocked until you call outbox.release() or outbox.skip()',
+        fields,
+      );
+    };
+    this.#stalls.delete(row.id);
+    this.#refusals.push({ row, reason, written });
+    wake();
+  }
+
+  #failed(row: ClaimedRow, error: Error, againInMs: number): void {
+    const { logger, store, sender } = this.#parts;
+    this.#stalls.set(row.id, { topic: sender.destinationOf(row), error });
+    this.#failure = { topic: row.topic, message: `publishing to ${row.topic} fails: ${error.message}` };
+    const fields = { store: store.name, id: row.id, topic: row.topic, error, againInMs };
+    logger.warn('publishing an outbox message failed; retrying', fields);
+  }
+
+  #count(topic: string, change: number): void {
+    this.#sizes.set(topic, (this.#sizes.get(topic) ?? 0) + change);
+  }
+}

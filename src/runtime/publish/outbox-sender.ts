@@ -1,0 +1,140 @@
+// Publishes outbox rows with one producer per topic and lane. Producer names derive from the outbox, so broker
+// deduplication works across processes and only one process can publish in a lane. Repeating a sequence id is safe only
+// because a producer has one row in flight and never moves past an unconfirmed row.
+import { PulseworkError, TransportError, toError } from '../../core/base/errors.js';
+import type { EncodedMessage } from '../../core/message/message.js';
+import type { OutboxMessage } from '../../core/records/outbox-record.js';
+import { messageOfOutbox, outboxLane } from '../../core/records/outbox-record.js';
+import { copyProperties } from '../../core/message/properties.js';
+import { fullTopicName } from '../../core/message/topic-name.js';
+import type { ClaimedRow } from '../../ports/outbox-store.js';
+import type { Publisher, Transport } from '../../ports/transport.js';
+import { withDeliverAt } from '../base/delayed-delivery.js';
+import type { PluginHost } from '../hooks/plugin-host.js';
+import type { PortCalls } from '../base/port-calls.js';
+import { ProducerCache } from './producer-cache.js';
+import { isPermanent, publishFailure } from '../base/publish-failure.js';
+import type { TelemetryHost } from '../hooks/telemetry-host.js';
+
+export interface OutboxSenderParts {
+  readonly transport: Transport;
+  readonly calls: PortCalls;
+  readonly plugins: Pick<PluginHost, 'wrapPublish'>;
+  readonly telemetry: Pick<TelemetryHost, 'startPublish' | 'published' | 'failed'>;
+  readonly fullName: (name: string) => string;
+}
+
+/** The row's message was permanently rejected. */
+export class RowRefused extends Error {
+  override readonly name = 'RowRefused';
+}
+
+/** Permanent errors when opening a producer. All others are retried. */
+const REFUSING_TOPICS: readonly string[] = ['TOPIC_TERMINATED', 'TOPIC_NAME_INVALID'];
+
+export class OutboxSender {
+  readonly #parts: OutboxSenderParts;
+  readonly #outboxId: string;
+  readonly #producers: ProducerCache;
+
+  constructor(outboxId: string, parts: OutboxSenderParts) {
+    this.#outboxId = outboxId;
+    this.#parts = parts;
+    this.#producers = new ProducerCache(parts.transport, parts.calls);
+  }
+
+  /** The full name of the row's topic, or its stored name if the row is invalid. */
+  destinationOf(row: ClaimedRow): string {
+    try {
+      return this.#topicOf(row, namesFullTopic(row));
+    } catch {
+      // `send` reports the problem.
+      return row.topic;
+    }
+  }
+
+  /** Resolves on the broker's receipt. @throws RowRefused for a permanent failure. Other errors are transient. */
+  async send(row: ClaimedRow): Promise<void> {
+    const { message, hasFullName } = this.#read(row);
+    const topic = this.#topicOf(row, hasFullName);
+    const publisher = await this.#publisher(topic, outboxLane(row));
+    let sending: Promise<void> | undefined;
+    const publish = this.#parts.plugins.wrapPublish((request) => {
+      sending = this.#publish(publisher, request.message, row.number);
+      return sending;
+    });
+    await publish({ topic, message });
+    // The message must not count as sent if a plugin skips `next`, does not await it or swallows its error.
+    if (sending === undefined) throw new Error('a plugin did not publish the message; aroundPublish must call next()');
+    await sending;
+  }
+
+  close(): Promise<void> {
+    return this.#producers.close();
+  }
+
+  async #publish(publisher: Publisher, message: EncodedMessage, number: number): Promise<void> {
+    const { telemetry, calls, transport } = this.#parts;
+    const { topic } = publisher;
+    const observed = telemetry.startPublish({ kind: 'message', topic, message, run: undefined, isRelayed: true });
+    const sent = observed === undefined ? message : { ...message, properties: observed.properties };
+    try {
+      const id = await calls.run(`publishing to ${topic}`, () =>
+        publisher.publish(withDeliverAt(sent, transport.capabilities), number),
+      );
+      telemetry.published(observed, id);
+    } catch (error) {
+      telemetry.failed(observed?.observer, toError(error));
+      const failure = publishFailure(error, topic, message);
+      this.#producers.failed(publisher, failure);
+      throw isPermanent(failure) ? refused(error) : error;
+    }
+  }
+
+  #topicOf({ topic }: ClaimedRow, hasFullName: boolean): string {
+    try {
+      return hasFullName ? fullTopicName(topic) : this.#parts.fullName(topic);
+    } catch (error) {
+      throw refused(error);
+    }
+  }
+
+  #read(row: ClaimedRow): OutboxMessage {
+    try {
+      const read = messageOfOutbox(row);
+      if (read.message.properties['pulsework-message-id'] !== undefined) return read;
+      const properties = copyProperties(read.message.properties);
+      properties['pulsework-message-id'] = `outbox/${this.#outboxId}/${row.id}`;
+      return { ...read, message: { ...read.message, properties } };
+    } catch (error) {
+      // Not a permanent failure: the newer version that wrote the row can read it.
+      if (error instanceof PulseworkError) throw error;
+      throw refused(error);
+    }
+  }
+
+  async #publisher(topic: string, lane: number): Promise<Publisher> {
+    try {
+      return await this.#producers.get(topic, { producerName: `outbox-${this.#outboxId}-${lane}` });
+    } catch (error) {
+      throw saysTopicRefuses(error) ? refused(error) : error;
+    }
+  }
+}
+
+/** An unreadable row must still hold up its lane, because a newer version may publish it with the same number. */
+function namesFullTopic(row: ClaimedRow): boolean {
+  try {
+    return messageOfOutbox(row).hasFullName;
+  } catch {
+    return false;
+  }
+}
+
+function saysTopicRefuses(error: unknown): boolean {
+  return error instanceof TransportError && REFUSING_TOPICS.includes(error.code);
+}
+
+function refused(cause: unknown): RowRefused {
+  return new RowRefused(toError(cause).message, { cause });
+}

@@ -1,0 +1,159 @@
+// Publishes the messages of a runtime through its plugins and telemetry. Failures are returned, not thrown.
+import { toError } from '../../core/base/errors.js';
+import { messageBytes } from '../../core/message/message-bytes.js';
+import { orderKeyOf } from '../../core/message/message-key.js';
+import type { PublishRequest } from '../../ports/plugin.js';
+import type { RunObserver } from '../../ports/telemetry.js';
+import type { InTransaction } from '../../ports/transaction.js';
+import type { Publisher, PublisherRequest, Transport } from '../../ports/transport.js';
+import { withDeliverAt } from '../base/delayed-delivery.js';
+import type { PendingPublish } from '../state/pending-settlement.js';
+import type { PluginHost } from '../hooks/plugin-host.js';
+import type { PortCalls } from '../base/port-calls.js';
+import { ProducerCache } from './producer-cache.js';
+import { isOutage, publishFailure } from '../base/publish-failure.js';
+import type { PublishFailure } from '../base/publish-failure.js';
+import type { TelemetryHost } from '../hooks/telemetry-host.js';
+
+export interface PublishersParts {
+  readonly calls: PortCalls;
+  readonly plugins: PluginHost;
+  readonly telemetry: TelemetryHost;
+}
+
+export class Publishers {
+  readonly #transport: Transport;
+  readonly #calls: PortCalls;
+  readonly #plugins: PluginHost;
+  readonly #telemetry: TelemetryHost;
+  readonly #producers: ProducerCache;
+
+  constructor(transport: Transport, parts: PublishersParts) {
+    this.#transport = transport;
+    this.#calls = parts.calls;
+    this.#plugins = parts.plugins;
+    this.#telemetry = parts.telemetry;
+    this.#producers = new ProducerCache(transport, parts.calls);
+  }
+
+  /**
+   * Publishes the messages that have no receipt yet, in order, and waits for their receipts.
+   * @param observer observes the run that returned the messages.
+   * @returns undefined on success. Of several failures, one that a retry cannot fix comes first.
+   */
+  async publishAll(
+    publishes: readonly PendingPublish[],
+    observer: RunObserver | undefined,
+    where?: InTransaction,
+  ): Promise<PublishFailure | undefined> {
+    const open = publishes.filter((publish) => publish.receipt === undefined);
+    for (const group of this.#groups(open, where)) {
+      const results = await Promise.all(group.map((publish) => this.#publish(publish, observer, where)));
+      const failures = results.filter((result) => result !== undefined);
+      if (failures.length > 0) return failures.find((failure) => !isOutage(failure)) ?? failures[0];
+    }
+    return undefined;
+  }
+
+  /** Publishes one message without plugins, which must not delay or change a dead letter or a retry letter. */
+  publishPlain(publish: PendingPublish, observer: RunObserver | undefined): Promise<PublishFailure | undefined> {
+    return this.#send(publish, publish, observer);
+  }
+
+  close(): Promise<void> {
+    return this.#producers.close();
+  }
+
+  /** The messages of a group are sent together, once the previous group is stored. */
+  #groups(publishes: PendingPublish[], where: InTransaction | undefined): PendingPublish[][] {
+    // A plugin may delay one message longer than the next.
+    if (this.#plugins.wrapsPublish) return publishes.map((publish) => [publish]);
+    // A transaction fails as a whole, so no message can overtake a failed one.
+    return publishes.length === 1 || where !== undefined ? [publishes] : splitAtRepeatedKeys(publishes);
+  }
+
+  /** The message must not count as sent if a plugin skips `next`, does not await it or swallows its error. */
+  async #publish(
+    publish: PendingPublish,
+    observer: RunObserver | undefined,
+    where: InTransaction | undefined,
+  ): Promise<PublishFailure | undefined> {
+    let sending: Promise<void> | undefined;
+    let failure: PublishFailure | undefined;
+    const send = this.#plugins.wrapPublish((request) => {
+      sending = this.#send(request, publish, observer, where).then((result) => {
+        failure = result;
+        if (result !== undefined) throw result.error;
+      });
+      sending.catch(() => undefined);
+      return sending;
+    });
+    try {
+      await send({ topic: publish.topic, message: publish.message });
+      await sending;
+      if (publish.receipt === undefined)
+        throw new Error('a plugin did not publish the message; aroundPublish must call next()');
+      return undefined;
+    } catch (error) {
+      return failure !== undefined && error === failure.error ? failure : { kind: 'own-code', error: toError(error) };
+    }
+  }
+
+  /** A dead letter or retry letter can exceed the broker's limit if its message arrived compressed or in chunks. */
+  #requestFor({ kind, topic, message, initialSubscription }: PendingPublish): PublisherRequest {
+    const chunking =
+      kind !== 'message' && topic.startsWith('persistent:') && messageBytes(message) > this.#transport.maxMessageBytes;
+    return chunking ? { initialSubscription, chunking } : { initialSubscription };
+  }
+
+  async #send(
+    { topic, message }: PublishRequest,
+    publish: PendingPublish,
+    observer: RunObserver | undefined,
+    where?: InTransaction,
+  ): Promise<PublishFailure | undefined> {
+    let publisher: Publisher;
+    try {
+      publisher = await this.#producers.get(topic, this.#requestFor(publish));
+    } catch (error) {
+      return publishFailure(error, topic);
+    }
+    const { kind, isRelayed } = publish;
+    const observed = this.#telemetry.startPublish({ kind, topic, message, run: observer, isRelayed });
+    const sent = observed === undefined ? message : { ...message, properties: observed.properties };
+    try {
+      // Every try takes a new sequence id. Deduplication drops an old id once a later message is stored.
+      publish.receipt = await this.#calls.run(`publishing to ${topic}`, () =>
+        publisher.publish(withDeliverAt(sent, this.#transport.capabilities), publisher.nextSequenceId(), where),
+      );
+    } catch (error) {
+      const failure = publishFailure(error, topic, message);
+      this.#telemetry.failed(observed?.observer, failure.error);
+      this.#producers.failed(publisher, failure);
+      return failure;
+    }
+    this.#telemetry.published(observed, publish.receipt);
+    return undefined;
+  }
+}
+
+/** If two messages with the same topic and key were in flight together, the second could be stored while the first fails. */
+function splitAtRepeatedKeys(publishes: readonly PendingPublish[]): PendingPublish[][] {
+  let group: PendingPublish[] = [];
+  const groups = [group];
+  const seen = new Set<string>();
+  for (const publish of publishes) {
+    const key = orderKeyOf(publish.message);
+    if (key !== undefined) {
+      const topicAndKey = `${publish.topic} ${key}`;
+      if (seen.has(topicAndKey)) {
+        group = [];
+        groups.push(group);
+        seen.clear();
+      }
+      seen.add(topicAndKey);
+    }
+    group.push(publish);
+  }
+  return groups;
+}

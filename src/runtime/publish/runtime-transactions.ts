@@ -1,0 +1,251 @@
+// Implements `runtime.transaction()` and the startup check that the broker supports transactions.
+import { exponentialBackoff } from '../../core/outcome/backoff.js';
+import { PulseworkError, TransportError, containRejection, toError } from '../../core/base/errors.js';
+import type { ErrorCode } from '../../core/base/errors.js';
+import { OptionChecker } from '../../core/base/options.js';
+import type { Topic } from '../../core/message/topic.js';
+import { DEFAULT_TRANSACTIONAL } from '../../core/handler/transactional-options.js';
+import type { TransactionalOptions } from '../../core/handler/transactional-options.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Transaction } from '../../ports/transaction.js';
+import type { Transport } from '../../ports/transport.js';
+import { startFailed } from '../base/lifecycle.js';
+import type { PortCalls } from '../base/port-calls.js';
+import { publishFailure, rememberOutage } from '../base/publish-failure.js';
+import type { Publishers } from './publishers.js';
+import type { TopicPublisher } from './topic-publisher.js';
+import { topicPublisher } from './topic-publisher.js';
+
+export interface RuntimeTransaction {
+  /**
+   * Returns a publisher for this transaction. Consumers see its messages only after the commit. A failed publish aborts
+   * the transaction, even if you catch the error.
+   */
+  publisher<In>(topic: Topic<In>): TopicPublisher<In>;
+  /** Aborts when the transaction times out or the shutdown deadline passes. */
+  readonly signal: AbortSignal;
+}
+
+/** The callback of `runtime.transaction()`, which returns its result. Publish before the callback resolves. */
+export type TransactionWork<T> = (transaction: RuntimeTransaction) => T | Promise<T>;
+
+export interface RuntimeTransactionsParts {
+  readonly transport: Transport;
+  readonly publishers: Publishers;
+  readonly calls: PortCalls;
+  readonly clock: Clock;
+  readonly random: () => number;
+  readonly fullName: (name: string) => string;
+}
+
+const SWITCH_ON = 'enable transactions on the brokers (transactionCoordinatorEnabled=true), or remove "transactional"';
+
+const UNAVAILABLE_CODES: readonly ErrorCode[] = ['TRANSACTIONS_UNAVAILABLE', 'NOT_SUPPORTED', 'NOT_ALLOWED'];
+
+/** Backoff for retrying an unconfirmed commit. */
+const REPEAT_BACKOFF = exponentialBackoff({ minMs: 100, maxMs: 5_000 });
+
+export class RuntimeTransactions {
+  readonly #parts: RuntimeTransactionsParts;
+  readonly #open = new Set<OpenWork>();
+
+  constructor(parts: RuntimeTransactionsParts) {
+    this.#parts = parts;
+  }
+
+  /** Opens and aborts a trial transaction for `handler`. @throws PulseworkError START_FAILED if that fails. */
+  async check(handler: string): Promise<void> {
+    try {
+      const transaction = await this.#begin(DEFAULT_TRANSACTIONAL.timeoutMs);
+      await this.#parts.calls.run('aborting a transaction', () => transaction.abort());
+    } catch (error) {
+      const what = `handler ${JSON.stringify(handler)} cannot start: it is "transactional", but opening a transaction failed`;
+      throw startFailed(lacksTransactions(error) ? `${what}; ${SWITCH_ON}` : what, error);
+    }
+  }
+
+  async run<T>(work: TransactionWork<T>, options: TransactionalOptions = {}): Promise<T> {
+    const check = new OptionChecker('transaction');
+    check.required({ work }, { work: 'a function that publishes' });
+    check.function('work', work);
+    check.options(options, Object.keys(DEFAULT_TRANSACTIONAL));
+    check.durationMs('timeoutMs', options.timeoutMs, { minMs: 1 });
+    check.throwIfAny();
+    const { timeoutMs = DEFAULT_TRANSACTIONAL.timeoutMs } = options;
+    const deadlineMs = this.#parts.clock.now() + timeoutMs;
+    const open = new OpenWork(await this.#begin(timeoutMs), { ...this.#parts, deadlineMs, timeoutMs });
+    this.#open.add(open);
+    try {
+      return await open.run(work);
+    } finally {
+      this.#open.delete(open);
+    }
+  }
+
+  /** Resolves when no transaction is open. */
+  async idle(): Promise<void> {
+    while (this.#open.size > 0) await Promise.allSettled([...this.#open].map(({ ended }) => ended));
+  }
+
+  /** Interrupts all open transactions. */
+  interrupt(reason: Error): void {
+    for (const open of this.#open) open.end(reason);
+  }
+
+  async #begin(timeoutMs: number): Promise<Transaction> {
+    const { transport, calls } = this.#parts;
+    const begin = transport.newTransaction?.bind(transport);
+    if (begin === undefined || !transport.capabilities.has('transactions'))
+      throw new TransportError('NOT_SUPPORTED', `the ${transport.name} transport does not support transactions`, {
+        retriable: false,
+      });
+    let begun: Promise<Transaction> | undefined;
+    try {
+      return await calls.run('beginning a transaction', () => (begun = begin({ timeoutMs })));
+    } catch (error) {
+      // Abort a transaction that begins after the timeout, so that consumers do not wait for it.
+      containRejection(begun?.then((late) => late.abort()));
+      rememberOutage(publishFailure(error, undefined));
+      throw error;
+    }
+  }
+}
+
+interface OpenWorkParts extends RuntimeTransactionsParts {
+  readonly timeoutMs: number;
+  /** When the broker aborts the transaction, in epoch milliseconds. */
+  readonly deadlineMs: number;
+}
+
+/** One function and its transaction. */
+class OpenWork implements RuntimeTransaction {
+  readonly ended: Promise<void>;
+  readonly #transaction: Transaction;
+  readonly #parts: OpenWorkParts;
+  readonly #end = new AbortController();
+  readonly #publishing = new Set<Promise<unknown>>();
+  #failure: Error | undefined;
+  #acceptsPublishes = true;
+  #hasEnded: () => void = () => undefined;
+
+  constructor(transaction: Transaction, parts: OpenWorkParts) {
+    this.#transaction = transaction;
+    this.#parts = parts;
+    this.ended = new Promise((resolve) => (this.#hasEnded = resolve));
+  }
+
+  get signal(): AbortSignal {
+    return this.#end.signal;
+  }
+
+  publisher<In>(topic: Topic<In>): TopicPublisher<In> {
+    const where = { transaction: this.#transaction };
+    const inner = topicPublisher(topic, { ...this.#parts, where, requireOpen: () => this.#requireOpen() });
+    return { publish: (payload, options) => this.#track(inner.publish(payload, options)) };
+  }
+
+  /** Called on timeout or shutdown. */
+  end(reason: Error): void {
+    this.#end.abort(reason);
+  }
+
+  async run<T>(work: TransactionWork<T>): Promise<T> {
+    const { clock, deadlineMs } = this.#parts;
+    const timer = clock.setTimer(Math.max(0, deadlineMs - clock.now()), () => this.end(this.#timeoutError()));
+    try {
+      const result = await this.#whileOpen(async () => work(this));
+      await this.#whileOpen(() => this.#published());
+      timer.cancel();
+      await this.#commit();
+      return result;
+    } catch (error) {
+      timer.cancel();
+      await this.#abort();
+      throw error;
+    } finally {
+      this.#acceptsPublishes = false;
+      this.#hasEnded();
+    }
+  }
+
+  #requireOpen(): void {
+    if (!this.#acceptsPublishes)
+      throw new PulseworkError(
+        'ILLEGAL_STATE',
+        'the transaction has ended; call publish() before the transaction callback returns',
+      );
+    this.signal.throwIfAborted();
+  }
+
+  #track<T>(publishing: Promise<T>): Promise<T> {
+    this.#publishing.add(publishing);
+    const done = (): void => void this.#publishing.delete(publishing);
+    publishing.then(done, (error: unknown) => {
+      this.#failure ??= toError(error);
+      done();
+    });
+    return publishing;
+  }
+
+  #whileOpen<T>(work: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const over = (): void => reject(toError(this.signal.reason));
+      if (this.signal.aborted) return over();
+      this.signal.addEventListener('abort', over, { once: true });
+      const ended = work();
+      void ended.finally(() => this.signal.removeEventListener('abort', over)).catch(() => undefined);
+      ended.then(resolve, reject);
+    });
+  }
+
+  /** Waits for all publishes, including those that the callback did not await (T-03). */
+  async #published(): Promise<void> {
+    while (this.#publishing.size > 0) await Promise.allSettled(this.#publishing);
+    this.#acceptsPublishes = false;
+    if (this.#failure === undefined) return;
+    const message = `the transaction was aborted, not committed, because a publish in it failed: ${this.#failure.message}`;
+    throw new TransportError('TRANSACTION_ABORTED', message, { retriable: false, cause: this.#failure });
+  }
+
+  /** Retries an unconfirmed commit until the result is known or the transaction times out. */
+  async #commit(): Promise<void> {
+    const { calls, clock, random, deadlineMs } = this.#parts;
+    for (let repeats = 0; ; repeats++) {
+      try {
+        await calls.run('committing a transaction', () => this.#transaction.commit());
+        return;
+      } catch (error) {
+        if (this.#transaction.state === 'committed') return;
+        const isFinal = error instanceof TransportError && !error.retriable;
+        // On a retry, "transaction ended" does not reveal whether the earlier commit succeeded.
+        if (isFinal && repeats === 0) throw error;
+        if (isFinal || calls.closed || clock.now() >= deadlineMs) throw unknownEnd(error);
+      }
+      await new Promise<void>((resolve) => clock.setTimer(REPEAT_BACKOFF(repeats, random), resolve));
+    }
+  }
+
+  /** If this fails, the broker aborts the transaction when it times out. */
+  async #abort(): Promise<void> {
+    if (this.#transaction.state === 'committed') return;
+    await this.#parts.calls.run('aborting a transaction', () => this.#transaction.abort()).catch(() => undefined);
+  }
+
+  #timeoutError(): TransportError {
+    const message = `the transaction was not committed within ${this.#parts.timeoutMs} ms; its messages are discarded`;
+    const error = new TransportError('TRANSACTION_ENDED', message, { retriable: false });
+    // The broker was slow, not the caller's function.
+    if (this.#publishing.size > 0) rememberOutage({ kind: 'passing', error });
+    return error;
+  }
+}
+
+function unknownEnd(cause: unknown): TransportError {
+  const message = 'the broker did not confirm the commit; the transaction may or may not be committed';
+  return new TransportError('TRANSACTION_OUTCOME_UNKNOWN', message, { retriable: false, cause });
+}
+
+/** Whether transactions are disabled or forbidden for this client. Other errors carry their own advice. */
+function lacksTransactions(error: unknown): boolean {
+  return error instanceof TransportError && UNAVAILABLE_CODES.includes(error.code);
+}

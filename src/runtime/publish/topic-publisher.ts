@@ -1,0 +1,64 @@
+// Publishes outside handlers, with the same encoding, validation and plugins as a handler's outgoing messages.
+import { ConfigurationError, PulseworkError, describeValue } from '../../core/base/errors.js';
+import type { MessageOptions } from '../../core/message/message.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import type { Topic } from '../../core/message/topic.js';
+import { isTopic } from '../../core/message/topic.js';
+import type { Clock } from '../../ports/clock.js';
+import type { InTransaction } from '../../ports/transaction.js';
+import { encodeMessage } from '../base/message-encoder.js';
+import type { PendingPublish } from '../state/pending-settlement.js';
+import { rememberOutage } from '../base/publish-failure.js';
+import type { Publishers } from './publishers.js';
+
+export interface TopicPublisher<In> {
+  /**
+   * Publishes a message and resolves with its id once the broker has stored it. If the broker or the topic causes a
+   * failure, a handler or workflow step that throws the error uses no attempt.
+   * @throws PulseworkError PUBLISH_REFUSED if the message or its topic is rejected, or ILLEGAL_STATE once the runtime
+   * has closed.
+   * @throws TransportError or CALL_TIMED_OUT for a transient failure. The message may or may not be stored.
+   */
+  publish(payload: In, options?: MessageOptions): Promise<MessageId>;
+}
+
+export function topicPublisher<In>(
+  topic: Topic<In>,
+  parts: {
+    readonly publishers: Publishers;
+    readonly clock: Clock;
+    readonly fullName: (name: string) => string;
+    readonly requireOpen: () => void;
+    /** The transaction it publishes in. @default none */
+    readonly where?: InTransaction | undefined;
+  },
+): TopicPublisher<In> {
+  if (!isTopic(topic))
+    throw new ConfigurationError([`publisher() requires a topic created with topic(), got ${describeValue(topic)}`]);
+  const name = parts.fullName(topic.name);
+  return {
+    async publish(payload, options) {
+      parts.requireOpen();
+      const message = await encodeMessage(topic.message(payload, options), parts.clock);
+      const pending: PendingPublish = {
+        kind: 'message',
+        topic: name,
+        message,
+        receipt: undefined,
+      };
+      const failure = await parts.publishers.publishAll([pending], undefined, parts.where);
+      if (failure === undefined) return pending.receipt as MessageId;
+      rememberOutage(failure);
+      const isRejected = failure.kind === 'refused' || failure.kind === 'destination';
+      throw isRejected && !isRefusal(failure.error) ? refused(name, failure.error) : failure.error;
+    },
+  };
+}
+
+function isRefusal(error: Error): boolean {
+  return error instanceof PulseworkError && error.code === 'PUBLISH_REFUSED';
+}
+
+function refused(topic: string, cause: Error): PulseworkError {
+  return new PulseworkError('PUBLISH_REFUSED', `message for topic ${topic} was rejected: ${cause.message}`, { cause });
+}

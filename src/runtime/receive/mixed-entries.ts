@@ -1,0 +1,42 @@
+// Reports producer batches that mix keys, once per producer. The broker routes a whole entry by its first key (K-01),
+// which breaks ordering for the other keys.
+import type { ReceivedMessage } from '../../core/message/message.js';
+import { sameEntry } from '../../core/message/message-id.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import { orderKeyOf } from '../../core/message/message-key.js';
+import type { Logger } from '../../ports/logger.js';
+
+/** Bounds memory, because a client may generate a new producer name for each connection. */
+const MAX_PRODUCERS = 1_000;
+
+export class MixedEntries {
+  readonly #handler: string;
+  readonly #logger: Logger;
+  readonly #reported = new Set<string>();
+  /** The latest entry and the first key received from it. */
+  #last: { readonly id: MessageId; readonly key: string | undefined } | undefined;
+
+  constructor(handler: string, logger: Logger) {
+    this.#handler = handler;
+    this.#logger = logger;
+  }
+
+  /** Messages of one entry arrive one after the other. */
+  arrived(message: ReceivedMessage): void {
+    const { id } = message;
+    if (id.batchSize <= 1) return;
+    const key = orderKeyOf(message);
+    const last = this.#last;
+    if (last === undefined || last.id.topic !== id.topic || !sameEntry(last.id, id)) this.#last = { id, key };
+    else if (last.key !== key) this.#report(message);
+  }
+
+  #report({ id, producerName = 'unknown' }: ReceivedMessage): void {
+    if (this.#reported.has(producerName) || this.#reported.size >= MAX_PRODUCERS) return;
+    this.#reported.add(producerName);
+    this.#logger.error(
+      'a producer batch mixes keys, which breaks per-key ordering; use key-based batching or turn batching off',
+      { handler: this.#handler, producer: producerName, topic: id.topic },
+    );
+  }
+}

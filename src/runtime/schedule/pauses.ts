@@ -1,0 +1,52 @@
+// Tracks the reasons why a subscription is paused. The transport is paused while there is at least one.
+import type { Logger } from '../../ports/logger.js';
+import type { PauseReason } from '../../ports/runtime-view.js';
+
+interface PauseTarget {
+  pause(): void;
+  resume(): void;
+  changed(reason: PauseReason, on: boolean): void;
+}
+
+export class Pauses {
+  readonly #reasons = new Set<PauseReason>();
+  readonly #handler: string;
+  readonly #logger: Logger;
+  readonly #target: PauseTarget;
+
+  constructor(handler: string, logger: Logger, target: PauseTarget) {
+    this.#handler = handler;
+    this.#logger = logger;
+    this.#target = target;
+  }
+
+  get any(): boolean {
+    return this.#reasons.size > 0;
+  }
+
+  has(reason: PauseReason): boolean {
+    return this.#reasons.has(reason);
+  }
+
+  /** Whether messages that were already received must wait too. Other reasons only stop receiving. */
+  get stopsRuns(): boolean {
+    return this.#reasons.has('operator') || this.#reasons.has('abandoned-runs');
+  }
+
+  get reasons(): readonly PauseReason[] {
+    return [...this.#reasons];
+  }
+
+  /** @returns whether anything changed. */
+  set(reason: PauseReason, on: boolean): boolean {
+    if (this.#reasons.has(reason) === on) return false;
+    if (on) this.#reasons.add(reason);
+    else this.#reasons.delete(reason);
+    if (on) this.#logger.warn('subscription paused', { handler: this.#handler, reason });
+    else this.#logger.info('pause ended', { handler: this.#handler, reason, stillPaused: this.reasons });
+    this.#target.changed(reason, on);
+    if (on && this.#reasons.size === 1) this.#target.pause();
+    if (!on && this.#reasons.size === 0) this.#target.resume();
+    return true;
+  }
+}

@@ -1,0 +1,67 @@
+// A FIFO queue of deliveries that wait for a slot. With `fairness`, each first waits for its key's quota.
+import type { DeliveryRecord } from '../state/delivery-record.js';
+import type { FairnessParts } from './fairness.js';
+import { Fairness } from './fairness.js';
+
+export class ReadyDeliveries {
+  #records: DeliveryRecord[] = [];
+  readonly #fairness: Fairness | undefined;
+
+  constructor(parts: Omit<FairnessParts, 'onTurn'>) {
+    const onTurn = (record: DeliveryRecord): void => void this.#records.push(record);
+    this.#fairness = parts.plan.fairness && new Fairness({ ...parts, onTurn });
+  }
+
+  /** Number of admitted deliveries that wait for a slot. */
+  get size(): number {
+    return this.#records.length;
+  }
+
+  /** Number of deliveries that wait for their key's quota. */
+  get throttled(): number {
+    return this.#fairness?.waiting ?? 0;
+  }
+
+  get throttledBytes(): number {
+    return this.#fairness?.waitingBytes ?? 0;
+  }
+
+  /** A key whose quota queue is full, if any. */
+  get fullKey(): string | undefined {
+    return this.#fairness?.fullKey;
+  }
+
+  add(record: DeliveryRecord): void {
+    if (this.#fairness === undefined) this.#records.push(record);
+    else this.#fairness.enter(record);
+  }
+
+  /** Removes the next record to run. Call `ended` when its run finishes. */
+  take(): DeliveryRecord | undefined {
+    return this.#started(this.#records.shift());
+  }
+
+  /** Removes the first matching record to run, ignoring order and quota. */
+  takeFirst(matches: (record: DeliveryRecord) => boolean): DeliveryRecord | undefined {
+    const at = this.#records.findIndex(matches);
+    return this.#started(at < 0 ? this.#fairness?.takeWaiting(matches) : this.#records.splice(at, 1)[0]);
+  }
+
+  ended(record: DeliveryRecord): void {
+    this.#fairness?.ended(record);
+  }
+
+  /** Removes matching records that will not run. */
+  remove(matches: (record: DeliveryRecord) => boolean): readonly DeliveryRecord[] {
+    const throttled = this.#fairness?.removeWaiting(matches) ?? [];
+    const removed = this.#records.filter(matches);
+    this.#records = this.#records.filter((record) => !matches(record));
+    for (const record of removed) this.#fairness?.withdrawn(record);
+    return [...removed, ...throttled];
+  }
+
+  #started(record: DeliveryRecord | undefined): DeliveryRecord | undefined {
+    if (record !== undefined) this.#fairness?.started(record);
+    return record;
+  }
+}

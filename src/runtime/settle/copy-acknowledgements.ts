@@ -1,0 +1,69 @@
+// Acknowledges duplicates of acknowledged messages, retrying until it succeeds. The broker does not resend them on the
+// same connection, and an unacknowledged message keeps its key from other consumers (K-10).
+import { exponentialBackoff } from '../../core/outcome/backoff.js';
+import { isClosed, toError } from '../../core/base/errors.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import { formatMessageId } from '../../core/message/message-id.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import type { Subscription } from '../../ports/transport.js';
+import type { DeliveryRegistry } from '../state/delivery-registry.js';
+import type { PortCalls } from '../base/port-calls.js';
+import type { SettlementReporter } from './settlement-reporter.js';
+
+/** The same backoff as for other settlement retries. */
+const REPEAT_BACKOFF = exponentialBackoff({ minMs: 1_000, maxMs: 60_000 });
+
+export interface CopyAcknowledgementsOptions {
+  readonly subscription: Subscription;
+  readonly registry: Pick<DeliveryRegistry, 'isUnsettled'>;
+  readonly calls: PortCalls;
+  readonly reporter: SettlementReporter;
+  readonly clock: Clock;
+  readonly random: () => number;
+}
+
+export class CopyAcknowledgements {
+  readonly #options: CopyAcknowledgementsOptions;
+  /** The retry timer of each message's latest duplicate. */
+  readonly #repeats = new Map<string, Timer>();
+  #closed = false;
+
+  constructor(options: CopyAcknowledgementsOptions) {
+    this.#options = options;
+  }
+
+  add(id: MessageId): void {
+    this.#repeats.get(keyOf(id))?.cancel();
+    void this.#acknowledge(id, 0);
+  }
+
+  close(): void {
+    this.#closed = true;
+    for (const repeat of this.#repeats.values()) repeat.cancel();
+    this.#repeats.clear();
+  }
+
+  async #acknowledge(id: MessageId, failures: number): Promise<void> {
+    const { calls, subscription, reporter } = this.#options;
+    try {
+      await calls.run('acknowledging a duplicate', () => subscription.acknowledge([id]));
+    } catch (error) {
+      reporter.callFailed('acknowledging a duplicate', id, toError(error), undefined);
+      if (!this.#closed && !isClosed(error)) this.#repeat(id, failures);
+    }
+  }
+
+  #repeat(id: MessageId, failures: number): void {
+    const { clock, random, registry } = this.#options;
+    const repeat = clock.setTimer(REPEAT_BACKOFF(failures, random), () => {
+      this.#repeats.delete(keyOf(id));
+      // After a seek the message may be running again, and may fail.
+      if (!registry.isUnsettled(id)) void this.#acknowledge(id, failures + 1);
+    });
+    this.#repeats.set(keyOf(id), repeat);
+  }
+}
+
+function keyOf(id: MessageId): string {
+  return `${id.topic} ${formatMessageId(id)}`;
+}

@@ -1,0 +1,155 @@
+// Publishes dead letters. The Settler acknowledges the original only after the receipt. A failure is logged and the
+// original stays unacknowledged, unless `onDeadLetterRefused` decides otherwise.
+import { deadLetterMessage } from '../../core/outcome/dead-letter.js';
+import { isClosed, toError } from '../../core/base/errors.js';
+import type { EncodedMessage } from '../../core/message/message.js';
+import type { DeadLetterSettlement } from '../../core/outcome/settlement.js';
+import type { Clock } from '../../ports/clock.js';
+import type { LogFields, Logger } from '../../ports/logger.js';
+import type { Environment } from '../../system/environment.js';
+import type { DeliveryRecord } from '../state/delivery-record.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+import type { PendingPublish, PendingSettlement } from '../state/pending-settlement.js';
+import type { PortCalls } from '../base/port-calls.js';
+import { isPermanent } from '../base/publish-failure.js';
+import type { PublishFailure } from '../base/publish-failure.js';
+import type { Publishers } from '../publish/publishers.js';
+import type { TelemetryHost } from '../hooks/telemetry-host.js';
+
+export interface DeadLetterPublisherOptions {
+  readonly plan: HandlerPlan;
+  readonly publishers: Publishers;
+  readonly calls: PortCalls;
+  readonly fullName: (name: string) => string;
+  readonly telemetry: TelemetryHost;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly environment: Environment;
+  readonly maxMessageBytes: number;
+}
+
+export class DeadLetterPublisher {
+  readonly #options: DeadLetterPublisherOptions;
+  #failing: string | undefined;
+
+  constructor(options: DeadLetterPublisherOptions) {
+    this.#options = options;
+  }
+
+  /** The reason, if the last dead letter could not be published. */
+  get degraded(): string | undefined {
+    return this.#failing;
+  }
+
+  /** Undefined when the original may be acknowledged: its dead letter has a receipt, or the handler dealt with it. */
+  async publish(
+    record: DeliveryRecord,
+    settlement: DeadLetterSettlement,
+    pending: PendingSettlement,
+  ): Promise<PublishFailure | undefined> {
+    const topic = this.#options.plan.deadLetterTopic(record.originTopic);
+    pending.publishes ??= [this.#publishTo(topic, this.#message(record, settlement))];
+    const [letter] = pending.publishes;
+    if (letter === undefined || letter.receipt !== undefined) return undefined;
+    const failure = await this.#options.publishers.publishPlain(letter, pending.observer);
+    this.#failing =
+      failure === undefined ? undefined : `dead letters cannot be published to ${topic}: ${failure.error.message}`;
+    if (failure === undefined) return undefined;
+    if (!isClosed(failure.error)) this.#logFailure(record, settlement, pending, topic, failure);
+    if (failure.kind === 'passing') return failure;
+    const left = await this.#refused(record, settlement, pending, failure);
+    // `onDeadLetterRefused` resolved the failure.
+    if (left === undefined) this.#failing = undefined;
+    return left;
+  }
+
+  /** Applies `onDeadLetterRefused`. */
+  async #refused(
+    record: DeliveryRecord,
+    { cause }: DeadLetterSettlement,
+    pending: PendingSettlement,
+    failure: PublishFailure,
+  ): Promise<PublishFailure | undefined> {
+    const [letter] = pending.publishes ?? [];
+    if (letter === undefined) return failure;
+    const { topic, message } = letter;
+    const { plan, logger, publishers, calls, fullName } = this.#options;
+    const { originId } = record;
+    const said = this.#lineFields(record, pending, topic);
+    const rule = plan.onDeadLetterRefused;
+    const decide = typeof rule === 'function' ? rule : () => rule;
+    try {
+      const refusal = { topic, message, cause, error: failure.error, originId };
+      const decision = await calls.run('onDeadLetterRefused', async () => decide(refusal));
+      if (decision === 'hold') return failure;
+      if (decision === 'acknowledge') {
+        // A stale token or a missing topic is no reason to drop a message.
+        if (!isPermanent(failure)) return failure;
+        logger.error('dead letter rejected; dropping the message as "onDeadLetterRefused" requested', said);
+        return undefined;
+      }
+      const fallback = this.#publishTo(fullName(decision.fallbackTopic), message);
+      const second = await publishers.publishPlain(fallback, pending.observer);
+      if (second !== undefined) throw second.error;
+      // Prevents a second publish if the acknowledgement has to be retried.
+      pending.publishes = [fallback];
+      logger.error('dead letter rejected; published to the fallback topic instead', {
+        ...said,
+        fallbackTopic: fallback.topic,
+      });
+      return undefined;
+    } catch (error) {
+      logger.error('"onDeadLetterRefused" failed; the message stays unacknowledged', {
+        ...said,
+        error: toError(error),
+      });
+      return failure;
+    }
+  }
+
+  #publishTo(topic: string, message: EncodedMessage): PendingPublish {
+    const initialSubscription = this.#options.plan.deadLetterSubscription;
+    return { kind: 'dead-letter', topic, message, initialSubscription, receipt: undefined };
+  }
+
+  #logFailure(
+    record: DeliveryRecord,
+    { cause }: DeadLetterSettlement,
+    pending: PendingSettlement,
+    topic: string,
+    failure: PublishFailure,
+  ): void {
+    const tries = pending.failures + 1;
+    const fields = { ...this.#lineFields(record, pending, topic), cause, tries, forGood: isPermanent(failure) };
+    this.#options.logger.error('dead letter not published; keeping the message and retrying', {
+      ...fields,
+      error: failure.error,
+    });
+  }
+
+  #lineFields(record: DeliveryRecord, { observer }: PendingSettlement, deadLetterTopic: string): LogFields {
+    const { plan, telemetry } = this.#options;
+    return { ...record.lineFields(plan.name), ...telemetry.logFields(observer), deadLetterTopic };
+  }
+
+  #message(record: DeliveryRecord, { cause, failure }: DeadLetterSettlement): EncodedMessage {
+    const { plan, clock, environment, maxMessageBytes } = this.#options;
+    const now = clock.now();
+    return deadLetterMessage(record.message, {
+      originTopic: record.originTopic,
+      originId: record.originId,
+      cause,
+      failure,
+      handler: plan.name,
+      subscription: plan.spec.subscription,
+      // The handler does not run for the final delivery of a message that crashed the worker.
+      attempt: cause === 'process-died' ? record.attempt - 1 : record.attempt,
+      firstFailureMs: record.history.firstFailureMs ?? now,
+      lastFailureMs: now,
+      host: environment.host,
+      processId: environment.processId,
+      redact: plan.redact,
+      maxMessageBytes,
+    });
+  }
+}

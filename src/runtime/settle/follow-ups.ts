@@ -1,0 +1,126 @@
+// Prepares and publishes a handler's outgoing messages. Adds an id that is stable across retries and the correlation
+// id, and enforces `publishes`.
+import { PulseworkError, isRefusedForGood, toError } from '../../core/base/errors.js';
+import type { OutgoingMessage } from '../../core/message/message.js';
+import { PreparedMessage } from '../../core/records/recorded-outcome.js';
+import { fullTopicName, localName } from '../../core/message/topic-name.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Transaction } from '../../ports/transaction.js';
+import type { DeliveryRecord } from '../state/delivery-record.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+import { encodeMessage } from '../base/message-encoder.js';
+import type { Provenance } from '../base/message-encoder.js';
+import type { PendingPublish, PendingSettlement } from '../state/pending-settlement.js';
+import type { PortCalls } from '../base/port-calls.js';
+import type { PublishFailure } from '../base/publish-failure.js';
+import type { Publishers } from '../publish/publishers.js';
+
+export class FollowUps {
+  readonly #plan: HandlerPlan;
+  readonly #publishers: Publishers;
+  readonly #fullName: (name: string) => string;
+  readonly #clock: Clock;
+  readonly #calls: PortCalls;
+
+  constructor(
+    plan: HandlerPlan,
+    parts: {
+      readonly publishers: Publishers;
+      readonly fullName: (name: string) => string;
+      readonly clock: Clock;
+      readonly calls: PortCalls;
+    },
+  ) {
+    this.#plan = plan;
+    this.#publishers = parts.publishers;
+    this.#fullName = parts.fullName;
+    this.#clock = parts.clock;
+    this.#calls = parts.calls;
+  }
+
+  /** Publishes `messages` and waits for every receipt. A retry resumes from the progress in `pending`. */
+  async publish(
+    record: DeliveryRecord,
+    messages: readonly OutgoingMessage[],
+    pending: PendingSettlement,
+  ): Promise<PublishFailure | undefined> {
+    const failure = await this.encode(record, messages, pending);
+    return failure ?? this.#publishers.publishAll(pending.publishes ?? [], pending.observer);
+  }
+
+  /** Publishes the encoded messages in a transaction. Receipts from an earlier transaction are discarded. */
+  publishIn(
+    transaction: Transaction,
+    { publishes = [], observer }: PendingSettlement,
+  ): Promise<PublishFailure | undefined> {
+    for (const publish of publishes) publish.receipt = undefined;
+    return this.#publishers.publishAll(publishes, observer, { transaction });
+  }
+
+  /** Whether the missing topic is a reply address that came from the incoming message, not from this worker's code. */
+  hasUnknownReplyAddress({ settlement }: PendingSettlement, { error, topic: missing }: PublishFailure): boolean {
+    if (settlement.kind !== 'acknowledge' || !(error instanceof PulseworkError) || error.code !== 'TOPIC_NOT_FOUND')
+      return false;
+    return settlement.messages.some(
+      ({ topic, replyTo }) =>
+        replyTo !== undefined && fullTopicName(replyTo) === missing && this.#fullName(topic.name) !== missing,
+    );
+  }
+
+  /** Encodes the messages, unless an earlier try already did. */
+  async encode(
+    record: DeliveryRecord,
+    messages: readonly OutgoingMessage[],
+    pending: PendingSettlement,
+  ): Promise<PublishFailure | undefined> {
+    try {
+      pending.publishes ??= await this.#calls.run('encoding outgoing messages', () =>
+        Promise.all(messages.map((message, index) => this.#pending(record, message, index))),
+      );
+    } catch (error) {
+      // A schema that throws or never ends is a fault of the program, not of the message.
+      return { kind: isRefusedForGood(error) ? 'refused' : 'own-code', error: toError(error) };
+    }
+    return undefined;
+  }
+
+  /** Encodes one message. @throws PulseworkError PUBLISH_REFUSED if it is invalid. */
+  async prepare(record: DeliveryRecord, outgoing: OutgoingMessage, index: number): Promise<PreparedMessage> {
+    // A recorded message is sent unchanged, with its original id.
+    if (outgoing instanceof PreparedMessage) return outgoing;
+    const topic = this.#topicOf(outgoing);
+    return new PreparedMessage(topic, await encodeMessage(outgoing, this.#clock, this.#provenanceOf(record, index)));
+  }
+
+  /** Returns the ids that link an outgoing message to its delivery. @throws PulseworkError PUBLISH_REFUSED */
+  provenanceOf(record: DeliveryRecord, outgoing: OutgoingMessage, index: number): Provenance {
+    this.#topicOf(outgoing);
+    return this.#provenanceOf(record, index);
+  }
+
+  #provenanceOf({ originId, message: { properties } }: DeliveryRecord, index: number): Provenance {
+    return {
+      messageId: `${originId}/${this.#plan.name}/${index}`,
+      correlationId: properties['pulsework-correlation-id'] ?? originId,
+      causationId: properties['pulsework-message-id'] ?? originId,
+    };
+  }
+
+  async #pending(record: DeliveryRecord, outgoing: OutgoingMessage, index: number): Promise<PendingPublish> {
+    const { topic, message } = await this.prepare(record, outgoing, index);
+    return { kind: 'message', topic: topic.name, message, receipt: undefined };
+  }
+
+  /** @throws PulseworkError PUBLISH_REFUSED */
+  #topicOf(outgoing: OutgoingMessage): string {
+    const { topic, replyTo } = outgoing;
+    const declared = this.#fullName(topic.name);
+    const to = replyTo === undefined ? declared : fullTopicName(replyTo);
+    const { publishes, name } = this.#plan;
+    const isListed = publishes === undefined || publishes.has(to);
+    if (isListed || (publishes.has(declared) && localName(to) === localName(topic.name))) return to;
+    const said = JSON.stringify(replyTo ?? topic.name);
+    const rule = `handler ${JSON.stringify(name)} sends to topic ${said}, which its "publishes" does not list; add it there`;
+    throw new PulseworkError('PUBLISH_REFUSED', rule);
+  }
+}

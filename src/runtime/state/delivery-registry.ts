@@ -1,0 +1,346 @@
+// Tracks the queued, running, nacked and recently acknowledged messages of a subscription. Detects duplicates so that
+// each message is settled once, and decides when to request redelivery of an entry.
+import { EntryMap } from '../../core/message/entry-map.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import type { Clock } from '../../ports/clock.js';
+import { NegativeAckTracker } from '../../redelivery/negative-ack-tracker.js';
+import { BatchEntry } from './batch-entry.js';
+import { DeliveryRecord } from './delivery-record.js';
+import { FailureHistories, NO_FAILURES, withUncounted } from './failure-histories.js';
+import type { ArrivedMessage } from '../receive/joined-subscription.js';
+import { LateCopies } from './late-copies.js';
+import { RecentlyAcknowledged } from './recently-acknowledged.js';
+import type { Sleeper } from './suspended-deliveries.js';
+import { Sleepers } from './suspended-deliveries.js';
+
+/**
+ * A new record to run, or a duplicate:
+ * - `acknowledged`: acknowledge it again.
+ * - `held`: a delayed nack is pending.
+ * - `alive`: an existing record adopted the copy, and can continue if it was waiting for it.
+ */
+export type Arrival =
+  | DeliveryRecord
+  | { readonly copyOf: 'acknowledged' | 'held' }
+  | { readonly copyOf: 'alive'; readonly record: DeliveryRecord };
+
+const COPY_OF_ACKNOWLEDGED = { copyOf: 'acknowledged' } as const;
+const COPY_OF_HELD = { copyOf: 'held' } as const;
+
+/** Maximum number of idle, partly acknowledged batches kept for duplicate detection. The oldest is evicted. */
+const MAX_QUIET_BATCHES = 10_000;
+
+export interface DeliveryRegistryOptions {
+  readonly clock: Clock;
+  /** How long a copy of an acknowledged message is recognised, milliseconds. */
+  readonly duplicateWindowMs: number;
+  /** Asks the broker for redelivery of these entries. */
+  readonly redeliver: (ids: readonly MessageId[]) => Promise<void>;
+  /** Whether the message's connection is still open. @default always true */
+  readonly isConnected?: ((message: ArrivedMessage) => boolean) | undefined;
+  /** False if ack timeouts or transactions can raise the redelivery count without a failure. @default true */
+  readonly brokerCounts?: boolean | undefined;
+  /**
+   * Whether a delayed nack may resume after a reconnect. Otherwise the message waits in memory.
+   * @default always true
+   */
+  readonly holdsAgain?: ((message: ArrivedMessage) => boolean) | undefined;
+  /** Called when the number of delayed nacks drops. */
+  readonly onReleased: () => void;
+  /** Called when a redelivery request fails. The request is retried. */
+  readonly onRequestFailed: (error: Error, ids: readonly MessageId[]) => void;
+}
+
+export class DeliveryRegistry {
+  readonly histories = new FailureHistories();
+  readonly #clock: Clock;
+  readonly #brokerCounts: boolean;
+  readonly #isConnected: (message: ArrivedMessage) => boolean;
+  readonly #holdsAgain: (message: ArrivedMessage) => boolean;
+  readonly #acknowledged: RecentlyAcknowledged;
+  readonly #tracker: NegativeAckTracker;
+  /** A record for each unbatched message and an entry for each batch. */
+  readonly #live = new EntryMap<DeliveryRecord | BatchEntry>();
+  /** Batches without live records, oldest first. */
+  readonly #quietBatches = new Set<BatchEntry>();
+  readonly #sleepers = new Sleepers();
+  readonly #lateCopies = new LateCopies();
+
+  constructor(options: DeliveryRegistryOptions) {
+    this.#clock = options.clock;
+    this.#brokerCounts = options.brokerCounts ?? true;
+    this.#isConnected = options.isConnected ?? (() => true);
+    this.#holdsAgain = options.holdsAgain ?? (() => true);
+    this.#acknowledged = new RecentlyAcknowledged(options.duplicateWindowMs);
+    this.#tracker = new NegativeAckTracker({
+      clock: options.clock,
+      redeliver: (ids) => {
+        const ready = ids.filter((id) => this.#mayAskBack(id));
+        for (const id of ready) this.#isAskedFor(id);
+        return ready.length === 0 ? Promise.resolve() : options.redeliver(ready);
+      },
+      onReleased: options.onReleased,
+      onRequestFailed: options.onRequestFailed,
+    });
+  }
+
+  /** Number of entries with a delayed nack. */
+  get heldCount(): number {
+    return this.#tracker.size;
+  }
+
+  /** Start of the oldest run in progress, in epoch milliseconds. */
+  get oldestRunMs(): number | undefined {
+    let oldestMs = Infinity;
+    for (const record of this.#records())
+      if (record.state === 'running') oldestMs = Math.min(oldestMs, record.startedMs);
+    return oldestMs === Infinity ? undefined : oldestMs;
+  }
+
+  /**
+   * The earliest first failure among unsettled messages, in epoch milliseconds. If only the settlement fails, the start
+   * of the run is used.
+   */
+  get oldestFailureMs(): number | undefined {
+    let oldestMs = Infinity;
+    for (const { history, pending } of this.#records())
+      oldestMs = Math.min(oldestMs, history.firstFailureMs ?? pending?.startedMs ?? Infinity);
+    for (const id of this.#heldMessages())
+      oldestMs = Math.min(oldestMs, this.histories.get(id).firstFailureMs ?? Infinity);
+    return oldestMs === Infinity ? undefined : oldestMs;
+  }
+
+  admit(message: ArrivedMessage): Arrival {
+    const known = this.#live.get(message.id);
+    if (known === undefined) return this.#admitUnknown(message);
+    if (known instanceof BatchEntry) return this.#admitToBatch(known, message);
+    return adopt(known, message);
+  }
+
+  /** Whether the message has a live record or a delayed nack. */
+  isUnsettled(id: MessageId): boolean {
+    const known = this.#live.get(id);
+    if (known instanceof BatchEntry) return known.records.has(id.batchIndex) || known.holds.has(id.batchIndex);
+    return known !== undefined || this.#tracker.isPending(id);
+  }
+
+  /** Marks the message as acknowledged and remembers it for duplicate detection. */
+  settled(record: DeliveryRecord): void {
+    const { id } = record.message;
+    record.state = 'gone';
+    this.histories.forget(id);
+    const known = this.#live.get(id);
+    if (known instanceof BatchEntry) {
+      known.records.delete(id.batchIndex);
+      known.holds.delete(id.batchIndex);
+      known.done.add(id.batchIndex);
+      if (!known.complete) return this.#afterRun(known);
+      this.#quietBatches.delete(known);
+    }
+    this.#live.delete(id);
+    this.#acknowledged.add(id, this.#clock.now());
+    this.#lateCopies.ended(id);
+  }
+
+  /** Drops the payload and schedules a nack for `dueMs`. */
+  hold(record: DeliveryRecord, dueMs: number): void {
+    const { id } = record.message;
+    // A reconnect does not redeliver a message that is pending in a transaction.
+    const isAsked = record.state === 'returning' || this.#isConnected(record.message);
+    record.state = 'gone';
+    this.histories.remember(id, record.history);
+    const known = this.#live.get(id);
+    if (known instanceof BatchEntry) {
+      known.records.delete(id.batchIndex);
+      known.holds.set(id.batchIndex, dueMs);
+    } else {
+      this.#live.delete(id);
+    }
+    // A lost connection needs no nack. The broker redelivers the message, and the delay then resumes.
+    if (isAsked) this.#tracker.add(id, dueMs);
+    else if (!(known instanceof BatchEntry)) this.#sleepers.add(id, { dueMs, kept: undefined });
+    if (known instanceof BatchEntry) this.#afterRun(known);
+  }
+
+  /** An ack timeout raises the broker's redelivery count but must not use up an attempt. */
+  askedBack(id: MessageId): void {
+    const known = this.#live.get(id);
+    this.#lateCopies.expect(id, known === undefined && this.#acknowledged.has(id, this.#clock.now()));
+    if (known instanceof BatchEntry) return; // The redelivery count is ignored for batches.
+    if (known !== undefined) known.history = withUncounted(known.history);
+  }
+
+  /**
+   * Requests redelivery on the current connection and keeps the record. A reconnect alone does not redeliver a message
+   * that was pending in a transaction.
+   */
+  askFor(record: DeliveryRecord): void {
+    record.toBeAskedFor = true;
+    this.#tracker.add(record.message.id, this.#clock.now());
+  }
+
+  /** Schedules a nack for a message that arrived early. The redelivery is not an attempt (Y-22). */
+  defer(record: DeliveryRecord, dueMs: number): void {
+    record.history = withUncounted(record.history);
+    this.hold(record, dueMs);
+  }
+
+  /** Call when a record becomes idle, so that a due redelivery of its batch can be requested. */
+  resting(record: DeliveryRecord): void {
+    const known = this.#live.get(record.message.id);
+    if (known instanceof BatchEntry) this.#afterRun(known);
+  }
+
+  /** Drops the record. The broker redelivers the message when the subscription closes. */
+  giveBack(record: DeliveryRecord): void {
+    const { id } = record.message;
+    record.state = 'gone';
+    if (record.history !== NO_FAILURES) this.histories.remember(id, record.history);
+    const known = this.#live.get(id);
+    if (known instanceof BatchEntry) {
+      known.records.delete(id.batchIndex);
+      this.#afterRun(known);
+    } else if (known === record) {
+      this.#live.delete(id);
+    }
+  }
+
+  /** Drops queued messages of `topic` and suspends its delayed nacks, because the broker redelivers them all. */
+  connectionLost(topic: string): void {
+    for (const known of this.#live.values())
+      if (known instanceof BatchEntry) known.askWhenQuiet &&= known.id.topic !== topic;
+    for (const record of [...this.#records()]) {
+      if (record.message.id.topic !== topic) continue;
+      record.toBeAskedFor = false;
+      if (record.state === 'waiting') this.giveBack(record);
+    }
+    this.#lateCopies.connectionLost(topic);
+    for (const { id, dueMs } of this.#tracker.takeAll(topic)) {
+      // A BatchEntry keeps its own due times.
+      if (id.batchSize <= 1) this.#sleepers.add(id, { dueMs, kept: undefined });
+    }
+  }
+
+  /** Drops the payload after a disconnect, but remembers the retry state. */
+  sleep(record: DeliveryRecord): void {
+    const { history, probes, pending, givenUp, dueMs } = record;
+    this.giveBack(record);
+    this.#sleepers.add(record.message.id, { dueMs, kept: { history, probes, pending, givenUp } });
+  }
+
+  close(): void {
+    this.#tracker.close();
+    this.#live.clear();
+    this.#quietBatches.clear();
+    this.#sleepers.clear();
+    this.#lateCopies.clear();
+    this.#acknowledged.clear();
+    this.histories.clear();
+  }
+
+  *#records(): Generator<DeliveryRecord> {
+    for (const known of this.#live.values())
+      if (known instanceof BatchEntry) yield* known.records.values();
+      else yield known;
+  }
+
+  /** Excludes nacks that were already sent, because another worker may own those messages. */
+  *#heldMessages(): Generator<MessageId> {
+    for (const { id } of this.#tracker.pending()) {
+      const known = this.#live.get(id);
+      if (known instanceof BatchEntry) for (const batchIndex of known.holds.keys()) yield { ...known.id, batchIndex };
+      else yield id;
+    }
+  }
+
+  #admitUnknown(message: ArrivedMessage): Arrival {
+    const { id } = message;
+    if (this.#acknowledged.has(id, this.#clock.now()) || this.#lateCopies.has(id)) return COPY_OF_ACKNOWLEDGED;
+    this.#answered(id);
+    if (this.#tracker.isPending(id)) return COPY_OF_HELD;
+    const sleeper = this.#sleepers.wake(id);
+    const isStillHeld = sleeper !== undefined && sleeper.kept === undefined && sleeper.dueMs > this.#clock.now();
+    if (isStillHeld && this.#holdsAgain(message)) {
+      this.#tracker.add(id, sleeper.dueMs);
+      return COPY_OF_HELD;
+    }
+    if (id.batchSize > 1) {
+      const batch = new BatchEntry(id);
+      this.#live.set(id, batch);
+      return this.#newInBatch(batch, message, sleeper);
+    }
+    const record = this.#newRecord(message, sleeper);
+    this.#live.set(id, record);
+    return record;
+  }
+
+  /** A copy that arrives during a redelivery request completes that request. */
+  #answered(id: MessageId): void {
+    if (this.#tracker.size === 0) return;
+    const entry = { ...id, batchIndex: -1 };
+    if (this.#tracker.has(entry) && !this.#tracker.isPending(entry)) this.#tracker.acknowledge(entry);
+  }
+
+  #admitToBatch(batch: BatchEntry, message: ArrivedMessage): Arrival {
+    const index = message.id.batchIndex;
+    // A message seen for the first time may have been in the receiver queue, so it is not a redelivery.
+    if (batch.hasSeen(index)) this.#answered(message.id);
+    if (batch.done.has(index)) return COPY_OF_ACKNOWLEDGED;
+    const record = batch.records.get(index);
+    if (record !== undefined) return adopt(record, message);
+    const dueMs = batch.holds.get(index);
+    if (dueMs !== undefined && dueMs > this.#clock.now()) {
+      this.#tracker.add(message.id, dueMs);
+      return COPY_OF_HELD;
+    }
+    batch.holds.delete(index);
+    return this.#newInBatch(batch, message, this.#sleepers.wake(message.id));
+  }
+
+  #newRecord(message: ArrivedMessage, sleeper: Sleeper | undefined): DeliveryRecord {
+    const record = new DeliveryRecord(message, this.histories.get(message.id), this.#brokerCounts);
+    if (sleeper !== undefined) Object.assign(record, sleeper.kept, { dueMs: sleeper.dueMs });
+    return record;
+  }
+
+  #newInBatch(batch: BatchEntry, message: ArrivedMessage, sleeper: Sleeper | undefined): DeliveryRecord {
+    const record = this.#newRecord(message, sleeper);
+    batch.records.set(message.id.batchIndex, record);
+    this.#quietBatches.delete(batch);
+    return record;
+  }
+
+  #mayAskBack(id: MessageId): boolean {
+    const known = this.#live.get(id);
+    if (!(known instanceof BatchEntry) || known.quiet) return true;
+    known.askWhenQuiet = true;
+    return false;
+  }
+
+  /** Copies that arrive from now on may result from the request. */
+  #isAskedFor(id: MessageId): void {
+    const known = this.#live.get(id);
+    if (known instanceof BatchEntry) for (const record of known.records.values()) record.toBeAskedFor = false;
+    else if (known !== undefined) known.toBeAskedFor = false;
+  }
+
+  #afterRun(batch: BatchEntry): void {
+    if (batch.askWhenQuiet && batch.quiet) {
+      batch.askWhenQuiet = false;
+      this.#tracker.add(batch.id, this.#clock.now());
+    }
+    if (batch.records.size > 0) return;
+    this.#quietBatches.add(batch);
+    if (this.#quietBatches.size <= MAX_QUIET_BATCHES) return;
+    const [oldest] = this.#quietBatches;
+    if (oldest === undefined) return;
+    this.#quietBatches.delete(oldest);
+    this.#live.delete(oldest.id);
+  }
+}
+
+/** Keeps the latest copy, because the acknowledgement must use the current connection. */
+function adopt(record: DeliveryRecord, copy: ArrivedMessage): Arrival {
+  record.message = copy;
+  return { copyOf: 'alive', record };
+}

@@ -1,0 +1,71 @@
+// Counts failures per message across redeliveries, because brokers lose their counts (unload, Exclusive, partly
+// acknowledged batches). Another worker may have settled the message since. Only recent entries are kept.
+import { EntryMap } from '../../core/message/entry-map.js';
+import type { EntryPosition, MessageId } from '../../core/message/message-id.js';
+
+export interface FailureHistory {
+  readonly failures: number;
+  /** Epoch milliseconds of the first failure; undefined before it. */
+  readonly firstFailureMs: number | undefined;
+  /** Redeliveries requested without a failure. The broker's count includes them. */
+  readonly uncounted: number;
+}
+
+export const NO_FAILURES: FailureHistory = { failures: 0, firstFailureMs: undefined, uncounted: 0 };
+
+/** At 10,000 entries the older half is evicted. Those messages fall back to the broker's count. */
+const MAX_PER_GENERATION = 5_000;
+
+export class FailureHistories {
+  /** Two generations allow eviction without tracking age. */
+  #current = new EntryMap<FailureHistory>();
+  #previous = new EntryMap<FailureHistory>();
+
+  get(id: MessageId): FailureHistory {
+    if (this.#isEmpty) return NO_FAILURES;
+    const key = keyOf(id);
+    return this.#current.get(key) ?? this.#previous.get(key) ?? NO_FAILURES;
+  }
+
+  remember(id: MessageId, history: FailureHistory): void {
+    if (this.#current.size >= MAX_PER_GENERATION) {
+      this.#previous = this.#current;
+      this.#current = new EntryMap<FailureHistory>();
+    }
+    this.#current.set(keyOf(id), history);
+  }
+
+  forget(id: MessageId): void {
+    if (this.#isEmpty) return;
+    const key = keyOf(id);
+    this.#current.delete(key);
+    this.#previous.delete(key);
+  }
+
+  clear(): void {
+    this.#current.clear();
+    this.#previous.clear();
+  }
+
+  get #isEmpty(): boolean {
+    return this.#current.size === 0 && this.#previous.size === 0;
+  }
+}
+
+/** Records a redelivery that no failure caused. */
+export function withUncounted(history: FailureHistory): FailureHistory {
+  return { ...history, uncounted: history.uncounted + 1 };
+}
+
+/** Records that delivery number `attempt` failed. */
+export function afterFailure(history: FailureHistory, attempt: number, nowMs: number): FailureHistory {
+  return { ...history, failures: attempt, firstFailureMs: history.firstFailureMs ?? nowMs };
+}
+
+/** Exceeds any batch size or partition count. */
+const MAX_BATCH = 2 ** 24;
+
+/** A position for each message of a batch. */
+function keyOf({ ledgerId, entryId, partition, batchIndex }: MessageId): EntryPosition {
+  return { ledgerId, entryId, partition: (partition + 1) * MAX_BATCH + batchIndex + 1 };
+}

@@ -1,0 +1,37 @@
+// Assigns local ids to messages from non-persistent topics. Brokers send them all with id 0:0, but the runtime
+// identifies messages by id.
+import type { MessageId } from '../../core/message/message-id.js';
+import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import type { Clock } from '../../ports/clock.js';
+import type { ArrivedMessage } from '../receive/joined-subscription.js';
+
+/** Whether the topic is non-persistent. Its messages cannot be redelivered, so retries must wait in memory. */
+export function isPlaceless({ topic }: Pick<MessageId, 'topic'>): boolean {
+  return topic.startsWith('non-persistent:');
+}
+
+/** How many of a subscription's topics are non-persistent. A pattern is persistent by default. */
+export function placelessOf({ topics, pattern }: SubscriptionSpec): 'none' | 'some' | 'all' {
+  const sources = pattern === undefined ? topics : [typeof pattern === 'string' ? pattern : pattern.source];
+  const placeless = sources.filter((topic) => isPlaceless({ topic })).length;
+  if (placeless === 0) return 'none';
+  return placeless === sources.length ? 'all' : 'some';
+}
+
+export class PlacelessMessages {
+  /** Changes with each start, so that derived ids do not repeat after a restart. */
+  readonly #ledgerId: number;
+  #lastEntryId = -1;
+
+  constructor(clock: Clock) {
+    this.#ledgerId = clock.now();
+  }
+
+  /** Assigns an id to a non-persistent message. Other messages are returned unchanged. */
+  placed(message: ArrivedMessage): ArrivedMessage {
+    if (!isPlaceless(message.id)) return message;
+    this.#lastEntryId += 1;
+    const place = { ledgerId: this.#ledgerId, entryId: this.#lastEntryId, batchIndex: -1, batchSize: 0 };
+    return { ...message, id: { ...message.id, ...place } };
+  }
+}

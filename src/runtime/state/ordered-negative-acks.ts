@@ -1,0 +1,101 @@
+// The runtime's side of ordered nacks (PIP-493). Reports a failed message to the broker and returns later messages with
+// its key, so that none has to wait in memory. Without broker support they wait in their lane.
+import { isClosed } from '../../core/base/errors.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import { sameEntry } from '../../core/message/message-id.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Subscription } from '../../ports/transport.js';
+import { KeyGuards, guardKeyOf } from '../../redelivery/key-guards.js';
+import type { DeliveryRecord } from './delivery-record.js';
+
+export interface OrderedNegativeAcksOptions {
+  readonly subscription: Subscription;
+  readonly clock: Clock;
+  /** Whether the message's connection is still open and its broker supports ordered nacks. */
+  readonly brokerKeepsOrder: (message: ReceivedMessage) => boolean;
+  /** Removes the messages queued behind `record` on its key and topic, leaving them for redelivery. */
+  readonly takeBehind: (record: DeliveryRecord) => readonly DeliveryRecord[];
+}
+
+export class OrderedNegativeAcks {
+  readonly #options: OrderedNegativeAcksOptions;
+  readonly #guards: KeyGuards;
+
+  constructor(options: OrderedNegativeAcksOptions) {
+    this.#options = options;
+    this.#guards = new KeyGuards(options.clock);
+  }
+
+  /** Whether an ordered nack can be used. Batched and chunked messages are excluded (K-43). */
+  covers(message: ReceivedMessage): boolean {
+    if (message.id.batchSize > 1 || guardKeyOf(message) === undefined) return false;
+    const { subscription, brokerKeepsOrder } = this.#options;
+    return subscription.negativeAcknowledgeOrdered !== undefined && brokerKeepsOrder(message);
+  }
+
+  /** Reports the failure to the broker. Must precede the redelivery request (K-41). */
+  failed(record: DeliveryRecord): void {
+    const { message } = record;
+    if (!this.covers(message)) return;
+    this.#tell(
+      message,
+      this.#options.takeBehind(record).map((behind) => behind.message),
+    );
+  }
+
+  /**
+   * Reports an earlier failure on a new connection, before later messages with the key can run.
+   * @returns false if the broker cannot preserve the order.
+   */
+  failedBefore(message: ReceivedMessage): boolean {
+    if (!this.covers(message)) return false;
+    this.#tell(message, []);
+    return true;
+  }
+
+  /** Returns `message` to the broker if an unacknowledged failure precedes it (K-44). @returns whether it did. */
+  sendsBack(message: ReceivedMessage): boolean {
+    if (!this.#guards.turnsBack(message)) return false;
+    this.#send([], [message.id]);
+    return true;
+  }
+
+  /**
+   * Lifts the guard just before the acknowledgement, after which the broker sends the key in order. If the call fails,
+   * the lane still preserves the order.
+   */
+  acknowledging(id: MessageId): void {
+    if (this.#guards.size > 0) this.#guards.acknowledged(id);
+  }
+
+  connectionLost(topic: string): void {
+    this.#guards.connectionLost(topic);
+  }
+
+  close(): void {
+    this.#guards.clear();
+  }
+
+  #tell(message: ReceivedMessage, behind: readonly ReceivedMessage[]): void {
+    // The expiry of K-46 is not used. Messages can stay in the receiver queue for longer, during a pause or slow runs,
+    // and would overtake. A needlessly returned message is redelivered at once, which ends the guard.
+    this.#guards.add(message, Infinity);
+    for (const waiting of behind) this.#guards.wentBack(waiting);
+    this.#send([message.id], onePerEntry(behind.map(({ id }) => id)));
+  }
+
+  /** A closed subscription has already released all its messages. */
+  #send(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
+    try {
+      this.#options.subscription.negativeAcknowledgeOrdered?.(nacked, returned);
+    } catch (error) {
+      if (!isClosed(error)) throw error;
+    }
+  }
+}
+
+/** Entries are redelivered whole, so one id per entry is enough. */
+function onePerEntry(ids: readonly MessageId[]): readonly MessageId[] {
+  return ids.filter((id, at) => at === 0 || !sameEntry(id, ids[at - 1] as MessageId));
+}

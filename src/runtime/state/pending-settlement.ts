@@ -1,0 +1,72 @@
+// The progress of a settlement. Kept after a failure, so that a retry skips messages that have a receipt.
+import type { EncodedMessage } from '../../core/message/message.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import type { Outcome } from '../../core/outcome/outcome.js';
+import type { Settlement } from '../../core/outcome/settlement.js';
+import type { PublishKind, RunObserver } from '../../ports/telemetry.js';
+import type { Transaction } from '../../ports/transaction.js';
+import type { ArrivedMessage } from '../receive/joined-subscription.js';
+import type { StallCause } from '../base/topic-stalls.js';
+
+export interface PendingSettlement {
+  readonly outcome: Outcome;
+  readonly settlement: Settlement;
+  /** Set if an operator triggered the settlement instead of a run. */
+  readonly byPerson?: true | undefined;
+  /** When the run started, for the report. */
+  readonly startedMs: number;
+  readonly observer: RunObserver | undefined;
+  /** Messages to publish before the acknowledgement. Undefined until encoded. */
+  publishes: PendingPublish[] | undefined;
+  /** The transaction that holds the acknowledgement. While set, only its commit or abort is retried. */
+  transaction: AcknowledgedIn | undefined;
+  /** The broker rejected the last publish. A drain does not wait for the retry. */
+  refused: boolean;
+  /** Why the last call failed. */
+  stalledBy: StallCause | undefined;
+  /** Number of failed calls, used for backoff. */
+  failures: number;
+}
+
+export function newSettlement(
+  outcome: Outcome,
+  settlement: Settlement,
+  { startedMs, observer, byPerson }: Pick<PendingSettlement, 'startedMs' | 'observer' | 'byPerson'>,
+): PendingSettlement {
+  return {
+    outcome,
+    settlement,
+    byPerson,
+    startedMs,
+    observer,
+    publishes: undefined,
+    transaction: undefined,
+    refused: false,
+    stalledBy: undefined,
+    failures: 0,
+  };
+}
+
+/** A transaction that the message is acknowledged in, or may be. */
+export interface AcknowledgedIn {
+  readonly transaction: Transaction;
+  /** The acknowledged copy. If the record has a different copy, the message was redelivered. */
+  readonly copy: ArrivedMessage;
+  /** The acknowledgement error. If set, the transaction must be aborted. */
+  readonly failure: Error | undefined;
+  /** A commit was requested and its result is unknown. */
+  mayBeCommitted: boolean;
+}
+
+export interface PendingPublish {
+  readonly kind: PublishKind;
+  /** Full topic name. */
+  readonly topic: string;
+  readonly message: EncodedMessage;
+  /** Whether the message was stored earlier and already carries its trace context. @default false */
+  readonly isRelayed?: boolean | undefined;
+  /** A subscription to create if missing, so that the broker retains the message. */
+  readonly initialSubscription?: string | undefined;
+  /** The message id, once the broker has confirmed the publish. */
+  receipt: MessageId | undefined;
+}

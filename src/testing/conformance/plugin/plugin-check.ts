@@ -1,0 +1,104 @@
+// Checks a plugin against the runtime's contract. Needs no external broker or test runner.
+import { describeValue, toError } from '../../../core/base/errors.js';
+import { OptionChecker } from '../../../core/base/options.js';
+import type { Plugin } from '../../../ports/plugin.js';
+import { orderPlugins } from '../../../runtime/plan/plugin-order.js';
+import { processActivity } from '../../../system/process-activity.js';
+import { settlePromises } from '../../faults/fake-clock.js';
+import type { PluginCase } from './plugin-cases.js';
+import { pluginCases } from './plugin-cases.js';
+import type { PluginCheckOptions } from './plugin-world.js';
+import { NeverEnded, PluginWorld } from './plugin-world.js';
+
+/** A real leak shows on every run. Repeating filters out unrelated activity in the process. */
+const LEAK_ROUNDS = 3;
+
+/**
+ * Tests a plugin on an embedded broker in virtual time. Covers handlers that succeed, fail and throw, batches, failed
+ * publishes, graceful shutdown and failed startup.
+ * @param newPlugin Creates the plugin. Called once per runtime.
+ * @returns One message per problem, or an empty array. The check stops at the first hang. Never throws or rejects.
+ * @example
+ * expect(await checkPlugin(() => new MyPlugin())).toEqual([]);
+ */
+export async function checkPlugin(
+  newPlugin: () => Plugin,
+  options: PluginCheckOptions = {},
+): Promise<readonly string[]> {
+  const made = madeBy(newPlugin, options);
+  if ('problems' in made) return made.problems;
+  const problems = new Set<string>();
+  // Also run the instance created for validation, because it may have acquired resources.
+  let plugin: Plugin | undefined = made.plugin;
+  for (const pluginCase of pluginCases) {
+    const ended = await runCase(pluginCase, plugin ?? newPlugin(), options, problems);
+    if (!ended) return [...problems];
+    plugin = undefined;
+  }
+  for (const left of await leftBehind(newPlugin, options)) problems.add(left);
+  return [...problems];
+}
+
+/** Returns false if the case hung. */
+async function runCase(
+  { title, run }: PluginCase,
+  plugin: Plugin,
+  options: PluginCheckOptions,
+  problems: Set<string>,
+): Promise<boolean> {
+  const problem = (sentence: string): void => void problems.add(`${title}: ${sentence}`);
+  const world = new PluginWorld(plugin, options, problem);
+  let ended = true;
+  for (const step of [() => run(world), () => world.end()]) {
+    try {
+      await step();
+    } catch (error) {
+      ended &&= !(error instanceof NeverEnded);
+      problem(toError(error).message);
+    }
+  }
+  return ended;
+}
+
+/** Validates the plugin without running it. */
+function madeBy(
+  newPlugin: () => Plugin,
+  options: PluginCheckOptions,
+): { readonly plugin: Plugin } | { readonly problems: readonly string[] } {
+  const check = new OptionChecker('checkPlugin');
+  const names = ['replaces', 'holdsBack'] as const satisfies readonly (keyof PluginCheckOptions)[];
+  if (check.object('options', options)) {
+    check.unknownOptions(options, names);
+    for (const name of names) check.boolean(name, options[name]);
+  }
+  if (typeof (newPlugin as unknown) !== 'function')
+    check.problem(`expected a plugin factory such as () => new MyPlugin(), got ${describeValue(newPlugin)}`);
+  if (check.problems.length > 0) return { problems: check.problems };
+  try {
+    const plugin = newPlugin();
+    if (typeof (plugin as unknown) !== 'object' || (plugin as unknown) === null)
+      return { problems: [`the factory must return a plugin, got ${describeValue(plugin)}`] };
+    const { after } = plugin;
+    const others = Array.isArray(after) ? after.map((name: string) => ({ name })) : [];
+    const { problems } = orderPlugins([...others, plugin]);
+    return problems.length > 0 ? { problems } : { plugin };
+  } catch (error) {
+    return { problems: [`the plugin factory threw: ${toError(error).message}`] };
+  }
+}
+
+/** Sockets, timers and listeners of the process that each runtime with the plugin leaves open. */
+async function leftBehind(newPlugin: () => Plugin, options: PluginCheckOptions): Promise<readonly string[]> {
+  const before = processActivity();
+  for (let round = 0; round < LEAK_ROUNDS; round += 1) {
+    const world = new PluginWorld(newPlugin(), options, () => undefined);
+    // The cases have already reported this error.
+    await world.start().catch(() => undefined);
+    await world.end().catch(() => undefined);
+  }
+  // Closed resources disappear after a few event loop turns.
+  for (let turn = 0; turn < 10; turn += 1) await settlePromises();
+  return [...processActivity()]
+    .filter(([kind, count]) => count - (before.get(kind) ?? 0) >= LEAK_ROUNDS)
+    .map(([kind]) => `after onClose, the plugin leaks a resource on every run: ${kind}`);
+}

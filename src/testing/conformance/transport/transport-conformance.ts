@@ -1,0 +1,74 @@
+// The conformance suite for `Transport` implementations. It works with any test runner.
+import { accessModeCases } from './access-mode-cases.js';
+import { ackTimeoutCases } from './ack-timeout-cases.js';
+import { acknowledgementCases } from './acknowledgement-cases.js';
+import { administrationCases } from './administration-cases.js';
+import { batchCases } from './batch-cases.js';
+import { chunkCases } from './chunk-cases.js';
+import { clientDelayCases } from './client-delay-cases.js';
+import type { ConformanceCase, ConformanceHarness } from './conformance-case.js';
+import { ConformanceWorld } from './conformance-world.js';
+import { contentCases } from './content-cases.js';
+import { deadLetterCases } from './dead-letter-cases.js';
+import { delayedDeliveryCases } from './delayed-delivery-cases.js';
+import { flowCases } from './flow-cases.js';
+import { keyOrderCases } from './key-order-cases.js';
+import { keySharedCases } from './key-shared-cases.js';
+import { negativeAckCases } from './negative-ack-cases.js';
+import { openingCases } from './opening-cases.js';
+import { redeliveryCases } from './redelivery-cases.js';
+import { restartCases } from './restart-cases.js';
+import { retryLetterCases } from './retry-letter-cases.js';
+import { runtimeCases } from './runtime-cases.js';
+import { seekCases } from './seek-cases.js';
+import { settlementCases } from './settlement-cases.js';
+import { singleActiveCases } from './single-active-cases.js';
+import { topicCases } from './topic-cases.js';
+import { transactionCases } from './transaction-cases.js';
+import { transactionalAckCases } from './transactional-ack-cases.js';
+import { transactionalHandlerCases } from './transactional-handler-cases.js';
+import { unloadCases } from './unload-cases.js';
+
+/** Titles are unique. Cases share nothing: they may run in any order and at the same time. */
+export const conformanceCases: readonly ConformanceCase[] = [
+  ...openingCases,
+  ...acknowledgementCases,
+  ...batchCases,
+  ...chunkCases,
+  ...redeliveryCases,
+  ...singleActiveCases,
+  ...flowCases,
+  ...keySharedCases,
+  ...keyOrderCases,
+  ...delayedDeliveryCases,
+  ...seekCases,
+  ...contentCases,
+  ...topicCases,
+  ...runtimeCases,
+  ...unloadCases,
+  ...retryLetterCases,
+  ...negativeAckCases,
+  ...deadLetterCases,
+  ...clientDelayCases,
+  ...ackTimeoutCases,
+  ...settlementCases,
+  ...administrationCases,
+  ...accessModeCases,
+  ...restartCases,
+  ...transactionCases,
+  ...transactionalAckCases,
+  ...transactionalHandlerCases,
+];
+
+/**
+ * Runs one case and always closes the resources it opened.
+ * @throws ConformanceFailure with the expected and actual values. Transport errors are rethrown.
+ */
+export async function runConformanceCase(conformanceCase: ConformanceCase, harness: ConformanceHarness): Promise<void> {
+  const world = new ConformanceWorld(harness, await harness.brokerBehaviour?.());
+  try {
+    await conformanceCase.run(world);
+  } finally {
+    await world.close();
+  }
+}

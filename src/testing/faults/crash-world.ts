@@ -1,0 +1,115 @@
+// Runs a service in virtual time with one failing call, optionally crashing the process at that call. The embedded
+// broker and the stores survive, so a new runtime can recover from them. Runs are deterministic.
+import { EmbeddedBroker } from '../../broker/embedded-broker.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
+import type { Transport } from '../../ports/transport.js';
+import type { DrainReport, Runtime } from '../../runtime/runtime.js';
+import { memoryMetadataStore } from '../../stores/memory/memory-metadata-store.js';
+import { embedded } from '../../transports/embedded/embedded-transport.js';
+import { FakeClock } from './fake-clock.js';
+import type { CountedCall, Fault } from './faulty-transport.js';
+import { FaultyTransport } from './faulty-transport.js';
+import { MortalClock } from './crashable-clock.js';
+import { readTopic } from '../runtime/read-topic.js';
+
+/** Selects which call of the first process fails (1-based, 0 for none) and how it fails. */
+export interface Cut {
+  readonly at: number;
+  readonly fault: Fault;
+}
+
+/**
+ * Starts the service. The transport carries the process's clock. `store` wraps a store so that its calls can fail too.
+ */
+export type StartService = (
+  transport: Transport,
+  store: <S extends object>(store: S, methods: readonly (keyof S)[]) => S,
+) => Promise<Runtime>;
+
+/** Longer than a call timeout, a graceful shutdown and a resubscribe. */
+const DRAIN_MS = 120_000;
+
+export class CrashWorld {
+  readonly clock = new FakeClock();
+  readonly broker = new EmbeddedBroker({ clock: this.clock, transactions: { store: memoryMetadataStore() } });
+  readonly #cut: Cut;
+  readonly #start: StartService;
+  readonly #onGone: () => void;
+  #faulty: FaultyTransport | undefined;
+  #runtime: Runtime | undefined;
+  #gone = false;
+  #restarted = false;
+  #readers = 0;
+
+  /** @param onGone Called when the process crashes, so that stores can release its ownership. */
+  constructor(cut: Cut, start: StartService, onGone: () => void = () => undefined) {
+    this.#cut = cut;
+    this.#start = start;
+    this.#onGone = onGone;
+  }
+
+  /** Calls made by the first process: the range of `Cut.at`. */
+  get calls(): number {
+    return this.#faulty?.counted ?? 0;
+  }
+
+  /** The call that failed, or undefined if it was never reached. */
+  get hit(): CountedCall | undefined {
+    return this.#faulty?.hit;
+  }
+
+  /** Whether the first process crashed. */
+  get crashed(): boolean {
+    return this.#gone;
+  }
+
+  /** Starts the first process. */
+  async start(): Promise<void> {
+    const inner = embedded({ broker: this.broker });
+    const clock = new MortalClock(this.clock);
+    const onGone = (): void => {
+      this.#gone = true;
+      clock.end();
+      this.#onGone();
+      void inner.close();
+    };
+    const faulty = new FaultyTransport(inner, { ...this.#cut, clock, onGone });
+    this.#faulty = faulty;
+    this.#runtime = await this.#start(faulty, (store, methods) => faulty.store(store, methods));
+  }
+
+  /** Advances time by `ms`. If the process crashed meanwhile, starts a new one and advances by `ms` again. */
+  async pass(ms: number): Promise<void> {
+    await this.clock.advanceBy(ms);
+    if (!this.#gone || this.#restarted) return;
+    await this.restart();
+    await this.clock.advanceBy(ms);
+  }
+
+  /** Starts a new process on the surviving state, without faults. */
+  async restart(): Promise<void> {
+    this.#restarted = true;
+    this.#runtime = await this.#start(embedded({ broker: this.broker }), (store) => store);
+  }
+
+  /** Shuts the process down gracefully. Returns undefined if it is not running or crashes during shutdown. */
+  async drain(deadlineMs?: number): Promise<DrainReport | undefined> {
+    const runtime = this.#runtime;
+    if (runtime?.state !== 'running') return undefined;
+    const draining = runtime.drain({ deadlineMs });
+    await this.clock.advanceBy(DRAIN_MS);
+    // A process that crashes during shutdown never returns a report.
+    return this.#gone && !this.#restarted ? undefined : draining;
+  }
+
+  /** Messages of the subscription that are not acknowledged; 0 where topic or subscription do not exist. */
+  backlog(topic: string, subscription: string): number {
+    if (!this.broker.topics().includes(this.broker.fullName(topic))) return 0;
+    return this.broker.stats(topic).subscriptions.get(subscription)?.backlog ?? 0;
+  }
+
+  /** Returns all messages of a topic in order, without removing them. */
+  read(topic: string): Promise<readonly ReceivedMessage[]> {
+    return readTopic(this.broker, this.clock, topic, `crash-world-reader-${++this.#readers}`);
+  }
+}

@@ -1,0 +1,144 @@
+// A clock that advances only when a test tells it to. Timers run in due order, and promises settle between timers.
+import { OptionChecker, minutes } from '../../core/base/options.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import { systemClock } from '../../system/system-clock.js';
+
+interface FakeTimer {
+  readonly dueMs: number;
+  readonly run: () => void;
+}
+
+export interface AdvanceUntilOptions {
+  /** Virtual milliseconds to advance per real millisecond. @default 100 */
+  readonly stepMs?: number | undefined;
+  /** Timeout in virtual milliseconds. @default 60 minutes */
+  readonly maxMs?: number | undefined;
+}
+
+/**
+ * A virtual clock for tests. `advanceBy` does not wait for real I/O (files, sockets, databases, Node timers), so such
+ * calls fail with CALL_TIMED_OUT. Use `advanceUntil` for real I/O, or use in-memory stores: `memoryAttemptStore` from
+ * `pulsework/testing` and `memoryIdempotencyStore` from `pulsework`.
+ * @example
+ * const clock = new FakeClock();
+ * const transport = embedded({ clock });
+ * await clock.advanceBy(60_000);
+ */
+export class FakeClock implements Clock {
+  #nowMs: number;
+  /** Sorted by due time; equal times in the order they were set. */
+  readonly #timers: FakeTimer[] = [];
+
+  /** @param startMs epoch milliseconds. @default 2026-01-01T00:00:00Z */
+  constructor(startMs: number = Date.UTC(2026, 0, 1)) {
+    this.#nowMs = startMs;
+  }
+
+  now(): number {
+    return this.#nowMs;
+  }
+
+  elapsedMs(): number {
+    return this.#nowMs;
+  }
+
+  setTimer(delayMs: number, run: () => void): Timer {
+    const timer = { dueMs: this.#nowMs + Math.max(0, delayMs), run };
+    this.#timers.splice(this.#firstAfter(timer.dueMs), 0, timer);
+    return {
+      cancel: () => {
+        const at = this.#timers.indexOf(timer);
+        if (at >= 0) this.#timers.splice(at, 1);
+      },
+    };
+  }
+
+  /** Runs with the timers that are due now: in the next `advanceBy`, also of 0. */
+  nextTurn(run: () => void): void {
+    this.setTimer(0, run);
+  }
+
+  /** Due times of the timers that are set, in milliseconds from now. */
+  get pendingTimers(): readonly number[] {
+    return this.#timers.map((timer) => timer.dueMs - this.#nowMs);
+  }
+
+  /**
+   * Advances time and runs the timers that become due. Does not wait for real I/O.
+   * @param ms Non-negative milliseconds. 0 runs only work that is already due.
+   * @throws ConfigurationError if `ms` is not a valid duration.
+   */
+  async advanceBy(ms: number): Promise<void> {
+    const check = new OptionChecker('advanceBy');
+    check.required({ ms }, { ms: 'a duration in milliseconds' });
+    check.durationMs('ms', ms);
+    check.throwIfAny();
+    const targetMs = this.#nowMs + ms;
+    await settlePromises();
+    for (let timer = this.#timers[0]; timer !== undefined && timer.dueMs <= targetMs; timer = this.#timers[0]) {
+      this.#timers.shift();
+      this.#nowMs = Math.max(this.#nowMs, timer.dueMs);
+      timer.run();
+      await settlePromises();
+    }
+    this.#nowMs = targetMs;
+  }
+
+  /** Advances to the next due time and runs its timers. Returns false if no timer is set. */
+  async advanceToNextTimer(): Promise<boolean> {
+    await settlePromises();
+    const next = this.#timers[0];
+    if (next === undefined) return false;
+    await this.advanceBy(next.dueMs - this.#nowMs);
+    return true;
+  }
+
+  /**
+   * Advances time until `condition` is true, for tests with real I/O. The real event loop runs for 1 ms before each
+   * step, so by default I/O that takes under 300 ms meets a 30 s timeout. Raise `stepMs` for waits of hours.
+   * @throws Error after `maxMs` of virtual time; any error from `condition`; ConfigurationError.
+   */
+  async advanceUntil(condition: () => boolean | Promise<boolean>, options: AdvanceUntilOptions = {}): Promise<void> {
+    const check = new OptionChecker('advanceUntil');
+    check.required({ condition }, { condition: 'a function' });
+    check.function('condition', condition);
+    if (check.object('options', options)) {
+      check.unknownOptions(options, ['stepMs', 'maxMs']);
+      check.durationMs('stepMs', options['stepMs'], { minMs: 1 });
+      check.durationMs('maxMs', options['maxMs']);
+    }
+    check.throwIfAny();
+    const { stepMs = 100, maxMs = minutes(60) } = options;
+    const endMs = this.#nowMs + maxMs;
+    await this.advanceBy(0);
+    while (!(await condition())) {
+      if (this.#nowMs >= endMs) throw new Error(`the condition did not hold within ${maxMs} ms of virtual time`);
+      await realMillisecond();
+      await this.advanceBy(Math.min(stepMs, endMs - this.#nowMs));
+    }
+  }
+
+  /** Index of the first timer that is due later than `dueMs`. */
+  #firstAfter(dueMs: number): number {
+    let low = 0;
+    let high = this.#timers.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.#timers[middle]?.dueMs ?? Infinity) <= dueMs) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}
+
+/** Lets pending I/O make progress. */
+function realMillisecond(): Promise<void> {
+  return new Promise((resolve) => {
+    systemClock.setTimer(1, resolve);
+  });
+}
+
+/** Lets every promise that can settle without time or input do so. */
+export function settlePromises(): Promise<void> {
+  return new Promise((resolve) => setImmediate(resolve));
+}

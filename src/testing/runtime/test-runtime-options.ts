@@ -1,0 +1,115 @@
+// Validates `testRuntime` options and reports their problems together with those from `Runtime.start`.
+import { ConfigurationError, describeValue, toError } from '../../core/base/errors.js';
+import { OptionChecker, withoutAbsent } from '../../core/base/options.js';
+import { takesFrom } from '../../core/message/topic-pattern.js';
+import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
+import { RUNTIME_OPTION_NAMES } from '../../runtime/plan/runtime-options.js';
+import type { StartPlan } from '../../runtime/plan/start-checks.js';
+import { planStart } from '../../runtime/plan/start-checks.js';
+
+/**
+ * The options of `Runtime.start` without transport and clock. By default nothing is logged and `random` returns 0.5.
+ */
+export interface TestRuntimeOptions extends Omit<RuntimeOptions, 'transport' | 'clock'> {
+  /**
+   * Partition counts for topics that handlers subscribe to or list in `publishes`. Create other partitioned topics with
+   * `kit.broker.createPartitionedTopic`. @default none
+   */
+  readonly partitions?: Readonly<Record<string, number>> | undefined;
+}
+
+/** Options of `Runtime.start` that a test must not give. */
+const KIT_OWNS: readonly string[] = ['transport', 'clock'];
+
+export interface TestStart extends StartPlan {
+  readonly runtimeOptions: RuntimeOptions;
+  /** By full name. */
+  readonly partitions: ReadonlyMap<string, number>;
+}
+
+/**
+ * @param kit what the kit adds: a transport, defaults, and its plugin, which comes last.
+ * @throws ConfigurationError with every problem found.
+ */
+export function planTest(given: unknown, kit: Omit<RuntimeOptions, 'handlers' | 'plugins'>, plugin: object): TestStart {
+  const check = new OptionChecker('testRuntime');
+  const options = givenOptions(given, check);
+  const known = RUNTIME_OPTION_NAMES.filter((name) => !KIT_OWNS.includes(name));
+  check.unknownOptions(options, [...known, 'partitions', ...KIT_OWNS], '', [...known, 'partitions']);
+  for (const name of KIT_OWNS)
+    if (options[name] !== undefined) check.problem(`"${name}" is set by testRuntime; remove it`);
+  const own = Object.fromEntries(known.map((name) => [name, options[name]]));
+  const plugins = withPlugin(own['plugins'], plugin);
+  const runtimeOptions = { ...kit, ...withoutAbsent(own), plugins } as RuntimeOptions;
+  const plan = planned(runtimeOptions, check);
+  const partitions = resolvedPartitions(options['partitions'], plan, check);
+  if (plan === undefined || check.problems.length > 0) throw new ConfigurationError(check.problems);
+  return { ...plan, runtimeOptions, partitions };
+}
+
+/** @throws ConfigurationError unless the argument is a handler array or an options object. */
+function givenOptions(given: unknown, check: OptionChecker): Readonly<Record<string, unknown>> {
+  if (Array.isArray(given)) return { handlers: given };
+  if (typeof given !== 'object' || given === null)
+    check.problem(`expected an array of handlers or an options object with "handlers", got ${describeValue(given)}`);
+  else if ('handle' in given) check.problem('expected an array of handlers, got a single handler; wrap it in an array');
+  check.throwIfAny();
+  return given as Readonly<Record<string, unknown>>;
+}
+
+/** Leave non-arrays for startup validation to reject. */
+function withPlugin(plugins: unknown, plugin: object): unknown {
+  const given = plugins ?? [];
+  return Array.isArray(given) ? [...(given as readonly unknown[]), plugin] : given;
+}
+
+/** Returns undefined and collects the problems if startup validation fails. */
+function planned(options: RuntimeOptions, check: OptionChecker): StartPlan | undefined {
+  try {
+    return planStart(options);
+  } catch (error) {
+    if (!(error instanceof ConfigurationError)) throw error;
+    check.problems.push(...error.problems);
+    return undefined;
+  }
+}
+
+function resolvedPartitions(
+  given: unknown,
+  plan: StartPlan | undefined,
+  check: OptionChecker,
+): ReadonlyMap<string, number> {
+  const partitions = new Map<string, number>();
+  if (given === undefined || !check.object('partitions', given, '{ orders: 3 }')) return partitions;
+  for (const [name, count] of Object.entries(given)) {
+    check.positiveInteger(`partitions.${name}`, count ?? null);
+    if (plan === undefined) continue;
+    const full = fullNameOf(name, plan, check);
+    if (full === undefined) continue;
+    if (partitions.has(full)) check.problem(`"partitions.${name}": topic ${full} is listed twice`);
+    else if (!plan.plans.some((handler) => knows(handler, full))) check.problem(unread(name, full, plan.plans));
+    partitions.set(full, count as number);
+  }
+  return partitions;
+}
+
+function fullNameOf(name: string, { fullName }: StartPlan, check: OptionChecker): string | undefined {
+  try {
+    return fullName(name);
+  } catch (error) {
+    check.problem(`"partitions.${name}": ${toError(error).message}`);
+    return undefined;
+  }
+}
+
+function knows({ spec, retry, publishes }: HandlerPlan, topic: string): boolean {
+  if (takesFrom(spec, topic) || publishes?.has(topic) === true) return true;
+  return retry !== undefined && takesFrom(retry.spec, topic);
+}
+
+function unread(name: string, topic: string, plans: readonly HandlerPlan[]): string {
+  const sources = plans.flatMap(({ spec }) => (spec.pattern === undefined ? spec.topics : [String(spec.pattern)]));
+  const listened = [...new Set(sources)].join(', ');
+  return `"partitions.${name}": no handler subscribes to ${topic} or lists it in "publishes"; handlers listen to ${listened}`;
+}

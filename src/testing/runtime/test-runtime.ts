@@ -1,0 +1,161 @@
+// The handler test kit: a deterministic runtime on an embedded broker and a FakeClock. Handlers must not await real
+// I/O.
+import { EmbeddedBroker } from '../../broker/embedded-broker.js';
+import type { MessageOptions } from '../../core/message/message.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import { MAX_DURATION_MS, hours, seconds } from '../../core/base/options.js';
+import type { Topic } from '../../core/message/topic.js';
+import { isTopic, topic as topicNamed } from '../../core/message/topic.js';
+import { withoutPartition } from '../../core/message/topic-name.js';
+import type { Plugin } from '../../ports/plugin.js';
+import type { SettlementReport } from '../../ports/telemetry.js';
+import { encodeMessage } from '../../runtime/base/message-encoder.js';
+import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
+import { Runtime } from '../../runtime/runtime.js';
+import { consoleLogger } from '../../system/console-logger.js';
+import { memoryMetadataStore } from '../../stores/memory/memory-metadata-store.js';
+import { embedded } from '../../transports/embedded/embedded-transport.js';
+import { FakeClock } from '../faults/fake-clock.js';
+import type { TestDeadLetter, TestMessage, TestOutcome } from './test-reading.js';
+import { TestReading } from './test-reading.js';
+import type { TestRuntimeOptions } from './test-runtime-options.js';
+import { planTest } from './test-runtime-options.js';
+import { TopicRecord } from './topic-record.js';
+
+/** Idle event loop turns after which the runtime counts as settled. A handler may wait for one or two. */
+const QUIET_TURNS = 3;
+
+/** Closing advances time slowly enough that calls under 30 real milliseconds never time out. */
+const STEPS_PER_CALL = 30;
+/** More calls than a close waits for one after the other. */
+const CALLS_OF_CLOSE = 30;
+
+/**
+ * Starts a runtime on an embedded broker and a `FakeClock`.
+ * @param given An array of handlers, or `Runtime.start` options that include them.
+ * @throws ConfigurationError and PulseworkError, like `Runtime.start`.
+ * @example
+ * const kit = await testRuntime([billing]);
+ * await kit.publish('orders', { id: 'o-1' });
+ * await kit.settled();
+ * expect(kit.deadLetters('orders')).toEqual([]);
+ * await kit.close();
+ */
+export async function testRuntime(given: RuntimeOptions['handlers'] | TestRuntimeOptions): Promise<TestRuntime> {
+  const clock = new FakeClock();
+  const record = new TopicRecord();
+  const broker = new EmbeddedBroker({ clock, store: record, transactions: { store: memoryMetadataStore() } });
+  const reports: SettlementReport[] = [];
+  const watcher: Plugin = { name: 'pulsework-test-runtime', onSettled: (report) => void reports.push(report) };
+  const kit = { logger: consoleLogger({ level: 'silent' }), random: () => 0.5, transport: embedded({ broker }) };
+  const { plans, fullName, partitions, runtimeOptions, options } = planTest(given, kit, watcher);
+  for (const [topic, count] of partitions) broker.createPartitionedTopic(topic, count);
+  const runtime = await Runtime.start(runtimeOptions);
+  const reading = new TestReading(plans, record);
+  const activity = (): number => record.activity + reports.length;
+  const { callTimeoutMs } = options;
+  return new TestRuntime({ clock, broker, runtime }, { reading, reports, fullName, activity, callTimeoutMs });
+}
+
+interface TestRuntimeParts {
+  readonly reading: TestReading;
+  readonly reports: readonly SettlementReport[];
+  readonly fullName: (name: string) => string;
+  /** Grows with everything that happens. */
+  readonly activity: () => number;
+  readonly callTimeoutMs: number;
+}
+
+export class TestRuntime implements AsyncDisposable {
+  readonly clock: FakeClock;
+  /** The underlying broker, for `inject`, `unload`, `stats` and batches. */
+  readonly broker: EmbeddedBroker;
+  readonly runtime: Runtime;
+  readonly #parts: TestRuntimeParts;
+
+  /** Made by `testRuntime`. @internal */
+  constructor(world: Pick<TestRuntime, 'clock' | 'broker' | 'runtime'>, parts: TestRuntimeParts) {
+    this.clock = world.clock;
+    this.broker = world.broker;
+    this.runtime = world.runtime;
+    this.#parts = parts;
+  }
+
+  /**
+   * Publishes to any topic as an external service would, bypassing the runtime, plugins and injected faults. A
+   * `topic()` validates the payload against its schema. A topic name accepts anything that the handler's codec (or
+   * JSON) can encode, so you can test invalid input. Await `settled` before checking results.
+   * @throws PulseworkError PUBLISH_REFUSED; TransportError.
+   */
+  publish(topic: string, payload: unknown, options?: MessageOptions): Promise<MessageId>;
+  publish<In>(topic: Topic<In>, payload: In, options?: MessageOptions): Promise<MessageId>; // Keep last: compiler errors describe the last overload.
+  async publish(topic: string | Topic<never>, payload: unknown, options: MessageOptions = {}): Promise<MessageId> {
+    const name = this.#fullName(topic);
+    const target = isTopic(topic) ? topic : topicNamed(topic, { codec: this.#parts.reading.codecOf(name) });
+    return this.broker.publish(name, await encodeMessage({ topic: target, payload, options }, this.clock));
+  }
+
+  /** Resolves when no more work can happen without advancing the clock. */
+  async settled(): Promise<void> {
+    const { activity } = this.#parts;
+    for (let quiet = 0; quiet < QUIET_TURNS; quiet++) {
+      const before = activity();
+      await this.clock.advanceBy(0);
+      if (activity() !== before) quiet = -1;
+    }
+  }
+
+  /**
+   * Advances time and runs all work that becomes due.
+   * @param ms Non-negative milliseconds.
+   * @throws ConfigurationError
+   */
+  async advanceBy(ms: number): Promise<void> {
+    await this.settled();
+    await this.clock.advanceBy(ms);
+    await this.settled();
+  }
+
+  /** The outcome of each delivery so far, in settlement order. Includes failures that are waiting for a retry. */
+  outcomes(): readonly TestOutcome[] {
+    return this.#parts.reports.map((report) => this.#parts.reading.outcome(report));
+  }
+
+  /**
+   * The dead letters of all handlers of a topic, in the order in which they were stored.
+   * @throws ConfigurationError when no handler listens to the topic.
+   */
+  deadLetters(topic: string | Topic<never>): readonly TestDeadLetter[] {
+    return this.#parts.reading.deadLetters(this.#fullName(topic));
+  }
+
+  /**
+   * All messages ever published to the topic, by handlers or by the test.
+   * @throws ConfigurationError if the topic has no messages and no handler subscribes to it or lists it in `publishes`.
+   */
+  published(topic: string | Topic<never>): readonly TestMessage[] {
+    return this.#parts.reading.published(this.#fullName(topic), isTopic(topic) ? topic.codec : undefined);
+  }
+
+  /**
+   * Closes the runtime and interrupts running handlers. Waits up to `callTimeoutMs` of virtual time for each resource
+   * that hangs while closing. Idempotent.
+   */
+  async close(): Promise<void> {
+    let closed = false;
+    const closing = this.runtime.close().finally(() => (closed = true));
+    const { callTimeoutMs } = this.#parts;
+    const stepMs = Math.max(seconds(1), callTimeoutMs / STEPS_PER_CALL);
+    const maxMs = Math.min(MAX_DURATION_MS, hours(1) + callTimeoutMs * CALLS_OF_CLOSE);
+    await this.clock.advanceUntil(() => closed, { stepMs, maxMs });
+    await closing;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #fullName(topic: string | Topic<never>): string {
+    return withoutPartition(this.#parts.fullName(isTopic(topic) ? topic.name : topic));
+  }
+}

@@ -1,0 +1,88 @@
+// Checks before a deploy that the current code can replay an exported history. Steps are not executed.
+import { ConfigurationError, PulseworkError, describeValue } from '../../core/base/errors.js';
+import { OptionChecker } from '../../core/base/options.js';
+import type { JournalEntry } from '../../core/records/workflow-journal.js';
+import type { HandlerResolver } from '../../runtime/plan/handler-classes.js';
+import { systemGlobalGuard } from '../../system/global-guard.js';
+import { systemClock } from '../../system/system-clock.js';
+import { methodWatch } from '../../workflow/define/determinism.js';
+import { Execution } from '../../workflow/replay/execution.js';
+import { resultOf } from '../../workflow/worker/workflow-end.js';
+import { WorkflowError } from '../../workflow/define/workflow-errors.js';
+import type { WorkflowHistory } from '../../workflow/workflow-handle.js';
+import type { GivenDefinition } from '../../workflow/define/workflow-plans.js';
+import { bindWorkflows, readDefinitions } from '../../workflow/define/workflow-plans.js';
+
+export interface ReplayHistoryOptions {
+  /** As for `Workflows.start`. @default `new WorkflowClass()` */
+  readonly resolve?: HandlerResolver | undefined;
+}
+
+/**
+ * Resolves if the workflow code follows the recorded history and, if the workflow finished, reaches the same result.
+ * @param history The result of `workflows.history`, optionally after a JSON round trip.
+ * @throws WorkflowError WORKFLOW_DIVERGED describing the difference; PulseworkError STORE_FORMAT_UNKNOWN;
+ * ConfigurationError
+ */
+export async function replayHistory(
+  definition: GivenDefinition,
+  history: unknown,
+  options: ReplayHistoryOptions = {},
+): Promise<void> {
+  const { record, journal } = historyOf(history);
+  const check = new OptionChecker('replayHistory');
+  const unbound = readDefinitions([definition], options.resolve !== undefined, check);
+  for (const { name, options: own } of unbound) {
+    if (name !== record.name) check.problem(`the history belongs to workflow ${JSON.stringify(record.name)}`);
+    else if (own.version !== record.version) check.problem(otherVersion(record.version, own.version));
+  }
+  check.throwIfAny();
+  const bound = await bindWorkflows(unbound, options.resolve);
+  try {
+    const [workflow] = bound.workflows;
+    if (workflow === undefined) return;
+    const watch = methodWatch('block', systemGlobalGuard, { warn: () => undefined })?.(record.name);
+    const execution = new Execution({ ...workflow, watch }, record, turn);
+    const release = systemGlobalGuard.install();
+    await execution.replay(journal).finally(release);
+    if (execution.problem !== undefined) throw execution.problem;
+    await compareEnds(execution, journal);
+  } finally {
+    await bound.close();
+  }
+}
+
+async function compareEnds(execution: Execution, journal: readonly JournalEntry[]): Promise<void> {
+  const { ending } = execution;
+  const ended = journal.find((entry) => entry.kind === 'ended');
+  // A terminated workflow can stop anywhere, and a running one has no result to compare.
+  if (ended === undefined || ended.status === 'terminated') return;
+  const was = endText(ended.status, ended.value);
+  const end = ending?.kind === 'completed' ? await resultOf(execution, ending.value) : { plain: undefined };
+  if ('problem' in end) throw end.problem;
+  const now = ending === undefined ? 'none' : endText(ending.kind, end.plain);
+  if (was !== now)
+    throw new WorkflowError('WORKFLOW_DIVERGED', `the history ended with ${was}, but the replay ended with ${now}`);
+}
+
+function endText(kind: string, value: unknown): string {
+  return value === undefined ? kind : `${kind} ${JSON.stringify(value)}`;
+}
+
+/** A workflow goes on under the version that it began with. */
+function otherVersion(recorded: number, given: number): string {
+  return `the history has version ${recorded}, but the definition has version ${given}; replay it with the matching definition`;
+}
+
+function historyOf(history: unknown): WorkflowHistory {
+  const { format, v } = (history ?? {}) as { readonly format?: unknown; readonly v?: unknown };
+  if (format === 'pulsework-workflow-history' && v === 1) return history as WorkflowHistory;
+  if (typeof history === 'string')
+    throw new ConfigurationError(['replayHistory() expects a history object, got a string; pass JSON.parse(text)']);
+  const what = format === 'pulsework-workflow-history' ? `version ${describeValue(v)}` : describeValue(history);
+  throw new PulseworkError('STORE_FORMAT_UNKNOWN', `replayHistory() expects history format version 1, got ${what}`);
+}
+
+function turn(): Promise<void> {
+  return new Promise((resolve) => systemClock.nextTurn(resolve));
+}

@@ -1,0 +1,48 @@
+// Tracks which workflow steps ran and which results the store recorded.
+import type { WorkflowKey, WorkflowStore, WorkflowWrite, WriteAnswer } from '../../ports/workflow-store.js';
+
+/** One run of a step's work. */
+export interface StepRunRecord {
+  readonly workflow: string;
+  readonly id: string;
+  readonly step: string;
+  readonly attempt: number;
+  /** The value passed to the step. It is the same for every attempt. */
+  readonly idempotencyKey: string;
+}
+
+export class StepLedger {
+  readonly runs: StepRunRecord[] = [];
+  /** One message per violated invariant. */
+  readonly violations: string[] = [];
+  /** The number of journal entries stored. */
+  entries = 0;
+  /** Idempotency keys of steps with a recorded result. */
+  readonly #ended = new Set<string>();
+
+  ran(run: StepRunRecord): void {
+    this.runs.push(run);
+    if (this.#ended.has(run.idempotencyKey))
+      this.violations.push(`${run.step} of ${run.workflow} ${run.id} ran again after its result had been recorded`);
+  }
+
+  /** Wraps `store` to track successful writes, even if the caller loses the response. */
+  watching(store: WorkflowStore): WorkflowStore {
+    return new Proxy(store, {
+      get: (target, name) => {
+        if (name === 'write') return (key: WorkflowKey, write: WorkflowWrite) => this.#write(target, key, write);
+        const value: unknown = Reflect.get(target, name);
+        return typeof value === 'function' ? (value as () => unknown).bind(target) : value;
+      },
+    });
+  }
+
+  async #write(store: WorkflowStore, key: WorkflowKey, write: WorkflowWrite): Promise<WriteAnswer> {
+    const ends = write.entries.filter((entry) => entry.kind === 'completed' || entry.kind === 'failed');
+    const run = ends.length > 0 ? (await store.get(key))?.run : undefined;
+    const answer = await store.write(key, write);
+    this.entries += write.entries.length;
+    for (const { at } of ends) this.#ended.add(`${key.name}/${key.id}/${run}/${at}`);
+    return answer;
+  }
+}

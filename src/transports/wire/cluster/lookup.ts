@@ -1,0 +1,124 @@
+// Looks up a topic's broker and partition count. A lookup also makes the broker load the topic, so it precedes each
+// registration attempt.
+import { TransportError } from '../../../core/base/errors.js';
+import { ConcurrencyLimit } from './concurrency-limit.js';
+import type { BrokerAddress, Connection } from '../network/connection.js';
+import type { ConnectionPool } from '../network/connection-pool.js';
+import type { Command, CommandBody } from '../protocol/commands.js';
+import { repeatPassing } from '../network/retry-transient.js';
+import type { RetryOptions } from '../network/retry-transient.js';
+import { connectionLost, serverError } from '../network/server-errors.js';
+import { advertisedHost, hostPortText } from '../network/service-url.js';
+import type { HostPort } from '../network/service-url.js';
+
+type LookupBody = Omit<CommandBody<'LOOKUP'>, 'requestId'>;
+
+/** Stops redirect loops in a faulty cluster. */
+const MAX_REDIRECTS = 20;
+/** Brokers reject excess lookups, so a client with thousands of topics must pace them. */
+const MAX_CONCURRENT_LOOKUPS = 50;
+
+export class Lookup {
+  readonly #pool: ConnectionPool;
+  readonly #options: RetryOptions;
+  /** In-flight lookups by topic. Identical lookups share one request. */
+  readonly #inFlight = new Map<string, Promise<Connection>>();
+  /** Per connection, so that requests to a silent broker do not delay those to other brokers. */
+  readonly #limits = new WeakMap<Connection, ConcurrencyLimit>();
+
+  constructor(pool: ConnectionPool, options: RetryOptions) {
+    this.#pool = pool;
+    this.#options = options;
+  }
+
+  /**
+   * Returns the partition count, or 0 for a non-partitioned topic. The broker may auto-create the topic. Retries
+   * transient errors for up to `operationTimeoutMs`.
+   * @throws TransportError TOPIC_NOT_FOUND, CONNECTION_LOST, ...
+   */
+  partitions(topic: string): Promise<number> {
+    return repeatPassing(() => this.#pool.askService((host) => this.#askPartitions(host, topic, true)), this.#options);
+  }
+
+  /** Like `partitions`, without retries or auto-creation. @throws TransportError */
+  partitionsNow(topic: string): Promise<number> {
+    return this.#pool.askService((host) => this.#askPartitions(host, topic, false));
+  }
+
+  /**
+   * A connection to the broker that serves `topic` now. @param cluster the hosts to ask, where the topic moved to another
+   * cluster. @throws TransportError
+   */
+  connectionFor(topic: string, cluster?: readonly HostPort[]): Promise<Connection> {
+    const key = [topic, ...(cluster ?? []).map(hostPortText)].join(' ');
+    const known = this.#inFlight.get(key);
+    if (known !== undefined) return known;
+    const lookup = this.#pool
+      .askService((host) => this.#find(host, topic), { cluster })
+      .then(({ physical, proxyToBroker }) => this.#pool.to(physical, proxyToBroker))
+      .finally(() => this.#inFlight.delete(key));
+    this.#inFlight.set(key, lookup);
+    return lookup;
+  }
+
+  #limited(connection: Connection, request: () => Promise<Command>): Promise<Command> {
+    const limit = this.#limits.get(connection) ?? new ConcurrencyLimit(MAX_CONCURRENT_LOOKUPS);
+    this.#limits.set(connection, limit);
+    return limit.run(request);
+  }
+
+  #askOwner(connection: Connection, body: LookupBody): Promise<Command> {
+    return this.#limited(connection, () => connection.request('LOOKUP', body, body.topic));
+  }
+
+  async #askPartitions(connection: Connection, topic: string, create: boolean): Promise<number> {
+    // Older brokers ignore this field and may create the topic anyway.
+    const only = !create && connection.features.supportsGetPartitionedMetadataWithoutAutoCreation === true;
+    const body = only ? { topic, metadataAutoCreationEnabled: false } : { topic };
+    const answer = await this.#limited(connection, () => connection.request('PARTITIONED_METADATA', body, topic));
+    if (answer.name !== 'PARTITIONED_METADATA_RESPONSE') throw unexpected(topic, answer.name);
+    if (answer.body.response === 1) throw serverError(`partition lookup of ${topic}`, 0, answer.body.message);
+    return answer.body.partitions ?? 0;
+  }
+
+  async #find(first: Connection, topic: string): Promise<BrokerAddress> {
+    let asked = first;
+    let authoritative = false;
+    for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects++) {
+      const { listenerName } = this.#options;
+      const body: LookupBody = { topic, authoritative, advertisedListenerName: listenerName };
+      const answer: Command = await this.#askOwner(asked, body);
+      if (answer.name !== 'LOOKUP_RESPONSE') throw unexpected(topic, answer.name);
+      const { response, message } = answer.body;
+      if (response === 2) throw serverError(`LOOKUP of ${topic}`, 0, message);
+      const broker = this.#brokerOf(topic, answer.body);
+      if (response === 1) return this.#route(asked, broker, answer.body.proxyThroughServiceUrl === true);
+      authoritative = answer.body.authoritative === true;
+      asked = await this.#pool.to(broker);
+    }
+    const text = `LOOKUP of ${topic}: more than ${MAX_REDIRECTS} redirects`;
+    throw new TransportError('CONNECTION_LOST', text, { retriable: true });
+  }
+
+  #brokerOf(topic: string, { brokerServiceUrl, brokerServiceUrlTls }: CommandBody<'LOOKUP_RESPONSE'>): HostPort {
+    const { tls } = this.#options.serviceUrl;
+    const host = advertisedHost({ plain: brokerServiceUrl, tls: brokerServiceUrlTls }, tls);
+    if (host !== undefined) return host;
+    const url = tls ? brokerServiceUrlTls : brokerServiceUrl;
+    throw connectionLost(
+      `LOOKUP of ${topic}: the broker advertised no usable ${tls ? 'TLS ' : ''}address, "${url ?? ''}"`,
+    );
+  }
+
+  /** Routes through the proxy if the response requires it, unless that address is the broker itself. */
+  async #route(asked: Connection, broker: HostPort, throughProxy: boolean): Promise<BrokerAddress> {
+    const address = hostPortText(broker);
+    if (!throughProxy || asked.target.address === address) return { physical: broker, proxyToBroker: undefined };
+    // Connecting here lets the next proxy take over if this one cannot reach the broker.
+    return (await this.#pool.to(asked.target.physical, address)).target;
+  }
+}
+
+function unexpected(topic: string, name: string): TransportError {
+  return connectionLost(`lookup of ${topic}: unexpected response ${name}`);
+}

@@ -1,0 +1,87 @@
+// Registers and fetches topic schemas. The application encodes and decodes payloads itself.
+import { describeValue } from '../../../core/base/errors.js';
+import type { OptionChecker } from '../../../core/base/options.js';
+import type { Connection } from '../network/connection.js';
+import type { SchemaData } from '../protocol/schema-commands.js';
+import { SERVER_ERROR, connectionLost, serverError } from '../network/server-errors.js';
+
+/** Indexed by the protocol's schema type. */
+const TYPES = [
+  ...['bytes', 'string', 'json', 'protobuf', 'avro', 'boolean', 'int8', 'int16', 'int32', 'int64', 'float', 'double'],
+  ...['date', 'time', 'timestamp', 'key-value', 'instant', 'local-date', 'local-time', 'local-date-time'],
+  ...['protobuf-native', 'auto-consume', 'external'],
+];
+const NUMBERS = { string: 1, json: 2 } as const;
+
+/** The schema that a producer or consumer declares to the broker. */
+export type WireSchema =
+  /** Registers no schema. Allowed on a topic with a schema, unless the namespace enforces validation. */
+  | { readonly type: 'bytes' }
+  /** UTF-8 text. */
+  | { readonly type: 'string' }
+  /** `schema` is an Avro record definition, as an object or a JSON string, for the broker's compatibility check. */
+  | { readonly type: 'json'; readonly schema: string | Readonly<Record<string, unknown>> };
+
+/** A schema stored on the broker. */
+export interface TopicSchema {
+  /** `json`, `string`, `avro`, ... */
+  readonly type: string;
+  /** The record definition as JSON for `json` and `avro`. Empty for primitive types. */
+  readonly definition: string;
+  /** The schema version, as carried in messages. The first version is eight zero bytes. */
+  readonly version: Uint8Array;
+}
+
+export function checkSchema(value: unknown, check: OptionChecker): void {
+  if (value === undefined || !check.object('schema', value, "{ type: 'json', schema }")) return;
+  const { type, schema } = value;
+  check.unknownOptions(value, ['type', 'schema'], 'schema.');
+  check.required(value, { type: 'one of bytes, string, json' }, 'schema.');
+  check.oneOf('schema.type', type, ['bytes', 'string', 'json']);
+  if (type === 'json' && definitionOf(schema) === undefined) {
+    const rule =
+      '"schema.schema" must be an Avro record definition, { type: \'record\', name, fields } as an object or its JSON';
+    check.problem(`${rule}, got ${describeValue(schema)}`);
+  }
+  if (type !== 'json' && schema !== undefined) check.problem('"schema.schema" is only allowed with the type "json"');
+}
+
+/** Converts a validated schema for PRODUCER and SUBSCRIBE. */
+export function schemaData(schema: WireSchema | undefined): SchemaData | undefined {
+  if (schema === undefined || schema.type === 'bytes') return undefined;
+  if (schema.type === 'string') return { name: 'String', schemaData: Buffer.alloc(0), type: NUMBERS.string };
+  return { name: 'JSON', schemaData: Buffer.from(definitionOf(schema.schema) ?? ''), type: NUMBERS.json };
+}
+
+/** The newest schema of a topic; undefined when it has none. @param topic full name. @throws TransportError */
+export async function askSchema(connection: Connection, topic: string): Promise<TopicSchema | undefined> {
+  const answer = await connection.request('GET_SCHEMA', { topic }, topic);
+  if (answer.name !== 'GET_SCHEMA_RESPONSE')
+    throw connectionLost(`GET_SCHEMA of ${topic}: unexpected response ${answer.name}`);
+  const { errorCode, errorMessage, schema, schemaVersion } = answer.body;
+  if (errorCode === SERVER_ERROR.topicNotFound) return undefined;
+  if (errorCode !== undefined) throw serverError(`GET_SCHEMA of ${topic}`, errorCode, errorMessage);
+  if (schema === undefined) return undefined;
+  return {
+    type: TYPES[schema.type] ?? `type ${schema.type}`,
+    definition: Buffer.from(schema.schemaData).toString('utf8'),
+    version: Uint8Array.from(schemaVersion ?? []),
+  };
+}
+
+/** Returns a record definition as JSON, or undefined if it is invalid. Brokers never respond to an invalid one. */
+function definitionOf(schema: unknown): string | undefined {
+  try {
+    const text = typeof schema === 'string' ? schema : JSON.stringify(schema);
+    const parsed: unknown = JSON.parse(text);
+    return isRecord(parsed) ? text : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function isRecord(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  const { type, name, fields } = value as Readonly<Record<string, unknown>>;
+  return type === 'record' && typeof name === 'string' && Array.isArray(fields);
+}

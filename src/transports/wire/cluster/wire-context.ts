@@ -1,0 +1,35 @@
+// State shared by all producers and consumers of a client.
+import { TransportReports } from '../../../system/transport-reports.js';
+import { ConnectionPool } from '../network/connection-pool.js';
+import { Lookup } from './lookup.js';
+import { PendingBytes } from '../producer/pending-message.js';
+import type { RetryOptions } from '../network/retry-transient.js';
+import { limitedLog } from '../network/wire-log.js';
+import type { ResolvedWireOptions } from '../network/wire-options.js';
+
+export interface WireContext {
+  readonly options: RetryOptions;
+  readonly reports: TransportReports;
+  readonly pool: ConnectionPool;
+  readonly lookup: Lookup;
+  /** The byte budget for unconfirmed messages across all publishers. */
+  readonly pendingBytes: PendingBytes;
+  /** Producer and consumer ids: one counter for the client, so that they are unique on each of its connections. */
+  nextId(): number;
+}
+
+export function createWireContext(given: ResolvedWireOptions): WireContext {
+  const reports = new TransportReports(given.clock, given.logger);
+  const logger = given.logger ?? limitedLog(reports.logger, given.clock);
+  const pool = new ConnectionPool({ ...given, logger });
+  const options = { ...given, logger, closed: pool.closed };
+  let lastId = 0;
+  return {
+    options,
+    reports,
+    pool,
+    lookup: new Lookup(pool, options),
+    pendingBytes: new PendingBytes(options.maxPendingBytes),
+    nextId: () => ++lastId,
+  };
+}

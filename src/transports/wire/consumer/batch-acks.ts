@@ -1,0 +1,183 @@
+// Tracks the unacknowledged messages of each batch. Broker-side tracking is optional and is lost when a topic moves, so
+// the whole entry is acknowledged once this consumer has acknowledged all its messages. A batch is kept until the
+// broker confirms, so that a lost acknowledgement can be repeated unchanged.
+import { comparePositions } from '../../../core/message/entry-order.js';
+import { PulseworkError } from '../../../core/base/errors.js';
+import { EntryMap } from '../../../core/message/entry-map.js';
+import type { EntryPosition, MessageId } from '../../../core/message/message-id.js';
+import { formatMessageId } from '../../../core/message/message-id.js';
+import type { SeekTarget } from '../../../core/message/topic-parts.js';
+import { AckSet, MAX_BATCH_SIZE } from './ack-set.js';
+import type { MessageIdData } from '../protocol/message-metadata.js';
+
+/** How many partly acknowledged batches to remember that were returned or delivered to another consumer. */
+const MAX_ELSEWHERE = 1_000;
+
+/** The acknowledgement state of one batch. */
+export class BatchEntry {
+  readonly position: EntryPosition;
+  /** Deliverable messages. A message that the broker withholds may be redelivered if its transaction aborts. */
+  left: AckSet;
+  /** Messages that this consumer has not acknowledged. Only this set is sent to the broker. */
+  readonly own: AckSet;
+
+  constructor(position: EntryPosition, left: AckSet) {
+    this.position = position;
+    this.left = left;
+    this.own = new AckSet(left.size);
+  }
+
+  acknowledge(index: number): void {
+    this.left.clear(index);
+    this.own.clear(index);
+  }
+
+  acknowledgeThrough(index: number): void {
+    this.left.clearThrough(index);
+    this.own.clearThrough(index);
+  }
+
+  /** Builds an id that covers every acknowledgement so far. */
+  idData(): MessageIdData {
+    const { ledgerId, entryId } = this.position;
+    if (this.own.isEmpty) return { ledgerId, entryId };
+    return { ledgerId, entryId, ackSet: this.own.words(), batchSize: this.own.size };
+  }
+}
+
+/** The target of an acknowledgement: an entry, or a batch whose state is read at send time. */
+export type AckItem = MessageIdData | BatchEntry;
+
+export function idDataOf(item: AckItem): MessageIdData {
+  return item instanceof BatchEntry ? item.idData() : item;
+}
+
+export class BatchAcks {
+  readonly #here = new EntryMap<BatchEntry>();
+  /** Keyed by position, oldest first. */
+  readonly #elsewhere = new Map<string, BatchEntry>();
+  /** Applies to the next registration only: after that, somebody else may have moved the cursor. */
+  #seekTarget: MessageId | undefined;
+
+  /**
+   * Records an arriving batch. Indexes that this consumer has already acknowledged are not delivered again.
+   * @param left the unacknowledged indexes according to the broker.
+   * @param gone the indexes removed by compaction.
+   */
+  arrived(position: EntryPosition, left: AckSet, gone?: AckSet): BatchEntry {
+    let entry = this.#find(position);
+    if (entry?.left.size === left.size) {
+      left.intersect(entry.own.words());
+      entry.left = left;
+    } else entry = new BatchEntry(position, left);
+    if (gone !== undefined) entry.own.subtract(gone);
+    this.#elsewhere.delete(textOf(position));
+    this.#here.set(position, entry);
+    return entry;
+  }
+
+  /** @throws PulseworkError MESSAGE_ID_INVALID for a message of a batch whose size is neither given nor known. */
+  check(id: MessageId): void {
+    if (id.batchIndex < 0 || this.#find(id) !== undefined) return;
+    if (id.batchSize > id.batchIndex && id.batchSize <= MAX_BATCH_SIZE) return;
+    const rule = `message id ${formatMessageId(id)} refers to a batched message and needs a valid batchSize, got ${id.batchSize}`;
+    throw new PulseworkError('MESSAGE_ID_INVALID', rule);
+  }
+
+  /** The size of the message's batch. `id` must have passed `check`. */
+  sizeOf(id: MessageId): number {
+    return this.#find(id)?.left.size ?? id.batchSize;
+  }
+
+  /** The batch's ack set in wire format, or undefined for an unknown batch. */
+  leftOf(position: EntryPosition): readonly bigint[] | undefined {
+    return this.#find(position)?.left.words();
+  }
+
+  /** Returns the item to send to acknowledge `id`, which must have passed `check`. */
+  acknowledge(id: MessageId): AckItem {
+    if (id.batchIndex < 0) return this.#whole(id);
+    const entry = this.#known(id);
+    entry.acknowledge(id.batchIndex);
+    return entry;
+  }
+
+  /**
+   * Returns the items for a cumulative acknowledgement, one per command. Inside a batch, the previous entry is
+   * acknowledged first, because a broker without batch index tracking ignores a partial acknowledgement.
+   */
+  acknowledgeThrough(id: MessageId): readonly AckItem[] {
+    for (const entry of this.#here.values())
+      if (comparePositions(entry.position, id) < 0) this.#here.delete(entry.position);
+    if (id.batchIndex < 0) return [this.#whole(id)];
+    const entry = this.#known(id);
+    entry.acknowledgeThrough(id.batchIndex);
+    if (entry.own.isEmpty) return [entry];
+    return [{ ledgerId: id.ledgerId, entryId: id.entryId - 1 }, entry];
+  }
+
+  /** Call when the broker has confirmed `items`. */
+  confirmed(items: Iterable<AckItem>): void {
+    for (const item of items) if (item instanceof BatchEntry && item.left.isEmpty) this.#forget(item);
+  }
+
+  /** Call when an entry is returned to the broker, which may deliver it to another consumer. */
+  gaveBack(position: EntryPosition): void {
+    const entry = this.#here.get(position);
+    if (entry === undefined) return;
+    this.#here.delete(position);
+    if (entry.own.count < entry.own.size) this.#keepElsewhere(entry);
+  }
+
+  gaveBackAll(): void {
+    for (const { position } of this.#here.values()) this.gaveBack(position);
+  }
+
+  /** Call after a seek. A broker without batch index acknowledgement also sends the part of a batch before the target. */
+  movedTo(to: SeekTarget, partition: number): void {
+    const isInBatch =
+      typeof to === 'object' && !(to instanceof Date) && to.batchIndex > 0 && to.batchIndex < to.batchSize;
+    this.#seekTarget = isInBatch ? { ...to, partition } : undefined;
+  }
+
+  /** Starts a new registration. */
+  clear(): void {
+    this.#here.clear();
+    this.#elsewhere.clear();
+    if (this.#seekTarget !== undefined)
+      this.#known(this.#seekTarget).acknowledgeThrough(this.#seekTarget.batchIndex - 1);
+    this.#seekTarget = undefined;
+  }
+
+  #find(position: EntryPosition): BatchEntry | undefined {
+    return this.#here.get(position) ?? (this.#elsewhere.size === 0 ? undefined : this.#elsewhere.get(textOf(position)));
+  }
+
+  #known(id: MessageId): BatchEntry {
+    const { ledgerId, entryId, partition } = id;
+    return (
+      this.#find(id) ?? this.#keepElsewhere(new BatchEntry({ ledgerId, entryId, partition }, new AckSet(id.batchSize)))
+    );
+  }
+
+  #keepElsewhere(entry: BatchEntry): BatchEntry {
+    this.#elsewhere.set(textOf(entry.position), entry);
+    const [oldest] = this.#elsewhere.keys();
+    if (this.#elsewhere.size > MAX_ELSEWHERE && oldest !== undefined) this.#elsewhere.delete(oldest);
+    return entry;
+  }
+
+  #whole(id: MessageId): MessageIdData {
+    const { ledgerId, entryId } = id;
+    return { ledgerId, entryId };
+  }
+
+  #forget(entry: BatchEntry): void {
+    if (this.#here.get(entry.position) === entry) this.#here.delete(entry.position);
+    if (this.#elsewhere.get(textOf(entry.position)) === entry) this.#elsewhere.delete(textOf(entry.position));
+  }
+}
+
+function textOf({ ledgerId, entryId, partition }: EntryPosition): string {
+  return `${ledgerId}:${entryId}:${partition}`;
+}

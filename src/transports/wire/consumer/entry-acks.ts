@@ -1,0 +1,90 @@
+// Maps message ids to the units that the broker settles: an entry, part of a batch, or the chunks of a message.
+import type { EntryPosition, MessageId } from '../../../core/message/message-id.js';
+import { BatchAcks, idDataOf } from './batch-acks.js';
+import type { AckItem as BatchAckItem } from './batch-acks.js';
+import { ChunkedAcks, ChunkedMessage } from '../../../chunks/chunked-acks.js';
+import type { MessageIdData } from '../protocol/message-metadata.js';
+import type { SeekTarget } from '../../../core/message/topic-parts.js';
+
+/** The target of an acknowledgement. Batch and chunk state is read at send time. */
+export type AckItem = BatchAckItem | ChunkedMessage;
+
+/** Estimates how many ids an item adds to a command. */
+export function idsIn(item: AckItem): number {
+  return item instanceof ChunkedMessage ? item.entries.length : 1;
+}
+
+export function idDataOfAll(items: Iterable<AckItem>): readonly MessageIdData[] {
+  const ids: MessageIdData[] = [];
+  for (const item of items) {
+    if (item instanceof ChunkedMessage) ids.push(...item.entriesToAcknowledge().map(placeOf));
+    else ids.push(idDataOf(item));
+  }
+  return ids;
+}
+
+export class EntryAcks {
+  readonly batches = new BatchAcks();
+  readonly chunked = new ChunkedAcks();
+
+  /** @throws PulseworkError MESSAGE_ID_INVALID when `id` cannot be acknowledged. */
+  check(id: MessageId): void {
+    this.batches.check(id);
+  }
+
+  /** Returns the item to send to acknowledge `id`, which must have passed `check`. */
+  acknowledge(id: MessageId): AckItem {
+    return this.chunked.get(id) ?? this.batches.acknowledge(id);
+  }
+
+  /** Returns the items for a cumulative acknowledgement, one per command. */
+  acknowledgeThrough(id: MessageId): readonly AckItem[] {
+    this.chunked.acknowledgedThrough(id);
+    return this.batches.acknowledgeThrough(id);
+  }
+
+  /** Call when the broker has confirmed `items`. */
+  confirmed(items: Iterable<AckItem>): void {
+    for (const item of items) {
+      if (item instanceof ChunkedMessage) this.chunked.confirmed(item);
+      else this.batches.confirmed([item]);
+    }
+  }
+
+  /** Call when messages are returned to the broker. @returns their distinct entries. */
+  gaveBack(ids: readonly MessageId[]): readonly EntryPosition[] {
+    const entries = this.chunked.gaveBack(ids);
+    for (const entry of entries) this.batches.gaveBack(entry);
+    return entries;
+  }
+
+  /** Builds the ids of failed messages. A batched message includes its index and the batch's ack set (K-21). */
+  failed(ids: readonly MessageId[]): readonly MessageIdData[] {
+    return ids.map((id) => {
+      if (id.batchIndex < 0) return placeOf(id);
+      return { ...placeOf(id), batchIndex: id.batchIndex, ackSet: this.batches.leftOf(id) };
+    });
+  }
+
+  /** Adds the first chunk's position if the id of a chunked message lacks it. */
+  seekTarget(to: SeekTarget): SeekTarget {
+    if (typeof to !== 'object' || to instanceof Date) return to;
+    return { ...to, firstChunk: to.firstChunk ?? this.chunked.get(to)?.first };
+  }
+
+  /** Call when another consumer takes over all messages. */
+  gaveBackAll(): void {
+    this.batches.gaveBackAll();
+  }
+
+  /** Call on each new registration, after which the broker redelivers everything. */
+  registered(): void {
+    this.batches.clear();
+    this.chunked.registered();
+  }
+}
+
+/** Omits the partition, which the broker knows from the topic. */
+export function placeOf({ ledgerId, entryId }: EntryPosition): MessageIdData {
+  return { ledgerId, entryId };
+}

@@ -1,0 +1,34 @@
+// Requests a topic's last message id and the subscription's mark-delete position.
+import { checkMessageId } from '../../../core/message/message-id.js';
+import type { EntryPosition, MessageId } from '../../../core/message/message-id.js';
+import type { Connection } from '../network/connection.js';
+import { connectionLost } from '../network/server-errors.js';
+
+export interface LastMessage {
+  /** Undefined if the topic is empty. */
+  readonly last: MessageId | undefined;
+  /** The mark-delete position, after which delivery starts. Undefined if the broker omits it. */
+  readonly behind: Pick<EntryPosition, 'ledgerId' | 'entryId'> | undefined;
+}
+
+export interface AskingConsumer {
+  /** Full name, with its partition. */
+  readonly topic: string;
+  readonly partition: number;
+  readonly consumerId: number;
+}
+
+/** @throws TransportError; PulseworkError MESSAGE_ID_INVALID above 2^53-1. */
+export async function askLastMessage(connection: Connection, asking: AskingConsumer): Promise<LastMessage> {
+  const { topic, partition, consumerId } = asking;
+  const answer = await connection.request('GET_LAST_MESSAGE_ID', { consumerId }, topic);
+  if (answer.name !== 'GET_LAST_MESSAGE_ID_RESPONSE') {
+    throw connectionLost(`cannot get the last message id of ${topic}: unexpected response ${answer.name}`);
+  }
+  const { lastMessageId, consumerMarkDeletePosition: behind } = answer.body;
+  const { ledgerId, entryId, batchIndex = -1 } = lastMessageId;
+  if (entryId < 0) return { last: undefined, behind };
+  const last = { ledgerId, entryId, partition, batchIndex, batchSize: batchIndex + 1, topic };
+  checkMessageId(last);
+  return { last, behind };
+}

@@ -1,0 +1,104 @@
+// Groups the acknowledgements of one event loop turn into one command and reports the result to each caller. All
+// pending acknowledgements fail when the consumer disconnects.
+import type { Clock } from '../../../ports/clock.js';
+import { idDataOfAll, idsIn } from './entry-acks.js';
+import type { AckItem } from './entry-acks.js';
+import type { MessageIdData } from '../protocol/message-metadata.js';
+
+/** The same per-command limit as in other clients. */
+const MAX_IDS = 1_000;
+
+export type AckType = 'individual' | 'cumulative';
+
+interface Group {
+  /** A set, so that several acknowledgements of one batch produce a single id. */
+  readonly items: Set<AckItem>;
+  /** An estimate of the extra ids that chunked messages add. */
+  furtherIds: number;
+  readonly settled: Promise<void>;
+  readonly resolve: () => void;
+  readonly reject: (error: Error) => void;
+}
+
+export class PendingAcks {
+  /** Sends one command and resolves with the broker's answer. */
+  readonly #send: (type: AckType, ids: readonly MessageIdData[]) => Promise<unknown>;
+  /** Called with confirmed items before the callers' promises resolve. */
+  readonly #confirmed: (items: Iterable<AckItem>) => void;
+  readonly #clock: Clock;
+  #open: Group | undefined;
+  readonly #sent = new Set<Group>();
+
+  constructor(
+    clock: Clock,
+    send: (type: AckType, ids: readonly MessageIdData[]) => Promise<unknown>,
+    confirmed: (items: Iterable<AckItem>) => void,
+  ) {
+    this.#clock = clock;
+    this.#send = send;
+    this.#confirmed = confirmed;
+  }
+
+  /**
+   * Resolves when the broker confirms. Items in the same command share one promise.
+   * @throws the broker's error, or the error passed to `failAll`.
+   */
+  add(item: AckItem): Promise<void> {
+    const group = this.#open ?? this.#begin();
+    group.items.add(item);
+    group.furtherIds += idsIn(item) - 1;
+    if (group.items.size + group.furtherIds >= MAX_IDS) this.flush();
+    return group.settled;
+  }
+
+  /** Flushes, then sends a cumulative acknowledgement as a separate command. */
+  addCumulative(item: AckItem): Promise<void> {
+    this.flush();
+    const group = newGroup();
+    group.items.add(item);
+    this.#dispatch(group, 'cumulative');
+    return group.settled;
+  }
+
+  /** Sends the open group without waiting for the end of the event loop turn. */
+  flush(): void {
+    const group = this.#open;
+    if (group === undefined) return;
+    this.#open = undefined;
+    this.#dispatch(group, 'individual');
+  }
+
+  failAll(error: Error): void {
+    this.#open?.reject(error);
+    this.#open = undefined;
+    for (const group of this.#sent) group.reject(error);
+    this.#sent.clear();
+  }
+
+  #begin(): Group {
+    const group = newGroup();
+    this.#open = group;
+    this.#clock.nextTurn(() => {
+      if (this.#open === group) this.flush();
+    });
+    return group;
+  }
+
+  #dispatch(group: Group, type: AckType): void {
+    this.#sent.add(group);
+    void this.#send(type, idDataOfAll(group.items))
+      .then(() => this.#confirmed(group.items))
+      .then(group.resolve, group.reject)
+      .finally(() => this.#sent.delete(group));
+  }
+}
+
+function newGroup(): Group {
+  let resolve: () => void = () => undefined;
+  let reject: (error: Error) => void = () => undefined;
+  const settled = new Promise<void>((onResolve, onReject) => {
+    resolve = onResolve;
+    reject = onReject;
+  });
+  return { items: new Set(), furtherIds: 0, settled, resolve, reject };
+}

@@ -1,0 +1,55 @@
+// Builds a consumer's SUBSCRIBE command.
+import type { SubscriptionSpec, SubscriptionType } from '../../../core/message/subscription-spec.js';
+import { redeliversSingly } from '../../../core/message/subscription-spec.js';
+import type { CommandBody } from '../protocol/commands.js';
+import type { ChunkLimits } from '../../../chunks/chunk.js';
+import type { KeyValue, MessageIdData } from '../protocol/message-metadata.js';
+import type { SchemaData } from '../protocol/schema-commands.js';
+
+/** The port's `SubscriptionSpec`, plus settings specific to the wire client. */
+export interface ConsumerSpec extends SubscriptionSpec {
+  /** Metadata shown in the topic's statistics, such as your service version. @default none */
+  readonly properties?: readonly KeyValue[] | undefined;
+  /** Registered for the topic, or checked against its existing schema. @default none */
+  readonly schema?: SchemaData | undefined;
+  /** @default DEFAULT_CHUNK_LIMITS */
+  readonly chunkLimits?: ChunkLimits | undefined;
+  /** Whether to create a missing topic. @default decided by the broker */
+  readonly createTopics?: boolean | undefined;
+  /**
+   * Makes the subscription non-durable, for readers. Each registration starts at the returned entry, inclusive, and the
+   * subscription is removed with its last consumer.
+   * @default a durable subscription
+   */
+  readonly startOf?: ((topic: string) => MessageIdData) | undefined;
+}
+
+const TYPE_NUMBERS: Readonly<Record<SubscriptionType, number>> = {
+  exclusive: 0,
+  shared: 1,
+  failover: 2,
+  'key-shared': 3,
+};
+const POSITION_NUMBERS = { latest: 0, earliest: 1 } as const;
+
+export function subscribeBody(
+  spec: ConsumerSpec,
+  consumer: { readonly topic: string; readonly consumerId: number; readonly consumerEpoch: number },
+): Omit<CommandBody<'SUBSCRIBE'>, 'requestId'> {
+  const { subscription, type, consumerName, initialPosition, properties, schema, createTopics, startOf } = spec;
+  const { topic, consumerId, consumerEpoch } = consumer;
+  return {
+    topic,
+    subscription,
+    subType: TYPE_NUMBERS[type],
+    consumerId,
+    consumerName,
+    initialPosition: POSITION_NUMBERS[initialPosition],
+    metadata: properties,
+    schema,
+    forceTopicCreation: createTopics,
+    ...(startOf === undefined ? {} : { durable: false, startMessageId: startOf(topic) }),
+    ...(type === 'key-shared' ? { keySharedMeta: { keySharedMode: 0 } } : {}),
+    ...(redeliversSingly(type) ? {} : { consumerEpoch }),
+  };
+}

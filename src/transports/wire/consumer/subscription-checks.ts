@@ -1,0 +1,37 @@
+// Validates subscription options and reports all problems before a broker is contacted.
+import { OptionChecker } from '../../../core/base/options.js';
+import { SUBSCRIPTION_FIELDS, checkSubscriptionFields } from '../../../core/message/subscription-spec.js';
+import type { SubscriptionSpec } from '../../../core/message/subscription-spec.js';
+
+const NOTHING = {
+  subscription: undefined,
+  type: undefined,
+  initialPosition: undefined,
+  prefetch: undefined,
+  consumerName: undefined,
+};
+/** Callers that support `pattern` or `orderedNegativeAck` add them through `FurtherOptions`. */
+const KNOWN = SUBSCRIPTION_FIELDS.filter((name) => name !== 'pattern' && name !== 'orderedNegativeAck');
+
+/** Additional option names and their validation. */
+export interface FurtherOptions {
+  readonly names: readonly string[];
+  readonly check: (check: OptionChecker) => void;
+  /** Whether topics must be named. @default true */
+  readonly hasTopics?: boolean | undefined;
+}
+
+/** @throws ConfigurationError with every problem. */
+export function checkSubscriptionSpec(
+  spec: { readonly [K in keyof SubscriptionSpec]?: unknown },
+  further?: FurtherOptions,
+): void {
+  const check = new OptionChecker('subscribe');
+  if (check.object('spec', spec)) {
+    check.unknownOptions(spec, [...KNOWN, ...(further?.names ?? [])]);
+    const topics = spec.topics === undefined && further?.hasTopics === false ? ['by pattern'] : spec.topics;
+    checkSubscriptionFields({ ...NOTHING, ...spec, topics, pattern: undefined }, check);
+  }
+  further?.check(check);
+  check.throwIfAny();
+}

@@ -1,0 +1,441 @@
+// The consumer of one topic or partition: registration, reconnects, permits and acknowledgements. Each registration
+// starts a new generation and invalidates the previous one's state.
+import { TransportError, toError } from '../../../core/base/errors.js';
+import type { ReceivedMessage } from '../../../core/message/message.js';
+import type { EntryPosition, MessageId } from '../../../core/message/message-id.js';
+import { redeliversSingly } from '../../../core/message/subscription-spec.js';
+import { partitionOf } from '../../../core/message/topic-name.js';
+import type { SubscriptionState } from '../../../ports/transport.js';
+import { StallSlot } from '../../../ports/stall-slot.js';
+import { Attachment } from '../cluster/attachment.js';
+import type { BrokerAddress, Connection, ConsumerSide } from '../network/connection.js';
+import { DEFAULT_CHUNK_LIMITS } from '../../../chunks/chunk.js';
+import { EntryAcks, placeOf } from './entry-acks.js';
+import { EntryArrivals } from './entry-arrivals.js';
+import type { Verdict } from './entry-intake.js';
+import { askLastMessage } from './last-message.js';
+import type { LastMessage } from './last-message.js';
+import { NextOccurrence } from './next-occurrence.js';
+import { keepsOrder, missesOrder, orderNotKept, orderedNegativeAcks } from './ordered-negative-ack.js';
+import { PendingAcks } from './pending-acks.js';
+import type { AckType } from './pending-acks.js';
+import { Permits } from './permits.js';
+import type { CommandBody } from '../protocol/commands.js';
+import type { MessageIdData } from '../protocol/message-metadata.js';
+import { SeekLine } from './seek-queue.js';
+import { seekPosition } from './seek-position.js';
+import type { SeekTarget } from '../../../core/message/topic-parts.js';
+import { alreadyClosed, connectionLost } from '../network/server-errors.js';
+import type { HostPort } from '../network/service-url.js';
+import { subscribeBody } from './subscribe-command.js';
+import type { ConsumerSpec } from './subscribe-command.js';
+import { TopicPlace } from '../cluster/topic-location.js';
+import type { OpenTransaction } from '../../../transactions/open-transaction.js';
+import { TransactionalAcks } from './transactional-acks.js';
+import { UnackedWatch } from './unacked-watch.js';
+import type { WireContext } from '../cluster/wire-context.js';
+
+const ACK_NUMBERS: Readonly<Record<AckType, number>> = { individual: 0, cumulative: 1 };
+/** A grant of this size is flushed immediately. */
+const LARGE_GRANT = 100;
+
+/** Callbacks from a consumer to its subscription. */
+export interface ConsumerOwner {
+  arrived(consumer: TopicConsumer, messages: readonly ReceivedMessage[]): void;
+  /** Removes this consumer's queued messages that match `drop`, and returns their count. */
+  dropQueued(consumer: TopicConsumer, drop: (message: ReceivedMessage) => boolean): number;
+  stateChanged(consumer: TopicConsumer): void;
+  /**
+   * Whether the initial topics are attached. After that, missing broker support suspends a topic instead of failing.
+   */
+  readonly isOpen: () => boolean;
+}
+
+export class TopicConsumer implements ConsumerSide {
+  /** Full name, with its partition. */
+  readonly topic: string;
+  readonly #context: WireContext;
+  readonly #spec: ConsumerSpec;
+  readonly #owner: ConsumerOwner;
+  readonly #id: number;
+  readonly #partition: number;
+  readonly #attachment: Attachment;
+  readonly #permits = new Permits();
+  readonly #entryAcks = new EntryAcks();
+  readonly #arrivals: EntryArrivals;
+  readonly #acks: PendingAcks;
+  readonly #inTransactions: TransactionalAcks;
+  #connection: Connection | undefined;
+  #unackedWatch: UnackedWatch | undefined;
+  #generation = 0;
+  #state: SubscriptionState['state'] = 'lost';
+  /** The Failover status that the broker reported for this registration. */
+  #active: boolean | undefined;
+  /** Increases with each full redelivery, so that stale messages can be dropped. Exclusive and Failover only. */
+  #epoch = 0;
+  /** The prefetch target set by the subscription; 0 when no messages are wanted. */
+  #target = 0;
+  /** Reconnecting waits for any seek in flight. */
+  readonly #seeks = new SeekLine();
+  readonly #nextRegistration: NextOccurrence;
+  readonly #place: TopicPlace;
+  #endReached = false;
+  #closed = false;
+
+  constructor(context: WireContext, topic: string, spec: ConsumerSpec, owner: ConsumerOwner) {
+    this.topic = topic;
+    this.#context = context;
+    this.#spec = spec;
+    this.#owner = owner;
+    this.#id = context.nextId();
+    this.#partition = partitionOf(topic);
+    this.#place = new TopicPlace(context, topic);
+    this.#nextRegistration = new NextOccurrence(context.options.clock);
+    const { clock, logger, maxDecompressedBytes } = context.options;
+    this.#arrivals = new EntryArrivals({
+      ...{ topic, partition: this.#partition, acks: this.#entryAcks, clock, logger },
+      ...{ spec, reports: context.reports, maxDecompressedBytes },
+      chunkLimits: spec.chunkLimits ?? DEFAULT_CHUNK_LIMITS,
+      isStale: ({ consumerEpoch = this.#epoch }) => consumerEpoch < this.#epoch || this.#active === false,
+      mayArrive: () => this.#permits.areLeft && this.#unackedWatch?.isBlocked !== true,
+      judged: (verdict, charged) => this.#applyVerdict(verdict, charged),
+    });
+    this.#acks = new PendingAcks(
+      clock,
+      (type, ids) => this.#sendAcks(type, ids),
+      (items) => this.#entryAcks.confirmed(items),
+    );
+    const settling = { spec, consumerId: this.#id, entryAcks: this.#entryAcks, acks: this.#acks };
+    this.#inTransactions = new TransactionalAcks(this, settling);
+    const parts = {
+      subject: `subscription "${spec.subscription}" on ${topic}`,
+      attach: () => this.#attach(),
+      // A subscription retries forever, because a deleted topic or revoked permission may be restored.
+      stall: new StallSlot(context.reports, { kind: 'connection', topic, subscription: spec.subscription }),
+      connection: () => this.#connection,
+      givesUp: () => false,
+      failed: () => undefined,
+    };
+    this.#attachment = new Attachment(parts, context.options);
+  }
+
+  get state(): SubscriptionState {
+    const orderedNegativeAck = keepsOrder(this.#spec, this.#connection);
+    return { topic: this.topic, connection: this.#generation, state: this.#state, orderedNegativeAck };
+  }
+
+  /** @throws TransportError */
+  open(): Promise<void> {
+    return this.#attachment.open();
+  }
+
+  /** Grants permits so that `target` messages are queued or in flight. */
+  grantUpTo(target: number): void {
+    this.#target = target;
+    if (this.#connection === undefined || this.#state === 'suspended' || target < 1) return;
+    const messagePermits = this.#permits.take(target);
+    if (messagePermits < 1) return;
+    this.#connection.send('FLOW', { consumerId: this.#id, messagePermits });
+    // This event loop turn may last until the queue is empty. Flush so that the broker can refill it meanwhile.
+    if (messagePermits >= LARGE_GRANT) this.#connection.flush();
+  }
+
+  /** Records messages that left the receive queue, whether delivered or dropped. */
+  handedOn(messages: number): void {
+    this.#permits.left(messages);
+    if (this.#permits.queued <= 0) this.#arrivals.queueEmptied();
+  }
+
+  /** @throws TransportError NOT_ALLOWED if acknowledging up to `id` would discard an unreadable entry. */
+  checkCumulative(id: MessageId): void {
+    this.#arrivals.checkCumulative(id);
+  }
+
+  /** @throws PulseworkError MESSAGE_ID_INVALID when `id` cannot be acknowledged. */
+  checkId(id: MessageId): void {
+    this.#entryAcks.check(id);
+  }
+
+  /** Not async: calls in one event loop turn share a promise, which avoids a costly allocation per message. */
+  acknowledge(id: MessageId): Promise<void> {
+    try {
+      this.checkSettles();
+    } catch (error) {
+      return Promise.reject(toError(error));
+    }
+    return this.#acks.add(this.#entryAcks.acknowledge(id));
+  }
+
+  /** Resolves once the acknowledgements are part of `transaction`. @throws TransportError, see `TransactionalAcks`. */
+  acknowledgeIn(transaction: OpenTransaction, ids: readonly MessageId[], sending: () => void): Promise<void> {
+    return this.#inTransactions.acknowledge(transaction, ids, sending);
+  }
+
+  async acknowledgeCumulative(id: MessageId): Promise<void> {
+    this.checkSettles();
+    const items = this.#entryAcks.acknowledgeThrough(id);
+    await Promise.all(items.map((item) => this.#acks.addCumulative(item)));
+  }
+
+  /** Only on Shared and Key_Shared. */
+  redeliver(ids: readonly MessageId[]): void {
+    const connection = this.checkSettles();
+    this.#acks.flush();
+    const messageIds = this.#giveBack(ids);
+    connection.send('REDELIVER_UNACKNOWLEDGED_MESSAGES', { consumerId: this.#id, messageIds });
+    this.grantUpTo(this.#target);
+  }
+
+  /** See `Subscription`. Without broker support, `returned` is redelivered normally, which raises its count. */
+  negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
+    const connection = this.#connection;
+    if (connection === undefined || this.#seeks.isAsked) return; // The broker redelivers everything anyway.
+    if (!keepsOrder(this.#spec, connection)) return returned.length === 0 ? undefined : this.redeliver(returned);
+    this.#acks.flush();
+    const commands = orderedNegativeAcks(this.#id, this.#entryAcks.failed(nacked), this.#giveBack(returned));
+    for (const command of commands) connection.send('NEGATIVE_ACK', command);
+    this.grantUpTo(this.#target);
+  }
+
+  /** Requests redelivery of all unacknowledged messages. */
+  redeliverAll(): void {
+    const connection = this.checkSettles();
+    this.#acks.flush();
+    this.#epoch += 1;
+    this.#arrivals.forgetIncomplete();
+    this.#drop(() => true);
+    connection.send('REDELIVER_UNACKNOWLEDGED_MESSAGES', { consumerId: this.#id, consumerEpoch: this.#epoch });
+    this.grantUpTo(this.#target);
+  }
+
+  /** Seeks, then waits up to `requestTimeoutMs` for the consumer to reconnect. */
+  seek(to: SeekTarget): Promise<void> {
+    return this.#seeks.run(() => this.#seekNow(to));
+  }
+
+  /** @throws TransportError; PulseworkError MESSAGE_ID_INVALID above 2^53-1. */
+  async lastMessage(): Promise<LastMessage> {
+    const { topic } = this;
+    return askLastMessage(this.checkConnected(), { topic, partition: this.#partition, consumerId: this.#id });
+  }
+
+  /** Whether the topic was terminated and all of it is acknowledged. */
+  get hasReachedEnd(): boolean {
+    return this.#endReached;
+  }
+
+  /** Flushes acknowledgements and closes the consumer. Idempotent. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    this.#attachment.close();
+    this.#unackedWatch?.close();
+    this.#nextRegistration.happened();
+    this.#arrivals.reset();
+    const connection = this.#connection;
+    if (connection === undefined) return;
+    this.#acks.flush();
+    this.#connection = undefined;
+    connection.consumers.delete(this.#id);
+    await connection.request('CLOSE_CONSUMER', { consumerId: this.#id }, this.topic).catch(() => undefined);
+    this.#acks.failAll(alreadyClosed(`subscription "${this.#spec.subscription}"`));
+  }
+
+  message(message: CommandBody<'MESSAGE'>, section: Buffer): void {
+    this.#attachment.worked();
+    const { ledgerId, entryId } = message.messageId;
+    const position = { ledgerId, entryId, partition: this.#partition };
+    this.#unackedWatch?.arrived(position);
+    this.#arrivals.take(position, message, section, this.#generation);
+  }
+
+  activeChanged(active: boolean): void {
+    this.#active = active;
+    // The broker redelivers all queued and unsettled messages to the new active consumer.
+    if (!active) {
+      this.#arrivals.forgetIncomplete();
+      this.#drop(() => true);
+      this.#entryAcks.gaveBackAll();
+    }
+    if (this.#connection !== undefined) this.#changeState(active ? 'active' : 'standby');
+  }
+
+  endReached(): void {
+    this.#endReached = true;
+    this.#context.options.logger?.info(
+      `subscription "${this.#spec.subscription}" reached the end of the terminated topic ${this.topic}`,
+    );
+  }
+
+  detached(reason: Error, assigned?: BrokerAddress): void {
+    this.#connection = undefined;
+    this.#unackedWatch?.close();
+    this.#place.left(reason, assigned);
+    this.#arrivals.reset();
+    const lost = connectionLost(`subscription "${this.#spec.subscription}": ${reason.message}`, reason);
+    this.#acks.failAll(lost);
+    this.#inTransactions.failAll(lost);
+    this.#drop(() => true);
+    if (this.#state !== 'lost') this.#changeState('lost');
+    this.#attachment.lost(reason);
+  }
+
+  migrated(cluster: readonly HostPort[]): void {
+    this.#place.migratedTo(cluster);
+  }
+
+  /** @throws TransportError ALREADY_CLOSED, CONNECTION_LOST. */
+  checkConnected(): Connection {
+    const { subscription } = this.#spec;
+    if (this.#closed) throw alreadyClosed(`subscription "${subscription}"`);
+    if (this.#connection !== undefined) return this.#connection;
+    throw connectionLost(`subscription "${subscription}" lost its connection for ${this.topic} and is reconnecting`);
+  }
+
+  /** Like `checkConnected`, but also throws during a seek, when settling could affect replayed messages. */
+  checkSettles(): Connection {
+    const connection = this.checkConnected();
+    if (!this.#seeks.isAsked) return connection;
+    throw connectionLost(`subscription "${this.#spec.subscription}" on ${this.topic} has a seek in progress`);
+  }
+
+  async #attach(): Promise<void> {
+    await this.#seeks.answered();
+    const connection = await this.#place.connect();
+    this.#checkOpen();
+    // Opening fails; later the topic is suspended instead (K-50).
+    if (missesOrder(this.#spec, connection) && !this.#owner.isOpen()) {
+      throw orderNotKept(this.topic, this.#context.options.experimentalOrderedNegativeAck);
+    }
+    this.#active = undefined;
+    this.#endReached = false;
+    connection.consumers.set(this.#id, this);
+    try {
+      const parts = { topic: this.topic, consumerId: this.#id, consumerEpoch: this.#epoch };
+      const answer = connection.request('SUBSCRIBE', subscribeBody(this.#spec, parts), this.topic);
+      await this.#place.unlessLeft(answer);
+    } catch (error) {
+      connection.consumers.delete(this.#id);
+      // After a timeout the broker may still have registered the consumer, which would hold messages forever.
+      if (error instanceof TransportError && error.code === 'CALL_TIMED_OUT') this.#leave(connection);
+      throw error;
+    }
+    this.#leaveIfClosed(connection);
+    if (!connection.isOpen || connection.consumers.get(this.#id) !== this) {
+      throw connectionLost(`subscription on ${this.topic}: disconnected while registering with the broker`);
+    }
+    this.#registered(connection);
+  }
+
+  #registered(connection: Connection): void {
+    this.#connection = connection;
+    this.#generation += 1;
+    this.#permits.reset();
+    this.#entryAcks.registered();
+    this.#watchUnacked(connection);
+    this.#changeState(missesOrder(this.#spec, connection) ? 'suspended' : 'connected');
+    if (this.#active !== undefined) this.#changeState(this.#active ? 'active' : 'standby');
+    this.grantUpTo(this.#target);
+    this.#nextRegistration.happened();
+  }
+
+  /** A seek makes the broker disconnect consumers, before or after it responds (G-03). They then reconnect. */
+  async #seekNow(to: SeekTarget): Promise<void> {
+    const connection = this.checkConnected();
+    this.#acks.flush();
+    const position = seekPosition(this.#entryAcks.seekTarget(to));
+    const answer = connection.request('SEEK', { consumerId: this.#id, ...position }, this.topic);
+    await this.#seeks.ask(answer, () => {
+      this.#entryAcks.batches.movedTo(to, this.#partition);
+      if (this.#connection !== connection) return;
+      // Queued and in-flight messages predate the seek. Only a new registration separates them from new ones.
+      this.#resubscribe('reconnecting after a seek');
+    });
+    await this.#nextRegistration.wait(this.#context.options.requestTimeoutMs);
+  }
+
+  #resubscribe(reason: string): void {
+    const connection = this.#connection;
+    if (connection === undefined) return;
+    this.#acks.flush();
+    connection.consumers.delete(this.#id);
+    this.#leave(connection);
+    this.detached(connectionLost(reason));
+  }
+
+  /** Brokers limit unacknowledged messages only on Shared and Key_Shared subscriptions of persistent topics. */
+  #watchUnacked(connection: Connection): void {
+    const { type, subscription } = this.#spec;
+    if (!redeliversSingly(type) || !this.topic.startsWith('persistent:')) return;
+    this.#unackedWatch = new UnackedWatch(this.#context, {
+      ...{ topic: this.topic, partition: this.#partition, subscription, consumerId: this.#id, connection },
+      isStarved: () => this.#permits.areLeft && this.#permits.queued === 0,
+      permitsLost: (atBroker) => {
+        this.#permits.correct(atBroker);
+        this.grantUpTo(this.#target);
+      },
+    });
+  }
+
+  #checkOpen(): void {
+    if (this.#closed) throw alreadyClosed(`subscription "${this.#spec.subscription}"`);
+  }
+
+  /** Undoes a registration that completed after `close()`, so that it does not hold messages. */
+  #leaveIfClosed(connection: Connection): void {
+    if (!this.#closed) return;
+    connection.consumers.delete(this.#id);
+    this.#leave(connection);
+    this.#checkOpen();
+  }
+
+  #leave(connection: Connection): void {
+    connection.request('CLOSE_CONSUMER', { consumerId: this.#id }, this.topic).catch(() => undefined);
+  }
+
+  #applyVerdict(verdict: Verdict, charged: number): void {
+    const messages = verdict.kind === 'hand-on' ? verdict.messages : [];
+    this.#permits.arrived(charged, messages.length);
+    if (messages.length > 0) this.#owner.arrived(this, messages);
+    else this.grantUpTo(this.#target);
+    if (verdict.kind === 'get-rid') this.#discard(verdict.entries);
+    if (verdict.kind === 'resubscribe') this.#resubscribe('a corrupt entry is requested again');
+    if (verdict.kind === 'ask-back') this.#requestRedelivery(verdict.entries);
+  }
+
+  #discard(entries: readonly EntryPosition[]): void {
+    const body = { consumerId: this.#id, ackType: ACK_NUMBERS.individual, messageId: entries.map(placeOf) };
+    this.#connection?.send('ACK', body);
+  }
+
+  #requestRedelivery(entries: readonly EntryPosition[]): void {
+    if (this.#seeks.isAsked) return; // The broker redelivers everything anyway.
+    if (!redeliversSingly(this.#spec.type)) return this.redeliverAll();
+    const body = { consumerId: this.#id, messageIds: entries.map(placeOf) };
+    this.#connection?.send('REDELIVER_UNACKNOWLEDGED_MESSAGES', body);
+  }
+
+  #sendAcks(type: AckType, messageId: readonly MessageIdData[]): Promise<unknown> {
+    if (this.#connection === undefined) {
+      return Promise.reject(connectionLost(`cannot acknowledge on ${this.topic}: the connection was lost`));
+    }
+    return this.#connection.requestAck({ consumerId: this.#id, ackType: ACK_NUMBERS[type], messageId }, this.topic);
+  }
+
+  /** Releases messages locally and returns their entry ids for the broker. */
+  #giveBack(ids: readonly MessageId[]): readonly MessageIdData[] {
+    const own = ids.map((id) => ({ ...id, partition: this.#partition }));
+    const entries = new Set(ids.map(({ ledgerId, entryId }) => `${ledgerId}:${entryId}`));
+    // Drop queued copies first, or they would be delivered in addition to the redelivered ones (N-33).
+    this.#drop(({ id }) => entries.has(`${id.ledgerId}:${id.entryId}`));
+    return this.#entryAcks.gaveBack(own).map(placeOf);
+  }
+
+  #drop(drop: (message: ReceivedMessage) => boolean): void {
+    this.handedOn(this.#owner.dropQueued(this, drop));
+  }
+
+  #changeState(state: SubscriptionState['state']): void {
+    this.#state = state;
+    this.#owner.stateChanged(this);
+  }
+}

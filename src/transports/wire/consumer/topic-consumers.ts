@@ -1,0 +1,164 @@
+// Manages a subscription's consumers, one per topic or partition. Adds and removes them as topics change, and retries
+// failed registrations.
+import { TransportError, toError } from '../../../core/base/errors.js';
+import { partitionOf, withoutPartition } from '../../../core/message/topic-name.js';
+import type { Timer } from '../../../ports/clock.js';
+import type { StallSlot } from '../../../ports/stall-slot.js';
+import { ConcurrencyLimit } from '../cluster/concurrency-limit.js';
+import { reconnectWaits } from '../network/retry-transient.js';
+import type { TopicConsumer } from './topic-consumer.js';
+import type { ResolvedWireOptions } from '../network/wire-options.js';
+
+/** Limits concurrent registrations, so that a broker does not have to open thousands of ledgers at once. */
+const MAX_CONCURRENT_JOINS = 50;
+/** How many removed topics to remember, because their messages may still be settled. */
+const MAX_DEPARTED = 1_000;
+
+export interface TopicConsumersParts {
+  /** For logs. */
+  readonly subject: string;
+  /** Set while a new topic or partition has no consumer. */
+  readonly stall: StallSlot;
+  /** @param isNewPartition whether other partitions of the topic are already being consumed. */
+  readonly make: (topic: string, isNewPartition: boolean) => TopicConsumer;
+  /** Whether to skip a topic that was deleted after it was listed. */
+  readonly skipsMissing: boolean;
+  /** Called when a consumer is added after the initial ones. */
+  readonly joined: (consumer: TopicConsumer) => void;
+  /** Called after the consumer of a removed topic has closed. */
+  readonly left: (consumer: TopicConsumer) => void;
+}
+
+export class TopicConsumers {
+  readonly #parts: TopicConsumersParts;
+  readonly #options: ResolvedWireOptions;
+  readonly #limit = new ConcurrencyLimit(MAX_CONCURRENT_JOINS);
+  readonly #byTopic = new Map<string, TopicConsumer>();
+  readonly #departed = new Set<string>();
+  /** The desired topics, or undefined if no change is pending. */
+  #wanted: readonly string[] | undefined;
+  #following = false;
+  #failures = 0;
+  #timer: Timer | undefined;
+  #closed = false;
+
+  constructor(parts: TopicConsumersParts, options: ResolvedWireOptions) {
+    this.#parts = parts;
+    this.#options = options;
+  }
+
+  get size(): number {
+    return this.#byTopic.size;
+  }
+
+  get(topic: string): TopicConsumer | undefined {
+    return this.#byTopic.get(topic);
+  }
+
+  all(): readonly TopicConsumer[] {
+    return [...this.values()];
+  }
+
+  values(): Iterable<TopicConsumer> {
+    return this.#byTopic.values();
+  }
+
+  /** Whether the topic was recently removed. */
+  hasDeparted(topic: string): boolean {
+    return this.#departed.has(topic);
+  }
+
+  /** Opens the initial consumers. @throws TransportError if any of them fails. */
+  async open(topics: readonly string[]): Promise<void> {
+    const joins = topics.map((topic) => this.#join(topic, false));
+    const failed = (await Promise.allSettled(joins)).find((join) => join.status === 'rejected');
+    if (failed !== undefined) throw failed.reason as Error;
+  }
+
+  /** Sets the desired topics and applies the change in the background. */
+  follow(topics: readonly string[]): void {
+    this.#wanted = topics;
+    if (!this.#following) void this.#follow();
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+    this.#parts.stall.clear();
+    this.#timer?.cancel();
+    await Promise.all(this.all().map((consumer) => consumer.close()));
+  }
+
+  async #follow(): Promise<void> {
+    this.#following = true;
+    this.#timer?.cancel();
+    while (this.#wanted !== undefined && !this.#closed) {
+      const wanted = this.#wanted;
+      this.#wanted = undefined;
+      const failed = await this.#change(new Set(wanted));
+      if (failed === 0) this.#failures = 0;
+      else if ((this.#wanted as readonly string[] | undefined) === undefined) {
+        this.#scheduleRetry(wanted);
+        break;
+      }
+    }
+    this.#following = false;
+  }
+
+  /** Returns the number of failed registrations. */
+  async #change(wanted: ReadonlySet<string>): Promise<number> {
+    const read = new Set(this.all().map(({ topic }) => withoutPartition(topic)));
+    const gone = this.all().filter(({ topic }) => !wanted.has(topic));
+    await Promise.all(gone.map((consumer) => this.#leave(consumer)));
+    const fresh = [...wanted].filter((topic) => !this.#byTopic.has(topic));
+    if (fresh.length > 0 && this.#failures === 0 && !this.#closed)
+      this.#parts.stall.set(new Error(`${this.#parts.subject}: the broker has not accepted a consumer on a new topic`));
+    const joins = fresh.map(async (topic) => {
+      const consumer = await this.#join(topic, partitionOf(topic) >= 0 && read.has(withoutPartition(topic)));
+      if (consumer !== undefined) this.#parts.joined(consumer);
+    });
+    const failed = (await Promise.allSettled(joins)).filter((join) => join.status === 'rejected');
+    if (failed.length > 0 && !this.#closed) this.#reportFailure(failed.length, failed[0]?.reason);
+    else this.#parts.stall.clear();
+    return failed.length;
+  }
+
+  /** Returns undefined for a skipped topic. @throws TransportError */
+  #join(topic: string, isNewPartition: boolean): Promise<TopicConsumer | undefined> {
+    return this.#limit.run(async () => {
+      if (this.#closed) return undefined;
+      const consumer = this.#parts.make(topic, isNewPartition);
+      this.#byTopic.set(topic, consumer);
+      this.#departed.delete(topic);
+      try {
+        await consumer.open();
+        return consumer;
+      } catch (error) {
+        this.#byTopic.delete(topic);
+        await consumer.close();
+        if (this.#parts.skipsMissing && error instanceof TransportError && error.code === 'TOPIC_NOT_FOUND') return;
+        throw error;
+      }
+    });
+  }
+
+  async #leave(consumer: TopicConsumer): Promise<void> {
+    this.#byTopic.delete(consumer.topic);
+    this.#departed.add(consumer.topic);
+    const [oldest] = this.#departed;
+    if (this.#departed.size > MAX_DEPARTED && oldest !== undefined) this.#departed.delete(oldest);
+    await consumer.close();
+    this.#parts.left(consumer);
+  }
+
+  #scheduleRetry(wanted: readonly string[]): void {
+    this.#failures += 1;
+    const waitMs = reconnectWaits(this.#options)(this.#failures);
+    this.#timer = this.#options.clock.setTimer(waitMs, () => this.follow(this.#wanted ?? wanted));
+  }
+
+  #reportFailure(count: number, reason: unknown): void {
+    this.#parts.stall.set(toError(reason));
+    const text = `${this.#parts.subject}: ${count} topics could not be subscribed to and will be retried`;
+    this.#options.logger?.warn(`${text}; first error: ${toError(reason).message}`);
+  }
+}

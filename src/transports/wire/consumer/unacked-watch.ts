@@ -1,0 +1,166 @@
+// Detects that the broker stopped delivering because too many messages are unacknowledged. Brokers do not announce this, so
+// a consumer that has run out of messages asks. A busy consumer sends no requests.
+import { comparePositions } from '../../../core/message/entry-order.js';
+import { TransportError, toError } from '../../../core/base/errors.js';
+import type { EntryPosition } from '../../../core/message/message-id.js';
+import { minutes } from '../../../core/base/options.js';
+import { unackedLimitError } from '../../../core/message/unacked-limit.js';
+import type { Timer } from '../../../ports/clock.js';
+import { StallSlot } from '../../../ports/stall-slot.js';
+import { isSubscriptionBlocked } from '../cluster/admin-stats.js';
+import type { Connection } from '../network/connection.js';
+import { askLastMessage } from './last-message.js';
+import type { WireContext } from '../cluster/wire-context.js';
+
+/** Two intervals plus the runtime's grace period stay below 10 s. */
+const CHECK_INTERVAL_MS = 1_500;
+const WARNING_INTERVAL_MS = minutes(10);
+/** Without the admin API, a blocked subscription is suspected after this many checks in a row, with this much held here. */
+const SUSPECT = { checks: 3, unacked: 10 } as const;
+/** A suspicion counts as a stall at the scale of Pulsar's default limit. */
+const LIKELY = { backlog: 200_000, unacked: 1_000 } as const;
+
+export interface UnackedWatchParts {
+  readonly topic: string;
+  readonly partition: number;
+  readonly subscription: string;
+  readonly consumerId: number;
+  readonly connection: Connection;
+  /** Whether the consumer wants messages and has none queued. */
+  readonly isStarved: () => boolean;
+  /** The broker has no permits left although the consumer counts some, as after a batch with damaged metadata. */
+  readonly permitsLost: (atBroker: number) => void;
+}
+
+/** Watches one registration of a Shared or Key_Shared consumer. */
+export class UnackedWatch {
+  readonly #context: WireContext;
+  readonly #parts: UnackedWatchParts;
+  readonly #stall: StallSlot;
+  #timer: Timer | undefined;
+  #adminRequest: AbortController | undefined;
+  /** Redeliveries continue while a subscription is blocked, so only a newer entry is progress. */
+  #newest: EntryPosition | undefined;
+  #progressed = false;
+  #arrivals = 0;
+  /** Whether the consumer may hold unacknowledged messages. */
+  #holds = false;
+  #blocked = false;
+  #suspicions = 0;
+  #warnedMs = -Infinity;
+  #closed = false;
+
+  constructor(context: WireContext, parts: UnackedWatchParts) {
+    this.#context = context;
+    this.#parts = parts;
+    const { topic, subscription } = parts;
+    this.#stall = new StallSlot(context.reports, { kind: 'unacked-limit', topic, subscription });
+    this.#schedule();
+  }
+
+  get isBlocked(): boolean {
+    return this.#blocked;
+  }
+
+  arrived(position: EntryPosition): void {
+    this.#holds = true;
+    this.#arrivals += 1;
+    if (this.#newest === undefined || comparePositions(position, this.#newest) > 0) {
+      this.#newest = position;
+      this.#progressed = true;
+    }
+    if (this.#timer === undefined) this.#schedule();
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#timer?.cancel();
+    this.#adminRequest?.abort();
+    this.#stall.clear();
+  }
+
+  #schedule(): void {
+    const { clock, adminUrl } = this.#context.options;
+    const isNeeded = !this.#closed && (this.#holds || adminUrl !== undefined);
+    this.#timer = isNeeded ? clock.setTimer(CHECK_INTERVAL_MS, () => void this.#check()) : undefined;
+  }
+
+  async #check(): Promise<void> {
+    const isQuiet = !this.#progressed && (this.#blocked || this.#parts.isStarved());
+    this.#progressed = false;
+    if (!isQuiet) this.#suspicions = 0;
+    // A failing connection is reported elsewhere.
+    const cause = isQuiet ? await this.#findCause().catch(() => undefined) : undefined;
+    if (this.#closed) return;
+    this.#blocked = cause !== undefined;
+    if (cause === undefined) this.#stall.clear();
+    else this.#stall.set(cause);
+    this.#schedule();
+  }
+
+  async #findCause(): Promise<Error | undefined> {
+    const { connection, consumerId, topic } = this.#parts;
+    const arrivals = this.#arrivals;
+    const answer = await connection.request('CONSUMER_STATS', { consumerId }, topic);
+    if (answer.name !== 'CONSUMER_STATS_RESPONSE' || answer.body.errorCode !== undefined) return undefined;
+    const { blockedConsumerOnUnackedMsgs, unackedMessages: unacked = 0, msgBacklog: backlog = 0 } = answer.body;
+    if (blockedConsumerOnUnackedMsgs === true)
+      return unackedLimitError('consumer', topic, 'maxUnackedMessagesPerConsumer');
+    if (arrivals === this.#arrivals) this.#adopt(unacked, answer.body.availablePermits);
+    if (backlog === 0) return undefined;
+    const isBlocked = await this.#askAdmin();
+    if (isBlocked === undefined) return this.#guess(unacked, backlog);
+    return isBlocked ? unackedLimitError('subscription', topic, 'maxUnackedMessagesPerSubscription') : undefined;
+  }
+
+  /** Uses the broker's counts. No entry arrived while they were requested. */
+  #adopt(unacked: number, permits: number | undefined): void {
+    if (unacked <= 0) this.#holds = false;
+    if (permits !== undefined && permits <= 0 && !this.#closed && this.#parts.isStarved())
+      this.#parts.permitsLost(permits);
+  }
+
+  /** Undefined if the admin API is not configured or fails. */
+  async #askAdmin(): Promise<boolean | undefined> {
+    const { options } = this.#context;
+    const { adminUrl } = options;
+    if (adminUrl === undefined || this.#closed) return undefined;
+    const request = (this.#adminRequest = new AbortController());
+    const timeout = options.clock.setTimer(options.requestTimeoutMs, () => request.abort());
+    try {
+      return await isSubscriptionBlocked({ ...this.#parts, adminUrl, signal: request.signal }, options);
+    } catch (error) {
+      this.#warn(
+        `cannot read topic statistics; check "adminUrl" and the role's permissions: ${toError(error).message}`,
+      );
+      return undefined;
+    } finally {
+      timeout.cancel();
+    }
+  }
+
+  /** Over the binary protocol, a blocked subscription looks like one whose newer messages are delayed or held elsewhere. */
+  async #guess(unacked: number, backlog: number): Promise<Error | undefined> {
+    const isSuspect = unacked >= SUSPECT.unacked && (await this.#hasNewerEntries());
+    this.#suspicions = isSuspect ? this.#suspicions + 1 : 0;
+    if (!isSuspect) return undefined;
+    const text = `no new messages arrive from ${this.#parts.topic} although its backlog is ${backlog} entries and this consumer holds ${unacked} unacknowledged messages; the subscription may have reached maxUnackedMessagesPerSubscription (set "adminUrl" for an exact check)`;
+    if (backlog >= LIKELY.backlog && unacked >= LIKELY.unacked)
+      return new TransportError('BROKER_ERROR', text, { retriable: true });
+    if (this.#suspicions >= SUSPECT.checks) this.#warn(text);
+    return undefined;
+  }
+
+  async #hasNewerEntries(): Promise<boolean> {
+    const { last } = await askLastMessage(this.#parts.connection, this.#parts);
+    return last !== undefined && this.#newest !== undefined && comparePositions(last, this.#newest) > 0;
+  }
+
+  #warn(text: string): void {
+    const { clock, logger } = this.#context.options;
+    if (this.#closed || clock.elapsedMs() - this.#warnedMs < WARNING_INTERVAL_MS) return;
+    this.#warnedMs = clock.elapsedMs();
+    const { topic, subscription } = this.#parts;
+    logger?.warn(text, { topic, subscription });
+  }
+}

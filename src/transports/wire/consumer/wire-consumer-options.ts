@@ -1,0 +1,326 @@
+// Subscription and redelivery options of the wire client, with their validation.
+import type { Backoff } from '../../../core/outcome/backoff.js';
+import { ConfigurationError, describeValue } from '../../../core/base/errors.js';
+import { OptionChecker } from '../../../core/base/options.js';
+import type {
+  InitialPosition,
+  OrderedNegativeAckMode,
+  SubscriptionSpec,
+  SubscriptionType,
+} from '../../../core/message/subscription-spec.js';
+import { fullTopicName } from '../../../core/message/topic-name.js';
+import { MIN_ACK_TIMEOUT_MS } from '../../../redelivery/ack-timeout-tracker.js';
+import { checkShownProperties, checkUpdateMs, shownProperties, updateMs } from '../cluster/attachment-options.js';
+import { DEFAULT_CHUNK_LIMITS } from '../../../chunks/chunk.js';
+import type { ChunkLimits } from '../../../chunks/chunk.js';
+import type { ConsumerSpec } from './subscribe-command.js';
+import { checkSubscriptionSpec } from './subscription-checks.js';
+import type { ResolvedWireOptions } from '../network/wire-options.js';
+import type { FurtherOptions } from './subscription-checks.js';
+import { PATTERN_DOMAINS, topicPattern } from '../../../core/message/topic-pattern.js';
+import type { PatternDomain, TopicPattern } from '../../../core/message/topic-pattern.js';
+import { checkSchema, schemaData } from '../cluster/topic-schema.js';
+import type { WireSchema } from '../cluster/topic-schema.js';
+import type { Intervals } from '../cluster/topic-source.js';
+
+export interface WireSubscribeOptions {
+  /** One or more short or full topic names. Set either this or `pattern`. */
+  readonly topics?: readonly string[] | undefined;
+  /**
+   * Subscribes to all topics in one namespace whose entire local name (without `-partition-N`) matches. Accepts
+   * `orders-.*`, `tenant/namespace/orders-.*`, `persistent://tenant/namespace/orders-.*`, or an equivalent RegExp. The
+   * namespace is literal and defaults to `public/default`. New topics are added and deleted ones removed.
+   *
+   * System topics (`__...`) and this subscription's `-<subscription>-RETRY` and `-<subscription>-DLQ` topics never
+   * match. Use `topics` to read them.
+   */
+  readonly pattern?: string | RegExp | undefined;
+  /**
+   * Whether `pattern` matches persistent topics, non-persistent topics or both.
+   * @default the pattern's scheme, otherwise 'persistent'
+   */
+  readonly patternDomain?: PatternDomain | undefined;
+  /**
+   * How often to poll for matching topics; 0 or false disables polling. A broker with topic watchers reports new topics
+   * within a second, and polling is then only a fallback.
+   * @default 60 seconds, as in the Java client
+   */
+  readonly patternUpdateMs?: number | false | undefined;
+  /**
+   * How often to check for new partitions; 0 or false disables the check. New partitions are read from the start.
+   * @default 60 seconds, as in the Java client
+   */
+  readonly partitionsUpdateMs?: number | false | undefined;
+  /**
+   * How many incomplete chunked messages to buffer per topic or partition. Beyond that, the message that has waited
+   * longest for a chunk is evicted and logged. It stays unacknowledged and is requested again when its last chunk
+   * arrives.
+   * @default 10, as in the Java client
+   */
+  readonly maxIncompleteChunkedMessages?: number | undefined;
+  /**
+   * How long an incomplete message waits for its next chunk before it is evicted. Applies only while the broker is
+   * allowed to deliver. `Infinity` disables expiry.
+   * @default 1 minute, as in the Java client
+   */
+  readonly expireIncompleteChunksMs?: number | undefined;
+  /**
+   * The size limit for a chunked message, both before and after decompression. A larger message is unreadable (see
+   * `deliverUnreadable`). Buffers can use `maxIncompleteChunkedMessages` times this much memory.
+   * @default 64 MiB
+   */
+  readonly maxChunkedMessageBytes?: number | undefined;
+  /**
+   * Delivers an entry that cannot be read (encrypted, corrupt, too large, or with missing chunks) as one message with
+   * `unreadable` set and the stored bytes as its payload. Otherwise the entry is logged and stays unacknowledged.
+   * @default false
+   */
+  readonly deliverUnreadable?: boolean | undefined;
+  /**
+   * The expected schema. Subscribing fails with SCHEMA_INCOMPATIBLE if it conflicts with the topic's schema, and
+   * registers it if the topic has none. The client does not decode or validate payloads.
+   * @default any
+   */
+  readonly schema?: WireSchema | undefined;
+  /** Metadata shown in the topic's statistics, such as your service version. @default none */
+  readonly properties?: Readonly<Record<string, string>> | undefined;
+  readonly subscription: string;
+  /** @default 'shared' */
+  readonly type?: SubscriptionType | undefined;
+  /** Where a new subscription starts. Ignored for an existing one. @default 'earliest' */
+  readonly initialPosition?: InitialPosition | undefined;
+  /** How many messages to buffer ahead of the application. @default 1000, as in the Java client */
+  readonly prefetch?: number | undefined;
+  /**
+   * Must be unique on the subscription, because Failover and Key_Shared assign messages by name.
+   * @default pulsework-<random>
+   */
+  readonly consumerName?: string | undefined;
+}
+
+export interface WireConsumerOptions extends WireSubscribeOptions {
+  /**
+   * The redelivery delay after a negative acknowledgement; 0 redelivers immediately. Applies if `negativeAckBackoff` is
+   * not set, and always to `negativeAcknowledgeId` (N-13).
+   * @default 60 seconds, as in other Pulsar clients (N-10)
+   */
+  readonly negativeAckRedeliveryDelayMs?: number | undefined;
+  /**
+   * Computes the redelivery delay from the broker's redelivery count, which starts at 0 (N-09). Called once per
+   * negative acknowledgement. Can be combined with the fixed delay (N-14).
+   * @default none: the fixed delay applies
+   */
+  readonly negativeAckBackoff?: Backoff | undefined;
+  /**
+   * Redelivers a received message that is not acknowledged or negatively acknowledged within this time. At least 1,000,
+   * or 0 to disable (A-01). For a producer batch, the timer starts when its first message is received (A-04).
+   * @default none
+   */
+  readonly ackTimeoutMs?: number | undefined;
+  /** Computes an extra delay from the redelivery count and adds it to `ackTimeoutMs` (A-06). @default none */
+  readonly ackTimeoutBackoff?: Backoff | undefined;
+  /**
+   * Key_Shared only. Makes the broker hold back later messages of a key until its failed message is acknowledged
+   * (PIP-493, an open proposal).
+   * - `best-effort`: on brokers without support, later messages can overtake the failed one.
+   * - `required`: subscribing fails with NOT_SUPPORTED if any topic's broker lacks support. A topic that later moves to
+   * such a broker is suspended (K-50).
+   * @default 'best-effort' if the client sets `experimentalOrderedNegativeAck`, otherwise 'disabled'
+   */
+  readonly orderedNegativeAck?: OrderedNegativeAckMode | undefined;
+  /**
+   * Enables `acquireForOrderedProcessing` by tracking every message from its arrival, at about 400 bytes each (K-51).
+   * Requires the type 'key-shared' and an `orderedNegativeAck` other than 'disabled'.
+   * @default false
+   */
+  readonly orderedProcessingAdmission?: boolean | undefined;
+}
+
+/** Adds `orderedNegativeAck`, for callers that hold back later messages of a failed key themselves. */
+export type OwnerSubscribeOptions = WireSubscribeOptions & Pick<SubscriptionSpec, 'orderedNegativeAck'>;
+
+/** The client options that affect consumer defaults. */
+type ClientOptions = Pick<ResolvedWireOptions, 'random' | 'experimentalOrderedNegativeAck'>;
+
+export const DEFAULT_WIRE_SUBSCRIPTION = { type: 'shared', initialPosition: 'earliest', prefetch: 1_000 } as const;
+
+/** The options that control redelivery. */
+export type RedeliveryOptions = Pick<WireConsumerOptions, (typeof REDELIVERY_OPTIONS)[number]>;
+
+const SUBSCRIBE_OPTIONS = [
+  'pattern',
+  'patternDomain',
+  'patternUpdateMs',
+  'partitionsUpdateMs',
+  'properties',
+  'maxIncompleteChunkedMessages',
+  'expireIncompleteChunksMs',
+  'maxChunkedMessageBytes',
+  'schema',
+] as const satisfies readonly (keyof WireSubscribeOptions)[];
+
+const REDELIVERY_OPTIONS = [
+  'negativeAckRedeliveryDelayMs',
+  'negativeAckBackoff',
+  'ackTimeoutMs',
+  'ackTimeoutBackoff',
+] as const satisfies readonly (keyof WireConsumerOptions)[];
+
+/** Validated subscription options. */
+export interface ResolvedSubscription extends Intervals {
+  readonly spec: ConsumerSpec;
+  /** If set, `spec.topics` is empty. */
+  readonly pattern: TopicPattern | undefined;
+}
+
+/**
+ * Validates options and expands topic names.
+ * @throws ConfigurationError with every problem; PulseworkError TOPIC_NAME_INVALID.
+ */
+export function resolveSubscribeOptions(options: OwnerSubscribeOptions, random: () => number): ResolvedSubscription {
+  const check = (checker: OptionChecker): void => checkOrderedNegativeAck(options, checker);
+  const resolved = resolve(options, random, { names: ['orderedNegativeAck'], check });
+  return withOrder(resolved, options.orderedNegativeAck);
+}
+
+/** Ordered negative acknowledgements apply only to Key_Shared (K-40). */
+function withOrder(resolved: ResolvedSubscription, mode: OrderedNegativeAckMode | undefined): ResolvedSubscription {
+  const orderedNegativeAck = resolved.spec.type === 'key-shared' ? mode : undefined;
+  return { ...resolved, spec: { ...resolved.spec, orderedNegativeAck } };
+}
+
+export interface ResolvedConsumer extends ResolvedSubscription {
+  readonly redelivery: RedeliveryOptions;
+  readonly hasAdmission: boolean;
+}
+
+/** Like `resolveSubscribeOptions`, including the redelivery options. */
+export function resolveConsumerOptions(options: WireConsumerOptions, client: ClientOptions): ResolvedConsumer {
+  const check = (checker: OptionChecker): void => {
+    checkRedelivery(options, checker);
+    checkOrderedNegativeAck(options, checker);
+    checkAdmission(options, client, checker);
+  };
+  const names = [...REDELIVERY_OPTIONS, 'orderedNegativeAck', 'orderedProcessingAdmission'];
+  const resolved = withOrder(resolve(options, client.random, { names, check }), orderMode(options, client));
+  const { negativeAckRedeliveryDelayMs, negativeAckBackoff, ackTimeoutMs, ackTimeoutBackoff } = options;
+  const redelivery = { negativeAckRedeliveryDelayMs, negativeAckBackoff, ackTimeoutMs, ackTimeoutBackoff };
+  return { ...resolved, redelivery, hasAdmission: options.orderedProcessingAdmission === true };
+}
+
+function resolve(options: WireSubscribeOptions, random: () => number, own: FurtherOptions): ResolvedSubscription {
+  const given = new OptionChecker('subscribe');
+  if (!given.object('options', options)) throw new ConfigurationError(given.problems);
+  let pattern: TopicPattern | undefined;
+  const all = withDefaults(options, random);
+  const check = (checker: OptionChecker): void => {
+    pattern = checkedPattern(options, checker);
+    checkUpdateMs('patternUpdateMs', options.patternUpdateMs, checker);
+    checkUpdateMs('partitionsUpdateMs', options.partitionsUpdateMs, checker);
+    checkShownProperties(options.properties, checker);
+    checkChunkLimits(options, checker);
+    checkSchema(options.schema, checker);
+    own.check(checker);
+  };
+  checkSubscriptionSpec(all, {
+    names: [...SUBSCRIBE_OPTIONS, ...own.names],
+    check,
+    hasTopics: options.pattern === undefined,
+  });
+  const { subscription, type, initialPosition, prefetch, consumerName } = all;
+  const topics = (options.topics ?? []).map((topic) => fullTopicName(topic));
+  const properties = shownProperties(options.properties);
+  // A pattern subscription must not recreate a deleted topic.
+  const createTopics = pattern === undefined ? undefined : false;
+  return {
+    spec: {
+      ...{ topics, subscription, type, initialPosition, prefetch, consumerName, properties, createTopics },
+      deliverUnreadable: options.deliverUnreadable,
+      chunkLimits: chunkLimitsOf(options),
+      schema: schemaData(options.schema),
+    },
+    pattern,
+    patternUpdateMs: updateMs(options.patternUpdateMs),
+    partitionsUpdateMs: updateMs(options.partitionsUpdateMs),
+  };
+}
+
+type ChunkOptions = Pick<
+  WireSubscribeOptions,
+  'maxIncompleteChunkedMessages' | 'expireIncompleteChunksMs' | 'maxChunkedMessageBytes'
+>;
+
+function checkChunkLimits(options: ChunkOptions, check: OptionChecker): void {
+  check.positiveInteger('maxIncompleteChunkedMessages', options.maxIncompleteChunkedMessages);
+  check.durationMs('expireIncompleteChunksMs', options.expireIncompleteChunksMs, { minMs: 1, infinite: true });
+  check.positiveInteger('maxChunkedMessageBytes', options.maxChunkedMessageBytes);
+}
+
+function chunkLimitsOf(options: ChunkOptions): ChunkLimits {
+  return {
+    maxIncomplete: options.maxIncompleteChunkedMessages ?? DEFAULT_CHUNK_LIMITS.maxIncomplete,
+    expireMs: options.expireIncompleteChunksMs ?? DEFAULT_CHUNK_LIMITS.expireMs,
+    maxMessageBytes: options.maxChunkedMessageBytes ?? DEFAULT_CHUNK_LIMITS.maxMessageBytes,
+  };
+}
+
+function checkedPattern(options: WireSubscribeOptions, check: OptionChecker): TopicPattern | undefined {
+  const { pattern, patternDomain, topics, subscription } = options;
+  check.oneOf('patternDomain', patternDomain, PATTERN_DOMAINS);
+  if (pattern === undefined) {
+    if (patternDomain !== undefined) check.problem('"patternDomain" needs "pattern"');
+    return undefined;
+  }
+  if (topics !== undefined) check.problem('set either "topics" or "pattern", not both');
+  if (typeof (pattern as unknown) !== 'string' && !((pattern as unknown) instanceof RegExp)) {
+    check.problem(`"pattern" must be a string or a RegExp, got ${describeValue(pattern)}`);
+    return undefined;
+  }
+  const parsed = topicPattern(pattern, subscription, patternDomain);
+  if (typeof parsed !== 'string') return parsed;
+  check.problem(`"pattern" ${parsed}, got ${describeValue(String(pattern))}`);
+  return undefined;
+}
+
+/** Treats `undefined` as unset. Keeps unknown options so that validation reports them. */
+function withDefaults<T extends WireSubscribeOptions>(options: T, random: () => number): T & SubscriptionDefaults {
+  return {
+    ...options,
+    type: options.type ?? DEFAULT_WIRE_SUBSCRIPTION.type,
+    initialPosition: options.initialPosition ?? DEFAULT_WIRE_SUBSCRIPTION.initialPosition,
+    prefetch: options.prefetch ?? DEFAULT_WIRE_SUBSCRIPTION.prefetch,
+    consumerName: options.consumerName ?? `pulsework-${random().toString(36).slice(2, 10)}`,
+  };
+}
+
+function checkOrderedNegativeAck({ type, orderedNegativeAck }: OwnerSubscribeOptions, check: OptionChecker): void {
+  if (orderedNegativeAck !== 'required' || type === 'key-shared') return;
+  check.problem('"orderedNegativeAck" can only be "required" with the type "key-shared"');
+}
+
+function orderMode({ orderedNegativeAck }: WireConsumerOptions, client: ClientOptions): OrderedNegativeAckMode {
+  return orderedNegativeAck ?? (client.experimentalOrderedNegativeAck ? 'best-effort' : 'disabled');
+}
+
+/** Admission requires a subscription that can keep key order (K-52). */
+function checkAdmission(options: WireConsumerOptions, client: ClientOptions, check: OptionChecker): void {
+  check.boolean('orderedProcessingAdmission', options.orderedProcessingAdmission);
+  if (options.orderedProcessingAdmission !== true) return;
+  if (options.type !== 'key-shared') check.problem('"orderedProcessingAdmission" needs the type "key-shared"');
+  if (orderMode(options, client) !== 'disabled') return;
+  const remedy = client.experimentalOrderedNegativeAck ? '' : '; set "experimentalOrderedNegativeAck" on the client';
+  check.problem(`"orderedProcessingAdmission" needs an "orderedNegativeAck" that is not "disabled"${remedy}`);
+}
+
+type SubscriptionDefaults = Omit<SubscriptionSpec, 'topics' | 'pattern'>;
+
+function checkRedelivery(options: RedeliveryOptions, check: OptionChecker): void {
+  const { ackTimeoutMs } = options;
+  check.durationMs('negativeAckRedeliveryDelayMs', options.negativeAckRedeliveryDelayMs);
+  check.function('negativeAckBackoff', options.negativeAckBackoff);
+  if (ackTimeoutMs !== 0) check.durationMs('ackTimeoutMs', ackTimeoutMs, { minMs: MIN_ACK_TIMEOUT_MS });
+  check.function('ackTimeoutBackoff', options.ackTimeoutBackoff);
+  if (options.ackTimeoutBackoff !== undefined && (ackTimeoutMs ?? 0) === 0) {
+    check.problem('"ackTimeoutBackoff" needs "ackTimeoutMs", because the backoff extends that timeout');
+  }
+}

@@ -1,0 +1,128 @@
+// Keeps key order on a wire consumer (PIP-493). Reports failures to the broker immediately, returns later messages of a
+// failed key, and provides admission checks for applications with their own queues.
+import type { ReceivedMessage } from '../../../core/message/message.js';
+import type { MessageId } from '../../../core/message/message-id.js';
+import { sameEntry } from '../../../core/message/message-id.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { SubscriptionState } from '../../../ports/transport.js';
+import { KeyGuards } from '../../../redelivery/key-guards.js';
+import type { KeyedMessage } from '../../../redelivery/key-guards.js';
+import { OrderedAdmission } from '../../../redelivery/ordered-admission.js';
+import type { Admission } from '../../../redelivery/ordered-admission.js';
+import type { ConsumerRedelivery } from './wire-consumer-redelivery.js';
+import type { MessageWatch, WireSubscription } from './wire-subscription.js';
+
+export interface ConsumerOrderParts {
+  readonly subscription: Pick<WireSubscription, 'negativeAcknowledgeOrdered' | 'queued'>;
+  /** Notified of messages that this consumer no longer holds. */
+  readonly redelivery: Pick<ConsumerRedelivery, 'askedBack' | 'discarded'>;
+  readonly clock: Clock;
+  /** Whether all messages are tracked, which `acquire` requires (K-51). */
+  readonly hasAdmission: boolean;
+}
+
+export class ConsumerOrder implements MessageWatch {
+  readonly #parts: ConsumerOrderParts;
+  readonly #guards: KeyGuards;
+  readonly #admission: OrderedAdmission | undefined;
+  /** Topics whose broker keeps the order of a key that failed. */
+  readonly #ordered = new Set<string>();
+
+  constructor(parts: ConsumerOrderParts) {
+    this.#parts = parts;
+    this.#guards = new KeyGuards(parts.clock);
+    if (parts.hasAdmission) this.#admission = new OrderedAdmission({ giveBack: ({ id }) => this.#giveBack([id]) });
+  }
+
+  /** Whether there is no state for an acknowledgement to update. */
+  get isIdle(): boolean {
+    return this.#guards.size === 0 && (this.#admission?.isEmpty ?? true);
+  }
+
+  /**
+   * Reports a failed message to the broker and returns the queued messages behind it (K-41). Its redelivery is
+   * requested at `dueMs`. A message without a key, or nacked by id, blocks nothing (K-43, K-48).
+   */
+  failed(message: KeyedMessage, dueMs: number): void {
+    const { id } = message;
+    const delayMs = Math.max(0, dueMs - this.#parts.clock.now());
+    if (!this.#ordered.has(id.topic) || !this.#guards.add(message, delayMs)) {
+      this.#admission?.failed(id, false);
+      return;
+    }
+    this.#admission?.failed(id, true);
+    // Exclude the failed entry itself. Returning it would skip its retry delay.
+    const isBehind = (one: ReceivedMessage): boolean => !sameEntry(one.id, id) && this.#guards.turnsBack(one);
+    const behind = this.#parts.subscription.queued(isBehind).map((one) => one.id);
+    this.#parts.subscription.negativeAcknowledgeOrdered([id], behind);
+    this.#parts.redelivery.askedBack(behind);
+  }
+
+  /** Call just before delivery. @returns true if the message was returned to the broker instead (K-44). */
+  sendsBack(message: ReceivedMessage): boolean {
+    if (!this.#guards.turnsBack(message)) return false;
+    this.#admission?.wentBack(message.id);
+    this.#giveBack([message.id]);
+    return true;
+  }
+
+  /** Unblocks keys as the acknowledgement is sent, because the broker's deliveries are in order from then on. */
+  acknowledged(ids: readonly MessageId[]): void {
+    for (const id of ids) {
+      this.#guards.acknowledged(id);
+      this.#admission?.acknowledged(id);
+    }
+  }
+
+  /** Records a redelivery request. An id without a batch index covers the whole entry. */
+  askedBack(ids: readonly MessageId[]): void {
+    for (const id of ids) this.#admission?.askedBack(id);
+  }
+
+  /** Returns undefined unless `hasAdmission` is set. */
+  acquire(message: ReceivedMessage): Admission | undefined {
+    const admission = this.#admission?.acquire(message);
+    if (admission?.outcome === 'returned' && this.#admission?.isHere(message.id) === false) {
+      this.#parts.redelivery.discarded(message.id);
+    }
+    return admission;
+  }
+
+  arrived(messages: readonly ReceivedMessage[]): void {
+    this.#admission?.arrived(messages);
+    const id = messages[0]?.id;
+    if (id === undefined || id.batchIndex < 0 || this.#guards.size === 0) return;
+    const unacknowledged = messages.map((one) => one.id.batchIndex);
+    this.#guards.cameAgain(id, unacknowledged);
+  }
+
+  dropped(messages: readonly ReceivedMessage[]): void {
+    if (this.#admission === undefined) return;
+    for (const [at, { id }] of messages.entries()) {
+      const before = messages[at - 1]?.id;
+      if (before === undefined || !sameEntry(before, id)) this.#admission.wentBack(id);
+    }
+  }
+
+  stateChanged({ topic, connection, state, orderedNegativeAck = false }: SubscriptionState): void {
+    if (state === 'lost') {
+      this.#ordered.delete(topic);
+      this.#guards.connectionLost(topic);
+      this.#admission?.connectionLost(topic);
+      return;
+    }
+    if (orderedNegativeAck) this.#ordered.add(topic);
+    this.#admission?.connected(topic, connection, orderedNegativeAck);
+  }
+
+  close(): void {
+    this.#ordered.clear();
+    this.#guards.clear();
+    this.#admission?.clear();
+  }
+
+  #giveBack(ids: readonly MessageId[]): void {
+    this.#parts.subscription.negativeAcknowledgeOrdered([], ids);
+    this.#parts.redelivery.askedBack(ids);
+  }
+}

@@ -1,0 +1,139 @@
+// Schedules a consumer's redeliveries for negative acknowledgements and ack timeouts. An entry is requested once, by
+// whichever is due first.
+import type { MessageId } from '../../../core/message/message-id.js';
+import type { ReceivedMessage } from '../../../core/message/message.js';
+import type { Subscription, SubscriptionState } from '../../../ports/transport.js';
+import { AckTimeoutTracker } from '../../../redelivery/ack-timeout-tracker.js';
+import { NegativeAckTracker } from '../../../redelivery/negative-ack-tracker.js';
+import type { NackedMessage } from '../../../redelivery/negative-ack-tracker.js';
+import type { RedeliveryOptions } from './wire-consumer-options.js';
+import type { ResolvedWireOptions } from '../network/wire-options.js';
+
+export interface ConsumerRedeliveryParts {
+  readonly subscription: Pick<Subscription, 'redeliver'>;
+  /** Whether entries can be redelivered individually, as on Shared and Key_Shared (N-31). */
+  readonly singly: boolean;
+  /** For log lines. */
+  readonly subject: string;
+  /** Called after a delay or timeout has triggered a redelivery request. */
+  readonly askedFor?: ((ids: readonly MessageId[]) => void) | undefined;
+}
+
+/**
+ * A received message to negatively acknowledge. Without `redeliveryCount` the fixed delay applies. Without `connection`
+ * a stale delivery cannot be detected. Without keys, key order is not protected.
+ */
+export interface NackedArrival extends NackedMessage, Pick<ReceivedMessage, 'key' | 'orderingKey'> {
+  readonly connection?: number | undefined;
+}
+
+export class ConsumerRedelivery {
+  readonly #parts: ConsumerRedeliveryParts;
+  readonly #nacks: NegativeAckTracker;
+  readonly #timeouts: AckTimeoutTracker | undefined;
+  /** The connection generation of each topic that this consumer is active on. */
+  readonly #connections = new Map<string, number>();
+
+  constructor(parts: ConsumerRedeliveryParts, options: RedeliveryOptions, client: ResolvedWireOptions) {
+    this.#parts = parts;
+    const { clock, random, logger } = client;
+    const shared = {
+      clock,
+      random,
+      redeliver: (ids: readonly MessageId[]) => this.#redeliver(ids),
+      onRequestFailed: (error: Error, { length }: readonly MessageId[]) =>
+        logger?.debug(
+          `${parts.subject}: redelivery of ${length} entries could not be requested, will retry: ${error.message}`,
+        ),
+      onBackoffFailed: (error: Error) =>
+        logger?.error(`${parts.subject}: the backoff function failed: ${error.message}`),
+    };
+    const { negativeAckRedeliveryDelayMs: delayMs, negativeAckBackoff, ackTimeoutMs = 0, ackTimeoutBackoff } = options;
+    this.#nacks = new NegativeAckTracker({ ...shared, delayMs, backoff: negativeAckBackoff });
+    if (ackTimeoutMs > 0) {
+      this.#timeouts = new AckTimeoutTracker({ ...shared, timeoutMs: ackTimeoutMs, backoff: ackTimeoutBackoff });
+    }
+  }
+
+  /** Whether `handedOn` must be called for each delivery. */
+  get hasTimeout(): boolean {
+    return this.#timeouts !== undefined;
+  }
+
+  /** Whether no redelivery or timeout is pending. */
+  get isIdle(): boolean {
+    return this.#nacks.size === 0 && (this.#timeouts?.size ?? 0) === 0;
+  }
+
+  handedOn(message: ReceivedMessage): void {
+    if (this.#isHere(message)) this.#timeouts?.add(message);
+  }
+
+  /**
+   * Ignores a message whose connection was lost, because the broker redelivers it anyway (N-29, N-32).
+   * @returns the redelivery time in epoch milliseconds, or undefined if the message was ignored.
+   */
+  negativeAcknowledge(message: NackedArrival): number | undefined {
+    if (!this.#isHere(message)) return undefined;
+    this.#timeouts?.remove(message.id);
+    return this.#nacks.negativeAcknowledge(message);
+  }
+
+  /** Cancels the ack timeout of a message whose entry is already being redelivered. */
+  discarded(id: MessageId): void {
+    this.#timeouts?.remove(id);
+  }
+
+  /** Cancels the delays and timeouts of acknowledged messages (N-27). */
+  acknowledged(ids: readonly MessageId[]): void {
+    for (const id of ids) {
+      this.#nacks.acknowledge(id);
+      this.#timeouts?.remove(id);
+    }
+  }
+
+  /** Like `acknowledged`, for all messages up to `id` (N-28). */
+  acknowledgedThrough(id: MessageId): void {
+    this.#nacks.acknowledgeCumulative(id);
+    this.#timeouts?.removeThrough(id);
+  }
+
+  /** Cancels the timers of returned entries, including other messages of the same batches. */
+  askedBack(ids: readonly MessageId[]): void {
+    if (!this.#parts.singly) return this.#clear();
+    this.acknowledged(ids.map((id) => ({ ...id, batchIndex: -1 })));
+  }
+
+  /** On disconnect or standby, the broker takes back unacknowledged messages without counting it (N-16, N-29). */
+  stateChanged({ topic, connection, state }: SubscriptionState): void {
+    if (state !== 'lost' && state !== 'standby') {
+      this.#connections.set(topic, connection);
+      return;
+    }
+    this.#connections.delete(topic);
+    this.#clear(topic);
+  }
+
+  close(): void {
+    this.#nacks.close();
+    this.#timeouts?.close();
+  }
+
+  async #redeliver(ids: readonly MessageId[]): Promise<void> {
+    await this.#parts.subscription.redeliver(ids);
+    this.askedBack(ids);
+    this.#parts.askedFor?.(ids);
+  }
+
+  #isHere({ id, connection }: NackedArrival): boolean {
+    const { topic } = id;
+    if (topic === '') return this.#connections.size > 0; // Valid only on a single-topic subscription.
+    const now = this.#connections.get(topic);
+    return now !== undefined && (connection === undefined || connection === now);
+  }
+
+  #clear(topic?: string): void {
+    this.#nacks.clear(topic);
+    this.#timeouts?.clear(topic);
+  }
+}

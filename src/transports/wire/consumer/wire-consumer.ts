@@ -1,0 +1,219 @@
+// The standalone consumer: a subscription plus negative acknowledgement backoff (PIP-106) and an ack timeout. The
+// runtime manages its own delays and uses `WireSubscription` directly.
+import { PulseworkError, notSent } from '../../../core/base/errors.js';
+import type { ReceivedMessage } from '../../../core/message/message.js';
+import { checkMessageId } from '../../../core/message/message-id.js';
+import type { MessageId } from '../../../core/message/message-id.js';
+import { StateListener } from '../../../core/message/state-listener.js';
+import type { Subscription, SubscriptionState } from '../../../ports/transport.js';
+import type { Admission } from '../../../redelivery/ordered-admission.js';
+import { transactionOf } from '../../../transactions/open-transaction.js';
+import type { ConsumerOrder } from './wire-consumer-order.js';
+import type { ConsumerRedelivery, NackedArrival } from './wire-consumer-redelivery.js';
+import type { SeekTarget } from '../../../core/message/topic-parts.js';
+import type { InTransaction } from '../../../ports/transaction.js';
+import type { WireSubscription } from './wire-subscription.js';
+
+export type { Admission, ReturnReason } from '../../../redelivery/ordered-admission.js';
+
+export interface WireConsumerParts {
+  readonly redelivery: ConsumerRedelivery;
+  /** Undefined if ordered negative acknowledgements are disabled. */
+  readonly order: ConsumerOrder | undefined;
+  /** Called once at close. */
+  readonly forget: (closed: WireConsumer) => void;
+}
+
+export class WireConsumer implements Subscription {
+  readonly #subscription: WireSubscription;
+  readonly #redelivery: ConsumerRedelivery;
+  readonly #order: ConsumerOrder | undefined;
+  readonly #forget: (closed: WireConsumer) => void;
+  readonly #listener = new StateListener<SubscriptionState>();
+  #closed = false;
+
+  constructor(subscription: WireSubscription, { redelivery, order, forget }: WireConsumerParts) {
+    this.#subscription = subscription;
+    this.#redelivery = redelivery;
+    this.#order = order;
+    this.#forget = forget;
+    if (order !== undefined) subscription.watchMessages(order);
+    subscription.onState((state) => this.#stateChanged(state));
+  }
+
+  /**
+   * Waits for the next message. Returns undefined after `close()` or when `signal` aborts. Do not call concurrently.
+   */
+  receive(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
+    const next = this.#subscription.receive(signal);
+    return this.#order === undefined && !this.#redelivery.hasTimeout ? next : this.#handOn(next, signal);
+  }
+
+  /**
+   * Schedules redelivery after `negativeAckBackoff`, or else `negativeAckRedeliveryDelayMs`, and returns immediately.
+   * Acknowledging the message before then cancels the redelivery (N-27).
+   *
+   * All unacknowledged messages of the same producer batch are redelivered together (N-22). On Exclusive and Failover,
+   * every unacknowledged message is (N-31). After a disconnect or `close()`, the broker redelivers without the delay
+   * (N-16). The call does nothing if the topic was deleted.
+   *
+   * On Key_Shared with `orderedNegativeAck`, the broker is notified immediately, and later messages of the key wait
+   * until this one is acknowledged. This excludes chunked messages and messages without a key (K-41, K-43, K-44).
+   * @throws PulseworkError MESSAGE_ID_INVALID if the message is not from this subscription.
+   */
+  negativeAcknowledge(message: NackedArrival): void {
+    if (this.#closed) return;
+    const { id } = (message as NackedArrival | null | undefined) ?? {};
+    if (!this.#subscription.readsTopicOf(id as MessageId)) return;
+    const dueMs = this.#redelivery.negativeAcknowledge(message);
+    if (dueMs !== undefined) this.#order?.failed(message, dueMs);
+  }
+
+  /**
+   * Like `negativeAcknowledge`, given only an id. The delay is always `negativeAckRedeliveryDelayMs` (N-13). Later
+   * messages of the same key are not held back, regardless of `orderedNegativeAck` (K-48).
+   * @throws PulseworkError MESSAGE_ID_INVALID if the id is not from this subscription.
+   */
+  negativeAcknowledgeId(id: MessageId): void {
+    this.negativeAcknowledge({ id });
+  }
+
+  /**
+   * Checks whether `message` can be processed now without breaking key order. Use it if you queue received messages
+   * yourself. Call it once per message, in receive order, just before processing. Settle each message before you check
+   * the next one of its key. A transactional acknowledgement settles a message on commit.
+   *
+   * Only the earliest unacknowledged message of a key is admitted. Discard a returned message: the broker redelivers it
+   * without raising its count (K-51). Messages from an earlier connection are always returned. Order is not guaranteed
+   * on a broker without support (K-52).
+   * @throws PulseworkError ILLEGAL_STATE unless `orderedProcessingAdmission` is set; MESSAGE_ID_INVALID for a message
+   * from another topic.
+   */
+  acquireForOrderedProcessing(message: ReceivedMessage): Admission {
+    const { id } = (message as ReceivedMessage | null | undefined) ?? {};
+    checkMessageId(id as MessageId);
+    if (!this.#closed) this.#subscription.readsTopicOf(id as MessageId);
+    const admission = this.#order?.acquire(message);
+    if (admission !== undefined) return admission;
+    const text = 'acquireForOrderedProcessing() needs the consumer option "orderedProcessingAdmission"';
+    throw new PulseworkError('ILLEGAL_STATE', text);
+  }
+
+  /**
+   * Acknowledges messages and resolves when the broker confirms. Their pending redeliveries are cancelled immediately;
+   * the rest of their batch is unaffected. If the call fails, acknowledge or negatively acknowledge them again.
+   * @param options with `{ transaction }`, resolves once the acknowledgements are part of it. The messages are withheld
+   * while it is open, acknowledged on commit and redelivered on abort. Using one message in two transactions is a
+   * conflict. A plain acknowledgement made meanwhile holds regardless of the outcome (T-10, T-14).
+   * @throws TransportError CONNECTION_LOST (retriable), ALREADY_CLOSED, TRANSACTION_CONFLICT, TRANSACTION_ENDED;
+   * PulseworkError MESSAGE_ID_INVALID.
+   */
+  acknowledge(ids: readonly MessageId[], options?: InTransaction): Promise<void> {
+    const isIdle = this.#redelivery.isIdle && (this.#order?.isIdle ?? true);
+    return isIdle ? this.#subscription.acknowledge(ids, options) : this.#acknowledge(ids, options);
+  }
+
+  /**
+   * Acknowledges all messages up to and including `id`.
+   * @throws TransportError NOT_SUPPORTED on Shared and Key_Shared.
+   */
+  async acknowledgeCumulative(id: MessageId): Promise<void> {
+    this.#subscription.checkCumulative(id);
+    this.#redelivery.acknowledgedThrough(id);
+    await this.#subscription.acknowledgeCumulative(id);
+  }
+
+  /** Requests redelivery now and cancels any pending delay for these entries. See `Subscription.redeliver`. */
+  async redeliver(ids: readonly MessageId[]): Promise<void> {
+    await this.#subscription.redeliver(ids);
+    if (ids.length === 0) return;
+    this.#redelivery.askedBack(ids);
+    this.#order?.askedBack(ids.map((id) => ({ ...id, batchIndex: -1 })));
+  }
+
+  pause(): void {
+    this.#subscription.pause();
+  }
+
+  resume(): void {
+    this.#subscription.resume();
+  }
+
+  seek(to: SeekTarget): Promise<void> {
+    return this.#subscription.seek(to);
+  }
+
+  /**
+   * Returns the last message id of each topic or partition, keyed by full name. An empty topic maps to undefined.
+   * @throws TransportError CONNECTION_LOST (retriable), ALREADY_CLOSED.
+   */
+  lastMessageIds(): Promise<ReadonlyMap<string, MessageId | undefined>> {
+    return this.#subscription.lastMessageIds();
+  }
+
+  /** The full names of the subscribed topics, with each partition listed separately. */
+  topics(): readonly string[] {
+    return this.#subscription.topics();
+  }
+
+  /** Whether all topics are terminated and fully acknowledged, so that no more messages will arrive. */
+  hasReachedEnd(): boolean {
+    return this.#subscription.hasReachedEnd();
+  }
+
+  onState(report: (state: SubscriptionState) => void): void {
+    this.#listener.listen(report, this.#subscription.states());
+  }
+
+  /**
+   * Closes the consumer. The broker redelivers unsettled messages immediately, skipping pending delays and without
+   * raising their redelivery count (N-16, N-29).
+   */
+  async close(): Promise<void> {
+    this.#closed = true;
+    this.#redelivery.close();
+    this.#order?.close();
+    this.#forget(this);
+    await this.#subscription.close();
+  }
+
+  async #handOn(
+    first: Promise<ReceivedMessage | undefined>,
+    signal: AbortSignal,
+  ): Promise<ReceivedMessage | undefined> {
+    let message = await first;
+    while (message !== undefined && this.#order?.sendsBack(message) === true) {
+      message = await this.#subscription.receive(signal);
+    }
+    if (message !== undefined) this.#redelivery.handedOn(message);
+    return message;
+  }
+
+  async #acknowledge(ids: readonly MessageId[], options?: InTransaction): Promise<void> {
+    // Validate first, so that an invalid id fails the call before any timer is cancelled (G-04).
+    try {
+      this.#subscription.checkIds(ids);
+    } catch (error) {
+      throw notSent(error);
+    }
+    this.#redelivery.acknowledged(ids);
+    const answer = this.#subscription.acknowledge(ids, options);
+    this.#resolved(ids, options);
+    await answer;
+  }
+
+  /** Unblocks keys synchronously. Waiting for the receipt would bounce the messages that the broker sends next. */
+  #resolved(ids: readonly MessageId[], options: InTransaction | undefined): void {
+    if (this.#order === undefined) return;
+    const transaction = transactionOf(options);
+    if (transaction === undefined) return this.#order.acknowledged(ids);
+    // Keys stay blocked until the commit, because an abort redelivers these messages.
+    transaction.join({ committed: () => this.#order?.acknowledged(ids), aborted: () => undefined });
+  }
+
+  #stateChanged(state: SubscriptionState): void {
+    this.#redelivery.stateChanged(state);
+    this.#order?.stateChanged(state);
+    this.#listener.tell(state);
+  }
+}

@@ -1,0 +1,105 @@
+// Reader options, defaults and validation.
+import { ConfigurationError, describeValue } from '../../../core/base/errors.js';
+import { checkMessageId } from '../../../core/message/message-id.js';
+import type { MessageId } from '../../../core/message/message-id.js';
+import { OptionChecker } from '../../../core/base/options.js';
+import type { SubscriptionSpec } from '../../../core/message/subscription-spec.js';
+import { fullTopicName, partitionOf } from '../../../core/message/topic-name.js';
+import { checkShownProperties, checkUpdateMs, shownProperties, updateMs } from '../cluster/attachment-options.js';
+import type { ConsumerSpec } from './subscribe-command.js';
+import type { Intervals } from '../cluster/topic-source.js';
+
+export interface WireReaderOptions {
+  /** A short or full topic name. All partitions are read, unless the name ends in `-partition-N`. */
+  readonly topic: string;
+  /**
+   * Where to start: at the oldest message, after the current last message, at a message id, or at the first message
+   * published at or after a time (by the producer's clock). For an id from a partitioned topic, `topic` must name its
+   * partition.
+   */
+  readonly start: 'earliest' | 'latest' | MessageId | Date;
+  /** Whether to include the `start` message, or the current last message for `latest`. @default false */
+  readonly startInclusive?: boolean | undefined;
+  /** How many messages to buffer ahead of the application. @default 1000, as in the Java client */
+  readonly prefetch?: number | undefined;
+  /** The name shown in the topic's statistics. @default pulsework-reader-<random> */
+  readonly readerName?: string | undefined;
+  /** Metadata shown in the topic's statistics, such as your service version. @default none */
+  readonly properties?: Readonly<Record<string, string>> | undefined;
+  /**
+   * How often to check for new partitions; 0 or false disables the check. New partitions are read from the start.
+   * @default 60 seconds, as in the Java client
+   */
+  readonly partitionsUpdateMs?: number | false | undefined;
+}
+
+export interface ResolvedReaderOptions extends Intervals {
+  /** Full name. */
+  readonly topic: string;
+  readonly start: 'earliest' | 'latest' | MessageId | Date;
+  readonly startInclusive: boolean;
+  readonly spec: Omit<ConsumerSpec, 'startOf'>;
+}
+
+const KNOWN: readonly (keyof WireReaderOptions)[] = [
+  'topic',
+  'start',
+  'startInclusive',
+  'prefetch',
+  'readerName',
+  'properties',
+  'partitionsUpdateMs',
+];
+const DEFAULT_PREFETCH = 1_000;
+
+/** @throws ConfigurationError with every problem; PulseworkError TOPIC_NAME_INVALID, MESSAGE_ID_INVALID. */
+export function resolveReaderOptions(options: WireReaderOptions, random: () => number): ResolvedReaderOptions {
+  const check = new OptionChecker('reader');
+  const unchecked: unknown = options;
+  if (!check.object('options', unchecked)) throw new ConfigurationError(check.problems);
+  check.unknownOptions(options, KNOWN);
+  check.required(options, { topic: 'the name of a topic', start: 'earliest, latest, a message id or a Date' });
+  check.nonEmptyString('topic', options.topic);
+  checkStart(options.start, check);
+  check.boolean('startInclusive', options.startInclusive);
+  check.positiveInteger('prefetch', options.prefetch);
+  check.nonEmptyString('readerName', options.readerName);
+  checkShownProperties(options.properties, check);
+  checkUpdateMs('partitionsUpdateMs', options.partitionsUpdateMs, check);
+  check.throwIfAny();
+  const topic = topicOf(options);
+  const name = `pulsework-reader-${random().toString(36).slice(2, 12)}`;
+  const spec: SubscriptionSpec = {
+    topics: [topic],
+    subscription: name,
+    type: 'exclusive',
+    initialPosition: 'earliest',
+    prefetch: options.prefetch ?? DEFAULT_PREFETCH,
+    consumerName: options.readerName ?? name,
+  };
+  return {
+    topic,
+    start: options.start,
+    startInclusive: options.startInclusive ?? false,
+    spec: { ...spec, properties: shownProperties(options.properties) },
+    partitionsUpdateMs: updateMs(options.partitionsUpdateMs),
+    patternUpdateMs: 0,
+  };
+}
+
+function checkStart(start: unknown, check: OptionChecker): void {
+  if (start === undefined || start === 'earliest' || start === 'latest') return;
+  if (start instanceof Date && !Number.isNaN(start.getTime())) return;
+  if (typeof start === 'object' && start !== null && !(start instanceof Date))
+    return checkMessageId(start as MessageId);
+  check.problem(`"start" must be earliest, latest, a message id or a valid Date, got ${describeValue(start)}`);
+}
+
+/** Returns the full topic name. @throws ConfigurationError if `start` is an id from another topic. */
+function topicOf({ topic: asked, start }: WireReaderOptions): string {
+  const topic = fullTopicName(asked);
+  if (typeof start !== 'object' || start instanceof Date) return topic;
+  if (start.partition === partitionOf(topic) && (start.topic === '' || start.topic === topic)) return topic;
+  const place = start.topic === '' ? `partition ${start.partition}` : start.topic;
+  throw new ConfigurationError([`reader: "start" is a message id from ${place}, but "topic" names ${topic}`]);
+}

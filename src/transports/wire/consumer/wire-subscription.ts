@@ -1,0 +1,395 @@
+// Implements the Subscription port with one consumer per topic or partition and a shared receive queue. Permits limit
+// the queue to `prefetch` messages.
+import { PulseworkError, TransportError, toError } from '../../../core/base/errors.js';
+import type { ReceivedMessage } from '../../../core/message/message.js';
+import type { MessageId } from '../../../core/message/message-id.js';
+import { checkMessageIdList } from '../../../core/message/message-id.js';
+import { ReceiveQueue, signalProblem } from '../../../core/message/receive-queue.js';
+import { StateListener } from '../../../core/message/state-listener.js';
+import { redeliversSingly } from '../../../core/message/subscription-spec.js';
+import type { Subscription, SubscriptionState } from '../../../ports/transport.js';
+import { MAX_BATCH_SIZE } from './ack-set.js';
+import type { LastMessage } from './last-message.js';
+import type { SeekTarget } from '../../../core/message/topic-parts.js';
+import { groupedByPart, notOfSubscription, partOf, seeksMessage } from '../../../core/message/topic-parts.js';
+import { alreadyClosed } from '../network/server-errors.js';
+import type { ConsumerSpec } from './subscribe-command.js';
+import { SuspensionLog } from './ordered-negative-ack.js';
+import { StallSlot } from '../../../ports/stall-slot.js';
+import { TopicConsumer } from './topic-consumer.js';
+import type { ConsumerOwner } from './topic-consumer.js';
+import { TopicConsumers } from './topic-consumers.js';
+import type { TopicConsumersParts } from './topic-consumers.js';
+import type { TopicSource } from '../cluster/topic-source.js';
+import { acknowledgingIn } from '../../../transactions/acknowledging-in.js';
+import { transactionOf } from '../../../transactions/open-transaction.js';
+import type { InTransaction } from '../../../ports/transaction.js';
+import type { OpenTransaction } from '../../../transactions/open-transaction.js';
+import type { WireContext } from '../cluster/wire-context.js';
+
+/** Dependencies and initial state of a subscription. */
+export interface WireSubscriptionParts {
+  readonly source: TopicSource;
+  /** Called once at close. */
+  readonly forget: (closed: WireSubscription) => void;
+  /** Whether to request no messages until `resume()`. @default false */
+  readonly paused?: boolean | undefined;
+}
+
+/** Observes messages as they enter and leave the receive queue. */
+export interface MessageWatch {
+  /** Called with an entry's unacknowledged messages before any of them is delivered. */
+  arrived(messages: readonly ReceivedMessage[]): void;
+  /** Called with messages removed from the queue undelivered. The broker will redeliver them. */
+  dropped(messages: readonly ReceivedMessage[]): void;
+}
+
+export class WireSubscription implements Subscription {
+  readonly #spec: ConsumerSpec;
+  readonly #parts: WireSubscriptionParts;
+  readonly #queue = new ReceiveQueue();
+  /** Keyed by the full name of the topic or partition. */
+  readonly #consumers: TopicConsumers;
+  readonly #listener = new StateListener<SubscriptionState>();
+  readonly #suspensions: SuspensionLog;
+  #watch: MessageWatch | undefined;
+  #paused: boolean;
+  #isOpen = false;
+  #closed = false;
+  /** Identifies the client whose transactions this subscription accepts. */
+  readonly #context: WireContext;
+
+  private constructor(context: WireContext, spec: ConsumerSpec, parts: WireSubscriptionParts) {
+    this.#context = context;
+    this.#spec = spec;
+    this.#parts = parts;
+    this.#paused = parts.paused === true;
+    this.#suspensions = new SuspensionLog(context.options.logger, context.options.clock);
+    const owner: ConsumerOwner = {
+      arrived: (_consumer, messages) => this.#arrived(messages),
+      dropQueued: (consumer, drop) => this.#dropQueued(consumer, drop),
+      stateChanged: ({ state }) => this.#stateChanged(state),
+      isOpen: () => this.#isOpen,
+    };
+    // A new partition holds only new messages, so read it from the start regardless of `initialPosition`.
+    const grown: ConsumerSpec = { ...spec, initialPosition: 'earliest' };
+    const consumers: TopicConsumersParts = {
+      subject: `subscription "${spec.subscription}" on ${parts.source.text}`,
+      stall: new StallSlot(context.reports, { kind: 'connection', subscription: spec.subscription }),
+      make: (topic, isNewPartition) => new TopicConsumer(context, topic, isNewPartition ? grown : spec, owner),
+      skipsMissing: spec.createTopics === false,
+      joined: (consumer) => consumer.grantUpTo(this.#target),
+      left: (consumer) => this.#left(consumer),
+    };
+    this.#consumers = new TopicConsumers(consumers, context.options);
+  }
+
+  /** Subscribes to all current topics or to none. Later topics are added as they appear. @throws TransportError */
+  static async open(context: WireContext, spec: ConsumerSpec, parts: WireSubscriptionParts): Promise<WireSubscription> {
+    const subscription = new WireSubscription(context, spec, parts);
+    try {
+      await subscription.#open();
+      return subscription;
+    } catch (error) {
+      await subscription.close();
+      throw error;
+    }
+  }
+
+  async #open(): Promise<void> {
+    let latest: readonly string[] | undefined;
+    const topics = await this.#parts.source.open((changed) => {
+      if (this.#isOpen) this.#consumers.follow(changed);
+      else latest = changed;
+    });
+    await this.#consumers.open(topics);
+    this.#isOpen = true;
+    this.#grantAll();
+    if (latest !== undefined) this.#consumers.follow(latest);
+  }
+
+  receive(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
+    const problem = signalProblem(signal);
+    if (problem !== undefined) return Promise.reject(problem);
+    if (this.#closed || signal.aborted) return Promise.resolve(undefined);
+    const message = this.#queue.take();
+    if (message === undefined) return this.#next(signal);
+    this.#handedOn(message);
+    return Promise.resolve(message);
+  }
+
+  /** Acknowledges messages, on commit if `options` has a transaction. See `WireConsumer.acknowledge`. */
+  acknowledge(ids: readonly MessageId[], options?: InTransaction): Promise<void> {
+    try {
+      const transaction = transactionOf(options, this.#context);
+      if (transaction !== undefined) return this.#acknowledgeIn(transaction, ids);
+      this.#checkOpen();
+      checkMessageIdList(ids);
+      // Validate all ids before acknowledging any (G-04).
+      const taken = ids.map((id) => ({ id, consumer: this.#checkedConsumerOf(id) }));
+      const answers = taken.map(({ id, consumer }) => consumer.acknowledge(id));
+      // Fast path: ids acknowledged in one event loop turn usually share a promise.
+      const [first] = answers;
+      if (first !== undefined && answers.every((answer) => answer === first)) return first;
+      return Promise.all(answers).then(() => undefined);
+    } catch (error) {
+      return Promise.reject(toError(error));
+    }
+  }
+
+  #acknowledgeIn(transaction: OpenTransaction, ids: readonly MessageId[]): Promise<void> {
+    return acknowledgingIn(transaction, () => {
+      this.checkIds(ids);
+      return [...this.#byConsumer(ids)].map(
+        ([consumer, own]) =>
+          (sending) =>
+            consumer.acknowledgeIn(transaction, own, sending),
+      );
+    });
+  }
+
+  async acknowledgeCumulative(id: MessageId): Promise<void> {
+    this.checkCumulative(id);
+    await this.#consumerOf(id).acknowledgeCumulative(id);
+  }
+
+  async redeliver(ids: readonly MessageId[]): Promise<void> {
+    const byConsumer = this.#byConsumer(ids);
+    if (ids.length === 0) return;
+    if (!redeliversSingly(this.#spec.type)) {
+      this.#redeliverAll();
+      return;
+    }
+    // Check every topic first. Retrying after a partial failure would count some redeliveries twice.
+    for (const consumer of byConsumer.keys()) consumer.checkSettles();
+    for (const [consumer, own] of byConsumer) consumer.redeliver(own);
+  }
+
+  negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
+    const failed = this.#byConsumerIfRead(nacked);
+    const back = this.#byConsumerIfRead(returned);
+    for (const consumer of new Set([...failed.keys(), ...back.keys()])) {
+      consumer.negativeAcknowledgeOrdered(failed.get(consumer) ?? [], back.get(consumer) ?? []);
+    }
+  }
+
+  /** @throws PulseworkError MESSAGE_ID_INVALID when one of `ids` cannot be acknowledged here; TransportError ALREADY_CLOSED. */
+  checkIds(ids: readonly MessageId[]): void {
+    checkMessageIdList(ids);
+    for (const id of ids) this.#checkedConsumerOf(id);
+  }
+
+  /**
+   * Like `checkIds`, for a cumulative acknowledgement.
+   * @throws TransportError NOT_SUPPORTED on Shared and Key_Shared.
+   */
+  checkCumulative(id: MessageId): void {
+    if (redeliversSingly(this.#spec.type)) {
+      const text = `subscription "${this.#spec.subscription}" is ${this.#spec.type}: cumulative acknowledgement needs exclusive or failover`;
+      throw new TransportError('NOT_SUPPORTED', text, { retriable: false });
+    }
+    this.#checkedConsumerOf(id).checkCumulative(id);
+  }
+
+  /**
+   * Whether the topic of `id` is still subscribed. Returns false after a deleted topic is removed.
+   * @throws PulseworkError MESSAGE_ID_INVALID if `id` is not from this subscription; TransportError ALREADY_CLOSED.
+   */
+  readsTopicOf(id: MessageId): boolean {
+    return this.#consumerIfRead(id) !== undefined;
+  }
+
+  pause(): void {
+    this.#paused = true;
+    for (const consumer of this.#consumers.all()) consumer.grantUpTo(0);
+  }
+
+  resume(): void {
+    this.#paused = false;
+    this.#grantAll();
+  }
+
+  async seek(to: SeekTarget): Promise<void> {
+    const consumers = this.#consumersToSeek(to);
+    for (const consumer of consumers) consumer.checkConnected();
+    await Promise.all(consumers.map((consumer) => consumer.seek(to)));
+  }
+
+  /**
+   * Returns the last message id of each topic or partition, keyed by full name. An empty topic maps to undefined.
+   * @throws TransportError CONNECTION_LOST (retriable), ALREADY_CLOSED.
+   */
+  async lastMessageIds(): Promise<ReadonlyMap<string, MessageId | undefined>> {
+    return new Map([...(await this.lastMessages())].map(([topic, { last }]) => [topic, last]));
+  }
+
+  /** Like `lastMessageIds`, including each mark-delete position. */
+  async lastMessages(): Promise<ReadonlyMap<string, LastMessage>> {
+    this.#checkOpen();
+    const consumers = this.#consumers.all();
+    return new Map(await Promise.all(consumers.map(async (one) => [one.topic, await one.lastMessage()] as const)));
+  }
+
+  /** The full names of the subscribed topics, with each partition listed separately. */
+  topics(): readonly string[] {
+    return this.states().map(({ topic }) => topic);
+  }
+
+  /** Whether all topics are terminated and fully acknowledged, so that no more messages will arrive. */
+  hasReachedEnd(): boolean {
+    const consumers = this.#consumers.all();
+    return consumers.length > 0 && consumers.every((consumer) => consumer.hasReachedEnd);
+  }
+
+  /** The current state of each topic, as first reported by `onState`. */
+  states(): readonly SubscriptionState[] {
+    const states = this.#consumers.all().map(({ state }) => state);
+    // A consumer that is still registering reports its state when it is done.
+    return states.filter(({ connection }) => connection > 0);
+  }
+
+  onState(report: (state: SubscriptionState) => void): void {
+    this.#listener.listen(report, this.states());
+  }
+
+  /** Sets the message observer. Call it in the event loop turn that opened the subscription, before messages arrive. */
+  watchMessages(watch: MessageWatch): void {
+    this.#watch = watch;
+  }
+
+  /** Returns the queued messages that match `wanted`, in order. */
+  queued(wanted: (message: ReceivedMessage) => boolean): readonly ReceivedMessage[] {
+    return this.#queue.pick(wanted);
+  }
+
+  async close(): Promise<void> {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.#queue.remove(() => true);
+    this.#queue.answer(undefined);
+    this.#parts.forget(this);
+    this.#parts.source.close();
+    this.#suspensions.close();
+    await this.#consumers.close();
+  }
+
+  async #next(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
+    const next = this.#queue.wait(signal);
+    // With prefetch, permits are granted as messages are taken. Skip the loop over what may be thousands of topics.
+    if (this.#share > 0) return next;
+    this.#grantAll();
+    const message = await next;
+    // Reset the target, so that a reconnecting topic requests nothing. Permits already granted remain.
+    this.#grantAll();
+    return message;
+  }
+
+  #checkedConsumerOf(id: MessageId): TopicConsumer {
+    const consumer = this.#consumerOf(id);
+    consumer.checkId(id);
+    return consumer;
+  }
+
+  #arrived(messages: readonly ReceivedMessage[]): void {
+    this.#watch?.arrived(messages);
+    for (const message of messages) this.#queue.push(message);
+    if (!this.#queue.hasWaiter) return;
+    const first = this.#queue.take();
+    if (first === undefined) return;
+    this.#queue.answer(first);
+    this.#handedOn(first);
+  }
+
+  #handedOn(message: ReceivedMessage): void {
+    const consumer = this.#consumers.get(message.id.topic);
+    consumer?.handedOn(1);
+    consumer?.grantUpTo(this.#target);
+  }
+
+  #dropQueued({ topic }: TopicConsumer, drop: (message: ReceivedMessage) => boolean): number {
+    const dropped = this.#queue.remove((message) => message.id.topic === topic && drop(message));
+    if (dropped.length > 0) this.#watch?.dropped(dropped);
+    return dropped.length;
+  }
+
+  #stateChanged(state: SubscriptionState): void {
+    if (state.state === 'suspended') this.#suspensions.suspended(this.#spec.subscription, state.topic);
+    this.#listener.tell(state);
+  }
+
+  #left(consumer: TopicConsumer): void {
+    this.#dropQueued(consumer, () => true);
+    this.#listener.tell({ ...consumer.state, state: 'lost' });
+    if (!this.#closed) this.#grantAll();
+  }
+
+  /** The prefetch quota per topic; at least 1 unless `prefetch` is 0. */
+  get #share(): number {
+    const { prefetch } = this.#spec;
+    return prefetch === 0 ? 0 : Math.max(1, Math.floor(prefetch / Math.max(1, this.#consumers.size)));
+  }
+
+  /** With `prefetch` 0 one message per topic is asked for while a `receive` waits, and none otherwise. */
+  get #target(): number {
+    if (this.#paused) return 0;
+    const share = this.#share;
+    return share === 0 && this.#queue.hasWaiter ? 1 : share;
+  }
+
+  #grantAll(): void {
+    const target = this.#target;
+    for (const consumer of this.#consumers.all()) consumer.grantUpTo(target);
+  }
+
+  #redeliverAll(): void {
+    this.#checkOpen();
+    const consumers = this.#consumers.all();
+    // Check every topic first. Rewinding only some would produce a misleading order.
+    for (const consumer of consumers) consumer.checkSettles();
+    for (const consumer of consumers) consumer.redeliverAll();
+  }
+
+  #byConsumer(ids: readonly MessageId[]): Map<TopicConsumer, MessageId[]> {
+    const byConsumer = groupedByPart(ids, (id) => this.#consumerOf(id));
+    this.#checkOpen();
+    return byConsumer;
+  }
+
+  /** Like `#byConsumer`, ignoring removed topics. */
+  #byConsumerIfRead(ids: readonly MessageId[]): Map<TopicConsumer, MessageId[]> {
+    checkMessageIdList(ids);
+    return this.#byConsumer(ids.filter((id) => this.readsTopicOf(id)));
+  }
+
+  #consumerOf(id: MessageId): TopicConsumer {
+    const consumer = this.#consumerIfRead(id);
+    if (consumer !== undefined) return consumer;
+    const text = `subscription "${this.#spec.subscription}" does not read ${id.topic} any more: the topic was deleted`;
+    throw new TransportError('TOPIC_NOT_FOUND', text, { retriable: false });
+  }
+
+  /** Returns undefined if the message's topic was removed. */
+  #consumerIfRead(id: MessageId): TopicConsumer | undefined {
+    this.#checkOpen();
+    const consumer = partOf(this.#consumers, id);
+    if (id.batchSize > MAX_BATCH_SIZE) {
+      throw new PulseworkError(
+        'MESSAGE_ID_INVALID',
+        `the batchSize of a message id must be at most ${MAX_BATCH_SIZE}, got ${id.batchSize}`,
+      );
+    }
+    if (consumer === undefined && !this.#consumers.hasDeparted(id.topic)) {
+      throw notOfSubscription(this.#spec.subscription, id);
+    }
+    return consumer;
+  }
+
+  #consumersToSeek(to: SeekTarget): readonly TopicConsumer[] {
+    this.#checkOpen();
+    return seeksMessage(to) ? [this.#consumerOf(to)] : this.#consumers.all();
+  }
+
+  #checkOpen(): void {
+    if (this.#closed) throw alreadyClosed(`subscription "${this.#spec.subscription}"`);
+  }
+}

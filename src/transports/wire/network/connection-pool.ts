@@ -1,0 +1,155 @@
+// One connection per broker, shared by all producers and consumers of a client and removed when it closes.
+import { setMaxListeners } from 'node:events';
+import { connect as connectPlain } from 'node:net';
+import type { Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
+import { TransportError, isClosed, toError } from '../../../core/base/errors.js';
+import { socketError, tlsHandshakeError } from './connect-errors.js';
+import { Connection } from './connection.js';
+import { HostRotation } from './host-rotation.js';
+import type { ReachOptions } from './host-rotation.js';
+import { isFinal } from './retry-transient.js';
+import { alreadyClosed, connectionLost } from './server-errors.js';
+import { hostPortText } from './service-url.js';
+import type { HostPort } from './service-url.js';
+import { tlsConnection } from './tls-options.js';
+import type { ResolvedWireOptions } from './wire-options.js';
+
+interface AskOptions extends ReachOptions {
+  /** The hosts of the cluster that a topic migrated to. @default those of the service URL */
+  readonly cluster?: readonly HostPort[] | undefined;
+}
+
+export class ConnectionPool {
+  readonly #options: ResolvedWireOptions;
+  readonly #connections = new Map<string, Promise<Connection>>();
+  readonly #service: HostRotation;
+  /** Callbacks that abort connection attempts in progress. */
+  readonly #opening = new Set<(reason: Error) => void>();
+  readonly #sockets = new Set<Socket>();
+  readonly #closing = new AbortController();
+  /** Aborts when the pool closes. */
+  readonly closed: AbortSignal = this.#closing.signal;
+
+  constructor(options: ResolvedWireOptions) {
+    this.#options = options;
+    this.#service = new HostRotation(options.serviceUrl.hosts, options.clock, options.random);
+    // Every producer and consumer listens.
+    setMaxListeners(0, this.closed);
+  }
+
+  /** A connection to one of the hosts of the service URL. @throws TransportError, see `HostRotation`. */
+  toService(): Promise<Connection> {
+    return this.#service.reach((host) => this.to(host));
+  }
+
+  /** Runs `ask` on a host of the service, and on the next host after a transient error. @throws TransportError */
+  async askService<T>(ask: (connection: Connection) => Promise<T>, { cluster, hedge }: AskOptions = {}): Promise<T> {
+    const hosts = cluster === undefined ? this.#service : new HostRotation(cluster, this.#options.clock, () => 0);
+    const askHost = async (host: HostPort): Promise<{ readonly answer: Promise<T> }> => {
+      const answer = ask(await this.to(host));
+      // A permanent error, such as a missing topic, is an answer: every host would give it.
+      await answer.catch((error: unknown) => {
+        if (!isFinal(error)) throw error;
+      });
+      return { answer };
+    };
+    return (await hosts.reach(askHost, { hedge })).answer;
+  }
+
+  /**
+   * Returns a connection to a broker.
+   * @param physical the address to connect to.
+   * @param proxyToBroker the broker's `host:port`, if `physical` is a proxy.
+   * @throws TransportError CONNECTION_LOST, CERTIFICATE_..., ALREADY_CLOSED, or the broker's rejection.
+   */
+  to(physical: HostPort, proxyToBroker?: string): Promise<Connection> {
+    if (this.closed.aborted) return Promise.reject(alreadyClosed('the wire client'));
+    const key = `${hostPortText(physical)} ${proxyToBroker ?? ''}`;
+    const known = this.#connections.get(key);
+    if (known !== undefined) return known;
+    const opening = this.#open(physical, proxyToBroker);
+    this.#connections.set(key, opening);
+    const forget = (reason: Error): void => {
+      if (this.#connections.get(key) === opening) this.#connections.delete(key);
+      if (isClosed(reason)) return;
+      const broker = proxyToBroker ?? hostPortText(physical);
+      this.#options.logger?.warn('broker connection failed or was lost', { broker, error: reason });
+    };
+    const failed = (error: unknown): void => forget(toError(error));
+    opening.then((connection) => connection.closed.then(forget), failed);
+    return opening;
+  }
+
+  /** Also aborts connection attempts, so that an unresponsive host cannot keep the client open. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    const reason = alreadyClosed('the wire client');
+    for (const giveUp of this.#opening) giveUp(reason);
+    const opened = await Promise.allSettled(this.#connections.values());
+    for (const result of opened) if (result.status === 'fulfilled') result.value.close(reason);
+  }
+
+  /** Like `close`, but discards unsent data, which would keep the socket to a frozen broker open. */
+  async destroy(): Promise<void> {
+    await this.close();
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  /** Retries once with fresh credentials if the broker rejects cached ones. */
+  async #open(physical: HostPort, proxyToBroker: string | undefined): Promise<Connection> {
+    try {
+      return await this.#openOnce(physical, proxyToBroker);
+    } catch (error) {
+      const isRefused = error instanceof TransportError && error.code === 'AUTHENTICATION_FAILED';
+      if (!isRefused || this.#options.authentication?.refused?.() !== true) throw error;
+      return this.#openOnce(physical, proxyToBroker);
+    }
+  }
+
+  async #openOnce(physical: HostPort, proxyToBroker: string | undefined): Promise<Connection> {
+    const socket = await this.#connect(physical);
+    this.#sockets.add(socket);
+    socket.once('close', () => this.#sockets.delete(socket));
+    const target = { physical, address: hostPortText(physical), proxyToBroker };
+    const connection = new Connection(socket, target, this.#options);
+    const giveUp = (reason: Error): void => connection.close(reason);
+    this.#opening.add(giveUp);
+    try {
+      if (this.closed.aborted) giveUp(alreadyClosed('the wire client'));
+      await connection.handshake();
+    } finally {
+      this.#opening.delete(giveUp);
+    }
+    return connection;
+  }
+
+  #connect(physical: HostPort): Promise<Socket> {
+    const { tls, connectTimeoutMs, clock } = this.#options;
+    const what = `cannot connect to ${hostPortText(physical)}`;
+    return new Promise((resolve, reject) => {
+      const socket = tls === undefined ? connectPlain(physical) : connectTls(tlsConnection(physical, tls));
+      const giveUp = (reason: Error): void => {
+        timer.cancel();
+        this.#opening.delete(giveUp);
+        // A late socket error must not crash the process.
+        socket.on('error', () => undefined);
+        socket.destroy();
+        reject(reason);
+      };
+      const failed = (error: Error): void =>
+        giveUp(tls === undefined ? socketError(what, error) : tlsHandshakeError(what, error));
+      const late = (): void => giveUp(connectionLost(`${what}: timed out after ${connectTimeoutMs} ms`));
+      const timer = clock.setTimer(connectTimeoutMs, late);
+      this.#opening.add(giveUp);
+      socket.once('error', failed);
+      socket.once(tls === undefined ? 'connect' : 'secureConnect', () => {
+        timer.cancel();
+        this.#opening.delete(giveUp);
+        socket.off('error', failed);
+        socket.setNoDelay(true);
+        resolve(socket);
+      });
+    });
+  }
+}

@@ -1,0 +1,388 @@
+// One TCP or TLS connection to a broker or proxy. Handles the handshake, keep-alive and requests, and routes incoming
+// commands to producers and consumers. It never reopens; the pool creates a replacement.
+import type { Socket } from 'node:net';
+import { PulseworkError, isClosed, isRefusedForGood, toError } from '../../../core/base/errors.js';
+import { VERSION } from '../../../core/base/version.js';
+import { credentialsOf, withoutSecrets } from '../authentication/credentials.js';
+import type { Credentials } from '../authentication/credentials.js';
+import { closedBeforeAnswer, socketError, wrongProtocol } from './connect-errors.js';
+import { KeepAlive } from './keep-alive.js';
+import type { Command, CommandBody, CommandName } from '../protocol/commands.js';
+import { FrameReader } from '../protocol/frame-reader.js';
+import { decodeFrame, encodeCommand } from '../protocol/frames.js';
+import { WireFormatError } from '../protocol/wire-format-error.js';
+import { RequestTable } from './request-table.js';
+import { connectionLost, serverError } from './server-errors.js';
+import { advertisedHost, hostPortText, parseServiceUrl } from './service-url.js';
+import type { HostPort } from './service-url.js';
+import { SilenceWatch } from './silence-watch.js';
+import { SocketWriter } from './socket-writer.js';
+import type { ResolvedWireOptions } from './wire-options.js';
+
+/** Version 20 adds topic migration. Version 21 adds only schema features that this client does not use. */
+const PROTOCOL_VERSION = 20;
+const CLIENT_VERSION = `pulsework-${VERSION}`;
+/** Pulsar's default, used until a broker reports its limit. */
+const DEFAULT_MAX_MESSAGE_BYTES = 5 * 1024 * 1024;
+/** Brokers allow a frame to exceed the message limit by this much, to fit the command. */
+const FRAME_MARGIN_BYTES = 10 * 1024;
+
+/** Broker events for a producer on this connection. */
+export interface ProducerSide {
+  receipt(receipt: CommandBody<'SEND_RECEIPT'>): void;
+  sendFailed(error: CommandBody<'SEND_ERROR'>): void;
+  /**
+   * The broker closed the producer, or the connection was lost. Called at most once, as the last event.
+   * @param assigned the topic's new broker, if the old one named it. This saves a lookup.
+   */
+  detached(reason: Error, assigned?: BrokerAddress): void;
+  /** The topic moved to another cluster: it is looked up there from now on. `detached` follows. */
+  migrated(cluster: readonly HostPort[]): void;
+}
+
+/** Broker events for a consumer on this connection. */
+export interface ConsumerSide {
+  /** @param section a view of the bytes after the command (see `decodeEntry`). Copy any data that you keep. */
+  message(message: CommandBody<'MESSAGE'>, section: Buffer): void;
+  activeChanged(active: boolean): void;
+  /** The topic was terminated, and the subscription has acknowledged all of it. */
+  endReached(): void;
+  /** See `ProducerSide.detached`. */
+  detached(reason: Error, assigned?: BrokerAddress): void;
+  migrated(cluster: readonly HostPort[]): void;
+}
+
+/** Broker events for a watcher of a namespace's topic list. */
+export interface WatcherSide {
+  topicsChanged(update: CommandBody<'WATCH_TOPIC_UPDATE'>): void;
+  /** The connection was lost, which ends the watch. */
+  detached(reason: Error): void;
+}
+
+type BodyWithoutRequestId<N extends CommandName> = Omit<CommandBody<N>, 'requestId'>;
+type RequestName = { [N in CommandName]: CommandBody<N> extends { requestId: number } ? N : never }[CommandName];
+
+export interface BrokerAddress {
+  /** Where to connect. */
+  readonly physical: HostPort;
+  /** The broker behind a proxy, `host:port`. */
+  readonly proxyToBroker: string | undefined;
+}
+
+export interface ConnectionTarget extends BrokerAddress {
+  /** `physical` as `host:port`. */
+  readonly address: string;
+}
+
+export type BrokerFeatures = NonNullable<CommandBody<'CONNECTED'>['featureFlags']>;
+
+interface AssignedUrls {
+  readonly assignedBrokerServiceUrl?: string | undefined;
+  readonly assignedBrokerServiceUrlTls?: string | undefined;
+}
+
+export class Connection {
+  readonly target: ConnectionTarget;
+  /** Resolves, never rejects, with the reason once the connection is closed. */
+  readonly closed: Promise<Error>;
+  readonly producers = new Map<number, ProducerSide>();
+  readonly consumers = new Map<number, ConsumerSide>();
+  readonly watchers = new Map<number, WatcherSide>();
+  readonly silence: SilenceWatch;
+  #hasAnswered = false;
+  #features: BrokerFeatures = {};
+  #maxMessageBytes = DEFAULT_MAX_MESSAGE_BYTES;
+  readonly #options: ResolvedWireOptions;
+  readonly #socket: Socket;
+  readonly #writer: SocketWriter;
+  readonly #reader: FrameReader;
+  readonly #requests: RequestTable;
+  #keepAlive: KeepAlive | undefined;
+  #reason: Error | undefined;
+  /** Aborts when the connection closes. */
+  readonly #closing = new AbortController();
+  /** The last credentials sent, kept to redact them from broker errors. */
+  #secret = '';
+  #resolveClosed: (reason: Error) => void = () => undefined;
+  #connected: ((answer: CommandBody<'CONNECTED'>) => void) | undefined;
+
+  readonly #handlers: { readonly [N in CommandName]?: (body: CommandBody<N>) => void } = {
+    CONNECTED: (answer) => this.#connected?.(answer),
+    PING: () => this.send('PONG', {}),
+    PONG: () => undefined,
+    AUTH_CHALLENGE: () => void this.#answerChallenge(),
+    SEND_RECEIPT: (receipt) => this.producers.get(receipt.producerId)?.receipt(receipt),
+    SEND_ERROR: (error) => this.producers.get(error.producerId)?.sendFailed(error),
+    ACTIVE_CONSUMER_CHANGE: (change) => this.consumers.get(change.consumerId)?.activeChanged(change.isActive ?? false),
+    CLOSE_PRODUCER: (close) => this.#closedByBroker(this.producers, close.producerId, close),
+    CLOSE_CONSUMER: (close) => this.#closedByBroker(this.consumers, close.consumerId, close),
+    TOPIC_MIGRATED: (migration) => this.#migrated(migration),
+    PRODUCER_SUCCESS: (answer) => this.#producerAnswer(answer),
+    WATCH_TOPIC_UPDATE: (update) => this.watchers.get(update.watcherId)?.topicsChanged(update),
+    REACHED_END_OF_TOPIC: ({ consumerId }) => this.consumers.get(consumerId)?.endReached(),
+    ERROR: (error) => this.#errorAnswer(error),
+  };
+
+  /** @param socket must be connected. Call `handshake` before any other method. */
+  constructor(socket: Socket, target: ConnectionTarget, options: ResolvedWireOptions) {
+    this.target = target;
+    this.#options = options;
+    this.#socket = socket;
+    this.#writer = new SocketWriter(socket, options.clock);
+    this.#requests = new RequestTable(options.clock);
+    this.#reader = new FrameReader(DEFAULT_MAX_MESSAGE_BYTES + FRAME_MARGIN_BYTES, (frame) => this.#frame(frame));
+    this.silence = new SilenceWatch(options.clock, target.proxyToBroker ?? target.address, () => this.send('PING', {}));
+    this.closed = new Promise((resolve) => (this.#resolveClosed = resolve));
+    socket.on('data', (chunk: Buffer) => this.#received(chunk));
+    socket.on('error', (error) => this.#failed(socketError(`connection to ${target.address}`, error)));
+    socket.on('close', () =>
+      this.#lost(this.#hasAnswered ? 'closed by the server' : closedBeforeAnswer(options.serviceUrl.tls)),
+    );
+  }
+
+  get isOpen(): boolean {
+    return this.#reason === undefined;
+  }
+
+  /** The broker's message size limit, including metadata. */
+  get maxMessageBytes(): number {
+    return this.#maxMessageBytes;
+  }
+
+  /** The optional features that the broker advertises. */
+  get features(): BrokerFeatures {
+    return this.#features;
+  }
+
+  /** Whether both the broker and the client options allow NEGATIVE_ACK. */
+  get takesOrderedNegativeAck(): boolean {
+    return this.#options.experimentalOrderedNegativeAck && this.#features.supportsKeyOrderedNegativeAck === true;
+  }
+
+  /** @throws TransportError if the handshake is rejected or times out. The connection is then closed. */
+  async handshake(): Promise<void> {
+    const { authentication, connectTimeoutMs, clock } = this.#options;
+    const timer = clock.setTimer(connectTimeoutMs, () =>
+      this.#lost(`handshake timed out after ${connectTimeoutMs} ms`),
+    );
+    try {
+      const connected = new Promise<CommandBody<'CONNECTED'>>((resolve) => (this.#connected = resolve));
+      const credentials = authentication === undefined ? {} : await this.#credentials();
+      if (this.#reason !== undefined) throw this.#reason;
+      this.send('CONNECT', {
+        clientVersion: CLIENT_VERSION,
+        protocolVersion: PROTOCOL_VERSION,
+        ...credentials,
+        proxyToBrokerUrl: this.target.proxyToBroker,
+        featureFlags: {
+          ...{ supportsAuthRefresh: true, supportsBrokerEntryMetadata: true, supportsTopicWatchers: true },
+          supportsKeyOrderedNegativeAck: this.#options.experimentalOrderedNegativeAck || undefined,
+        },
+      });
+      const answer = await Promise.race([connected, this.closed]);
+      if (answer instanceof Error) throw answer;
+      this.#established(answer);
+    } catch (error) {
+      this.close(error instanceof PulseworkError ? error : connectionLost(toError(error).message, error));
+      throw this.#reason ?? error;
+    } finally {
+      timer.cancel();
+    }
+  }
+
+  /** Does nothing on a closed connection. Callers learn of the close through `detached` or `request`. */
+  send<N extends CommandName>(name: N, body: CommandBody<N>): void {
+    this.sendFrame(encodeCommand(name, body));
+  }
+
+  sendFrame(frame: Buffer): void {
+    if (this.#reason === undefined) this.#writer.write(frame);
+  }
+
+  /** Writes buffered frames without waiting for the end of the event loop turn. */
+  flush(): void {
+    if (this.#reason === undefined) this.#writer.flush();
+  }
+
+  /**
+   * Sends a request and resolves with the broker's response.
+   * @param about the subject for error messages, such as the topic.
+   * @param queued called if the broker queues the request, which cancels its timeout.
+   * @throws TransportError CALL_TIMED_OUT, CONNECTION_LOST, or the broker's error.
+   */
+  request<N extends RequestName>(
+    name: N,
+    body: BodyWithoutRequestId<N>,
+    about: string,
+    queued?: () => void,
+  ): Promise<Command> {
+    if (this.#reason !== undefined) return Promise.reject(passing(this.#reason));
+    const requestId = this.#requests.nextId();
+    const answer = this.#requests.wait(requestId, `${name} of ${about}`, this.#options.requestTimeoutMs, queued);
+    // TypeScript cannot infer that adding `requestId` restores the full body type.
+    this.send(name, { ...body, requestId } as unknown as CommandBody<N>);
+    return answer;
+  }
+
+  /** Like `request`, for ACK, whose request id is optional. */
+  requestAck(body: Omit<CommandBody<'ACK'>, 'requestId'>, about: string): Promise<Command> {
+    if (this.#reason !== undefined) return Promise.reject(passing(this.#reason));
+    const requestId = this.#requests.nextId();
+    const answer = this.#requests.wait(requestId, `ACK on ${about}`, this.#options.requestTimeoutMs);
+    this.send('ACK', { ...body, requestId });
+    return answer;
+  }
+
+  /** Flushes and closes. Pending requests fail with `reason`. */
+  close(reason: Error): void {
+    if (this.#reason !== undefined) return;
+    this.#writer.flush();
+    this.#reason = reason;
+    this.#keepAlive?.stop();
+    this.silence.stop();
+    this.#closing.abort();
+    this.#socket.destroySoon();
+    this.#requests.failAll(passing(reason));
+    const { producers, consumers, watchers } = this;
+    for (const side of [...producers.values(), ...consumers.values(), ...watchers.values()]) side.detached(reason);
+    for (const sides of [producers, consumers, watchers]) sides.clear();
+    this.#resolveClosed(reason);
+  }
+
+  #lost(what: string, cause?: unknown): void {
+    this.#failed(connectionLost(`connection to ${this.target.address}: ${what}`, cause));
+  }
+
+  #failed(reason: Error): void {
+    if (this.#reason !== undefined) return;
+    this.close(reason);
+    this.#socket.destroy();
+  }
+
+  #established(answer: CommandBody<'CONNECTED'>): void {
+    this.#maxMessageBytes = answer.maxMessageSize ?? DEFAULT_MAX_MESSAGE_BYTES;
+    this.#features = answer.featureFlags ?? {};
+    this.#reader.maxFrameBytes = this.#maxMessageBytes + FRAME_MARGIN_BYTES;
+    if ((answer.protocolVersion ?? 0) < 1) return; // Version 0 has no PING.
+    const { clock, keepAliveMs } = this.#options;
+    const dead = (): void => this.#lost(`no response to a ping within ${keepAliveMs} ms`);
+    this.#keepAlive = new KeepAlive(clock, keepAliveMs, () => this.send('PING', {}), dead);
+  }
+
+  /** Stops waiting when the connection closes, because the supplier may never return. */
+  async #credentials(): Promise<Credentials> {
+    const credentials = credentialsOf(this.#options.authentication, this.#closing.signal);
+    const first = await Promise.race([credentials, this.closed]);
+    if (first instanceof Error) throw first;
+    this.#secret = Buffer.from(first.authData ?? []).toString();
+    return first;
+  }
+
+  #received(chunk: Buffer): void {
+    const mismatch = this.#hasAnswered ? undefined : wrongProtocol(chunk);
+    if (mismatch !== undefined) return this.#lost(mismatch);
+    this.#hasAnswered = true;
+    this.silence.heard();
+    this.#keepAlive?.heard();
+    try {
+      this.#reader.push(chunk);
+    } catch (error) {
+      if (!(error instanceof WireFormatError)) throw error;
+      this.#lost(`received invalid Pulsar protocol data: ${error.message}`, error);
+    }
+  }
+
+  #frame(bytes: Buffer): void {
+    if (this.#reason !== undefined) return;
+    const { command, payload } = decodeFrame(bytes);
+    if (command === undefined) return; // Unknown command from a newer broker.
+    if (command.name === 'MESSAGE') this.consumers.get(command.body.consumerId)?.message(command.body, payload);
+    else this.#command(command);
+  }
+
+  /** Dispatches a command to its handler, or else to the pending request. */
+  #command(command: Command): void {
+    const handle = this.#handlers[command.name] as ((body: unknown) => void) | undefined;
+    if (handle === undefined) this.#answer(command);
+    else handle(command.body);
+  }
+
+  #closedByBroker(sides: Map<number, ProducerSide | ConsumerSide>, id: number, urls: AssignedUrls): void {
+    const side = sides.get(id);
+    sides.delete(id);
+    const reason = `the broker at ${this.target.address} closed the producer or consumer, e.g. to unload the topic`;
+    side?.detached(connectionLost(reason), this.#assigned(urls));
+  }
+
+  #migrated({ resourceId, resourceType, ...urls }: CommandBody<'TOPIC_MIGRATED'>): void {
+    const side = (resourceType === 0 ? this.producers : this.consumers).get(resourceId);
+    const { tls } = this.#options.serviceUrl;
+    const cluster = parseServiceUrl(tls ? urls.brokerServiceUrlTls : urls.brokerServiceUrl);
+    if (typeof cluster !== 'string' && cluster.tls === tls) return side?.migrated(cluster.hosts);
+    this.#options.logger?.error(
+      `the broker at ${this.target.address} migrated a topic but sent no usable address for the new cluster`,
+    );
+  }
+
+  /** A producer that waits for exclusive access gets a second response when it is ready. */
+  #producerAnswer(answer: CommandBody<'PRODUCER_SUCCESS'>): void {
+    if (answer.producerReady === false) this.#requests.queued(answer.requestId);
+    else this.#answer({ name: 'PRODUCER_SUCCESS', body: answer });
+  }
+
+  #assigned({ assignedBrokerServiceUrl: plain, assignedBrokerServiceUrlTls: tls }: AssignedUrls) {
+    const broker = advertisedHost({ plain, tls }, this.#options.serviceUrl.tls);
+    if (broker === undefined) return undefined;
+    const { physical, proxyToBroker } = this.target;
+    if (proxyToBroker === undefined) return { physical: broker, proxyToBroker };
+    return { physical, proxyToBroker: hostPortText(broker) };
+  }
+
+  #errorAnswer({ requestId, error, message }: CommandBody<'ERROR'>): void {
+    const subject = this.#requests.subjectOf(requestId);
+    if (subject !== undefined) return this.#requests.fail(requestId, serverError(subject, error, message));
+    if (requestId !== -1) return;
+    // For basic authentication, also redact the password on its own.
+    const words = withoutSecrets(message, [this.#secret, this.#secret.slice(this.#secret.indexOf(':') + 1)]);
+    this.close(serverError(`connection to ${this.target.address}`, error, words));
+  }
+
+  /** Settles a pending request. An `error` field rejects it; lookup results are checked by the caller. */
+  #answer(command: Command): void {
+    const { requestId, error, message } = command.body as { requestId?: number; error?: number; message?: string };
+    if (requestId === undefined) return;
+    const subject = this.#requests.subjectOf(requestId);
+    if (subject === undefined) return; // A late or unsolicited response.
+    // Compare with undefined, because 0 means UnknownError.
+    if (error !== undefined) this.#requests.fail(requestId, serverError(subject, error, message));
+    else this.#requests.answer(requestId, command);
+  }
+
+  async #answerChallenge(): Promise<void> {
+    const { authentication, connectTimeoutMs, clock } = this.#options;
+    const late = (): void => this.#lost(`refreshing credentials timed out after ${connectTimeoutMs} ms`);
+    const timer = clock.setTimer(connectTimeoutMs, late);
+    try {
+      authentication?.refused?.();
+      const { authMethodName, authData } = await this.#credentials();
+      this.send('AUTH_RESPONSE', {
+        clientVersion: CLIENT_VERSION,
+        response: { authMethodName: authMethodName ?? 'none', authData: authData ?? Buffer.alloc(0) },
+        protocolVersion: PROTOCOL_VERSION,
+      });
+    } catch (error) {
+      this.#lost(`refreshing credentials failed: ${toError(error).message}`, error);
+    } finally {
+      timer.cancel();
+    }
+  }
+}
+
+/**
+ * Makes a connection-level rejection, such as an expired token, retriable for pending requests. They may succeed on a
+ * new connection.
+ */
+function passing(reason: Error): Error {
+  if (!(reason instanceof PulseworkError) || isClosed(reason)) return reason;
+  return isRefusedForGood(reason) ? connectionLost(reason.message, reason) : reason;
+}

@@ -1,0 +1,73 @@
+// A connection's pending requests by id. Each has a timeout, and all fail when the connection closes.
+import { TransportError } from '../../../core/base/errors.js';
+import type { Clock, Timer } from '../../../ports/clock.js';
+import type { Command } from '../protocol/commands.js';
+
+interface Waiting {
+  readonly subject: string;
+  readonly resolve: (answer: Command) => void;
+  readonly reject: (error: Error) => void;
+  readonly timer: Timer;
+  readonly queued: (() => void) | undefined;
+}
+
+export class RequestTable {
+  readonly #clock: Clock;
+  readonly #waiting = new Map<number, Waiting>();
+  #lastId = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  nextId(): number {
+    this.#lastId += 1;
+    return this.#lastId;
+  }
+
+  /**
+   * @param subject names the request in errors.
+   * @param queued called if the broker queues the request.
+   * @throws TransportError CALL_TIMED_OUT, or the error passed to `failAll`.
+   */
+  wait(id: number, subject: string, timeoutMs: number, queued?: () => void): Promise<Command> {
+    return new Promise((resolve, reject) => {
+      const timer = this.#clock.setTimer(timeoutMs, () => {
+        const text = `${subject}: timed out after ${timeoutMs} ms; the broker may still have processed it`;
+        this.fail(id, new TransportError('CALL_TIMED_OUT', text, { retriable: true }));
+      });
+      this.#waiting.set(id, { subject, resolve, reject, timer, queued });
+    });
+  }
+
+  /** The request's description, or undefined if it is not pending. */
+  subjectOf(id: number): string | undefined {
+    return this.#waiting.get(id)?.subject;
+  }
+
+  /** Cancels the timeout of a request that the broker has queued indefinitely. */
+  queued(id: number): void {
+    const waiting = this.#waiting.get(id);
+    waiting?.timer.cancel();
+    waiting?.queued?.();
+  }
+
+  answer(id: number, answer: Command): void {
+    this.#take(id)?.resolve(answer);
+  }
+
+  fail(id: number, error: Error): void {
+    this.#take(id)?.reject(error);
+  }
+
+  failAll(error: Error): void {
+    for (const id of [...this.#waiting.keys()]) this.fail(id, error);
+  }
+
+  #take(id: number): Waiting | undefined {
+    const waiting = this.#waiting.get(id);
+    this.#waiting.delete(id);
+    waiting?.timer.cancel();
+    return waiting;
+  }
+}

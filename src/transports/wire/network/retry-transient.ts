@@ -1,0 +1,61 @@
+// Retries transient failures with backoff, such as an unreachable or overloaded broker or a moving topic. All opening
+// operations use this, so they share one timeout setting.
+import { exponentialBackoff } from '../../../core/outcome/backoff.js';
+import { TransportError } from '../../../core/base/errors.js';
+import { alreadyClosed } from './server-errors.js';
+import type { ResolvedWireOptions } from './wire-options.js';
+
+export interface RetryOptions extends ResolvedWireOptions {
+  /** Aborts when the client has closed its connections. Ends every wait for a retry. */
+  readonly closed?: AbortSignal | undefined;
+}
+
+/** Returns a function that maps the number of failed attempts to a backoff delay. */
+export function reconnectWaits(options: ResolvedWireOptions): (failures: number) => number {
+  const { reconnectMinMs: minMs, reconnectMaxMs: maxMs, random } = options;
+  const backoff = exponentialBackoff({ minMs, maxMs, jitter: 'equal' });
+  return (failures) => backoff(failures - 1, random);
+}
+
+export function isFinal(error: unknown): boolean {
+  return !(error instanceof TransportError && error.retriable);
+}
+
+/**
+ * Retries until an attempt succeeds or fails permanently, or `operationTimeoutMs` expires.
+ * @param givesUp identifies permanent errors.
+ * @throws the error of the last attempt.
+ */
+export async function repeatPassing<T>(
+  attempt: () => Promise<T>,
+  options: RetryOptions,
+  givesUp: (error: unknown) => boolean = isFinal,
+): Promise<T> {
+  const { clock, operationTimeoutMs } = options;
+  const deadlineMs = clock.now() + operationTimeoutMs;
+  const waits = reconnectWaits(options);
+  for (let failures = 1; ; failures += 1) {
+    try {
+      return await attempt();
+    } catch (error) {
+      const waitMs = waits(failures);
+      if (givesUp(error) || clock.now() + waitMs > deadlineMs) throw error;
+      await wait(waitMs, options);
+    }
+  }
+}
+
+function wait(delayMs: number, { clock, closed }: RetryOptions): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => {
+      timer.cancel();
+      reject(alreadyClosed('the wire client'));
+    };
+    const timer = clock.setTimer(delayMs, () => {
+      closed?.removeEventListener('abort', abort);
+      resolve();
+    });
+    if (closed?.aborted === true) abort();
+    else closed?.addEventListener('abort', abort, { once: true });
+  });
+}

@@ -1,0 +1,59 @@
+// Combines the frames of one event loop turn into a single socket write, to save system calls.
+import type { Socket } from 'node:net';
+import type { Clock } from '../../../ports/clock.js';
+
+/** Flush immediately once this much is buffered. */
+const MAX_GATHERED_BYTES = 128 * 1024;
+/** Frames of this size are cheaper to write as separate buffers than to copy. */
+const LARGE_FRAME_BYTES = 16 * 1024;
+
+export class SocketWriter {
+  readonly #socket: Socket;
+  readonly #clock: Clock;
+  #frames: Buffer[] = [];
+  #bytes = 0;
+  #scheduled = false;
+
+  constructor(socket: Socket, clock: Clock) {
+    this.#socket = socket;
+    this.#clock = clock;
+  }
+
+  write(frame: Buffer): void {
+    this.#frames.push(frame);
+    this.#bytes += frame.length;
+    if (this.#bytes >= MAX_GATHERED_BYTES) this.flush();
+    else if (!this.#scheduled) {
+      this.#scheduled = true;
+      this.#clock.nextTurn(() => {
+        this.#scheduled = false;
+        this.flush();
+      });
+    }
+  }
+
+  flush(): void {
+    const frames = this.#frames;
+    if (frames.length === 0 || this.#socket.destroyed) return;
+    this.#frames = [];
+    this.#bytes = 0;
+    this.#socket.cork();
+    let small: Buffer[] = [];
+    for (const frame of frames) {
+      if (frame.length < LARGE_FRAME_BYTES) {
+        small.push(frame);
+        continue;
+      }
+      this.#writeTogether(small);
+      small = [];
+      this.#socket.write(frame);
+    }
+    this.#writeTogether(small);
+    this.#socket.uncork();
+  }
+
+  #writeTogether(frames: readonly Buffer[]): void {
+    const [first] = frames;
+    if (first !== undefined) this.#socket.write(frames.length === 1 ? first : Buffer.concat(frames));
+  }
+}

@@ -1,0 +1,215 @@
+// Wire client options, defaults and validation.
+import { ConfigurationError, describeValue } from '../../../core/base/errors.js';
+import { OptionChecker, minutes, seconds } from '../../../core/base/options.js';
+import { CLOCK_METHODS } from '../../../ports/clock.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { Logger } from '../../../ports/logger.js';
+import { systemEnvironment } from '../../../system/environment.js';
+import type { LimitedLogger } from '../../../system/limited-logger.js';
+import { systemClock } from '../../../system/system-clock.js';
+import type { Authentication } from '../authentication/authentication.js';
+import { parseServiceUrl } from './service-url.js';
+import type { ServiceUrl } from './service-url.js';
+import { resolveTls } from './tls-options.js';
+import type { ResolvedTls, TlsOptions } from './tls-options.js';
+import { limitedLog } from './wire-log.js';
+
+export interface WireOptions {
+  /**
+   * The address of the brokers or Pulsar proxies: `pulsar://host:6650[,host:port…]` or `pulsar+ssl://host:6651`. With
+   * several hosts, the client starts with a random one and fails over to the next.
+   */
+  readonly serviceUrl: string;
+  /** Credentials, such as `tokenAuthentication(...)` or `oauth2Authentication(...)`. @default none */
+  readonly authentication?: Authentication | undefined;
+  /** TLS settings. Requires a `pulsar+ssl://` URL. */
+  readonly tls?: TlsOptions | undefined;
+  /**
+   * The timeout for connecting, including TLS. It applies again to the Pulsar handshake.
+   * @default 10 seconds, as in the Java client
+   */
+  readonly connectTimeoutMs?: number | undefined;
+  /** The timeout for a single broker request. @default 30 seconds, as in the Java client */
+  readonly requestTimeoutMs?: number | undefined;
+  /** The ping interval. A connection that is silent for two intervals is closed. @default 30 seconds, as on brokers */
+  readonly keepAliveMs?: number | undefined;
+  /** How long `subscribe` and `publisher` retry transient failures. @default 30 seconds */
+  readonly operationTimeoutMs?: number | undefined;
+  /** The initial and maximum reconnect backoff. @default 100 ms and 1 minute */
+  readonly reconnectMinMs?: number | undefined;
+  readonly reconnectMaxMs?: number | undefined;
+  /**
+   * How many bytes may await a receipt, across all publishers, before `publish` waits.
+   * @default 64 MiB, as in the Java client
+   */
+  readonly maxPendingBytes?: number | undefined;
+  /** The largest size of an entry after decompression. A larger entry counts as unreadable. @default 64 MiB */
+  readonly maxDecompressedBytes?: number | undefined;
+  /**
+   * The cluster's HTTP address, such as `http://host:8080`. A consumer that receives nothing despite a backlog reads the
+   * topic's statistics there, to learn whether the subscription reached its limit of unacknowledged messages. Uses
+   * `authentication` and `tls`. @default none: the client can only suspect that limit
+   */
+  readonly adminUrl?: string | undefined;
+  /** The advertised listener to request in lookups. @default chosen by the broker */
+  readonly listenerName?: string | undefined;
+  /**
+   * Enables key-ordered negative acknowledgements on brokers that advertise them (PIP-493, an open proposal). The
+   * broker then holds back later messages of a failed key. No released broker supports this, and the protocol may
+   * change.
+   * @default false
+   */
+  readonly experimentalOrderedNegativeAck?: boolean | undefined;
+  /**
+   * Receives the client's logs. Beyond ten similar lines in 10 s, only a count is logged. Errors thrown by the logger
+   * are ignored.
+   * @default the runtime's logger; none for a standalone client
+   */
+  readonly logger?: Logger | undefined;
+  /** @default systemClock */
+  readonly clock?: Clock | undefined;
+  /** Returns a number in [0, 1), for jitter and host selection. @default Math.random */
+  readonly random?: (() => number) | undefined;
+}
+
+export const DEFAULT_WIRE_OPTIONS = {
+  connectTimeoutMs: seconds(10),
+  requestTimeoutMs: seconds(30),
+  keepAliveMs: seconds(30),
+  operationTimeoutMs: seconds(30),
+  reconnectMinMs: 100,
+  reconnectMaxMs: minutes(1),
+  maxPendingBytes: 64 * 1024 * 1024,
+  maxDecompressedBytes: 64 * 1024 * 1024,
+} as const;
+
+export interface ResolvedWireOptions {
+  readonly serviceUrl: ServiceUrl;
+  readonly authentication: Authentication | undefined;
+  /** With `pulsar+ssl://` only. */
+  readonly tls: ResolvedTls | undefined;
+  readonly connectTimeoutMs: number;
+  readonly requestTimeoutMs: number;
+  readonly keepAliveMs: number;
+  readonly operationTimeoutMs: number;
+  readonly reconnectMinMs: number;
+  readonly reconnectMaxMs: number;
+  readonly maxPendingBytes: number;
+  readonly maxDecompressedBytes: number;
+  readonly adminUrl: string | undefined;
+  readonly listenerName: string | undefined;
+  readonly experimentalOrderedNegativeAck: boolean;
+  /** Suppresses repeated lines, see `LimitedLogger`. */
+  readonly logger: LimitedLogger | undefined;
+  readonly clock: Clock;
+  readonly random: () => number;
+}
+
+const KNOWN: readonly (keyof WireOptions)[] = [
+  'serviceUrl',
+  'authentication',
+  'tls',
+  'connectTimeoutMs',
+  'requestTimeoutMs',
+  'keepAliveMs',
+  'operationTimeoutMs',
+  'reconnectMinMs',
+  'reconnectMaxMs',
+  'maxPendingBytes',
+  'maxDecompressedBytes',
+  'adminUrl',
+  'listenerName',
+  'experimentalOrderedNegativeAck',
+  'logger',
+  'clock',
+  'random',
+];
+
+/** @throws ConfigurationError with every problem. */
+export function resolveWireOptions(options: WireOptions): ResolvedWireOptions {
+  const check = new OptionChecker('wire');
+  if (!check.object('options', options)) throw new ConfigurationError(check.problems);
+  check.unknownOptions(options, KNOWN);
+  const serviceUrl = parseServiceUrl(options.serviceUrl);
+  if (typeof serviceUrl === 'string') {
+    check.problem(`"serviceUrl" ${serviceUrl}, got ${describeValue(withoutUserInfo(options.serviceUrl))}`);
+  }
+  for (const name of ['connectTimeoutMs', 'requestTimeoutMs', 'keepAliveMs', 'reconnectMinMs'] as const) {
+    check.durationMs(name, options[name], { minMs: 1 });
+  }
+  check.durationMs('operationTimeoutMs', options.operationTimeoutMs);
+  const reconnectMinMs = options.reconnectMinMs ?? DEFAULT_WIRE_OPTIONS.reconnectMinMs;
+  check.durationMs('reconnectMaxMs', options.reconnectMaxMs, { minMs: reconnectMinMs });
+  check.positiveInteger('maxPendingBytes', options.maxPendingBytes);
+  check.positiveInteger('maxDecompressedBytes', options.maxDecompressedBytes);
+  checkAdminUrl(options.adminUrl, check);
+  check.nonEmptyString('listenerName', options.listenerName);
+  check.boolean('experimentalOrderedNegativeAck', options.experimentalOrderedNegativeAck);
+  check.methods('logger', options.logger, ['debug', 'info', 'warn', 'error'], 'e.g. consoleLogger()');
+  check.methods('clock', options.clock, CLOCK_METHODS, 'e.g. systemClock');
+  check.function('random', options.random);
+  checkAuthentication(options.authentication, check);
+  const usesTls = typeof serviceUrl !== 'string' && serviceUrl.tls;
+  if (options.tls !== undefined && typeof serviceUrl !== 'string' && !usesTls) {
+    check.problem('"tls" needs a serviceUrl that starts with pulsar+ssl://');
+  }
+  checkTlsAuthentication(options, usesTls, check);
+  const tls = usesTls || options.tls !== undefined ? resolveTls(options.tls, check) : undefined;
+  check.throwIfAny();
+  return { ...resolved(options), tls, serviceUrl: serviceUrl as ServiceUrl };
+}
+
+function resolved(options: WireOptions): Omit<ResolvedWireOptions, 'serviceUrl' | 'tls'> {
+  return {
+    authentication: options.authentication,
+    connectTimeoutMs: options.connectTimeoutMs ?? DEFAULT_WIRE_OPTIONS.connectTimeoutMs,
+    requestTimeoutMs: options.requestTimeoutMs ?? DEFAULT_WIRE_OPTIONS.requestTimeoutMs,
+    keepAliveMs: options.keepAliveMs ?? DEFAULT_WIRE_OPTIONS.keepAliveMs,
+    operationTimeoutMs: options.operationTimeoutMs ?? DEFAULT_WIRE_OPTIONS.operationTimeoutMs,
+    reconnectMinMs: options.reconnectMinMs ?? DEFAULT_WIRE_OPTIONS.reconnectMinMs,
+    reconnectMaxMs: Math.max(
+      options.reconnectMaxMs ?? DEFAULT_WIRE_OPTIONS.reconnectMaxMs,
+      options.reconnectMinMs ?? 0,
+    ),
+    maxPendingBytes: options.maxPendingBytes ?? DEFAULT_WIRE_OPTIONS.maxPendingBytes,
+    maxDecompressedBytes: options.maxDecompressedBytes ?? DEFAULT_WIRE_OPTIONS.maxDecompressedBytes,
+    adminUrl: options.adminUrl,
+    listenerName: options.listenerName,
+    experimentalOrderedNegativeAck: options.experimentalOrderedNegativeAck ?? false,
+    logger: options.logger === undefined ? undefined : limitedLog(options.logger, options.clock ?? systemClock),
+    clock: options.clock ?? systemClock,
+    random: options.random ?? systemEnvironment.random,
+  };
+}
+
+function checkAuthentication(authentication: unknown, check: OptionChecker): void {
+  if (authentication === undefined || !check.object('authentication', authentication)) return;
+  const { method, data } = authentication;
+  check.required(
+    authentication,
+    { method: 'the name of a method such as token', data: 'a function that returns the credentials' },
+    'authentication.',
+  );
+  check.nonEmptyString('authentication.method', method);
+  check.function('authentication.data', data);
+  check.function('authentication.refused', authentication['refused']);
+}
+
+function checkTlsAuthentication({ authentication, tls }: WireOptions, usesTls: boolean, check: OptionChecker): void {
+  if ((authentication as Authentication | null | undefined)?.method !== 'tls') return;
+  if (usesTls && tls?.cert !== undefined) return;
+  check.problem('TLS authentication needs pulsar+ssl:// and the client\'s "tls.cert" and "tls.key"');
+}
+
+/** Keeps a password that was put in a URL by mistake out of logs. */
+function withoutUserInfo(url: unknown): unknown {
+  return typeof url === 'string' ? url.replace(/\/\/.*@/, '//[redacted]@') : url;
+}
+
+function checkAdminUrl(adminUrl: unknown, check: OptionChecker): void {
+  if (adminUrl === undefined) return;
+  if (typeof adminUrl === 'string' && /^https?:\/\/[^@?#]+$/.test(adminUrl) && URL.canParse(adminUrl)) return;
+  check.problem(
+    `"adminUrl" must look like http://host:8080 or https://host:8443, got ${describeValue(withoutUserInfo(adminUrl))}`,
+  );
+}

@@ -1,0 +1,144 @@
+// Groups one producer's messages into batches and decides when to send them.
+import type { EncodedMessage } from '../../../core/message/message.js';
+import type { MessageId } from '../../../core/message/message-id.js';
+import type { Clock, Timer } from '../../../ports/clock.js';
+import { OutgoingBatch } from './outgoing-batch.js';
+import type { PendingMessage } from './pending-message.js';
+import type { BatchWriter } from '../protocol/batch.js';
+import type { ResolvedBatching } from './publisher-options.js';
+import type { OpenTransaction } from '../../../transactions/open-transaction.js';
+
+/** Caps the writer pool, because key-based batching can open one batch per key. */
+const MAX_SPARE_WRITERS = 16;
+
+export class Batcher {
+  readonly #options: ResolvedBatching | undefined;
+  readonly #clock: Clock;
+  /** Must consume the batch synchronously. */
+  readonly #send: (batch: OutgoingBatch) => void;
+  /** Open batches by key, in creation order. Without key-based batching the only key is ''. */
+  #batches = new Map<string, OutgoingBatch>();
+  readonly #spareWriters: BatchWriter[] = [];
+  #messages = 0;
+  #bytes = 0;
+  /** The transaction of all buffered messages. An entry cannot mix transactions. */
+  #transaction: OpenTransaction | undefined;
+  /** When the oldest buffered message was added. */
+  #sinceMs = 0;
+  #scheduled = false;
+  #timer: Timer | undefined;
+  /** Created once, to avoid allocating a closure per message. */
+  readonly #due = (): void => this.#flushIfDue();
+  /** The highest sequence id added so far. */
+  #highest = -1;
+  /** Counts flushes. Round-robin routing moves to the next partition when it changes. */
+  sent = 0;
+
+  constructor(options: ResolvedBatching | undefined, clock: Clock, send: (batch: OutgoingBatch) => void) {
+    this.#options = options;
+    this.#clock = clock;
+    this.#send = send;
+  }
+
+  /** @param sequenceId the highest id that the broker has stored for this producer. */
+  startAfter(sequenceId: number): void {
+    this.#highest = Math.max(this.#highest, sequenceId);
+  }
+
+  /**
+   * @returns the receipt.
+   * @throws if the message cannot be encoded. It is then not added.
+   */
+  add(message: PendingMessage): Promise<MessageId> {
+    const options = this.#options;
+    if (options === undefined || !this.#canBatch(message, options)) return this.#sendAlone(message);
+    if (this.#bytes + message.bytes > options.maxBytes || message.transaction !== this.#transaction) this.flush();
+    this.#transaction = message.transaction;
+    const key = options.byKey ? batchKeyOf(message.message) : '';
+    const batch = this.#batches.get(key) ?? this.#begin();
+    const receipt = batch.add(message);
+    if (batch.size === 1) this.#batches.set(key, batch);
+    this.#highest = message.sequenceId;
+    this.#messages += 1;
+    this.#bytes += message.bytes;
+    if (this.#messages >= options.maxMessages || this.#bytes >= options.maxBytes) this.flush();
+    else if (!this.#scheduled) this.#schedule(options.maxDelayMs);
+    return receipt;
+  }
+
+  #begin(): OutgoingBatch {
+    const nowMs = this.#clock.elapsedMs();
+    if (this.#messages === 0) this.#sinceMs = nowMs;
+    return new OutgoingBatch(nowMs, this.#spareWriters.pop());
+  }
+
+  /** Sends the open batches. */
+  flush(): void {
+    if (this.#messages === 0) return;
+    const batches = this.takeAll();
+    this.sent += 1;
+    for (const batch of batches) {
+      this.#send(batch);
+      if (this.#spareWriters.length < MAX_SPARE_WRITERS) this.#spareWriters.push(batch.freeWriter());
+    }
+  }
+
+  /** Removes the open batches and returns them in send order. */
+  takeAll(): OutgoingBatch[] {
+    const batches = [...this.#batches.values()];
+    this.#batches.clear();
+    this.#messages = 0;
+    this.#bytes = 0;
+    // A deduplicating broker drops ids at or below the highest it has seen, so batches with interleaved ids must be
+    // sent in order of their highest id (G-02).
+    return batches.length < 2 ? batches : batches.sort((a, b) => a.highestId - b.highestId);
+  }
+
+  close(): void {
+    this.#timer?.cancel();
+  }
+
+  /**
+   * Delayed messages are sent alone, because a delay applies to the whole entry. So are possible duplicates, because a
+   * deduplicating broker would drop new messages in the same batch (G-01).
+   */
+  #canBatch({ message, sequenceId, bytes }: PendingMessage, { maxBytes }: ResolvedBatching): boolean {
+    return message.deliverAtMs === undefined && sequenceId > this.#highest && bytes <= maxBytes;
+  }
+
+  #sendAlone(message: PendingMessage): Promise<MessageId> {
+    this.flush();
+    this.#highest = Math.max(this.#highest, message.sequenceId);
+    this.sent += 1;
+    const batch = new OutgoingBatch(this.#clock.elapsedMs());
+    const receipt = batch.addAlone(message);
+    this.#send(batch);
+    return receipt;
+  }
+
+  #schedule(delayMs: number): void {
+    this.#scheduled = true;
+    if (delayMs === 0) this.#clock.nextTurn(this.#due);
+    else this.#timer = this.#clock.setTimer(delayMs, this.#due);
+  }
+
+  /** The batch that started the timer may have filled up and been sent. A later batch gets its full delay. */
+  #flushIfDue(): void {
+    this.#scheduled = false;
+    if (this.#messages === 0) return;
+    const leftMs = this.#sinceMs + (this.#options?.maxDelayMs ?? 0) - this.#clock.elapsedMs();
+    if (leftMs > 0) this.#schedule(leftMs);
+    else this.flush();
+  }
+}
+
+/** The prefix keeps string keys, binary keys and ordering keys apart. */
+function batchKeyOf({ key, orderingKey }: EncodedMessage): string {
+  if (orderingKey !== undefined) return `o${textOf(orderingKey)}`;
+  if (key === undefined) return '';
+  return typeof key === 'string' ? `s${key}` : `b${textOf(key)}`;
+}
+
+function textOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
+}

@@ -1,0 +1,137 @@
+// Encodes a single message or a batch as a SEND frame.
+import { keyText } from '../../../core/message/key-hash.js';
+import type { EncodedMessage } from '../../../core/message/message.js';
+import type { PendingEntry } from './pending-entries.js';
+import type { OutgoingBatch } from './outgoing-batch.js';
+import type { CompressionCodec } from '../protocol/compression.js';
+import { encodeSend } from '../protocol/frames.js';
+import type { KeyValue, MessageMetadata } from '../protocol/message-metadata.js';
+import type { OpenTransaction } from '../../../transactions/open-transaction.js';
+
+const NO_BYTES = Buffer.alloc(0);
+
+export interface EntryOrigin {
+  readonly producerId: number;
+  readonly producerName: string;
+  readonly publishTimeMs: number;
+  /** The schema version that the broker assigned. */
+  readonly schemaVersion?: Uint8Array | undefined;
+  readonly compression?: { readonly number: number; readonly codec: CompressionCodec } | undefined;
+  readonly transaction?: OpenTransaction | undefined;
+}
+
+/** Encodes `batch` as one entry. @param byKey see `encodeBatch`. */
+export function entryOf(batch: OutgoingBatch, byKey: boolean, origin: EntryOrigin): PendingEntry {
+  const { size, receipts } = batch;
+  const sequenceId = batchSequenceId(batch, byKey);
+  origin.transaction?.checkMayChange();
+  const frame = size > 1 ? encodeBatch(batch, byKey, origin) : encodeSingle(batch.first, sequenceId, origin);
+  return { sequenceId, frame, receipts, sentBefore: false, transaction: origin.transaction };
+}
+
+export function encodeSingle(message: EncodedMessage, sequenceId: number, origin: EntryOrigin): Buffer {
+  const body = compressed(message.payload ?? NO_BYTES, origin);
+  const metadata = singleMetadata(message, sequenceId, origin, body);
+  return encodeSend(
+    { producerId: origin.producerId, sequenceId, ...transactionFields(origin) },
+    metadata,
+    body.payload,
+  );
+}
+
+/** The metadata of an unbatched message. */
+export function singleMetadata(
+  message: EncodedMessage,
+  sequenceId: number,
+  origin: EntryOrigin,
+  { compression, uncompressedSize }: CompressedPayload,
+): MessageMetadata {
+  return {
+    producerName: origin.producerName,
+    sequenceId,
+    publishTime: origin.publishTimeMs,
+    ...keyFields(message),
+    properties: propertyList(message.properties),
+    eventTime: message.eventTimeMs,
+    deliverAtTime: message.deliverAtMs,
+    nullValue: message.payload === null ? true : undefined,
+    compression,
+    uncompressedSize,
+    schemaVersion: origin.schemaVersion,
+    ...transactionFields(origin),
+  };
+}
+
+/**
+ * Encodes several messages as one entry.
+ * @param byKey whether this is a key-based batch. It then carries only its highest sequence id, because other batches
+ * hold the ids in between (G-02). A regular batch carries its lowest and highest ids.
+ */
+export function encodeBatch(batch: OutgoingBatch, byKey: boolean, origin: EntryOrigin): Buffer {
+  const { payload, compression, uncompressedSize } = compressed(batch.payload(), origin);
+  const sequenceId = batchSequenceId(batch, byKey);
+  const highestSequenceId = byKey ? undefined : batch.highestId;
+  const { producerId, producerName, publishTimeMs, schemaVersion } = origin;
+  const inTransaction = transactionFields(origin);
+  const metadata: MessageMetadata = {
+    producerName,
+    sequenceId,
+    publishTime: publishTimeMs,
+    ...keyFields(batch.first),
+    compression,
+    uncompressedSize,
+    schemaVersion,
+    numMessagesInBatch: batch.size,
+    highestSequenceId,
+    ...inTransaction,
+  };
+  const send = { producerId, sequenceId, numMessages: batch.size, highestSequenceId, ...inTransaction };
+  return encodeSend(send, metadata, payload);
+}
+
+/** The transaction id for both the command and the metadata, or undefined outside a transaction. */
+export function transactionFields({
+  transaction,
+}: EntryOrigin): { readonly txnidMostBits: bigint; readonly txnidLeastBits: bigint } | undefined {
+  if (transaction === undefined) return undefined;
+  return { txnidMostBits: transaction.id.mostBits, txnidLeastBits: transaction.id.leastBits };
+}
+
+/** The sequence id that identifies a batch in its frame and receipt. */
+export function batchSequenceId({ lowestId, highestId }: OutgoingBatch, byKey: boolean): number {
+  return byKey ? highestId : lowestId;
+}
+
+/** A payload and the fields needed to decompress it. */
+export interface CompressedPayload {
+  readonly payload: Uint8Array;
+  readonly compression?: number;
+  readonly uncompressedSize?: number;
+}
+
+/** Compresses a payload, unless that would not make it smaller. */
+export function compressed(payload: Uint8Array, { compression }: EntryOrigin): CompressedPayload {
+  if (compression === undefined || payload.length === 0) return { payload };
+  const smaller = compression.codec.compress(payload);
+  if (smaller.length >= payload.length) return { payload };
+  return { payload: smaller, compression: compression.number, uncompressedSize: payload.length };
+}
+
+/** The key fields, the same in the metadata of an entry and of a message in a batch. */
+function keyFields({ key, orderingKey }: Pick<EncodedMessage, 'key' | 'orderingKey'>): {
+  partitionKey?: string | undefined;
+  partitionKeyB64Encoded?: true | undefined;
+  orderingKey?: Uint8Array | undefined;
+} {
+  return {
+    partitionKey: key === undefined ? undefined : keyText(key),
+    partitionKeyB64Encoded: key === undefined || typeof key === 'string' ? undefined : true,
+    orderingKey,
+  };
+}
+
+function propertyList(properties: Readonly<Record<string, string>>): KeyValue[] | undefined {
+  let list: KeyValue[] | undefined;
+  for (const key in properties) (list ??= []).push({ key, value: properties[key] ?? '' });
+  return list;
+}

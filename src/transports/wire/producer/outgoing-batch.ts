@@ -1,0 +1,92 @@
+// The messages of one entry, encoded as they are added. This avoids a second copy, and later changes to the caller's
+// buffers have no effect.
+import type { EncodedMessage } from '../../../core/message/message.js';
+import type { MessageId } from '../../../core/message/message-id.js';
+import { messageFieldsOf } from '../protocol/message-fields.js';
+import { ownCopy, sizeOf } from './pending-message.js';
+import type { PendingMessage } from './pending-message.js';
+import { PendingReceipts } from './pending-receipts.js';
+import { BatchWriter, decodeBatch } from '../protocol/batch.js';
+import type { OpenTransaction } from '../../../transactions/open-transaction.js';
+
+/** Placeholder for an empty batch. */
+const NONE: EncodedMessage = { payload: null, properties: {} };
+
+export class OutgoingBatch {
+  readonly receipts: PendingReceipts;
+  /** Sequence ids increase within a batch. */
+  lowestId = -1;
+  highestId = -1;
+  /** Shared by all messages in the batch. */
+  transaction: OpenTransaction | undefined;
+  readonly #writer: BatchWriter;
+  #first: EncodedMessage = NONE;
+
+  /** @param writer must be empty. The batch owns it until it is sent. */
+  constructor(nowMs: number, writer = new BatchWriter()) {
+    this.receipts = new PendingReceipts(nowMs);
+    this.#writer = writer;
+  }
+
+  get size(): number {
+    return this.receipts.count;
+  }
+
+  /** The first message supplies the batch's key. If it stays alone, it is encoded as an unbatched message. */
+  get first(): EncodedMessage {
+    return this.#first;
+  }
+
+  /**
+   * @returns the receipt.
+   * @throws if the message cannot be encoded. The batch is then unchanged.
+   */
+  add(message: PendingMessage): Promise<MessageId> {
+    this.#writer.addMessage(message.message, message.sequenceId);
+    if (this.size === 0) this.#first = ownCopy(message.message);
+    return this.#count(message);
+  }
+
+  /** Adds the entry's only message without copying it. The batch must be sent synchronously. */
+  addAlone(message: PendingMessage): Promise<MessageId> {
+    this.#first = message.message;
+    return this.#count(message);
+  }
+
+  /** A view of the entry's payload, valid until the writer is used again. */
+  payload(): Buffer {
+    return this.#writer.view();
+  }
+
+  /** Releases the writer for reuse after the batch is sent. */
+  freeWriter(): BatchWriter {
+    this.#writer.reset();
+    return this.#writer;
+  }
+
+  /** Splits the batch in two. Pending receipts follow their messages. */
+  halves(): readonly [OutgoingBatch, OutgoingBatch] {
+    const { sinceMs } = this.receipts;
+    const halves = [new OutgoingBatch(sinceMs), new OutgoingBatch(sinceMs)] as const;
+    const receipts: Promise<MessageId>[] = [];
+    const payload = this.payload();
+    for (const { index, metadata, start, end } of decodeBatch(payload, this.size)) {
+      const own = metadata.nullValue === true ? null : payload.subarray(start, end);
+      const message = { payload: own, ...messageFieldsOf(metadata) };
+      const { sequenceId = -1 } = metadata;
+      const half = halves[index < this.size >>> 1 ? 0 : 1];
+      receipts.push(half.add({ message, sequenceId, bytes: sizeOf(message), sinceMs, transaction: this.transaction }));
+    }
+    this.receipts.movedTo(receipts);
+    return halves;
+  }
+
+  #count({ sequenceId, bytes, sinceMs, transaction }: PendingMessage): Promise<MessageId> {
+    if (this.size === 0) {
+      this.lowestId = sequenceId;
+      this.transaction = transaction;
+    }
+    this.highestId = sequenceId;
+    return this.receipts.add(bytes, sinceMs);
+  }
+}

@@ -1,0 +1,481 @@
+// The producer of one topic or partition. After each reconnect it resends unconfirmed entries unchanged and in order.
+// Transactional entries are never resent.
+import { TransportError, toError } from '../../../core/base/errors.js';
+import type { ErrorCode } from '../../../core/base/errors.js';
+import type { MessageId } from '../../../core/message/message-id.js';
+import { partitionOf } from '../../../core/message/topic-name.js';
+import { StallSlot } from '../../../ports/stall-slot.js';
+import { Attachment } from '../cluster/attachment.js';
+import { Batcher } from './batcher.js';
+import type { BrokerAddress, Connection, ProducerSide } from '../network/connection.js';
+import { entryOf } from './entry-encoder.js';
+import type { EntryOrigin } from './entry-encoder.js';
+import type { OutgoingBatch } from './outgoing-batch.js';
+import { chunkEntriesOf } from './outgoing-chunks.js';
+import { PendingEntries } from './pending-entries.js';
+import type { PendingEntry } from './pending-entries.js';
+import type { PendingMessage } from './pending-message.js';
+import type { EntryPlace, PendingReceipts } from './pending-receipts.js';
+import type { CommandBody } from '../protocol/commands.js';
+import { freeFrameMemory } from '../protocol/frame-memory.js';
+import { isIntactSend, sectionBytesOf } from '../protocol/frames.js';
+import {
+  endedUnsent,
+  messageTooLarge,
+  nameUsedUp,
+  overtaken,
+  receiptLostInTransaction,
+  sendTimedOut,
+  storedOutOfReach,
+} from './publish-errors.js';
+import { ACCESS_MODE_NUMBERS } from './publisher-options.js';
+import type { ResolvedPublisherOptions } from './publisher-options.js';
+import { SendTimeout } from './send-timeout.js';
+import {
+  SERVER_ERROR,
+  alreadyClosed,
+  connectionLost,
+  isQuotaException,
+  serverError,
+} from '../network/server-errors.js';
+import type { HostPort } from '../network/service-url.js';
+import { TopicPlace } from '../cluster/topic-location.js';
+import { transactionBufferError } from './transaction-buffer-errors.js';
+import type { WireContext } from '../cluster/wire-context.js';
+
+/** The position that the broker reports for a duplicate. */
+const NOWHERE = { ledgerId: -1, entryId: -1 } as const;
+
+/** After these rejections the producer can never register again. */
+const PERMANENT_REJECTIONS: readonly ErrorCode[] = ['PRODUCER_FENCED', 'TOPIC_TERMINATED', 'ALREADY_CLOSED'];
+
+/** A deduplicating broker gives this answer while it is still writing an earlier copy of the entry. */
+const STILL_WRITING = 'Cannot determine whether the message is a duplicate';
+
+export interface TopicProducerParts {
+  readonly options: ResolvedPublisherOptions;
+  readonly compression: EntryOrigin['compression'];
+  /** The broker's size limit for one entry, including metadata. */
+  readonly maxEntryBytes: () => number;
+  /** Called once for each published message when it is stored or fails. */
+  readonly done: (receipts: Pick<PendingReceipts, 'count' | 'bytes'>) => void;
+}
+
+export class TopicProducer implements ProducerSide {
+  /** Full name, with its partition. */
+  readonly topic: string;
+  readonly #context: WireContext;
+  readonly #parts: TopicProducerParts;
+  readonly #id: number;
+  readonly #partition: number;
+  readonly #place: TopicPlace;
+  readonly #byKey: boolean;
+  readonly #attachment: Attachment;
+  readonly #batcher: Batcher;
+  readonly #pending = new PendingEntries();
+  readonly #timeout: SendTimeout;
+  /** Undefined while the producer is not registered. */
+  #connection: Connection | undefined;
+  /** The configured or broker-assigned name, reused on reconnects. */
+  #name: string | undefined;
+  readonly #stall: StallSlot;
+  /** Why the last registration failed; undefined after a successful one. */
+  #attachError: Error | undefined;
+  /** The broker rejected the last registration. The next publish tries again. */
+  #isRejected = false;
+  /** The highest sequence id of any entry so far. */
+  #highestQueued = -1;
+  #registered = false;
+  /** Whether the producer is waiting for exclusive access. */
+  #queued = false;
+  #epoch = 0;
+  #topicEpoch: number | undefined;
+  #schemaVersion: Uint8Array | undefined;
+  #lastSequenceId = -1;
+  /** Sequence ids up to this one may have failed without a receipt. */
+  #givenUpTo = -1;
+  #closing = false;
+  /** The error that stopped this producer permanently. */
+  #dead: Error | undefined;
+
+  constructor(context: WireContext, topic: string, parts: TopicProducerParts) {
+    this.topic = topic;
+    this.#context = context;
+    this.#parts = parts;
+    this.#id = context.nextId();
+    this.#partition = partitionOf(topic);
+    this.#place = new TopicPlace(context, topic);
+    this.#stall = new StallSlot(context.reports, { kind: 'publish', topic });
+    this.#name = parts.options.producerName;
+    this.#byKey = parts.options.batching?.byKey === true;
+    this.#batcher = new Batcher(parts.options.batching, context.options.clock, (batch) => this.#send(batch));
+    const { sendTimeoutMs } = parts.options;
+    this.#timeout = new SendTimeout(this.#pending, context.options.clock, sendTimeoutMs, () => this.#overdue());
+    const attachmentParts = {
+      subject: `producer of ${topic}`,
+      attach: () => this.#attach().catch((error: unknown) => this.#attachFailed(toError(error))),
+      stall: this.#stall,
+      connection: () => this.#connection,
+      givesUp: (error: unknown) => error instanceof TransportError && !error.retriable,
+      failed: (error: unknown) => this.#rejected(error as TransportError),
+    };
+    this.#attachment = new Attachment(attachmentParts, context.options);
+  }
+
+  /**
+   * With `wait-for-exclusive`, resolves once the producer has exclusive access.
+   * @throws TransportError if the broker rejects it permanently or stays unreachable.
+   */
+  async open(): Promise<void> {
+    for (let inLine = true; inLine;) {
+      this.#queued = false;
+      inLine = await this.#attachment.open().then(
+        () => false,
+        (error: unknown) => {
+          // A disconnect loses the place in the broker's queue. Queue again with a fresh timeout.
+          if (this.#queued && error instanceof TransportError && error.retriable) return true;
+          throw error;
+        },
+      );
+    }
+    this.#batcher.startAfter(this.#lastSequenceId);
+  }
+
+  /** The highest sequence id stored under this producer name, or -1 for a new name. */
+  get lastSequenceId(): number {
+    return this.#lastSequenceId;
+  }
+
+  /** The producer name. Always set after registration. */
+  get name(): string | undefined {
+    return this.#name;
+  }
+
+  get batchesSent(): number {
+    return this.#batcher.sent;
+  }
+
+  publish(message: PendingMessage): Promise<MessageId> {
+    try {
+      if (this.#dead !== undefined) throw this.#dead;
+      if (this.#isRejected) {
+        this.#isRejected = false;
+        this.#attachment.lost();
+      }
+      return this.#batcher.add(message);
+    } catch (error) {
+      const failure = error as Error;
+      this.#parts.done({ count: 1, bytes: message.bytes });
+      return Promise.reject(failure);
+    }
+  }
+
+  /** Sends the open batches. */
+  flush(): void {
+    this.#batcher.flush();
+  }
+
+  receipt({ sequenceId, messageId }: CommandBody<'SEND_RECEIPT'>): void {
+    const { ledgerId, entryId } = messageId ?? NOWHERE;
+    if (this.#isOfEarlierChunks(sequenceId)) return;
+    // The broker reports a duplicate immediately, ahead of receipts for entries that it is still writing.
+    const entry = ledgerId < 0 ? this.#pending.repeated(sequenceId) : this.#pending.receipt(sequenceId);
+    if (entry === undefined || entry === 'late') return;
+    if (entry === 'gap') return this.#skippedBefore(sequenceId);
+    this.#attachment.worked();
+    if (!entry.sentBefore) freeFrameMemory(entry.frame);
+    this.#stored(entry, { ledgerId, entryId, partition: this.#partition, topic: this.topic });
+  }
+
+  /** A receipt arrived ahead of the receipts of earlier entries. */
+  #skippedBefore(sequenceId: number): void {
+    // Already reconnecting after a SEND_ERROR, which named the affected entry.
+    if (this.#connection === undefined) return;
+    for (const entry of this.#pending.toArray()) if (entry.sequenceId < sequenceId) entry.mayBeSkipped = true;
+    this.#registerAgain();
+  }
+
+  /** The answer "duplicate" only says that the broker has this sequence id or a higher one. */
+  #duplicateProvesStored({ sequenceId, mayBeSkipped, transaction }: PendingEntry): boolean {
+    return transaction === undefined && (mayBeSkipped !== true || sequenceId === this.#highestQueued);
+  }
+
+  #stored(entry: PendingEntry, place: EntryPlace): void {
+    const { receipts, chunk } = entry;
+    const { ledgerId, entryId } = place;
+    if (ledgerId < 0 && !this.#duplicateProvesStored(entry)) return this.#failWhole(entry, overtaken(this.topic));
+    if (!Number.isSafeInteger(ledgerId) || !Number.isSafeInteger(entryId)) {
+      return this.#failWhole(entry, storedOutOfReach(this.topic));
+    }
+    const whole = chunk === undefined ? place : chunk.of.stored(chunk.index, place);
+    if (whole === undefined) return;
+    receipts.stored(whole);
+    this.#parts.done(receipts);
+  }
+
+  /**
+   * Republished chunks share a sequence id with the failed attempt. Nothing is sent between registrations, so a receipt
+   * in that window is treated as stale. If it was not, the chunk is simply resent.
+   */
+  #isOfEarlierChunks(sequenceId: number): boolean {
+    return this.#connection === undefined && this.#pending.withId(sequenceId)[0]?.chunk !== undefined;
+  }
+
+  #failWhole(entry: PendingEntry, error: Error): void {
+    if (entry.chunk !== undefined) this.#pending.removeChunks(entry.receipts);
+    this.#giveUp(entry, error);
+  }
+
+  sendFailed({ sequenceId, error, message }: CommandBody<'SEND_ERROR'>): void {
+    const failure = serverError(`SEND to ${this.topic}`, error, message);
+    if (error === SERVER_ERROR.topicTerminated) return this.#failPermanently(failure);
+    const entries = this.#pending.withId(sequenceId);
+    const transaction = entries[0]?.transaction;
+    const bufferError = transaction && transactionBufferError(failure, this.topic, transaction.id);
+    if (bufferError !== undefined || error === SERVER_ERROR.notAllowed || this.#isCorrupt(sequenceId, error)) {
+      const refused = this.#pending.refused(sequenceId);
+      return refused === undefined ? undefined : this.#giveUp(refused, bufferError ?? failure);
+    }
+    if (error === SERVER_ERROR.quotaExceeded) this.#failAll(failure);
+    for (const entry of entries) {
+      entry.sendError = failure;
+      entry.mayBeSkipped ||= !failure.message.includes(STILL_WRITING);
+    }
+    // Recover from other errors by resending. Keep the connection open, because it is shared.
+    this.#registerAgain();
+  }
+
+  detached(reason: Error, assigned?: BrokerAddress): void {
+    this.#connection = undefined;
+    this.#place.left(reason, assigned);
+    if (this.#closing)
+      this.#failAll(
+        connectionLost(
+          `producer of ${this.topic}: the connection was lost while closing; pending messages may not be stored`,
+        ),
+      );
+    else this.#attachment.lost(reason);
+  }
+
+  migrated(cluster: readonly HostPort[]): void {
+    this.#place.migratedTo(cluster);
+  }
+
+  /**
+   * Flushes and waits for receipts while connected. Any remaining messages fail with an unknown outcome. Idempotent.
+   */
+  async close(): Promise<void> {
+    this.#closing = true;
+    this.#stall.clear();
+    this.#batcher.flush();
+    if (this.#connection !== undefined) await this.#pending.empty();
+    this.#batcher.close();
+    this.#attachment.close();
+    this.#timeout.stop();
+    const connection = this.#connection;
+    this.#connection = undefined;
+    this.#dead ??= alreadyClosed(`publisher of ${this.topic}`);
+    this.#failAll(this.#dead);
+    if (connection !== undefined) await this.#deregister(connection);
+  }
+
+  async #attach(): Promise<void> {
+    const connection = await this.#place.connect();
+    if (this.#dead !== undefined) throw this.#dead;
+    connection.producers.set(this.#id, this);
+    try {
+      await this.#register(connection);
+    } catch (error) {
+      connection.producers.delete(this.#id);
+      this.#undo(connection, error);
+      throw error;
+    }
+    if (!connection.isOpen || connection.producers.get(this.#id) !== this) {
+      throw connectionLost(`producer of ${this.topic}: disconnected while registering with the broker`);
+    }
+    // Failing these only now keeps the abort behind any frame that the old connection still delivers.
+    const unsendable = this.#pending.takeUnsendable();
+    this.#connection = connection;
+    this.#attachError = undefined;
+    this.#stall.clear();
+    for (const entry of this.#pending.toArray()) {
+      entry.sentBefore = true;
+      entry.isUnsent = false;
+      connection.sendFrame(entry.frame);
+    }
+    // A failure makes room for waiting messages, which must follow the resent ones.
+    for (const entry of unsendable) {
+      const isOpen = entry.transaction?.mayChange === true;
+      this.#giveUp(entry, isOpen ? receiptLostInTransaction(this.topic, entry.sendError) : endedUnsent(this.topic));
+    }
+  }
+
+  #attachFailed(error: Error): never {
+    this.#attachError = error;
+    if (!this.#closing && this.#dead === undefined) this.#stall.set(error);
+    if (isQuotaException(error)) this.#failAll(error);
+    throw error;
+  }
+
+  /** A missing topic, permission or token may be back later, so most rejections fail only the pending messages. */
+  #rejected(error: TransportError): void {
+    if (PERMANENT_REJECTIONS.includes(error.code)) return this.#failPermanently(error);
+    this.#stall.clear();
+    this.#isRejected = true;
+    this.#failAll(error);
+  }
+
+  async #register(connection: Connection): Promise<void> {
+    const { producerName: asked, initialSubscription, accessMode, properties, schema } = this.#parts.options;
+    const body = {
+      topic: this.topic,
+      producerId: this.#id,
+      producerName: this.#name,
+      userProvidedProducerName: asked !== undefined,
+      metadata: properties,
+      schema,
+      epoch: this.#epoch,
+      producerAccessMode: ACCESS_MODE_NUMBERS[accessMode],
+      topicEpoch: this.#topicEpoch,
+      initialSubscriptionName: initialSubscription,
+    };
+    this.#epoch += 1;
+    const request = connection.request('PRODUCER', body, this.topic, () => (this.#queued = true));
+    const answer = await this.#place.unlessLeft(request);
+    if (answer.name !== 'PRODUCER_SUCCESS')
+      throw connectionLost(`PRODUCER of ${this.topic}: unexpected response ${answer.name}`);
+    const { producerName, topicEpoch, lastSequenceId = -1 } = answer.body;
+    const unusable =
+      this.#dead ?? (Number.isSafeInteger(lastSequenceId) ? undefined : nameUsedUp(this.topic, producerName));
+    if (unusable !== undefined) {
+      await this.#deregister(connection);
+      throw unusable;
+    }
+    if (!this.#registered) this.#lastSequenceId = lastSequenceId;
+    this.#registered = true;
+    this.#name = producerName;
+    this.#topicEpoch = topicEpoch;
+    // Copy the version out of the read buffer. A producer without a schema sends none, even if the topic has one.
+    const { schemaVersion: version } = answer.body;
+    this.#schemaVersion = schema === undefined || version === undefined ? undefined : Uint8Array.from(version);
+  }
+
+  /** After a timeout the broker may still have registered the producer, and would reject the next attempt. */
+  #undo(connection: Connection, error: unknown): void {
+    if (error instanceof TransportError && error.code === 'CALL_TIMED_OUT') void this.#deregister(connection);
+  }
+
+  async #deregister(connection: Connection): Promise<void> {
+    await connection.request('CLOSE_PRODUCER', { producerId: this.#id }, this.topic).catch(() => undefined);
+    if (connection.producers.get(this.#id) === this) connection.producers.delete(this.#id);
+  }
+
+  /** Closes the producer on the broker, which first sends outstanding receipts, and then registers it again. */
+  #registerAgain(): void {
+    const connection = this.#connection;
+    if (connection === undefined) return;
+    this.#connection = undefined;
+    void connection
+      .request('CLOSE_PRODUCER', { producerId: this.#id }, this.topic)
+      .catch((error: unknown) =>
+        connection.close(connectionLost(`producer of ${this.topic} could not be closed`, error)),
+      )
+      .then(() => {
+        if (connection.producers.get(this.#id) !== this) return; // Already detached.
+        connection.producers.delete(this.#id);
+        this.detached(connectionLost(`producer of ${this.topic} is reconnecting`));
+      });
+  }
+
+  /** Sends a batch as one entry or as chunks. */
+  #send(batch: OutgoingBatch, isSplit = false): void {
+    let entries: readonly PendingEntry[];
+    try {
+      entries = this.#chunksOf(batch) ?? [entryOf(batch, this.#byKey, this.#origin(batch))];
+    } catch (error) {
+      return this.#fail(batch.receipts, error as Error);
+    }
+    const limit = this.#parts.maxEntryBytes();
+    for (const entry of entries) {
+      const bytes = sectionBytesOf(entry.frame);
+      if (bytes > limit) return this.#tooLarge(batch, bytes, limit);
+      entry.sentBefore = entry.sequenceId <= this.#givenUpTo;
+      // Splitting a batch of one key can put its first half behind higher ids of other keys.
+      if (entry.sentBefore || (isSplit && entry.sequenceId < this.#highestQueued)) entry.mayBeSkipped = true;
+      if (this.#connection === undefined) entry.isUnsent = true;
+      this.#highestQueued = Math.max(this.#highestQueued, batch.highestId);
+      this.#pending.push(entry);
+      this.#timeout.watch();
+      this.#connection?.sendFrame(entry.frame);
+    }
+  }
+
+  #chunksOf(batch: OutgoingBatch): readonly PendingEntry[] | undefined {
+    const { maxChunkBytes } = this.#parts.options;
+    if (maxChunkBytes === undefined) return undefined;
+    return chunkEntriesOf(batch, this.#origin(batch), { maxChunkBytes, maxEntryBytes: this.#parts.maxEntryBytes() });
+  }
+
+  #origin({ transaction }: OutgoingBatch): EntryOrigin {
+    return {
+      producerId: this.#id,
+      producerName: this.#name ?? '',
+      publishTimeMs: this.#context.options.clock.now(),
+      compression: this.#parts.compression,
+      schemaVersion: this.#schemaVersion,
+      transaction,
+    };
+  }
+
+  /** An oversized frame would make the broker close the shared connection without an error. */
+  #tooLarge(batch: OutgoingBatch, bytes: number, limit: number): void {
+    if (batch.size > 1) return batch.halves().forEach((half) => this.#send(half, true));
+    this.#fail(batch.receipts, messageTooLarge(this.topic, bytes, limit));
+  }
+
+  #isCorrupt(sequenceId: number, error: number): boolean {
+    if (error !== SERVER_ERROR.checksum) return false;
+    return this.#pending.withId(sequenceId).some(({ frame }) => !isIntactSend(frame));
+  }
+
+  #overdue(): void {
+    const { sendTimeoutMs } = this.#parts.options;
+    const hasChunks = this.#pending.toArray().some(({ chunk }) => chunk !== undefined);
+    this.#failAll(sendTimedOut(this.topic, sendTimeoutMs, this.#attachError));
+    // Late chunk receipts must not be attributed to a later attempt.
+    if (hasChunks) this.#registerAgain();
+  }
+
+  #fail(receipts: PendingReceipts, error: Error): void {
+    receipts.failed(error);
+    this.#parts.done(receipts);
+  }
+
+  #giveUp({ receipts }: PendingEntry, error: Error): void {
+    this.#givenUpTo = Math.max(this.#givenUpTo, this.#highestQueued);
+    this.#fail(receipts, error);
+  }
+
+  /** Fails all messages in order: pending entries first, then open batches. */
+  #failAll(error: Error): void {
+    const gathered = this.#batcher.takeAll();
+    let chunks: PendingReceipts | undefined;
+    for (const entry of this.#pending.takeAll()) {
+      if (entry.receipts === chunks) continue; // Failed with its first chunk.
+      if (entry.chunk !== undefined) chunks = entry.receipts;
+      this.#giveUp(entry, error);
+    }
+    for (const { receipts, highestId } of gathered) {
+      this.#givenUpTo = Math.max(this.#givenUpTo, highestId);
+      this.#fail(receipts, error);
+    }
+  }
+
+  #failPermanently(error: Error): void {
+    this.#dead ??= error;
+    this.#stall.clear();
+    this.#attachment.close();
+    this.#timeout.stop();
+    this.#failAll(error);
+  }
+}

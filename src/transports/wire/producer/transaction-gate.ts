@@ -1,0 +1,70 @@
+// Holds a transaction's first message to a partition until the coordinator has registered that partition. Later
+// messages wait behind it, to keep their order and because deduplication drops lower sequence ids.
+import { containRejection } from '../../../core/base/errors.js';
+import type { MessageId } from '../../../core/message/message-id.js';
+import { Fifo } from './fifo.js';
+import { ownCopy } from './pending-message.js';
+import type { PendingMessage } from './pending-message.js';
+
+export interface TransactionGateParts {
+  /** Full name, with its partition. */
+  readonly topic: string;
+  readonly publish: (message: PendingMessage) => Promise<MessageId>;
+  /** Called for each message that is rejected instead of published. */
+  readonly refused: (message: PendingMessage) => void;
+}
+
+interface Held {
+  readonly message: PendingMessage;
+  readonly settle: (receipt: Promise<MessageId>) => void;
+}
+
+export class TransactionGate {
+  readonly #parts: TransactionGateParts;
+  readonly #held = new Fifo<Held>();
+  #passing: Promise<void> = Promise.resolve();
+
+  constructor(parts: TransactionGateParts) {
+    this.#parts = parts;
+  }
+
+  enter(message: PendingMessage): Promise<MessageId> {
+    if (this.#held.size === 0 && this.#mayPass(message)) return this.#parts.publish(message);
+    const own = { ...message, message: ownCopy(message.message) };
+    // Register concurrently. Sequential calls to a slow coordinator would make queued transactions time out.
+    if (!this.#mayPass(message)) containRejection(message.transaction?.addPartition(this.#parts.topic));
+    const isFirst = this.#held.size === 0;
+    const receipt = new Promise<MessageId>((settle) => this.#held.push({ message: own, settle }));
+    if (isFirst) this.#passing = this.#releaseHeld();
+    return receipt;
+  }
+
+  /** Resolves once all held messages have been published or rejected. */
+  empty(): Promise<void> {
+    return this.#passing;
+  }
+
+  async #releaseHeld(): Promise<void> {
+    for (let first = this.#held.peek(); first !== undefined; first = this.#held.peek()) {
+      const { message, settle } = first;
+      const failure = this.#mayPass(message) ? undefined : await this.#failureOfAdding(message);
+      this.#held.shift();
+      if (failure === undefined) settle(this.#parts.publish(message));
+      else {
+        this.#parts.refused(message);
+        settle(Promise.reject(failure));
+      }
+    }
+  }
+
+  #mayPass({ transaction }: PendingMessage): boolean {
+    return transaction === undefined || transaction.hasPartition(this.#parts.topic);
+  }
+
+  #failureOfAdding({ transaction }: PendingMessage): Promise<Error | undefined> | undefined {
+    return transaction?.addPartition(this.#parts.topic).then(
+      () => undefined,
+      (error: unknown) => error as Error,
+    );
+  }
+}

@@ -1,0 +1,222 @@
+// Implements the Publisher port with one producer per partition, routing and backpressure.
+import { toError } from '../../../core/base/errors.js';
+import type { EncodedMessage } from '../../../core/message/message.js';
+import { publishProblem } from '../../../core/message/message-checks.js';
+import type { MessageId } from '../../../core/message/message-id.js';
+import { partitionOf } from '../../../core/message/topic-name.js';
+import type { Publisher } from '../../../ports/transport.js';
+import { MAX_CHUNKED_BYTES } from '../../../chunks/chunk.js';
+import { MessageRouting } from './message-routing.js';
+import { PartitionGrowth } from '../cluster/partition-growth.js';
+import { PendingRoom, sizeOf } from './pending-message.js';
+import type { PendingMessage } from './pending-message.js';
+import { loadCodec } from '../protocol/compression.js';
+import { COMPRESSION_NUMBERS } from '../protocol/message-metadata.js';
+import type { Compression } from '../protocol/message-metadata.js';
+import { messageTooLarge } from './publish-errors.js';
+import type { ResolvedPublisherOptions } from './publisher-options.js';
+import { alreadyClosed } from '../network/server-errors.js';
+import { TopicProducer } from './topic-producer.js';
+import type { TopicProducerParts } from './topic-producer.js';
+import { partitionNames } from '../cluster/topic-source.js';
+import { transactionOf } from '../../../transactions/open-transaction.js';
+import type { InTransaction } from '../../../ports/transaction.js';
+import type { OpenTransaction } from '../../../transactions/open-transaction.js';
+import { TransactionGate } from './transaction-gate.js';
+import type { WireContext } from '../cluster/wire-context.js';
+
+export interface WirePublisherParts {
+  readonly options: ResolvedPublisherOptions;
+  /** The broker's size limit for one entry, including metadata. */
+  readonly maxMessageBytes: () => number;
+  readonly forget: (closed: WirePublisher) => void;
+}
+
+export class WirePublisher implements Publisher {
+  readonly topic: string;
+  readonly #parts: WirePublisherParts;
+  readonly #context: WireContext;
+  readonly #producerParts: TopicProducerParts;
+  /** Indexed by partition. Grows when partitions are added. */
+  readonly #producers: TopicProducer[] = [];
+  readonly #routing: MessageRouting<TopicProducer>;
+  readonly #room: PendingRoom;
+  readonly #gates = new Map<TopicProducer, TransactionGate>();
+  #growth: PartitionGrowth | undefined;
+  #lastSequenceId = -1;
+  #closed = false;
+
+  private constructor(context: WireContext, topic: string, codec: Codec, parts: WirePublisherParts) {
+    this.#context = context;
+    this.topic = topic;
+    this.#parts = parts;
+    const { clock, random } = context.options;
+    const { options, maxMessageBytes } = parts;
+    this.#room = new PendingRoom(options.maxPendingMessages, context.pendingBytes, clock, (message) =>
+      this.#admitted(message),
+    );
+    const done: TopicProducerParts['done'] = (receipts) => this.#room.leave(receipts);
+    this.#producerParts = { options, compression: codec, maxEntryBytes: maxMessageBytes, done };
+    this.#routing = new MessageRouting(this.#producers, options, random);
+  }
+
+  /** @param topic full name. @throws TransportError */
+  static async open(context: WireContext, topic: string, parts: WirePublisherParts): Promise<WirePublisher> {
+    const count = partitionOf(topic) >= 0 ? 0 : await context.lookup.partitions(topic);
+    const publisher = new WirePublisher(context, topic, await codecOf(parts.options.compression), parts);
+    await publisher.#take(partitionNames(topic, count));
+    publisher.#follow(count);
+    return publisher;
+  }
+
+  /** Opens producers for new partitions. If one fails, all of them are closed. */
+  async #take(names: readonly string[]): Promise<void> {
+    const fresh = names.map((name) => new TopicProducer(this.#context, name, this.#producerParts));
+    try {
+      if (this.#parts.options.accessMode === 'shared') await allOf(fresh.map((producer) => producer.open()));
+      // Acquire partitions in order, or two exclusive publishers could deadlock.
+      else for (const producer of fresh) await producer.open();
+    } catch (error) {
+      await Promise.all(fresh.map((producer) => producer.close()));
+      throw error;
+    }
+    if (this.#closed) await Promise.all(fresh.map((producer) => producer.close()));
+    this.#producers.push(...fresh);
+    this.#lastSequenceId = Math.max(this.#lastSequenceId, ...fresh.map((producer) => producer.lastSequenceId));
+  }
+
+  #follow(count: number): void {
+    if (count === 0) return;
+    const { topic } = this;
+    const grew = (from: number, to: number): Promise<void> => this.#take(partitionNames(topic, to).slice(from));
+    const everyMs = this.#parts.options.partitionsUpdateMs;
+    this.#growth = new PartitionGrowth(this.#context, { topic, count, everyMs, grew });
+  }
+
+  nextSequenceId(): number {
+    this.#lastSequenceId += 1;
+    return this.#lastSequenceId;
+  }
+
+  /**
+   * Publishes a message and resolves with its id once it is stored. Waits if too many messages are pending. See
+   * `Publisher.publish`.
+   * @param sequenceId defaults to `nextSequenceId()`.
+   * @param options with `{ transaction }`, the message becomes visible on commit. It is never resent: if its receipt is
+   * lost, the call fails and the transaction must be aborted.
+   * @throws ConfigurationError for an invalid message; TransportError, including CALL_TIMED_OUT after `sendTimeoutMs`.
+   */
+  publish(message: EncodedMessage, sequenceId = this.nextSequenceId(), options?: InTransaction): Promise<MessageId> {
+    if (options !== undefined) return this.#publishIn(options, message, sequenceId);
+    const wrong = this.#validate(message, sequenceId);
+    if (wrong !== undefined) return Promise.reject(wrong);
+    // Not async: the extra promise would double the cost of this path.
+    return this.#room.enter({
+      message,
+      sequenceId,
+      bytes: sizeOf(message),
+      sinceMs: undefined,
+      transaction: undefined,
+    });
+  }
+
+  #publishIn(options: InTransaction, message: EncodedMessage, sequenceId: number): Promise<MessageId> {
+    let transaction: OpenTransaction | undefined;
+    try {
+      transaction = transactionOf(options, this.#context);
+    } catch (error) {
+      return Promise.reject(toError(error));
+    }
+    if (transaction === undefined) return this.publish(message, sequenceId);
+    transaction.publishesBy(this);
+    return transaction.run(() => {
+      const wrong = this.#validate(message, sequenceId);
+      if (wrong !== undefined) return Promise.reject(wrong);
+      return this.#room.enter({ message, sequenceId, bytes: sizeOf(message), sinceMs: undefined, transaction });
+    });
+  }
+
+  #validate(message: EncodedMessage, sequenceId: number): Error | undefined {
+    if (this.#closed) return alreadyClosed(`publisher of "${this.topic}"`);
+    const problem = publishProblem(message, sequenceId);
+    if (problem !== undefined) return problem;
+    const { payload } = message;
+    const isCut = this.#parts.options.maxChunkBytes !== undefined;
+    const limit = isCut ? MAX_CHUNKED_BYTES : this.#parts.maxMessageBytes();
+    // The limit applies before compression, because consumers may reject a larger decompressed payload.
+    if (payload === null || payload.length <= limit) return undefined;
+    return messageTooLarge(this.topic, payload.length, limit);
+  }
+
+  /** Full names of the topics it publishes to: the topic itself, or its partitions. */
+  topics(): readonly string[] {
+    return this.#producers.map(({ topic }) => topic);
+  }
+
+  /**
+   * The configured or broker-assigned producer name. Assigned names differ per partition; this returns the first
+   * partition's.
+   */
+  get producerName(): string {
+    return this.#producers[0]?.name ?? '';
+  }
+
+  /** Sends all open batches immediately. */
+  flush(): void {
+    for (const producer of this.#producers) producer.flush();
+  }
+
+  /**
+   * Closes the publisher. While connected, waits for messages that were sent or are waiting for a transaction
+   * coordinator. Messages that are waiting for capacity are rejected.
+   */
+  async close(): Promise<void> {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.#growth?.close();
+    this.#room.close(alreadyClosed(`publisher of "${this.topic}"`));
+    await Promise.all([...this.#gates.values()].map((gate) => gate.empty()));
+    await Promise.all(this.#producers.map((producer) => producer.close()));
+    this.#parts.forget(this);
+  }
+
+  #admitted(message: PendingMessage): Promise<MessageId> {
+    let producer: TopicProducer;
+    try {
+      producer = this.#routing.partitionFor(message.message);
+    } catch (error) {
+      const failure = error as Error;
+      this.#room.leave({ count: 1, bytes: message.bytes });
+      return Promise.reject(failure);
+    }
+    if (message.transaction === undefined && this.#gates.size === 0) return producer.publish(message);
+    return this.#gateTo(producer).enter(message);
+  }
+
+  /** After the first transaction, every message passes through a gate so that it cannot overtake a held one. */
+  #gateTo(producer: TopicProducer): TransactionGate {
+    const known = this.#gates.get(producer);
+    if (known !== undefined) return known;
+    const gate = new TransactionGate({
+      topic: producer.topic,
+      publish: (message) => producer.publish(message),
+      refused: ({ bytes }) => this.#room.leave({ count: 1, bytes }),
+    });
+    this.#gates.set(producer, gate);
+    return gate;
+  }
+}
+
+/** Waits for all promises, then throws the first error. */
+async function allOf(opening: readonly Promise<void>[]): Promise<void> {
+  const failed = (await Promise.allSettled(opening)).find((result) => result.status === 'rejected');
+  if (failed !== undefined) throw failed.reason as Error;
+}
+
+type Codec = TopicProducerParts['compression'];
+
+async function codecOf(compression: Compression): Promise<Codec> {
+  if (compression === 'none') return undefined;
+  const number = COMPRESSION_NUMBERS[compression];
+  return { number, codec: await loadCodec(number) };
+}

@@ -1,0 +1,27 @@
+// A validated workflow definition, bound to its instance.
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { toError } from '../../core/base/errors.js';
+import { issuesText } from '../../runtime/base/payload.js';
+import type { WorkflowMethod, WorkflowOptions } from './definition.js';
+import type { MethodWatch } from './determinism.js';
+
+export interface PlannedWorkflow {
+  readonly name: string;
+  readonly options: WorkflowOptions;
+  readonly run: WorkflowMethod<never, unknown>;
+  /** Undefined if the determinism guard is off. */
+  readonly watch?: MethodWatch | undefined;
+}
+
+export type Checked = { readonly value: unknown } | { readonly problem: string };
+
+/** Returns the parsed value or a validation problem. Without a schema, every value is valid. */
+export async function checkedValue(schema: StandardSchemaV1 | undefined, value: unknown): Promise<Checked> {
+  if (schema === undefined) return { value };
+  try {
+    const result = await schema['~standard'].validate(value);
+    return result.issues === undefined ? { value: result.value } : { problem: issuesText(result.issues) };
+  } catch (error) {
+    return { problem: `the schema threw: ${toError(error).message}` };
+  }
+}

@@ -1,0 +1,74 @@
+// Workflow errors, and their reconstruction from the journal.
+import { PulseworkError } from '../../core/base/errors.js';
+import type { ErrorCode } from '../../core/base/errors.js';
+import type { JournalError } from '../../core/records/workflow-journal.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+
+/** An error from a workflow. Use `code` to distinguish the cases. */
+export class WorkflowError extends PulseworkError {
+  override readonly name = 'WorkflowError';
+  /** The affected workflow, if known. */
+  readonly workflow: WorkflowKey | undefined;
+  /** The name of the step or child that failed. */
+  readonly step: string | undefined;
+
+  constructor(
+    code: ErrorCode,
+    message: string,
+    about: {
+      readonly workflow?: WorkflowKey | undefined;
+      readonly step?: string | undefined;
+      readonly cause?: unknown;
+    } = {},
+  ) {
+    super(code, message, about);
+    this.workflow = about.workflow;
+    this.step = about.step;
+  }
+}
+
+/** `"fulfil-order" "A-1"`, for messages. */
+export function keyOf({ name, id }: WorkflowKey): string {
+  return `${JSON.stringify(name)} ${JSON.stringify(id)}`;
+}
+
+/** Rebuilds a recorded error, so that the first run and every replay see the same error. */
+export function recordedCause({ name, message, code, stack }: JournalError): Error {
+  const error = new Error(message);
+  for (const [field, value] of Object.entries({ name, stack: stack ?? `${name}: ${message}`, code }))
+    if (value !== undefined) Object.defineProperty(error, field, { value, configurable: true, writable: true });
+  return error;
+}
+
+export function stepFailed(step: string, error: JournalError): WorkflowError {
+  const message = `step ${JSON.stringify(step)} failed permanently: ${error.message}`;
+  return new WorkflowError('WORKFLOW_STEP_FAILED', message, { step, cause: recordedCause(error) });
+}
+
+export function childFailed(child: string, error: JournalError): WorkflowError {
+  const message = `child ${JSON.stringify(child)} did not complete: ${error.message}`;
+  return new WorkflowError('WORKFLOW_FAILED', message, { step: child, cause: recordedCause(error) });
+}
+
+export function workflowCancelled(): WorkflowError {
+  return new WorkflowError('WORKFLOW_CANCELLED', 'the workflow was cancelled');
+}
+
+export function isCancellation(error: unknown): boolean {
+  return error instanceof WorkflowError && error.code === 'WORKFLOW_CANCELLED';
+}
+
+/** The code does not match the journal or cannot be replayed. The workflow is blocked until the code is fixed. */
+export function diverged(difference: string): WorkflowError {
+  return new WorkflowError('WORKFLOW_DIVERGED', difference);
+}
+
+/** Detects programming errors. They block the workflow instead of triggering compensation. */
+export function isProgrammingError(error: unknown): error is Error {
+  return error instanceof TypeError || error instanceof ReferenceError || error instanceof SyntaxError;
+}
+
+export function methodProblem(error: Error): WorkflowError {
+  const message = `the method threw ${error.name}: ${error.message}`;
+  return new WorkflowError('WORKFLOW_DIVERGED', message, { cause: error });
+}

@@ -1,0 +1,115 @@
+// The message format of workflow events: JSON that any service can write, with one topic per workflow name and the
+// workflow id as key.
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { describeValue } from '../../core/base/errors.js';
+import type { Topic } from '../../core/message/topic.js';
+import { topic } from '../../core/message/topic.js';
+import type { WorkflowEvent, WorkflowParent } from '../../ports/workflow-store.js';
+import { isWorkflowName } from '../define/definition.js';
+import { isJournalError, isStepDone } from './step-address.js';
+
+export const EVENT_SUBSCRIPTION = 'pulsework-workflows';
+
+/** A child's result or error, sent to its parent. */
+export interface ChildEnd {
+  readonly run: number;
+  readonly at: number;
+  readonly value?: unknown;
+  readonly error?: { readonly name: string; readonly message: string; readonly code?: string | undefined } | undefined;
+}
+
+/** The JSON payload on a workflow's event topic. */
+export type EventMessage = {
+  readonly v: 1;
+  /** The workflow id. */
+  readonly id: string;
+} & (
+  | {
+      readonly kind: 'start';
+      /** The version that validated the input. @default the newest version on the receiving worker */
+      readonly version?: number | undefined;
+      readonly input?: unknown;
+      readonly attributes?: Readonly<Record<string, string>> | undefined;
+      readonly parent?: WorkflowParent | undefined;
+    }
+  | (WorkflowEvent & {
+      /** Restricts a cancel event to a workflow that this parent started. */
+      readonly parent?: WorkflowParent | undefined;
+    })
+);
+
+/** @param name the workflow name */
+export function eventTopicName(name: string): string {
+  return `pulsework-workflow-${name}`;
+}
+
+export function eventTopic(name: string): Topic<EventMessage, EventMessage> {
+  return topic(eventTopicName(name), { payload: eventSchema });
+}
+
+const KINDS: readonly unknown[] = ['start', 'signal', 'cancel', 'terminate', 'resume', 'child-ended', 'step-done'];
+
+/** Validates events, which may come from any producer. */
+export const eventSchema: StandardSchemaV1<EventMessage, EventMessage> = {
+  '~standard': {
+    version: 1,
+    vendor: 'pulsework',
+    validate: (value) => {
+      const problems = problemsOf(value);
+      if (problems.length > 0) return { issues: problems.map((message) => ({ message })) };
+      return { value: value as EventMessage };
+    },
+  },
+};
+
+function problemsOf(value: unknown): readonly string[] {
+  if (typeof value !== 'object' || value === null) return [`an event must be an object, got ${describeValue(value)}`];
+  const { v, id, kind, eventId, name, version, attributes, payload, parent } = value as Readonly<
+    Record<string, unknown>
+  >;
+  const problems: string[] = [];
+  if (v !== 1) problems.push(`"v" must be 1, got ${describeValue(v)}`);
+  if (!isNonEmptyString(id)) problems.push(`"id" must be a non-empty string, got ${describeValue(id)}`);
+  if (!KINDS.includes(kind)) problems.push(`"kind" must be one of ${KINDS.join(', ')}, got ${describeValue(kind)}`);
+  else if (kind !== 'start' && !isNonEmptyString(eventId)) problems.push('"eventId" must be a non-empty string');
+  if (kind === 'signal' && !isNonEmptyString(name)) problems.push('"name" of a signal must be a non-empty string');
+  return [...problems, ...originProblems({ version, attributes, parent }), ...payloadProblems(kind, payload)];
+}
+
+function originProblems({ version, attributes, parent }: Readonly<Record<string, unknown>>): readonly string[] {
+  const problems: string[] = [];
+  if (version !== undefined && !Number.isSafeInteger(version))
+    problems.push(`"version" must be an integer, got ${describeValue(version)}`);
+  if (attributes !== undefined && !isStringMap(attributes))
+    problems.push('"attributes" must be an object with string values');
+  if (parent !== undefined && !isParent(parent)) problems.push('"parent" must be { name, id, run, at }');
+  return problems;
+}
+
+function payloadProblems(kind: unknown, payload: unknown): readonly string[] {
+  if (kind === 'child-ended' && !isChildEnd(payload))
+    return ['"payload" of a child-ended event must be { run, at, value } or { run, at, error: { name, message } }'];
+  if (kind !== 'step-done' || isStepDone(payload)) return [];
+  return [
+    '"payload" of a step-done event must be { run, at, attempt, value } or { run, at, attempt, error: { name, message }, retry }',
+  ];
+}
+
+function isNonEmptyString(value: unknown): value is string {
+  return typeof value === 'string' && value !== '';
+}
+
+function isChildEnd(value: unknown): value is ChildEnd {
+  const { run, at, error } = (value ?? {}) as Readonly<Record<string, unknown>>;
+  return typeof run === 'number' && typeof at === 'number' && (error === undefined || isJournalError(error));
+}
+
+function isParent(value: unknown): value is WorkflowParent {
+  const { name, id, run, at } = (value ?? {}) as Readonly<Record<string, unknown>>;
+  return isWorkflowName(name) && isNonEmptyString(id) && typeof run === 'number' && typeof at === 'number';
+}
+
+export function isStringMap(value: unknown): value is Readonly<Record<string, string>> {
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return false;
+  return Object.values(value).every((text) => typeof text === 'string');
+}

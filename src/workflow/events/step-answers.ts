@@ -1,0 +1,134 @@
+// Helpers for handlers that run remote steps. The reply is an outgoing message of the outcome, so the broker confirms
+// it before the request is acknowledged.
+import type { Delivery } from '../../core/handler/delivery.js';
+import { ConfigurationError, describeValue, isError } from '../../core/base/errors.js';
+import type { OutgoingMessage } from '../../core/message/message.js';
+import { OptionChecker, isDurationMs } from '../../core/base/options.js';
+import type { Outcome, Poison, Retry, RetryAfter, Success } from '../../core/outcome/outcome.js';
+import { poison, retry, retryAfter, success } from '../../core/outcome/outcome.js';
+import type { Topic } from '../../core/message/topic.js';
+import type { JournalError } from '../../core/records/workflow-journal.js';
+import { journalError } from '../../core/records/workflow-journal.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowReference } from '../define/definition.js';
+import { referencedName } from '../define/definition.js';
+import { eventTopic } from './event-message.js';
+import { plainValue } from '../define/plain-value.js';
+import type { StepAddress, StepDone } from './step-address.js';
+import { STEP_PROPERTY, stepAddress } from './step-address.js';
+import { messageIdOf } from './workflow-ids.js';
+
+type Asked = Pick<Delivery, 'properties'>;
+
+/** The workflow step that sent a message. */
+export interface RemoteStepCall {
+  readonly workflow: WorkflowKey;
+  /** The step name. */
+  readonly step: string;
+  /** Unique to this step and stable across attempts and redeliveries. */
+  readonly idempotencyKey: string;
+  /** The step's attempt number as counted by the workflow, starting at 1. */
+  readonly attempt: number;
+}
+
+export interface StepFailureOptions {
+  /**
+   * `true` retries according to the step's policy, and a number retries after that many milliseconds. Both count as a
+   * failed attempt. `false` fails the step permanently.
+   * @default true
+   */
+  readonly retry?: boolean | number | undefined;
+}
+
+/**
+ * Returns the step that sent this message, or undefined if no workflow sent it.
+ * @throws PulseworkError WORKFLOW_VALUE_INVALID
+ */
+export function remoteStep(delivery: Asked): RemoteStepCall | undefined {
+  const address = addressOf(delivery);
+  if (address === undefined) return undefined;
+  const { name, id, step, idempotencyKey, attempt } = address;
+  return { workflow: { name, id }, step, idempotencyKey, attempt };
+}
+
+/**
+ * Completes a remote step with `value`. Only the first reply for an attempt counts. If no workflow sent the message,
+ * this is the same as `success(...messages)`.
+ * @param value plain JSON-serializable data
+ * @param messages additional messages to publish
+ * @throws WorkflowError WORKFLOW_VALUE_INVALID
+ * @example
+ * return stepResult(delivery, { trackingNumber });
+ */
+export function stepResult(delivery: Asked, value?: unknown, ...messages: readonly OutgoingMessage[]): Success {
+  const address = addressOf(delivery);
+  if (address === undefined) return success(...messages);
+  const plain = plainValue(value, `the result of step ${JSON.stringify(address.step)}`);
+  return success(answer(address, plain === undefined ? {} : { value: plain }), ...messages);
+}
+
+/**
+ * Reports a failed attempt to the workflow and acknowledges the message. The step's retry policy then applies instead
+ * of the handler's. If no workflow sent the message, this returns `retry(reason)`, `retryAfter(ms, reason)` or
+ * `poison(reason)`.
+ *
+ * Throwing, returning `retry` or dead-lettering does not notify the workflow, which keeps waiting.
+ * @throws ConfigurationError
+ * @example
+ * return stepFailure(delivery, 'unknown address', { retry: false });
+ */
+export function stepFailure(
+  delivery: Asked,
+  reason: string | Error,
+  options: StepFailureOptions = {},
+): Success | Retry | RetryAfter | Poison {
+  checkFailure(reason, options);
+  const { retry: again = true } = options;
+  const address = addressOf(delivery);
+  if (address === undefined) return outcomeOf(reason, again);
+  const error: JournalError = isError(reason) ? journalError(reason) : { name: 'Error', message: reason };
+  return { ...success(answer(address, { error, retry: again })), askedAgain: again !== false };
+}
+
+function checkFailure(reason: unknown, options: StepFailureOptions): void {
+  const check = new OptionChecker('stepFailure');
+  if (typeof reason !== 'string' && !isError(reason))
+    check.problem(`"reason" must be a string or an Error, got ${describeValue(reason)}`);
+  check.options(options, ['retry']);
+  check.throwIfAny();
+  const { retry: again } = options;
+  if (again !== undefined && typeof again !== 'boolean' && !isDurationMs(again))
+    check.problem(`"retry" must be true, false or milliseconds, got ${describeValue(again)}`);
+  check.throwIfAny();
+}
+
+/**
+ * Returns a workflow's event topic. List it in `publishes` of handlers that reply to remote steps.
+ * @throws ConfigurationError
+ */
+export function workflowEvents(workflow: WorkflowReference): Topic<never> {
+  const name = referencedName(workflow);
+  if (name !== undefined) return eventTopic(name);
+  const what = describeValue(workflow);
+  throw new ConfigurationError([`workflowEvents() takes a workflow's name, definition or class, got ${what}`]);
+}
+
+function outcomeOf(reason: string | Error, again: boolean | number): Extract<Outcome, Retry | RetryAfter | Poison> {
+  if (typeof again === 'number') return retryAfter(again, reason);
+  return again ? retry(reason) : poison(reason);
+}
+
+function addressOf({ properties }: Asked): StepAddress | undefined {
+  const text = properties[STEP_PROPERTY];
+  return text === undefined ? undefined : stepAddress(text);
+}
+
+/** The event id is stable across redeliveries, so the workflow uses only the first reply. */
+function answer(
+  { replyTo, name, id, run, at, attempt }: StepAddress,
+  end: Pick<StepDone, 'value' | 'error' | 'retry'>,
+): OutgoingMessage {
+  const payload: StepDone = { run, at, attempt, ...end };
+  const eventId = messageIdOf({ record: { name, id, run } }, `${at}/${attempt}/done`);
+  return { ...eventTopic(name).message({ v: 1, id, kind: 'step-done', eventId, payload }, { key: id }), replyTo };
+}

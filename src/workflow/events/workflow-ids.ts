@@ -1,0 +1,26 @@
+// Unique ids for a workflow's messages and steps. They are stable across retries and replays.
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+
+interface Run {
+  readonly record: Pick<WorkflowRecord, 'name' | 'id' | 'run'>;
+}
+
+/** A workflow's key in in-memory maps. */
+export function keyText({ name, id }: WorkflowKey): string {
+  return JSON.stringify([name, id]);
+}
+
+/** @param at the command index, with a suffix if the command sends several messages */
+export function messageIdOf({ record: { name, id, run } }: Run, at: number | string): string {
+  return `workflow/${name}/${withoutSlashes(id)}/${run}/${at}`;
+}
+
+/** Escapes slashes, so that different workflow ids cannot produce the same message id. */
+function withoutSlashes(id: string): string {
+  return id.replaceAll('%', '%25').replaceAll('/', '%2F');
+}
+
+/** @param at the command index of the step or compensation */
+export function idempotencyKeyOf({ record: { name, id, run } }: Run, at: number): string {
+  return `${name}/${id}/${run}/${at}`;
+}

@@ -1,0 +1,143 @@
+// An operation requested by the workflow method, and its state. Step state comes only from the journal, so a replay
+// sees the same state as the first run.
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type { MessageOptions } from '../../core/message/message.js';
+import type { RedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
+import type { Topic } from '../../core/message/topic.js';
+import type { CommandKind, JournalError } from '../../core/records/workflow-journal.js';
+import type { Compensation, StepContext } from '../define/flow.js';
+import type { RemoteWork } from '../worker/remote-steps.js';
+
+export interface PlannedPolicy {
+  readonly policy: RedeliveryPolicy;
+  readonly timeoutMs: number | undefined;
+}
+
+/** Has either `run` for a local step or `remote` for a step that a handler runs. */
+export interface StepWork extends PlannedPolicy {
+  readonly run?: ((context: StepContext) => unknown) | undefined;
+  readonly remote?: RemoteWork | undefined;
+  readonly compensate: PlannedCompensation | undefined;
+}
+
+export type PlannedCompensation = PlannedPolicy &
+  (Pick<Compensation<never>, 'run'> | { readonly remote: (done: never) => RemoteWork });
+
+export interface ChildWork {
+  readonly name: string;
+  readonly id: string;
+  readonly input: unknown;
+  readonly attributes: Readonly<Record<string, string>>;
+}
+
+export interface PublishWork {
+  readonly topic: Topic<never>;
+  readonly payload: unknown;
+  readonly options: MessageOptions | undefined;
+}
+
+/** The arguments of each kind of command. */
+export type CommandWork =
+  | { readonly command: 'step' | 'compensate'; readonly step: StepWork }
+  | { readonly command: 'sleep'; readonly until: number | Date }
+  | {
+      readonly command: 'signal';
+      readonly schema: StandardSchemaV1 | undefined;
+      readonly timeoutMs: number | undefined;
+    }
+  | { readonly command: 'child'; readonly child: ChildWork }
+  | { readonly command: 'publish'; readonly publish: PublishWork }
+  | { readonly command: 'patched' };
+
+export class Command {
+  readonly at: number;
+  readonly name: string;
+  readonly work: CommandWork;
+  readonly promise: Promise<unknown>;
+  /** `withdrawn` means that the workflow no longer waits for the command. */
+  state: 'open' | 'settled' | 'withdrawn' = 'open';
+  /** Whether the command is in the journal. */
+  recorded = false;
+  /** When the method issued the command. */
+  askedMs = 0;
+  /** When the latest attempt started. */
+  startedMs: number | undefined;
+  /** When a sleep ends, or a signal or remote step times out. */
+  dueMs: number | undefined;
+  /** Number of attempts started. */
+  attempts = 0;
+  /** Failed attempts that count towards the retry limit. */
+  failures = 0;
+  /** Consecutive failures that do not count towards the retry limit. */
+  unspent = 0;
+  /** Consecutive attempts without a recorded result, excluding the current one. */
+  lost = 0;
+  /** An attempt started, but its result is not recorded. */
+  inDoubt = false;
+  /** The last attempt was sent to a handler. */
+  sent = false;
+  /** Earliest time of the next attempt. */
+  nextMs = -Infinity;
+  /** A compensation failed permanently and needs manual intervention. */
+  stuck = false;
+  stuckBy: JournalError | undefined;
+  #resolve!: (value: unknown) => void;
+  #reject!: (error: Error) => void;
+
+  constructor(at: number, name: string, work: CommandWork) {
+    this.at = at;
+    this.name = name;
+    this.work = work;
+    this.promise = new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
+    });
+    // Avoid an unhandled rejection. The journal records the failure.
+    this.promise.catch(() => undefined);
+  }
+
+  get kind(): CommandKind {
+    return this.work.command;
+  }
+
+  /** Undefined unless the command is a step or compensation. */
+  get step(): StepWork | undefined {
+    return this.work.command === 'step' || this.work.command === 'compensate' ? this.work.step : undefined;
+  }
+
+  /** The schema for a signal payload or remote step result. */
+  get resultSchema(): StandardSchemaV1 | undefined {
+    return this.work.command === 'signal' ? this.work.schema : this.step?.remote?.result;
+  }
+
+  /** Whether a remote attempt is waiting for its reply, at most until `dueMs`. */
+  get isSent(): boolean {
+    return this.inDoubt && this.sent && this.step?.remote !== undefined;
+  }
+
+  /** Whether the command can be withdrawn without side effects. */
+  get isWait(): boolean {
+    return this.kind === 'sleep' || this.kind === 'signal';
+  }
+
+  resolve(value: unknown): void {
+    this.state = 'settled';
+    this.#resolve(value);
+  }
+
+  reject(error: Error): void {
+    this.state = 'settled';
+    this.#reject(error);
+  }
+}
+
+const WORDS: Readonly<Partial<Record<CommandKind, string>>> = {
+  compensate: 'compensation of',
+  patched: 'patch',
+  publish: 'publish to',
+};
+
+/** Formats a command for messages, for example `step "charge"`. */
+export function commandText({ kind, name }: { readonly kind: CommandKind; readonly name: string }): string {
+  return `${WORDS[kind] ?? kind} ${JSON.stringify(name)}`;
+}

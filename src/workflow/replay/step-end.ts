@@ -1,0 +1,138 @@
+// Maps the end of a step attempt to a journal entry. The activation applies the entry.
+import { PulseworkError, describeValue, toError } from '../../core/base/errors.js';
+import { minutes, seconds } from '../../core/base/options.js';
+import type { Outcome } from '../../core/outcome/outcome.js';
+import { dependencyDown, isOutcome, outcomeProblem } from '../../core/outcome/outcome.js';
+import { redeliveryDelayMs } from '../../core/outcome/redelivery-policy.js';
+import type { JournalEntry } from '../../core/records/workflow-journal.js';
+import { journalError } from '../../core/records/workflow-journal.js';
+import { outageBehind } from '../../runtime/base/publish-failure.js';
+import type { Command } from './command.js';
+import { commandText } from './command.js';
+import { plainValue } from '../define/plain-value.js';
+
+/** `cut` means that the attempt was aborted and returned no result, so its effects are unknown. */
+export type AttemptEnd =
+  | { readonly kind: 'returned'; readonly value: unknown }
+  | { readonly kind: 'threw'; readonly error: unknown }
+  | { readonly kind: 'timed-out'; readonly error: Error }
+  | { readonly kind: 'cut' };
+
+/** Cap on the exponential backoff while a dependency is down. The same as for handlers. */
+const MAX_OUTAGE_WAIT_MS = seconds(60);
+
+/** Cap on the exponential backoff after interrupted attempts, which keeps a step from crashing all workers at once. */
+const MAX_CRASH_BACKOFF_MS = minutes(10);
+
+export interface StepFacts {
+  readonly nowMs: number;
+  readonly random: () => number;
+}
+
+/** Returns the attempt's journal entry, or undefined if the attempt stays in doubt. */
+export function entryOf(command: Command, end: AttemptEnd, facts: StepFacts): JournalEntry | undefined {
+  const { nowMs: atMs } = facts;
+  switch (end.kind) {
+    case 'cut':
+      return undefined;
+    case 'timed-out':
+    case 'threw':
+      if (outageBehind(end.error) !== undefined)
+        return ofOutcome(command, dependencyDown('broker', { reason: toError(end.error) }), facts);
+      return attemptFailed(command, end.error, facts, undefined);
+    case 'returned':
+      if (isOutcome(end.value)) return ofOutcome(command, end.value, facts);
+      try {
+        const value = command.kind === 'compensate' ? undefined : plainValue(end.value, resultText(command));
+        return { kind: 'completed', at: command.at, atMs, ...(value !== undefined && { value }) };
+      } catch (error) {
+        // A retry would repeat the side effects and return the same invalid value.
+        return permanentFailure(command, error, atMs);
+      }
+  }
+}
+
+function resultText(command: Command): string {
+  return `the result of ${commandText(command)}`;
+}
+
+function ofOutcome(command: Command, outcome: Outcome, facts: StepFacts): JournalEntry {
+  const problem = outcomeProblem(outcome);
+  if (problem !== undefined)
+    return permanentFailure(command, new PulseworkError('WORKFLOW_VALUE_INVALID', problem), facts.nowMs);
+  switch (outcome.kind) {
+    case 'retry':
+      return attemptFailed(command, failureOf(outcome), facts, undefined, outcome.backoff);
+    case 'retry-after':
+      return attemptFailed(command, failureOf(outcome), facts, outcome.delayMs);
+    case 'poison':
+      return permanentFailure(command, failureOf(outcome), facts.nowMs);
+    case 'defer': {
+      const { until } = outcome;
+      return again(command, failureOf(outcome), facts, until instanceof Date ? until.getTime() : facts.nowMs + until);
+    }
+    case 'dependency-down': {
+      const waitMs = (outcome.retryAfterMs ?? seconds(1)) * 2 ** command.unspent;
+      const longest = Math.max(MAX_OUTAGE_WAIT_MS, outcome.retryAfterMs ?? 0);
+      return again(command, failureOf(outcome), facts, facts.nowMs + Math.min(waitMs, longest));
+    }
+    case 'success':
+    case 'skip':
+    case 'fatal': {
+      const rule = `${commandText(command)} returned ${outcome.kind}(), which only message handlers may return; return a value, or retry(), retryAfter(), defer(), poison() or dependencyDown()`;
+      return permanentFailure(command, new PulseworkError('WORKFLOW_VALUE_INVALID', rule), facts.nowMs);
+    }
+  }
+}
+
+function failureOf({ failure }: Exclude<Outcome, { kind: 'success' }>): Error {
+  return failure.error ?? new Error(failure.reason);
+}
+
+/** Counts a failed attempt, and fails the step permanently if it was the last one. */
+export function attemptFailed(
+  command: Command,
+  error: unknown,
+  { nowMs, random }: StepFacts,
+  delayMs: number | undefined,
+  backoff = command.step?.policy.backoff,
+): JournalEntry {
+  const failures = command.failures + 1;
+  const policy = command.step?.policy;
+  if (policy === undefined || backoff === undefined || failures >= policy.maxDeliveries)
+    return permanentFailure(command, error, nowMs);
+  let waitMs = delayMs;
+  try {
+    waitMs ??= redeliveryDelayMs({ ...policy, backoff }, failures, random);
+  } catch (policyError) {
+    return permanentFailure(command, policyError, nowMs);
+  }
+  const { at, attempts: attempt } = command;
+  const next = { nextMs: nowMs + waitMs, error: journalError(toError(error)) };
+  return { kind: 'attempt-failed', at, attempt, atMs: nowMs, spent: true, ...next };
+}
+
+/**
+ * Returns the delay from the start of this attempt to the next one, in case this attempt is also interrupted.
+ * @param lost the number of earlier interrupted attempts
+ * @param spread jitter from 0 to 1, which separates steps that were interrupted together
+ */
+export function crashBackoffMs(lost: number, spread: number): number {
+  return Math.ceil((Math.min(MAX_CRASH_BACKOFF_MS, seconds(1) * 2 ** lost) * (1 + spread)) / 2);
+}
+
+/** Schedules a retry that does not count as an attempt, because the step was not at fault. */
+function again(command: Command, error: Error, { nowMs }: StepFacts, nextMs: number): JournalEntry {
+  const { at, attempts: attempt } = command;
+  return { kind: 'attempt-failed', at, attempt, atMs: nowMs, spent: false, nextMs, error: journalError(error) };
+}
+
+/** Fails a step permanently. A compensation becomes stuck instead, because skipping it would leave partial work. */
+export function permanentFailure({ at, kind }: Command, error: unknown, atMs: number): JournalEntry {
+  const shown = journalError(isErrorLike(error) ? error : new Error(describeValue(error)));
+  return { kind: kind === 'compensate' ? 'stuck' : 'failed', at, atMs, error: shown };
+}
+
+function isErrorLike(error: unknown): error is Error {
+  return error instanceof Error;
+}

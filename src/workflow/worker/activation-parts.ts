@@ -1,0 +1,41 @@
+// Dependencies shared by all activations.
+import type { Clock } from '../../ports/clock.js';
+import type { Logger } from '../../ports/logger.js';
+import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
+import type { Command } from '../replay/command.js';
+import type { StepContext } from '../define/flow.js';
+import type { KeptExecutions } from './execution-cache.js';
+import type { OutgoingRowsOptions } from './outgoing-rows.js';
+import type { PlannedWorkflow } from '../define/planned-workflow.js';
+import type { ProgressFeed } from './progress-feed.js';
+import type { WorkflowTelemetry } from './workflow-telemetry.js';
+
+export interface ActivationParts {
+  /** Calls the store with a timeout. */
+  store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
+  /** Like `store`, for calls that progress does not depend on: a failure is not reported as a stall. */
+  storeOnce<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly random: () => number;
+  /** Identifies this worker as the lease owner. */
+  readonly owner: string;
+  readonly leaseMs: number;
+  readonly heartbeatMs: number;
+  readonly kept: KeptExecutions;
+  readonly feed: ProgressFeed;
+  readonly telemetry: WorkflowTelemetry;
+  readonly outgoing: OutgoingRowsOptions;
+  /** Resolves once the microtask queue is empty. */
+  turn(): Promise<void>;
+  workflowFor(record: Pick<WorkflowRecord, 'name' | 'version'>): PlannedWorkflow | undefined;
+  /** Returns the highest registered version, which new runs use. */
+  newest(name: string): PlannedWorkflow | undefined;
+  newSeed(): string;
+  /** Returns the test stub for a step, if any. */
+  workFor(workflow: WorkflowKey, command: Command): ((context: StepContext) => unknown) | undefined;
+  /** Called when a child workflow is started. */
+  onChild(name: string): void;
+  onOutgoing(): void;
+  onEnded(key: WorkflowKey): void;
+}

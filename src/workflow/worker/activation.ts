@@ -1,0 +1,399 @@
+// An activation runs one workflow under its lease until it can only wait. It replays the journal, consumes events and
+// runs steps. Each change is persisted before anything depends on it.
+import { minutes } from '../../core/base/options.js';
+import type { JournalEntry, WorkflowWait } from '../../core/records/workflow-journal.js';
+import type { AcquiredWorkflow, WorkflowChange, WorkflowKey, WriteAnswer } from '../../ports/workflow-store.js';
+import { isStill } from '../../ports/workflow-state.js';
+import { ActivationLog } from './activation-log.js';
+import { ActivationReporter } from './activation-reporter.js';
+import type { ActivationParts } from './activation-parts.js';
+import { Batch } from './batch.js';
+import type { Command } from '../replay/command.js';
+import { endOf } from './workflow-end.js';
+import { Execution } from '../replay/execution.js';
+import { Inbox } from './inbox.js';
+import { Lease } from './lease.js';
+import { OutgoingRows } from './outgoing-rows.js';
+import { dueEntry, stepInBackoff, newEntries, waitsOf, wakeMsOf } from './new-commands.js';
+import type { AttemptEnd, StepFacts } from '../replay/step-end.js';
+import { entryOf } from '../replay/step-end.js';
+import { StepRun } from './step-run.js';
+import type { RemoteWork } from './remote-steps.js';
+import { remoteAttempt } from './remote-steps.js';
+import { idempotencyKeyOf } from '../events/workflow-ids.js';
+import { WorkflowError, keyOf, workflowCancelled } from '../define/workflow-errors.js';
+import { journalError } from '../../core/records/workflow-journal.js';
+
+/** Retry delay for an unregistered version. Another worker or a later deploy may have it. */
+const POSTPONE_MS = minutes(1);
+/** Retry delay for blocked workflows. Workers also retry them at startup; this covers overlapping deploys. */
+const BLOCKED_MS = minutes(10);
+/** Forces a write even if the workflow method never waits. */
+const MAX_BATCH = 100;
+
+export class Activation {
+  readonly key: WorkflowKey;
+  readonly #parts: ActivationParts;
+  readonly #lease: Lease;
+  readonly #reporter: ActivationReporter;
+  readonly #log: ActivationLog;
+  readonly #rows: OutgoingRows;
+  readonly #batch = new Batch();
+  readonly #running = new Map<Command, StepRun>();
+  readonly #ended: { readonly run: StepRun; readonly end: AttemptEnd }[] = [];
+  #execution!: Execution;
+  #inbox!: Inbox;
+  #draining = false;
+  #wasAcquired = false;
+  #isAwake = false;
+  #wakeUp: (() => void) | undefined;
+
+  constructor(key: WorkflowKey, parts: ActivationParts) {
+    this.key = key;
+    this.#parts = parts;
+    this.#lease = new Lease(key, parts, () => this.wake());
+    this.#reporter = new ActivationReporter(parts);
+    this.#log = new ActivationLog(key, parts.logger);
+    this.#rows = new OutgoingRows(parts.outgoing, (properties) => this.#reporter.carried(properties));
+  }
+
+  /**
+   * @returns the next wake time, or undefined if only an event can wake the workflow or another worker holds it
+   * @throws store errors, including WORKFLOW_LEASE_LOST; a later activation resumes the work
+   */
+  async run(): Promise<number | undefined> {
+    const kept = this.#parts.kept.take(this.key);
+    const acquired = await this.#lease.acquire(kept?.known);
+    if (acquired === undefined) return undefined;
+    this.#wasAcquired = true;
+    this.#reporter.begin(acquired);
+    try {
+      const { writeVersion, record } = acquired;
+      return await this.#work(
+        acquired,
+        isStill(kept?.known, { ...record, writeVersion }) ? kept?.execution : undefined,
+      );
+    } finally {
+      this.#lease.end();
+      const message = `workflow ${keyOf(this.key)}: this worker no longer holds its lease`;
+      if (this.#running.size > 0) this.#abortSteps(new WorkflowError('WORKFLOW_LEASE_LOST', message));
+      this.#reporter.over();
+    }
+  }
+
+  /** Makes the activation check for new events and results. */
+  wake(): void {
+    this.#isAwake = true;
+    this.#wakeUp?.();
+  }
+
+  /** Whether the lease was acquired. */
+  get wasAcquired(): boolean {
+    return this.#wasAcquired;
+  }
+
+  /** Whether a wake-up is still unprocessed. */
+  get wasWoken(): boolean {
+    return this.#isAwake;
+  }
+
+  /** Starts no new steps, and ends once running steps finish. */
+  drain(): void {
+    this.#draining = true;
+    this.wake();
+  }
+
+  /** Aborts running steps. A step that returns no result stays in doubt. */
+  interrupt(reason: Error): void {
+    this.#abortSteps(reason);
+  }
+
+  /** Stops without writing. Another worker takes over when the lease expires. */
+  abandon(): void {
+    this.#lease.lose();
+  }
+
+  /** @param kept a cached execution that is still current and needs no replay */
+  async #work(acquired: AcquiredWorkflow, kept: Execution | undefined): Promise<number | undefined> {
+    const { record, journal } = acquired;
+    this.#inbox = new Inbox(acquired.inbox);
+    const workflow = this.#parts.workflowFor(record);
+    if (this.#inbox.has('terminate')) return this.#terminate();
+    if (workflow === undefined) return this.#postpone(record.version);
+    this.#execution = kept ?? new Execution(workflow, record, () => this.#parts.turn());
+    if (kept === undefined) {
+      await this.#execution.replay(journal);
+      await this.#applyEntries([]);
+    }
+    return this.#runUntilIdle();
+  }
+
+  async #runUntilIdle(): Promise<number | undefined> {
+    if (this.#inbox.has('terminate')) return this.#terminate();
+    const lost = stepInBackoff(this.#execution, this.#parts.clock.now());
+    if (lost !== undefined && this.#execution.problem === undefined) return this.#backOffAfterCrash(lost);
+    await this.#startSteps(({ inDoubt }) => inDoubt);
+    for (;;) {
+      await this.#advance();
+      if (this.#inbox.has('terminate')) return this.#terminate();
+      if (this.#running.size === 0 && this.#execution.problem !== undefined)
+        return this.#block(this.#execution.problem);
+      if (this.#execution.ending !== undefined) {
+        const end = await endOf(this.#execution, this.#rows, this.#parts);
+        if ('problem' in end) return this.#block(end.problem);
+        return this.#end(end.change, end.entries, end.outgoing);
+      }
+      await this.#startSteps(() => true);
+      if (this.#inbox.has('terminate')) continue;
+      if (this.#running.size > 0) await this.#waitForWork();
+      // A remote step that could not be sent may have ended the workflow without running.
+      else if (!this.#execution.isOver) {
+        const released = await this.#release();
+        if (released !== undefined) return released.wakeMs;
+      }
+      await this.#fetch();
+    }
+  }
+
+  /** Processes finished attempts, events and due timers, one at a time. */
+  async #advance(): Promise<void> {
+    for (;;) {
+      this.#lease.check();
+      const ended = this.#ended.shift();
+      if (ended !== undefined) await this.#attemptEnded(ended.run, ended.end);
+      else if (this.#isAtEnd) return;
+      else if (!(await this.#takeEvent())) {
+        const due = dueEntry(this.#execution, this.#facts);
+        if (due === undefined) return;
+        await this.#record(due);
+      }
+    }
+  }
+
+  /** Whether further events can no longer affect the execution. */
+  get #isAtEnd(): boolean {
+    const { problem, ending } = this.#execution;
+    return problem !== undefined || ending !== undefined || this.#inbox.has('terminate');
+  }
+
+  async #attemptEnded(run: StepRun, end: AttemptEnd): Promise<void> {
+    const { command } = run;
+    this.#running.delete(command);
+    const entry = entryOf(command, end, this.#facts);
+    this.#reporter.stepEnded(command, entry);
+    if (entry !== undefined) await this.#record(entry);
+  }
+
+  get #facts(): StepFacts {
+    return { nowMs: this.#parts.clock.now(), random: this.#parts.random };
+  }
+
+  /** @returns false if no event can be consumed now */
+  async #takeEvent(): Promise<boolean> {
+    const taken = await this.#inbox.next(this.#execution, this.#facts);
+    if (taken === undefined) return false;
+    this.#batch.consumed.push(taken.event.seq);
+    if (taken.dropped !== undefined) this.#log.dropped(taken.event, taken.dropped);
+    if (taken.entry !== undefined) await this.#record(taken.entry);
+    if (taken.entry?.kind === 'cancelled')
+      for (const [command, run] of this.#running) if (command.kind === 'step') run.abort(workflowCancelled());
+    return true;
+  }
+
+  async #record(entry: JournalEntry): Promise<void> {
+    this.#add(entry);
+    // Do not advance a workflow that is about to be terminated.
+    if (!this.#inbox.has('terminate')) await this.#applyEntries([entry]);
+  }
+
+  /** Applies `entries` and every entry that follows from them without waiting. The method may loop forever. */
+  async #applyEntries(entries: readonly JournalEntry[]): Promise<void> {
+    const left = [...entries];
+    do {
+      this.#lease.check();
+      // The workflow is blocked: record step results, but do not apply them.
+      if (this.#execution.problem !== undefined) return;
+      const entry = left.shift();
+      if (entry !== undefined) await this.#execution.apply(entry);
+      left.push(...(await this.#recordNewCommands()));
+      if (this.#batch.entries.length < MAX_BATCH) continue;
+      await this.#write({ status: 'running', waits: this.#waits() });
+      await this.#fetch();
+      if (this.#inbox.has('terminate')) return;
+    } while (left.length > 0);
+  }
+
+  /** Records new commands. @returns the results of commands that settle as soon as they are recorded */
+  async #recordNewCommands(): Promise<readonly JournalEntry[]> {
+    if (this.#execution.problem !== undefined) return [];
+    const asked = await newEntries(this.#execution, this.#rows, this.#parts);
+    this.#batch.outgoing.push(...asked.outgoing);
+    for (const entry of asked.commands) {
+      this.#add(entry);
+      await this.#execution.apply(entry);
+    }
+    for (const entry of asked.settled) this.#add(entry);
+    return asked.settled;
+  }
+
+  #add(entry: JournalEntry): void {
+    const command = 'at' in entry ? this.#execution.commands[entry.at] : undefined;
+    this.#reporter.note(entry, command);
+    if (command?.step !== undefined) this.#log.stepEnded(command, entry);
+    this.#batch.entries.push(entry);
+  }
+
+  async #startSteps(which: (command: Command) => boolean): Promise<void> {
+    if (this.#draining || this.#execution.problem !== undefined) return;
+    const nowMs = this.#parts.clock.now();
+    const starting = this.#execution.open.filter(
+      (command) =>
+        command.step !== undefined &&
+        !command.stuck &&
+        !command.isSent &&
+        command.nextMs <= nowMs &&
+        !this.#running.has(command) &&
+        which(command),
+    );
+    if (starting.length === 0) return;
+    for (const command of starting) {
+      const { at, attempts, step } = command;
+      if (step?.remote === undefined || this.#parts.workFor(this.#execution.record, command) !== undefined)
+        await this.#record({ kind: 'attempt', at, attempt: attempts + 1, atMs: nowMs });
+      else await this.#sendAttempt(command, step.remote);
+    }
+    // Persist the attempt first, so that recovery knows that the step may have run.
+    await this.#write({ status: 'running', waits: this.#waits(starting) });
+    for (const command of starting) if (command.inDoubt && !command.isSent) this.#start(command);
+  }
+
+  async #sendAttempt(command: Command, remote: RemoteWork): Promise<void> {
+    const { nowMs } = this.#facts;
+    const { entry, outgoing } = await remoteAttempt(this.#execution, command, remote, this.#rows, nowMs);
+    this.#batch.outgoing.push(...outgoing);
+    await this.#record(entry);
+  }
+
+  #start(command: Command): void {
+    const { record } = this.#execution;
+    const run = new StepRun(command, this.#parts.clock, (ended, end) => {
+      this.#ended.push({ run: ended, end });
+      this.wake();
+    });
+    this.#running.set(command, run);
+    const own = command.step?.run ?? (() => undefined);
+    const key = idempotencyKeyOf(this.#execution, command.at);
+    run.start(this.#reporter.observed(command, this.#parts.workFor(record, command) ?? own), key);
+  }
+
+  async #release(): Promise<{ readonly wakeMs: number | undefined } | undefined> {
+    const nowMs = this.#parts.clock.now();
+    const isStuck = this.#execution.open.some(({ stuck }) => stuck);
+    const wakeMs = wakeMsOf(this.#execution);
+    // More work became due in the meantime. Keep the lease unless the worker is shutting down.
+    if (!this.#draining && wakeMs !== undefined && wakeMs <= nowMs) return undefined;
+    const error = this.#execution.open.find(({ stuck }) => stuck)?.stuckBy;
+    const change: WorkflowChange = { status: isStuck ? 'stuck' : 'running', waits: this.#waits(), error };
+    const answer = await this.#write(change, { seen: this.#inbox.seen, wakeMs });
+    if (!answer.released) return undefined;
+    if (!this.#draining) this.#parts.kept.keep(this.key, this.#execution, answer.writeVersion);
+    return { wakeMs };
+  }
+
+  #block(problem: Error): Promise<number | undefined> {
+    this.#log.blocked(problem);
+    const change = { status: 'blocked', waits: [], error: journalError(problem) } as const;
+    return this.#park(change, this.#parts.clock.now() + BLOCKED_MS);
+  }
+
+  /** Releases a workflow that cannot run on this worker. Only a terminate event is still processed. */
+  async #park(change: WorkflowChange, wakeMs: number): Promise<number | undefined> {
+    for (;;) {
+      const { released } = await this.#write(change, { seen: this.#inbox.seen, wakeMs });
+      if (released) return wakeMs;
+      await this.#fetch();
+      if (this.#inbox.has('terminate')) return this.#terminate();
+    }
+  }
+
+  #fetch(): Promise<void> {
+    return this.#inbox.fetch((afterSeq) => this.#lease.inbox(afterSeq));
+  }
+
+  #postpone(version: number): Promise<number | undefined> {
+    this.#log.postponed(version);
+    const change = { status: 'running', waits: this.#lease.record.waits } as const;
+    return this.#park(change, this.#parts.clock.now() + POSTPONE_MS);
+  }
+
+  /** This step may have crashed earlier workers. Delay it to protect other workflows. */
+  #backOffAfterCrash(command: Command): Promise<number | undefined> {
+    const { name, nextMs } = command;
+    // Log once per backoff: a step that was already logged is first in `waits`.
+    const [known] = this.#lease.record.waits;
+    if (known?.name !== name || known.untilMs !== nextMs) this.#log.backingOff(command);
+    const others = this.#execution.open.filter((each) => each !== command);
+    return this.#park({ status: 'running', waits: this.#waits([], [command, ...others]) }, nextMs);
+  }
+
+  #terminate(): Promise<number | undefined> {
+    const status = 'terminated';
+    const error = { name: 'WorkflowError', code: 'WORKFLOW_TERMINATED', message: 'the workflow was terminated' };
+    const entry: JournalEntry = { kind: 'ended', atMs: this.#parts.clock.now(), status, error };
+    return this.#end({ status, error }, [entry], this.#rows.forParent(this.#lease.record, { error }));
+  }
+
+  async #end(
+    change: WorkflowChange,
+    entries: readonly JournalEntry[],
+    outgoing: Batch['outgoing'],
+  ): Promise<number | undefined> {
+    for (const entry of entries) this.#add(entry);
+    this.#batch.outgoing.push(...outgoing);
+    const isContinued = change.status === 'continued';
+    const wakeMs = isContinued ? this.#parts.clock.now() : undefined;
+    // Unseen events stay in the inbox for the next run, which starts immediately.
+    await this.#write(change, { seen: Number.MAX_SAFE_INTEGER, wakeMs });
+    if (!isContinued) this.#parts.onEnded(this.key);
+    return wakeMs;
+  }
+
+  async #write(
+    change: WorkflowChange,
+    release?: { readonly seen: number; readonly wakeMs?: number | undefined },
+  ): Promise<WriteAnswer> {
+    const sends = this.#batch.outgoing.length > 0;
+    const released = release === undefined ? {} : { release };
+    try {
+      const answer = await this.#lease.write({ ...this.#batch.take(), change, ...released });
+      this.#reporter.written(change, answer.released, release?.wakeMs);
+      return answer;
+    } finally {
+      // Wake the relay even after an error, because the write may have succeeded.
+      if (sends) this.#parts.onOutgoing();
+    }
+  }
+
+  /** Waits for a wake-up or the next due time. */
+  async #waitForWork(): Promise<void> {
+    if (!this.#batch.isEmpty) await this.#write({ status: 'running', waits: this.#waits() });
+    const wakeMs = wakeMsOf(this.#execution, (command) => !this.#running.has(command));
+    const delayMs = (wakeMs ?? Infinity) - this.#parts.clock.now();
+    const timer =
+      delayMs === Infinity ? undefined : this.#parts.clock.setTimer(Math.max(0, delayMs), () => this.wake());
+    if (!this.#isAwake) await new Promise<void>((resolve) => (this.#wakeUp = resolve));
+    this.#isAwake = false;
+    this.#wakeUp = undefined;
+    timer?.cancel();
+    this.#lease.check();
+  }
+
+  /** @param starting steps that start as soon as this write completes */
+  #waits(starting: readonly Command[] = [], open = this.#execution.open): readonly WorkflowWait[] {
+    return waitsOf(open, (command) => this.#running.has(command) || starting.includes(command));
+  }
+
+  #abortSteps(reason: Error): void {
+    for (const run of this.#running.values()) run.abort(reason);
+  }
+}

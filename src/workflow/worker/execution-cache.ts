@@ -1,0 +1,51 @@
+// Caches waiting executions that have long journals, because a replay for every event would take quadratic time. An
+// entry is used only if the stored workflow is unchanged. A cache miss causes a replay.
+import type { KnownWorkflow, WorkflowKey } from '../../ports/workflow-store.js';
+import type { Execution } from '../replay/execution.js';
+import { keyText } from '../events/workflow-ids.js';
+
+/** Shorter journals are cheap to replay. */
+const MIN_ENTRIES = 100;
+/** Memory budget for the whole cache. */
+const MAX_BYTES = 32 * 2 ** 20;
+
+interface Kept {
+  readonly execution: Execution;
+  readonly known: KnownWorkflow;
+}
+
+export class KeptExecutions {
+  /** Least recently used first. */
+  readonly #kept = new Map<string, Kept>();
+  readonly #minEntries: number;
+  #bytes = 0;
+
+  constructor(minEntries = MIN_ENTRIES) {
+    this.#minEntries = minEntries;
+  }
+
+  /** @param writeVersion the version of the write that released the lease */
+  keep(key: WorkflowKey, execution: Execution, writeVersion: number): void {
+    if (execution.entries < this.#minEntries || execution.bytes > MAX_BYTES) return;
+    this.take(key);
+    this.#kept.set(keyText(key), { execution, known: { seed: execution.record.seed, writeVersion } });
+    this.#bytes += execution.bytes;
+    for (const text of this.#kept.keys()) {
+      if (this.#bytes <= MAX_BYTES) return;
+      this.#remove(text);
+    }
+  }
+
+  /** Removes the entry for exclusive use. It is current only if the store reports the same version. */
+  take(key: WorkflowKey): Kept | undefined {
+    return this.#remove(keyText(key));
+  }
+
+  #remove(text: string): Kept | undefined {
+    const kept = this.#kept.get(text);
+    if (kept === undefined) return undefined;
+    this.#kept.delete(text);
+    this.#bytes -= kept.execution.bytes;
+    return kept;
+  }
+}

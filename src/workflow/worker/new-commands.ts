@@ -1,0 +1,135 @@
+// Converts new commands to journal entries and outgoing messages, and computes their due times.
+import { toError } from '../../core/base/errors.js';
+import type { CommandEntry, JournalEntry, WorkflowWait } from '../../core/records/workflow-journal.js';
+import { journalError } from '../../core/records/workflow-journal.js';
+import type { OutgoingRow, WorkflowParent } from '../../ports/workflow-store.js';
+import type { ActivationParts } from './activation-parts.js';
+import type { Command } from '../replay/command.js';
+import type { Execution } from '../replay/execution.js';
+import type { OutgoingRows } from './outgoing-rows.js';
+import { unansweredEntry } from './remote-steps.js';
+import type { StepFacts } from '../replay/step-end.js';
+import { messageIdOf } from '../events/workflow-ids.js';
+
+type Parts = Pick<ActivationParts, 'clock' | 'newest' | 'onChild'>;
+
+/** Caps the list of waits, which is informational and part of every write. */
+const MAX_WAITS = 100;
+
+export interface NewEntries {
+  readonly commands: readonly CommandEntry[];
+  readonly outgoing: readonly OutgoingRow[];
+  /** Results of commands that settle as soon as they are recorded. */
+  readonly settled: readonly JournalEntry[];
+}
+
+/** Builds entries for unrecorded commands, and cancel events for abandoned children. */
+export async function newEntries(execution: Execution, rows: OutgoingRows, parts: Parts): Promise<NewEntries> {
+  const asked = execution.commands.filter(({ recorded }) => !recorded);
+  const nowMs = parts.clock.now();
+  const outgoing: OutgoingRow[] = [];
+  const settled: JournalEntry[] = [];
+  for (const command of asked) {
+    if (command.kind !== 'child' && command.kind !== 'publish') continue;
+    const { at, work } = command;
+    if (work.command === 'child') parts.onChild(work.child.name);
+    try {
+      outgoing.push(await messageOf(execution, command, rows, parts));
+      if (command.kind === 'publish') settled.push({ kind: 'completed', at, atMs: nowMs });
+    } catch (error) {
+      settled.push({ kind: 'failed', at, atMs: nowMs, error: journalError(toError(error)) });
+    }
+  }
+  for (const command of execution.abandoned.splice(0)) outgoing.push(...childCancel(execution, command, rows));
+  return { commands: asked.map((command) => commandEntry(command, nowMs)), outgoing, settled };
+}
+
+function commandEntry({ at, name, work }: Command, atMs: number): CommandEntry {
+  const entry = { kind: 'command', at, command: work.command, name, atMs } as const;
+  if (work.command === 'child') return { ...entry, child: work.child.id };
+  if (work.command === 'sleep') {
+    const { until } = work;
+    return { ...entry, dueMs: until instanceof Date ? until.getTime() : atMs + until };
+  }
+  if (work.command === 'signal' && work.timeoutMs !== undefined) return { ...entry, dueMs: atMs + work.timeoutMs };
+  return entry;
+}
+
+/** Builds the message for a publish or child start. @throws PulseworkError PUBLISH_REFUSED if it can never be sent */
+async function messageOf(
+  execution: Execution,
+  { at, work }: Command,
+  rows: OutgoingRows,
+  parts: Pick<Parts, 'newest'>,
+): Promise<OutgoingRow> {
+  const messageId = messageIdOf(execution, at);
+  if (work.command === 'publish') return rows.message(work.publish, messageId);
+  const { child } = work as Extract<Command['work'], { command: 'child' }>;
+  const { input, attributes } = child;
+  const parent = parentIn(execution, at);
+  const version = parts.newest(child.name)?.options.version;
+  const start = { v: 1, id: child.id, kind: 'start', version, input, attributes, parent } as const;
+  return rows.event(child.name, start, messageId);
+}
+
+/** Returns no row if the event cannot be sent. In that case the child could not have been started either. */
+function childCancel(execution: Execution, { at, work }: Command, rows: OutgoingRows): OutgoingRow[] {
+  const { child } = work as Extract<Command['work'], { command: 'child' }>;
+  const eventId = messageIdOf(execution, `${at}/cancel`);
+  const parent = parentIn(execution, at);
+  try {
+    return [rows.event(child.name, { v: 1, id: child.id, kind: 'cancel', eventId, parent }, eventId)];
+  } catch {
+    return [];
+  }
+}
+
+/** @param at the index of the command that started the child */
+function parentIn({ record: { name, id, run } }: Execution, at: number): WorkflowParent {
+  return { name, id, run, at };
+}
+
+/** Returns the entry for the earliest expired wait. */
+export function dueEntry(execution: Execution, facts: StepFacts): JournalEntry | undefined {
+  const { nowMs } = facts;
+  const due = execution.open.filter(({ dueMs = Infinity }) => dueMs <= nowMs);
+  const first = due.reduce<Command | undefined>(
+    (earliest, command) => ((command.dueMs ?? 0) < (earliest?.dueMs ?? Infinity) ? command : earliest),
+    undefined,
+  );
+  if (first === undefined) return undefined;
+  if (first.step !== undefined) return unansweredEntry(first, facts);
+  const entry = { kind: 'completed', at: first.at, atMs: nowMs } as const;
+  return first.kind === 'signal' ? { ...entry, timedOut: true } : entry;
+}
+
+/** Returns when the next wait or step is due. @param which selects the steps to consider; all by default */
+export function wakeMsOf(execution: Execution, which: (command: Command) => boolean = () => true): number | undefined {
+  const times = execution.open.flatMap((command) => {
+    if (command.step === undefined || command.isSent) return command.dueMs ?? [];
+    return command.stuck || !which(command) ? [] : command.nextMs;
+  });
+  return times.length === 0 ? undefined : Math.max(0, Math.min(...times));
+}
+
+/** Returns the repeatedly interrupted step with the longest remaining backoff. */
+export function stepInBackoff(execution: Execution, nowMs: number): Command | undefined {
+  const waiting = execution.open.filter(({ inDoubt, isSent, nextMs }) => inDoubt && !isSent && nextMs > nowMs);
+  return waiting.toSorted((one, other) => other.nextMs - one.nextMs)[0];
+}
+
+/** Describes the first open commands. @param runs whether a step is running locally, so that its timeout applies */
+export function waitsOf(open: readonly Command[], runs: (command: Command) => boolean): readonly WorkflowWait[] {
+  return open.slice(0, MAX_WAITS).map((command) => {
+    const { kind, name } = command;
+    const untilMs = endOf(command, runs(command));
+    return { command: kind, name, ...(untilMs !== undefined && Number.isFinite(untilMs) && { untilMs }) };
+  });
+}
+
+function endOf({ dueMs, nextMs, startedMs = 0, step, isSent }: Command, runs: boolean): number | undefined {
+  if (step === undefined || isSent) return dueMs;
+  if (!runs) return nextMs;
+  // A step that ignores its abort signal is abandoned after a second timeout.
+  return step.timeoutMs === undefined ? undefined : startedMs + 2 * step.timeoutMs;
+}

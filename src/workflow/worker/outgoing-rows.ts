@@ -1,0 +1,112 @@
+// Builds outgoing rows for the relay. Rejects messages that the broker would never accept, while the error can still
+// reach the workflow.
+import { jsonCodec } from '../../core/message/codec.js';
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import { messageBytes } from '../../core/message/message-bytes.js';
+import type { EncodedMessage, OutgoingMessage } from '../../core/message/message.js';
+import { PreparedMessage, recordedMessage } from '../../core/records/recorded-outcome.js';
+import type { MessageProperties } from '../../core/message/properties.js';
+import { cutToBytes } from '../../core/base/text.js';
+import type { JournalError } from '../../core/records/workflow-journal.js';
+import { journalError } from '../../core/records/workflow-journal.js';
+import type { Clock } from '../../ports/clock.js';
+import type { OutgoingRow, WorkflowRecord } from '../../ports/workflow-store.js';
+import { encodeMessage } from '../../runtime/base/message-encoder.js';
+import type { PublishWork } from '../replay/command.js';
+import type { ChildEnd, EventMessage } from '../events/event-message.js';
+import { eventTopicName } from '../events/event-message.js';
+import { messageIdOf } from '../events/workflow-ids.js';
+
+/** Length to which an error message is truncated if the event is too large. */
+const MAX_ERROR_BYTES = 4 * 1024;
+
+export interface OutgoingRowsOptions {
+  readonly clock: Clock;
+  /** Resolves a full topic name. Throws if the name is invalid. */
+  readonly fullName: (name: string) => string;
+  /** The broker's message size limit, which is known once the transport connects. */
+  readonly maxMessageBytes: () => number;
+}
+
+export class OutgoingRows {
+  readonly #options: OutgoingRowsOptions;
+  readonly #withTraceContext: (properties: MessageProperties) => MessageProperties;
+
+  /** @param carried adds the trace context to message properties */
+  constructor(options: OutgoingRowsOptions, carried: (properties: MessageProperties) => MessageProperties) {
+    this.#options = options;
+    this.#withTraceContext = carried;
+  }
+
+  /** Builds the row for `flow.publish` or a remote step. @throws PulseworkError PUBLISH_REFUSED */
+  async message({ topic, payload, options = {} }: PublishWork, messageId: string): Promise<OutgoingRow> {
+    const message = await this.#encoded({ topic, payload, options }, messageId);
+    return this.#row(this.#fullName(topic.name), message, messageId);
+  }
+
+  /** Treats a throwing schema as a rejected publish, so that the workflow keeps its earlier progress. */
+  async #encoded(outgoing: OutgoingMessage, messageId: string): Promise<EncodedMessage> {
+    try {
+      return await encodeMessage(outgoing, this.#options.clock, { messageId });
+    } catch (error) {
+      if (error instanceof PulseworkError) throw error;
+      const text = `message for topic ${JSON.stringify(outgoing.topic.name)}: its schema threw: ${toError(error).message}`;
+      throw new PulseworkError('PUBLISH_REFUSED', text, { cause: error });
+    }
+  }
+
+  /** Returns the full name of a workflow's event topic. @throws PulseworkError PUBLISH_REFUSED */
+  replyTo(name: string): string {
+    return this.#fullName(eventTopicName(name));
+  }
+
+  /** An event for the workflow `name`. @throws PulseworkError PUBLISH_REFUSED */
+  event(name: string, event: EventMessage, messageId: string): OutgoingRow {
+    const properties = { 'pulsework-message-id': messageId };
+    const message = { payload: jsonCodec.encode(event), key: event.id, properties };
+    return this.#row(this.replyTo(name), message, messageId);
+  }
+
+  /**
+   * Reports a child's end to its parent, if any. An oversized result becomes a failure; an oversized error is
+   * truncated.
+   */
+  forParent({ name, id, run, parent }: WorkflowRecord, end: Pick<ChildEnd, 'value' | 'error'>): OutgoingRow[] {
+    if (parent === undefined) return [];
+    const messageId = messageIdOf({ record: { name, id, run } }, 'ended');
+    const row = (payload: ChildEnd): OutgoingRow =>
+      this.event(parent.name, { v: 1, id: parent.id, kind: 'child-ended', eventId: messageId, payload }, messageId);
+    const { run: parentRun, at } = parent;
+    try {
+      return [row({ run: parentRun, at, ...end })];
+    } catch (error) {
+      return [row({ run: parentRun, at, error: shortened(end.error) ?? journalError(toError(error)) })];
+    }
+  }
+
+  #row(topic: string, message: EncodedMessage, messageId: string): OutgoingRow {
+    const maxBytes = this.#options.maxMessageBytes();
+    const row = (sent: EncodedMessage) => ({ messageId, message: recordedMessage(new PreparedMessage(topic, sent)) });
+    const observed = { ...message, properties: this.#withTraceContext(message.properties) };
+    if (messageBytes(observed) <= maxBytes) return row(observed);
+    // Drop the trace context rather than reject the message because of it.
+    const bytes = messageBytes(message);
+    if (bytes <= maxBytes) return row(message);
+    const rule = `a message of ${bytes} bytes, including metadata, is larger than the ${maxBytes} bytes that the broker allows`;
+    throw new PulseworkError('PUBLISH_REFUSED', `${rule}: topic ${JSON.stringify(topic)}`);
+  }
+
+  /** An invalid topic name is a permanent publish failure, like an oversized payload. */
+  #fullName(name: string): string {
+    try {
+      return this.#options.fullName(name);
+    } catch (error) {
+      const text = `topic ${JSON.stringify(name)} cannot be published to`;
+      throw new PulseworkError('PUBLISH_REFUSED', text, { cause: error });
+    }
+  }
+}
+
+function shortened(error: JournalError | undefined): JournalError | undefined {
+  return error && { ...error, message: cutToBytes(error.message, MAX_ERROR_BYTES), stack: undefined };
+}

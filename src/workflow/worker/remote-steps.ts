@@ -1,0 +1,91 @@
+// Requests and replies of remote steps. The request is stored in the same write as its attempt, so neither exists
+// without the other. A workflow that waits for a reply needs only its stored row.
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { durationText } from '../../core/base/duration-text.js';
+import type { MessageOptions } from '../../core/message/message.js';
+import type { Topic } from '../../core/message/topic.js';
+import type { JournalEntry } from '../../core/records/workflow-journal.js';
+import type { OutgoingRow } from '../../ports/workflow-store.js';
+import type { Command } from '../replay/command.js';
+import { commandText } from '../replay/command.js';
+import type { Execution } from '../replay/execution.js';
+import type { OutgoingRows } from './outgoing-rows.js';
+import { idempotencyKeyOf, messageIdOf } from '../events/workflow-ids.js';
+import { checkedValue } from '../define/planned-workflow.js';
+import type { StepAddress, StepDone } from '../events/step-address.js';
+import { STEP_PROPERTY } from '../events/step-address.js';
+import type { StepFacts } from '../replay/step-end.js';
+import { attemptFailed, permanentFailure } from '../replay/step-end.js';
+import { WorkflowError, recordedCause } from '../define/workflow-errors.js';
+
+export interface RemoteWork {
+  readonly topic: Topic<never>;
+  /** Builds the payload. For a compensation this calls user code. */
+  readonly input: () => unknown;
+  readonly message: MessageOptions | undefined;
+  readonly result: StandardSchemaV1 | undefined;
+}
+
+/** Builds the next attempt. Fails permanently if the message cannot be built or can never be sent. */
+export async function remoteAttempt(
+  execution: Execution,
+  command: Command,
+  { topic, input, message }: RemoteWork,
+  rows: OutgoingRows,
+  atMs: number,
+): Promise<{ readonly entry: JournalEntry; readonly outgoing: readonly OutgoingRow[] }> {
+  const { name, id, run } = execution.record;
+  const { at, name: step } = command;
+  const attempt = command.attempts + 1;
+  const about = { name, id, run, at, step, attempt, idempotencyKey: idempotencyKeyOf(execution, at) };
+  try {
+    const payload = input();
+    const address: StepAddress = { v: 1, replyTo: rows.replyTo(name), ...about };
+    const properties = { ...message?.properties, [STEP_PROPERTY]: JSON.stringify(address) };
+    const options = { key: id, ...message, properties };
+    const row = await rows.message({ topic, payload, options }, messageIdOf(execution, `${at}/${attempt}`));
+    return { entry: { kind: 'attempt', at, attempt, atMs, sent: true }, outgoing: [row] };
+  } catch (error) {
+    return { entry: permanentFailure(command, error, atMs), outgoing: [] };
+  }
+}
+
+/**
+ * Converts a reply to a journal entry, or undefined if it has no effect. A result from any attempt counts, because the
+ * work was done. A failure counts only for the current attempt.
+ */
+export async function answeredEntry(
+  done: StepDone,
+  execution: Execution,
+  facts: StepFacts,
+): Promise<JournalEntry | undefined> {
+  const { run, at, attempt, value } = done;
+  const command = execution.commands[at];
+  const remote = command?.step?.remote;
+  if (run !== execution.record.run || command?.state !== 'open' || remote === undefined) return undefined;
+  const isCurrent = command.isSent && attempt === command.attempts;
+  const checked = done.error === undefined ? await checkedValue(remote.result, value) : undefined;
+  if (checked !== undefined && 'value' in checked)
+    return { kind: 'completed', at, atMs: facts.nowMs, ...(value !== undefined && { value }) };
+  if (!isCurrent) return undefined;
+  return checked === undefined ? failure(command, done, facts) : mismatch(command, checked.problem, facts);
+}
+
+function failure(command: Command, { error, retry = true }: StepDone, facts: StepFacts): JournalEntry {
+  const cause = error === undefined ? undefined : recordedCause(error);
+  if (retry === false) return permanentFailure(command, cause, facts.nowMs);
+  return attemptFailed(command, cause, facts, typeof retry === 'number' ? retry : undefined);
+}
+
+function mismatch(command: Command, problem: string, facts: StepFacts): JournalEntry {
+  const rule = `the result of ${commandText(command)} does not match its schema: ${problem}`;
+  return attemptFailed(command, new WorkflowError('WORKFLOW_VALUE_INVALID', rule), facts, undefined);
+}
+
+/** Builds the entry for an attempt that timed out. */
+export function unansweredEntry(command: Command, facts: StepFacts): JournalEntry {
+  const limit = durationText(command.step?.timeoutMs ?? 0);
+  const message = `${commandText(command)} received no reply within ${limit}`;
+  const error = new WorkflowError('WORKFLOW_STEP_TIMED_OUT', message, { step: command.name });
+  return attemptFailed(command, error, facts, undefined);
+}

@@ -1,0 +1,53 @@
+// When the adapter reports stalls, in virtual time.
+import { FakeClock } from 'pulsework/testing';
+import { expect, it } from 'vitest';
+import { STALL_GRACE_MS } from '../../../../src/system/stall-registry.js';
+import { specOf, take } from '../../../support/pulsar-client/message-kit.js';
+import { observedTransport } from '../../../support/pulsar-client/observed-transport.js';
+import { ScriptedClient, arrival, moduleMaking } from '../../../support/pulsar-client/scripted-client.js';
+
+/** The runtime must log a stall within 10 seconds. */
+const DETECTION_MS = 10_000 - STALL_GRACE_MS;
+
+async function subscribed() {
+  const client = new ScriptedClient();
+  const clock = new FakeClock();
+  const { transport, stalls } = observedTransport({
+    serviceUrl: 'pulsar://localhost:6650',
+    module: moduleMaking(client),
+    clock,
+  });
+  const subscription = await transport.subscribe(specOf('t'));
+  client.letGo();
+  return { client, consumer: client.consumers[0]!, clock, subscription, stalls };
+}
+
+it('reports a silent broker in time', async () => {
+  const { client, clock, stalls } = await subscribed();
+  await clock.advanceBy(DETECTION_MS);
+  expect(stalls('connection')).toBe('');
+  client.getPartitionsForTopic = () => new Promise(() => undefined);
+  await clock.advanceBy(DETECTION_MS);
+  expect(stalls('connection')).toContain('does not answer');
+});
+
+it('reports a lost connection in time, until the subscription closes', async () => {
+  const { consumer, clock, subscription, stalls } = await subscribed();
+  consumer.connected = false;
+  await clock.advanceBy(DETECTION_MS);
+  expect(stalls('connection')).toContain('is disconnected');
+  await subscription.close();
+  expect(stalls('connection')).toBe('');
+});
+
+it("reports the broker's default limit of unacknowledged messages", async () => {
+  const { consumer, clock, subscription, stalls } = await subscribed();
+  let entryId = 0;
+  consumer.receive = async () => arrival(entryId++, '');
+  const [first] = await take(subscription, 50_000);
+  await clock.advanceBy(DETECTION_MS);
+  expect(stalls('unacked-limit')).toContain('50000 unacknowledged');
+  await subscription.acknowledge([first!.id]);
+  await clock.advanceBy(DETECTION_MS);
+  expect(stalls('unacked-limit')).toBe('');
+}, 90_000);

@@ -1,0 +1,99 @@
+// Limits of a wire consumer on a scripted server: decompressed size, permits of corrupt batches, and stall detection time.
+import { deflateSync } from 'node:zlib';
+import { expect, it } from 'vitest';
+import { encodeSend } from '../../../../../src/transports/wire/protocol/frames.js';
+import { wire } from '../../../../../src/wire.js';
+import {
+  TOPIC,
+  ScriptedTopic,
+  batchSection,
+  receiveMany,
+  startClient,
+  startSubscription,
+} from '../../../../support/fakes/scripted-consumer.js';
+import { sectionOf } from '../../../../support/fakes/wire-server.js';
+import { start } from './wire-consumer-kit.js';
+
+function compressed(size: number): Buffer {
+  const metadata = { producerName: 'p', sequenceId: 0, publishTime: 1, compression: 2, uncompressedSize: size };
+  return sectionOf(encodeSend({ producerId: 1, sequenceId: 0 }, metadata, deflateSync(Buffer.alloc(size))));
+}
+
+it('maxDecompressedBytes is the largest size that is read', async () => {
+  const { deliver, subscription } = await startSubscription(
+    { deliverUnreadable: true },
+    {},
+    { maxDecompressedBytes: 100 },
+  );
+  deliver(0, compressed(100));
+  deliver(1, compressed(101));
+
+  expect((await receiveMany(subscription, 2)).map(({ unreadable }) => unreadable)).toEqual([
+    undefined,
+    expect.stringContaining('"maxDecompressedBytes" (100)'),
+  ]);
+});
+
+it('rejects invalid values of maxDecompressedBytes and adminUrl', () => {
+  const options = { serviceUrl: 'pulsar://127.0.0.1', maxDecompressedBytes: 0, adminUrl: 'pulsar://127.0.0.1' };
+
+  expect(() => wire(options)).toThrow(/maxDecompressedBytes.*\n.*adminUrl/);
+});
+
+it('prefetched entries stay compressed once the queue has expanded by 64 MiB', async () => {
+  const { client, server } = await startClient();
+  const subscription = await client.openSubscription({ topics: [TOPIC], subscription: 's' });
+  const { deliver, settled } = new ScriptedTopic(server, (await server.command('SUBSCRIBE')).consumerId).face();
+  const entry = compressed(25_000_000);
+  for (let n = 0; n < 5; n++) deliver(n, entry);
+  await settled();
+
+  expect(subscription.queued(() => true)).toHaveLength(3);
+  expect((await receiveMany(subscription, 5)).map(({ id }) => id.entryId)).toEqual([0, 1, 2, 3, 4]);
+}, 120_000);
+
+it('a corrupt batch returns the permits of all its messages', async () => {
+  const { deliver, granted, settled } = await startSubscription({ prefetch: 4 });
+  const batch = batchSection(['a', 'b', 'c', 'd']);
+  deliver(0, batch.fill(0, batch.length - 1));
+  await settled();
+
+  expect(granted()).toBe(8);
+});
+
+it('permits lost to a batch with damaged metadata are granted again', async () => {
+  const { deliver, after, granted } = await start(
+    { prefetch: 10 },
+    {
+      CONSUMER_STATS: ({ requestId }, peer) =>
+        peer.send('CONSUMER_STATS_RESPONSE', { requestId, availablePermits: -90 }),
+    },
+  );
+  deliver(0, Buffer.from('noise'));
+  for (let step = 0; step < 10; step++) await after(500);
+
+  expect(granted()).toBe(110);
+});
+
+it.each([
+  ['a blocked consumer', { blockedConsumerOnUnackedMsgs: true, unackedMessages: 50 }, ['progress stalled']],
+  [
+    'a starved consumer at the default subscription limit',
+    { unackedMessages: 40_000, msgBacklog: 250_000 },
+    ['progress stalled'],
+  ],
+  ['one slow message beside a large delayed backlog', { unackedMessages: 1, msgBacklog: 250_000 }, []],
+])('the log after 10 s with %s', async (_what, stats, expected) => {
+  const { next, after, lines } = await start(
+    {},
+    {
+      CONSUMER_STATS: ({ requestId }, peer) => peer.send('CONSUMER_STATS_RESPONSE', { requestId, ...stats }),
+      GET_LAST_MESSAGE_ID: ({ requestId }, peer) =>
+        peer.send('GET_LAST_MESSAGE_ID_RESPONSE', { requestId, lastMessageId: { ledgerId: 2, entryId: 0 } }),
+    },
+  );
+  await next(0);
+  for (let step = 0; step < 40; step++) await after(250);
+
+  expect(lines.map(({ text }) => text)).toEqual(expected);
+});

@@ -1,0 +1,128 @@
+// Seeded fuzzing of every decompressor, invalid blocks that were once accepted, and the codecs in a single-file bundle.
+import { execFile } from 'node:child_process';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { Zstd } from '@hpcc-js/wasm-zstd';
+import { build } from 'esbuild';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { decompress, loadCodec, zstdContentSize } from '../../../../../src/transports/wire/protocol/compression.js';
+import { COMPRESSION_NUMBERS } from '../../../../../src/transports/wire/protocol/message-metadata.js';
+import { WireFormatError } from '../../../../../src/transports/wire/protocol/wire-format-error.js';
+import { ROOT } from '../../../../architecture/source-files.js';
+import { scattered } from '../../../../support/seeded.js';
+
+const { none: _none, ...CODECS } = COMPRESSION_NUMBERS;
+type Below = (limit: number) => number;
+
+function randomOf(seed: number): Below {
+  const next = scattered(seed);
+  return (limit) => Math.floor(next() * limit);
+}
+
+/** Random runs mixed with repeats of earlier bytes. */
+function sample(below: Below, size: number): Buffer {
+  const bytes = Buffer.alloc(size);
+  for (let at = 0; at < size;) {
+    const distance = below(2) * below(at + 1);
+    const end = Math.min(size, at + 1 + below(below(4) === 0 ? 600 : 20));
+    for (; at < end; at++) bytes[at] = distance === 0 ? below(256) : bytes[at - distance]!;
+  }
+  return bytes;
+}
+
+describe.each(Object.entries(CODECS))('%s', (_name, number) => {
+  it('round-trips random data', async () => {
+    const codec = await loadCodec(number);
+    for (let seed = 0; seed < 400; seed++) {
+      const plain = sample(randomOf(seed), seed % 50 === 49 ? 200_000 : seed);
+      expect(decompress(codec, codec.compress(plain), plain.length).equals(plain), `seed ${seed}`).toBe(true);
+    }
+  });
+
+  it('rejects a damaged block, or decodes it independently of earlier messages', async () => {
+    const codec = await loadCodec(number);
+    const size = 500;
+    const earlier = ['A', 'B'].map((fill) => codec.compress(Buffer.alloc(size, fill)));
+    for (let seed = 0; seed < 1_500; seed++) {
+      const below = randomOf(seed);
+      const block = Buffer.from(codec.compress(sample(below, size)));
+      const at = below(block.length);
+      block.fill([0, 255, below(256)][below(3)]!, at, Math.min(block.length, at + 1 + below(4)));
+      const [first, second] = earlier.map((other) => {
+        decompress(codec, other, size);
+        try {
+          return decompress(codec, block, size).toString('hex');
+        } catch (error) {
+          if (!(error instanceof WireFormatError)) throw error;
+          return 'rejected';
+        }
+      });
+      expect(first, `seed ${seed}`).toBe(second);
+    }
+  }, 120_000);
+
+  it('never makes up the missing part of a truncated block', async () => {
+    const codec = await loadCodec(number);
+    const plain = sample(randomOf(1), 2_000);
+    const block = codec.compress(plain);
+    // A zlib stream is complete without its end marker and checksum.
+    const needed = number === CODECS.zlib ? block.length - 6 : block.length;
+    for (let length = 0; length < needed; length++) {
+      expect(() => decompress(codec, block.subarray(0, length), plain.length), `${length} bytes`).toThrow(
+        WireFormatError,
+      );
+    }
+  });
+});
+
+it.each([
+  ['lz4', 'a match at offset 0', '10410000504242424242', /invalid offset 0/],
+  ['lz4', 'a match before the start', '10410200504242424242', /invalid offset 2/],
+  ['snappy', 'a negative offset', '0a004123ffffffff', /invalid offset/],
+  ['snappy', 'too few elements', '0a0041', /does not hold 10 bytes/],
+] as const)('%s rejects %s', async (name, _what, hex, reason) => {
+  const codec = await loadCodec(CODECS[name]);
+
+  expect(() => decompress(codec, Buffer.from(hex, 'hex'), 10)).toThrow(reason);
+});
+
+it('zstd reads a streamed frame, which has no content size', async () => {
+  const plain = Buffer.alloc(3_000_000, 'stream');
+  const zstd = await Zstd.load();
+  const frame = Buffer.concat([zstd.compressChunk(plain), zstd.compressEnd()]);
+
+  expect(zstdContentSize(frame)).toBeUndefined();
+  expect(decompress(await loadCodec(CODECS.zstd), frame, plain.length).equals(plain)).toBe(true);
+});
+
+it.each([
+  ['esm', 'worker.mjs'],
+  ['cjs', 'worker.cjs'],
+] as const)(
+  'every codec works in a single-file %s bundle',
+  async (format, file) => {
+    const folder = await mkdtemp(join(tmpdir(), 'pulsework-bundle-'));
+    onTestFinished(() => rm(folder, { recursive: true }));
+    const contents = `
+    export { Runtime } from './src/index.js';
+    export { wire } from './src/wire.js';
+    import { decompress, loadCodec } from './src/transports/wire/protocol/compression.js';
+    Promise.all([1, 2, 3, 4].map(loadCodec)).then((codecs) => {
+      console.log(codecs.map((codec) => decompress(codec, codec.compress(Buffer.from('ok')), 2)).join());
+    });`;
+    await build({
+      stdin: { contents, resolveDir: ROOT },
+      bundle: true,
+      platform: 'node',
+      format,
+      outfile: join(folder, file),
+    });
+
+    const output = await promisify(execFile)(process.execPath, [file], { cwd: folder });
+
+    expect(output).toEqual({ stdout: 'ok,ok,ok,ok\n', stderr: '' });
+  },
+  120_000,
+);
