@@ -13,20 +13,15 @@ export {
   skip,
   success,
 } from './core/outcome/outcome.js';
-export type { ErrorRule, Failure, Outcome, OutcomeKind } from './core/outcome/outcome.js';
+export type { ErrorRule, Outcome, OutcomeKind } from './core/outcome/outcome.js';
+export type { DeadLetterCause, Failure } from './core/outcome/failure-report.js';
 
 // messages and topics
 export { topic } from './core/message/topic.js';
-export type { Topic, TopicOptions } from './core/message/topic.js';
+export type { OutgoingMessage, Topic, TopicOptions } from './core/message/topic.js';
 export { bytesCodec, jsonCodec, textCodec } from './core/message/codec.js';
 export type { Codec } from './core/message/codec.js';
-export type {
-  EncodedMessage,
-  MessageKey,
-  MessageOptions,
-  OutgoingMessage,
-  ReceivedMessage,
-} from './core/message/message.js';
+export type { EncodedMessage, MessageKey, MessageOptions, ReceivedMessage } from './core/message/message.js';
 export type { MessageProperties } from './core/message/properties.js';
 export type { Delivery } from './core/handler/delivery.js';
 export { compareMessageIds, formatMessageId, parseMessageId, sameMessageId } from './core/message/message-id.js';
@@ -69,7 +64,6 @@ export { exponentialBackoff, fixedBackoff, steppedBackoff } from './core/outcome
 export type { Backoff, ExponentialBackoffOptions } from './core/outcome/backoff.js';
 export type { RedeliveryPolicy, RedeliveryPolicyOptions } from './core/outcome/redelivery-policy.js';
 export type { DeadLetterChoice, RedeliveryStrategy, Settlement } from './core/outcome/settlement.js';
-export type { DeadLetterCause } from './core/outcome/dead-letter.js';
 export type { Redact } from './core/outcome/redaction.js';
 export { days, hours, minutes, seconds } from './core/base/options.js';
 
@@ -98,6 +92,7 @@ export type { Plugin, PublishRequest } from './ports/plugin.js';
 export type {
   BlockedKey,
   DeliveryPauseHealth,
+  OutboxHealth,
   PauseReason,
   RuntimeControl,
   RuntimeView,
@@ -166,7 +161,6 @@ export type { Effects, EffectsOptions } from './runtime/effects/effects.js';
 export type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from './ports/effect-store.js';
 export { Outbox } from './runtime/effects/outbox.js';
 export type { AsyncOutbox, RefusedMessage, SyncOutbox } from './runtime/effects/outbox.js';
-export type { OutboxHealth } from './ports/runtime-view.js';
 export type {
   ClaimedRow,
   OutboxLead,

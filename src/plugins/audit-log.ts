@@ -1,6 +1,6 @@
 // Passes one audit record per settlement to a user-supplied writer. A slow or failing writer never delays messages;
 // records are dropped instead, and the loss is logged.
-import type { DeadLetterCause } from '../core/outcome/dead-letter.js';
+import type { DeadLetterCause } from '../core/outcome/failure-report.js';
 import { toError } from '../core/base/errors.js';
 import { formatMessageId } from '../core/message/message-id.js';
 import { OptionChecker, seconds } from '../core/base/options.js';

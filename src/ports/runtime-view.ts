@@ -1,5 +1,5 @@
 // The runtime state and controls available to plugins and telemetry.
-import type { DeadLetterCause } from '../core/outcome/dead-letter.js';
+import type { DeadLetterCause } from '../core/outcome/failure-report.js';
 import type { MessageKey } from '../core/message/message.js';
 import type { Clock } from './clock.js';
 import type { Logger } from './logger.js';

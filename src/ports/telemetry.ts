@@ -1,8 +1,8 @@
 // Hooks for tracing and metrics integrations to observe messages and attach context to them.
-import type { DeadLetterCause } from '../core/outcome/dead-letter.js';
+import type { DeadLetterCause, Failure } from '../core/outcome/failure-report.js';
 import type { EncodedMessage, MessageKey } from '../core/message/message.js';
 import type { MessageId } from '../core/message/message-id.js';
-import type { Failure, OutcomeKind } from '../core/outcome/outcome.js';
+import type { OutcomeKind } from '../core/outcome/outcome.js';
 import type { MessageProperties } from '../core/message/properties.js';
 import type { RedeliveryStrategy, Settlement } from '../core/outcome/settlement.js';
 import type { LogFields } from './logger.js';

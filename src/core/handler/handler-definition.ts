@@ -3,7 +3,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Backoff } from '../outcome/backoff.js';
 import type { BatchHandlerFunction, BatchOptions } from './batch-handler.js';
 import type { Codec } from '../message/codec.js';
-import type { DeadLetterCause } from '../outcome/dead-letter.js';
+import type { DeadLetterCause } from '../outcome/failure-report.js';
 import type { Delivery } from './delivery.js';
 import type { DeliveryPauseOptions } from './delivery-pause.js';
 import type { FairnessOptions } from './fairness.js';

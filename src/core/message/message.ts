@@ -1,7 +1,6 @@
-// Types for outgoing, encoded and received messages.
+// Message options, and the encoded messages that transports send and receive.
 import type { MessageId } from './message-id.js';
 import type { MessageProperties } from './properties.js';
-import type { Topic } from './topic.js';
 
 /** A string or binary key. It determines ordering and the partition. */
 export type MessageKey = string | Uint8Array;
@@ -23,18 +22,6 @@ export interface MessageOptions {
    * @default the correlation id of the handled delivery, else none
    */
   readonly correlationId?: string | undefined;
-}
-
-/** A message to publish, created by `topic(...).message(payload, options)`. */
-export interface OutgoingMessage {
-  readonly topic: Topic<never>;
-  readonly payload: unknown;
-  readonly options: MessageOptions;
-  /**
-   * Full name of the reply topic chosen by the requester. Bypasses the runtime's `topics` function. If `publishes`
-   * lists `topic`, a topic with that name in any namespace is allowed. Otherwise the reply topic must be listed.
-   */
-  readonly replyTo?: string | undefined;
 }
 
 /** A message ready for a broker. */

@@ -3,8 +3,20 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Codec } from './codec.js';
 import { jsonCodec } from './codec.js';
 import { describeValue } from '../base/errors.js';
-import type { MessageOptions, OutgoingMessage } from './message.js';
+import type { MessageOptions } from './message.js';
 import { OptionChecker } from '../base/options.js';
+
+/** A message to publish, created by `topic(...).message(payload, options)`. */
+export interface OutgoingMessage {
+  readonly topic: Topic<never>;
+  readonly payload: unknown;
+  readonly options: MessageOptions;
+  /**
+   * Full name of the reply topic chosen by the requester. Bypasses the runtime's `topics` function. If `publishes`
+   * lists `topic`, a topic with that name in any namespace is allowed. Otherwise the reply topic must be listed.
+   */
+  readonly replyTo?: string | undefined;
+}
 
 export interface TopicOptions<S extends StandardSchemaV1 = StandardSchemaV1> {
   /** Any Standard Schema (zod, valibot, arktype, ...). Checked when a message is published and when it arrives. @default unchecked */

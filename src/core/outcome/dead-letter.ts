@@ -10,14 +10,12 @@ import {
 } from './failure-report.js';
 import { bytesWithoutProperties, propertyBytes } from '../message/message-bytes.js';
 import type { EncodedMessage, ReceivedMessage } from '../message/message.js';
-import type { Failure } from './outcome.js';
+import type { DeadLetterCause, Failure } from './failure-report.js';
 import { copyProperties } from '../message/properties.js';
 import type { Redact } from './redaction.js';
 import { redactText } from './redaction.js';
 import { cutToBytes } from '../base/text.js';
 import { VERSION } from '../base/version.js';
-
-export type DeadLetterCause = 'poison' | 'redeliveries-exhausted' | 'undecodable' | 'publish-refused' | 'process-died';
 
 export interface DeadLetterFacts {
   /** Full name of the original topic, without a partition. */

@@ -1,7 +1,14 @@
 // Formats and fingerprints errors. Errors come from user code, so every property read tolerates a throwing getter.
 import { describeValue, isError } from '../base/errors.js';
-import type { Failure } from './outcome.js';
 import { cutToBytes } from '../base/text.js';
+
+/** A one-line reason for a failure, and the underlying error if there is one. */
+export interface Failure {
+  readonly reason: string;
+  readonly error?: Error | undefined;
+}
+
+export type DeadLetterCause = 'poison' | 'redeliveries-exhausted' | 'undecodable' | 'publish-refused' | 'process-died';
 
 /** Covers real cause chains and stops cyclic ones. */
 const MAX_CAUSES = 10;

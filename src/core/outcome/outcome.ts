@@ -1,10 +1,10 @@
 // The outcomes that handlers return. They are data; settlement.ts decides the action. The union is branded, so both the
 // compiler and the runtime reject look-alike objects.
 import type { Backoff } from './backoff.js';
-import type { DeadLetterCause } from './dead-letter.js';
+import type { DeadLetterCause, Failure } from './failure-report.js';
 import { describeValue, isErrorClass, toError } from '../base/errors.js';
 import { errorMessage, errorName } from './failure-report.js';
-import type { OutgoingMessage } from '../message/message.js';
+import type { OutgoingMessage } from '../message/topic.js';
 import { MAX_DURATION_MS, OptionChecker } from '../base/options.js';
 import { backoffHint } from './redelivery-policy.js';
 import { isTopic } from '../message/topic.js';
@@ -16,12 +16,6 @@ const PROBLEM: unique symbol = Symbol.for('pulsework.outcome-problem') as never;
 interface Branded {
   readonly [BRAND]: true;
   readonly [PROBLEM]?: string;
-}
-
-/** A one-line reason for a failure, and the underlying error if there is one. */
-export interface Failure {
-  readonly reason: string;
-  readonly error?: Error | undefined;
 }
 
 /** The message was handled. `messages` are published and confirmed before it is acknowledged. */

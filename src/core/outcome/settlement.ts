@@ -1,9 +1,9 @@
 // A pure mapping from a handler's outcome to the settlement that the Settler performs. A test compares it with the
 // table in docs/reference/settlement.md.
-import type { DeadLetterCause } from './dead-letter.js';
+import type { DeadLetterCause, Failure } from './failure-report.js';
 import { MAX_DURATION_MS, minutes, seconds } from '../base/options.js';
-import type { OutgoingMessage } from '../message/message.js';
-import type { Defer, DependencyDown, Failure, Outcome, Retry, RetryAfter } from './outcome.js';
+import type { OutgoingMessage } from '../message/topic.js';
+import type { Defer, DependencyDown, Outcome, Retry, RetryAfter } from './outcome.js';
 import type { RedeliveryPolicy } from './redelivery-policy.js';
 import { redeliveryDelayMs } from './redelivery-policy.js';
 import type { Ordering, SubscriptionType } from '../message/subscription-spec.js';

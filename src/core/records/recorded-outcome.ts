@@ -1,14 +1,14 @@
 // Converts outcomes to and from JSON-safe data. Outgoing messages are stored encoded, with their ids, so that a
 // duplicate delivery publishes identical messages.
 import { bytesCodec } from '../message/codec.js';
-import type { DeadLetterCause } from '../outcome/dead-letter.js';
+import type { DeadLetterCause, Failure } from '../outcome/failure-report.js';
 import { PulseworkError, describeValue, isError } from '../base/errors.js';
 import { cutStack, errorMessage, errorName, errorStack } from '../outcome/failure-report.js';
-import type { EncodedMessage, MessageKey, MessageOptions, OutgoingMessage } from '../message/message.js';
-import type { Failure, Outcome, Poison, Skip, Success } from '../outcome/outcome.js';
+import type { EncodedMessage, MessageKey, MessageOptions } from '../message/message.js';
+import type { OutgoingMessage, Topic } from '../message/topic.js';
+import type { Outcome, Poison, Skip, Success } from '../outcome/outcome.js';
 import { poison, skip, success } from '../outcome/outcome.js';
 import { copyProperties } from '../message/properties.js';
-import type { Topic } from '../message/topic.js';
 import { topic } from '../message/topic.js';
 
 /** Outcomes after which the message is not retried. */

@@ -1,7 +1,8 @@
 // Validates and encodes outgoing messages. Invalid messages are rejected before anything is sent.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { PulseworkError, describeValue, toError } from '../../core/base/errors.js';
-import type { EncodedMessage, MessageOptions, OutgoingMessage } from '../../core/message/message.js';
+import type { EncodedMessage, MessageOptions } from '../../core/message/message.js';
+import type { OutgoingMessage } from '../../core/message/topic.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { copyProperties, propertyProblems } from '../../core/message/properties.js';
 import type { Clock } from '../../ports/clock.js';

@@ -2,14 +2,13 @@
 // recorded before settlement, and is replayed for duplicates. Any other outcome releases the key.
 import { PulseworkError, describeValue, isRefusedForGood, toError } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
-import type { OutgoingMessage } from '../../core/message/message.js';
+import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
 import type { PayloadOf } from '../../core/handler/handler-definition.js';
 import { OptionChecker, seconds } from '../../core/base/options.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
 import { defer, isOutcome, outcomeProblem, publishRefused, success } from '../../core/outcome/outcome.js';
 import type { FinalOutcome, PreparedMessage } from '../../core/records/recorded-outcome.js';
 import { isFinal, outcomeOf, recordedOutcome } from '../../core/records/recorded-outcome.js';
-import type { Topic } from '../../core/message/topic.js';
 import { isTopic } from '../../core/message/topic.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { ClaimAnswer, IdempotencyStore } from '../../ports/idempotency-store.js';

@@ -2,7 +2,8 @@
 // runtime relays them after the commit.
 import { ConfigurationError, PulseworkError, containRejection, describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
-import type { EncodedMessage, OutgoingMessage } from '../../core/message/message.js';
+import type { EncodedMessage } from '../../core/message/message.js';
+import type { OutgoingMessage } from '../../core/message/topic.js';
 import { outboxRecord } from '../../core/records/outbox-record.js';
 import type { OutboxRecord } from '../../core/records/outbox-record.js';
 import { PreparedMessage } from '../../core/records/recorded-outcome.js';

@@ -1,6 +1,6 @@
 // Links a handler's database transaction to its delivery, so that `outbox.add(tx, ...)` needs no extra argument inside
 // handlers.
-import type { OutgoingMessage } from '../../core/message/message.js';
+import type { OutgoingMessage } from '../../core/message/topic.js';
 import type { Provenance } from '../base/message-encoder.js';
 
 export interface TransactionOrigin {

@@ -1,7 +1,7 @@
 // Prepares and publishes a handler's outgoing messages. Adds an id that is stable across retries and the correlation
 // id, and enforces `publishes`.
 import { PulseworkError, isRefusedForGood, toError } from '../../core/base/errors.js';
-import type { OutgoingMessage } from '../../core/message/message.js';
+import type { OutgoingMessage } from '../../core/message/topic.js';
 import { PreparedMessage } from '../../core/records/recorded-outcome.js';
 import { fullTopicName, localName } from '../../core/message/topic-name.js';
 import type { Clock } from '../../ports/clock.js';

@@ -2,7 +2,8 @@
 import { PulseworkError } from '../../core/base/errors.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { formatMessageId } from '../../core/message/message-id.js';
-import type { Failure, Outcome } from '../../core/outcome/outcome.js';
+import type { Outcome } from '../../core/outcome/outcome.js';
+import type { Failure } from '../../core/outcome/failure-report.js';
 import type { Settlement } from '../../core/outcome/settlement.js';
 import type { Clock } from '../../ports/clock.js';
 import type { LogFields, Logger } from '../../ports/logger.js';

@@ -2,7 +2,7 @@
 // sent (`TransportError.sent`) retries the same outcome in a new transaction. After that, an abort causes redelivery.
 import { TransportError, containRejection, toError } from '../../core/base/errors.js';
 import type { ErrorCode } from '../../core/base/errors.js';
-import type { OutgoingMessage } from '../../core/message/message.js';
+import type { OutgoingMessage } from '../../core/message/topic.js';
 import { redeliversSingly } from '../../core/message/subscription-spec.js';
 import type { TransactionCall } from '../../ports/telemetry.js';
 import type { Transaction } from '../../ports/transaction.js';

@@ -1,7 +1,7 @@
 // The state of a message from its arrival until it is settled or handed to the NegativeAckTracker.
-import type { DeadLetterCause } from '../../core/outcome/dead-letter.js';
+import type { DeadLetterCause, Failure } from '../../core/outcome/failure-report.js';
 import { formatMessageId } from '../../core/message/message-id.js';
-import type { Failure, Outcome } from '../../core/outcome/outcome.js';
+import type { Outcome } from '../../core/outcome/outcome.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import type { Timer } from '../../ports/clock.js';
 import type { LogFields } from '../../ports/logger.js';

@@ -1,7 +1,7 @@
 // Exposes outcomes, dead letters and messages to tests, decoded with the codecs of their handlers.
 import type { Codec } from '../../core/message/codec.js';
 import { jsonCodec } from '../../core/message/codec.js';
-import type { DeadLetterCause } from '../../core/outcome/dead-letter.js';
+import type { DeadLetterCause } from '../../core/outcome/failure-report.js';
 import { ConfigurationError } from '../../core/base/errors.js';
 import type { EncodedMessage, MessageKey } from '../../core/message/message.js';
 import { parseMessageId } from '../../core/message/message-id.js';

@@ -2,11 +2,10 @@
 // it before the request is acknowledged.
 import type { Delivery } from '../../core/handler/delivery.js';
 import { ConfigurationError, describeValue, isError } from '../../core/base/errors.js';
-import type { OutgoingMessage } from '../../core/message/message.js';
+import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
 import { OptionChecker, isDurationMs } from '../../core/base/options.js';
 import type { Outcome, Poison, Retry, RetryAfter, Success } from '../../core/outcome/outcome.js';
 import { poison, retry, retryAfter, success } from '../../core/outcome/outcome.js';
-import type { Topic } from '../../core/message/topic.js';
 import type { JournalError } from '../../core/records/workflow-journal.js';
 import { journalError } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';

@@ -3,7 +3,8 @@
 import { jsonCodec } from '../../core/message/codec.js';
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { messageBytes } from '../../core/message/message-bytes.js';
-import type { EncodedMessage, OutgoingMessage } from '../../core/message/message.js';
+import type { EncodedMessage } from '../../core/message/message.js';
+import type { OutgoingMessage } from '../../core/message/topic.js';
 import { PreparedMessage, recordedMessage } from '../../core/records/recorded-outcome.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import { cutToBytes } from '../../core/base/text.js';
