@@ -2,12 +2,18 @@
 // runs steps. Each change is persisted before anything depends on it.
 import { minutes } from '../../core/base/options.js';
 import type { JournalEntry, WorkflowWait } from '../../core/records/workflow-journal.js';
-import type { AcquiredWorkflow, WorkflowChange, WorkflowKey, WriteAnswer } from '../../ports/workflow-store.js';
+import type {
+  AcquiredWorkflow,
+  InboxEvent,
+  OutgoingRow,
+  WorkflowChange,
+  WorkflowKey,
+  WorkflowWrite,
+  WriteAnswer,
+} from '../../ports/workflow-store.js';
 import { isStill } from '../../ports/workflow-state.js';
-import { ActivationLog } from './activation-log.js';
 import { ActivationReporter } from './activation-reporter.js';
 import type { ActivationParts } from './activation-parts.js';
-import { Batch } from './batch.js';
 import type { Command } from '../replay/command.js';
 import { endOf } from './workflow-end.js';
 import { Execution } from '../replay/execution.js';
@@ -23,6 +29,8 @@ import { remoteAttempt } from './remote-steps.js';
 import { idempotencyKeyOf } from '../events/workflow-ids.js';
 import { WorkflowError, keyOf, workflowCancelled } from '../define/workflow-errors.js';
 import { journalError } from '../../core/records/workflow-journal.js';
+import type { LogFields, Logger } from '../../ports/logger.js';
+import { commandText } from '../replay/command.js';
 
 /** Retry delay for an unregistered version. Another worker or a later deploy may have it. */
 const POSTPONE_MS = minutes(1);
@@ -38,7 +46,7 @@ export class Activation {
   readonly #reporter: ActivationReporter;
   readonly #log: ActivationLog;
   readonly #rows: OutgoingRows;
-  readonly #batch = new Batch();
+  readonly #batch = new PendingWrite();
   readonly #running = new Map<Command, StepRun>();
   readonly #ended: { readonly run: StepRun; readonly end: AttemptEnd }[] = [];
   #execution!: Execution;
@@ -346,7 +354,7 @@ export class Activation {
   async #end(
     change: WorkflowChange,
     entries: readonly JournalEntry[],
-    outgoing: Batch['outgoing'],
+    outgoing: PendingWrite['outgoing'],
   ): Promise<number | undefined> {
     for (const entry of entries) this.#add(entry);
     this.#batch.outgoing.push(...outgoing);
@@ -395,5 +403,75 @@ export class Activation {
 
   #abortSteps(reason: Error): void {
     for (const run of this.#running.values()) run.abort(reason);
+  }
+}
+
+/** Changes collected for the next store write. */
+class PendingWrite {
+  entries: JournalEntry[] = [];
+  consumed: number[] = [];
+  outgoing: OutgoingRow[] = [];
+
+  get isEmpty(): boolean {
+    return this.entries.length + this.consumed.length + this.outgoing.length === 0;
+  }
+
+  /** Empties the batch. A failed write is retried unchanged. */
+  take(): Pick<WorkflowWrite, 'entries' | 'consumed' | 'outgoing'> {
+    const { entries, consumed, outgoing } = this;
+    this.entries = [];
+    this.consumed = [];
+    this.outgoing = [];
+    return { entries, consumed, outgoing };
+  }
+}
+
+/** Log lines written by an activation. */
+class ActivationLog {
+  readonly #key: WorkflowKey;
+  readonly #logger: Logger;
+
+  constructor(key: WorkflowKey, logger: Logger) {
+    this.#key = key;
+    this.#logger = logger;
+  }
+
+  /** Logs a failed attempt or step. Ignores other journal entries. */
+  stepEnded(command: Command, entry: JournalEntry): void {
+    if (entry.kind !== 'failed' && entry.kind !== 'attempt-failed' && entry.kind !== 'stuck') return;
+    const level = entry.kind === 'attempt-failed' ? 'warn' : 'error';
+    const what =
+      entry.kind === 'stuck'
+        ? 'workflow is stuck: a compensation failed permanently; fix the cause, then call resume()'
+        : 'workflow step failed';
+    const { at, attempts: attempt } = command;
+    this.#write(level, what, { step: commandText(command), at, attempt, reason: entry.error.message });
+  }
+
+  backingOff(command: Command): void {
+    const { attempts, nextMs: untilMs } = command;
+    const what = 'workflow is backing off: a step was interrupted repeatedly and may be crashing its workers';
+    this.#write('warn', what, { step: commandText(command), attempts, untilMs });
+  }
+
+  blocked(problem: Error): void {
+    this.#write(
+      'error',
+      'workflow is blocked: its code is invalid or does not match its history; deploy corrected code',
+      { error: problem },
+    );
+  }
+
+  postponed(version: number): void {
+    this.#write('warn', 'workflow postponed: its version is not registered on this worker', { version });
+  }
+
+  dropped({ name, eventId }: InboxEvent, reason: string): void {
+    const what = 'workflow signal dropped: it does not match the schema';
+    this.#write('warn', what, { signal: name, eventId, reason });
+  }
+
+  #write(level: 'warn' | 'error', what: string, fields: LogFields): void {
+    this.#logger[level](what, { workflow: this.#key.name, id: this.#key.id, ...fields });
   }
 }

@@ -3,10 +3,8 @@ import { toError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
 import { AckSet, MAX_BATCH_SIZE } from './ack-set.js';
-import { chunkOf } from './chunk.js';
 import type { Chunk } from '../../../chunks/chunk.js';
 import { ENTRY_PROPERTY, markUnreadable } from '../../../chunks/unreadable-message.js';
-import { CopiedPieces } from './copied-pieces.js';
 import { copyOf, keyOf, propertiesOf, timeOf } from '../protocol/message-fields.js';
 import { decodeBatch } from '../protocol/batch.js';
 import type { BatchedMessage } from '../protocol/batch.js';
@@ -16,6 +14,7 @@ import { VALIDATION_ERRORS, decodeEntry } from '../protocol/frames.js';
 import type { Entry } from '../protocol/frames.js';
 import type { MessageMetadata } from '../protocol/message-metadata.js';
 import { WireFormatError } from '../protocol/wire-format-error.js';
+import { joinableChunk } from '../../../chunks/chunk.js';
 
 export type DecodedEntry =
   | {
@@ -268,4 +267,44 @@ function batchedMessage(
     producerName: entry.metadata.producerName,
     connection: place.connection,
   };
+}
+
+/** @returns the chunk, the reason why it is invalid, or undefined if the entry is not a chunk. */
+function chunkOf({ metadata, payload }: Entry, maxMessageBytes: number): Chunk | string | undefined {
+  const { numChunksFromMsg: count = 1, chunkId: index = -1, totalChunkMsgSize: totalBytes = -1, uuid = '' } = metadata;
+  if (count <= 1) return undefined;
+  if (metadata.numMessagesInBatch !== undefined) {
+    return `it is chunk ${index} of a message in ${count} chunks, but is also marked as a batch`;
+  }
+  const { producerName, publishTime: publishTimeMs, uncompressedSize: uncompressedBytes = 0 } = metadata;
+  const entry = { producerName, publishTimeMs, uncompressedBytes, bytes: payload.length };
+  return joinableChunk({ uuid, index, count, totalBytes }, entry, maxMessageBytes);
+}
+
+/** The most extra memory that one message can retain. Matches Node's buffer pool size. */
+const PIECE_BYTES = 8 * 1024;
+
+/**
+ * Copies ranges of a buffer into small shared blocks. A view would let one message retain megabytes, and a separate
+ * allocation per message would cost more than decoding it.
+ */
+class CopiedPieces {
+  readonly #source: Buffer;
+  #piece = Buffer.alloc(0);
+  /** The offset of the current block in the source. */
+  #start = 0;
+
+  constructor(source: Buffer) {
+    this.#source = source;
+  }
+
+  /** Copies `source[start, end)`. Ranges must be requested in ascending order. */
+  copy(start: number, end: number): Buffer {
+    if (end > this.#start + this.#piece.length) {
+      const pieceEnd = Math.max(end, start + PIECE_BYTES);
+      this.#piece = Buffer.from(this.#source.subarray(start, pieceEnd));
+      this.#start = start;
+    }
+    return this.#piece.subarray(start - this.#start, end - this.#start);
+  }
 }

@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import type { TransactionState } from '../../../../src/broker/transactions/txn-records.js';
 import { LoggedPendingAckStore } from '../../../../src/broker/transactions/logged-pending-ack-store.js';
-import { memoryPendingAckLogs } from '../../../../src/broker/transactions/pending-ack-log.js';
+import { memoryPendingAckLogs } from './memory-pending-ack-logs.js';
 import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import type { Crash } from './crash-point.js';
 import { CrashPoint } from './crash-point.js';

@@ -2,7 +2,7 @@
 import type { Stored } from '../../../../src/broker/log/broker-store.js';
 import { Cursor } from '../../../../src/broker/log/cursor.js';
 import type { MessagePlace } from '../../../../src/broker/topics/topic-subscription.js';
-import { memoryPendingAckLogs } from '../../../../src/broker/transactions/pending-ack-log.js';
+import { memoryPendingAckLogs } from './memory-pending-ack-logs.js';
 import type {
   PendingAckStore,
   PendingAckStoreProvider,

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { MessagePlace } from '../../../../src/broker/topics/topic-subscription.js';
 import { LoggedPendingAckStore } from '../../../../src/broker/transactions/logged-pending-ack-store.js';
-import { memoryPendingAckLogs } from '../../../../src/broker/transactions/pending-ack-log.js';
+import { memoryPendingAckLogs } from './memory-pending-ack-logs.js';
 import { PulseworkError } from '../../../../src/core/base/errors.js';
 import type { PendingWorld } from './pending-ack-kit.js';
 import { pendingAcksOf, placeText, SEGMENT, TestSubscription } from './pending-ack-kit.js';

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { LoggedPendingAckStore } from '../../../../src/broker/transactions/logged-pending-ack-store.js';
 import type { PendingAckLogs } from '../../../../src/broker/transactions/pending-ack-log.js';
-import { memoryPendingAckLogs } from '../../../../src/broker/transactions/pending-ack-log.js';
+import { memoryPendingAckLogs } from './memory-pending-ack-logs.js';
 import { DispatchingPendingAckStoreProvider } from '../../../../src/broker/transactions/pending-ack-providers.js';
 import type { PendingWorld } from './pending-ack-kit.js';
 import { A, B, pendingAcksOf, places, SEGMENT, TestSubscription, withheld } from './pending-ack-kit.js';

@@ -2,7 +2,7 @@
 // once it has ended (T-10 to T-20, T-41).
 import { describe, expect, it } from 'vitest';
 import { LoggedPendingAckStore } from '../../../../src/broker/transactions/logged-pending-ack-store.js';
-import { memoryPendingAckLogs } from '../../../../src/broker/transactions/pending-ack-log.js';
+import { memoryPendingAckLogs } from './memory-pending-ack-logs.js';
 import type { PendingAckStoreProvider } from '../../../../src/broker/transactions/pending-ack-store.js';
 import type { SubscriptionType } from '../../../../src/core/message/subscription-spec.js';
 import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';

@@ -1,6 +1,6 @@
 // The partitions in a list of topics.
 import { expect, it } from 'vitest';
-import { attachable, listedPartitions } from '../../../../../src/transports/wire/cluster/listed-topics.js';
+import { attachable, listedPartitions } from '../../../../../src/transports/wire/cluster/topic-source.js';
 
 const full = (local: string): string => `persistent://public/default/${local}`;
 
