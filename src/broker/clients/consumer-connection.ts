@@ -1,7 +1,7 @@
 // A simulated, ordered connection to one consumer. Injected faults can delay, drop or duplicate its traffic.
 import type { EntryPosition } from '../../core/message/message-id.js';
 import type { Clock, Timer } from '../../ports/clock.js';
-import { AckSet } from '../base/ack-set.js';
+import { AckSet } from '../../core/message/ack-set.js';
 import type { BrokerConsumer, ConsumerSink, DeliveredEntry } from '../dispatch/broker-consumer.js';
 import type { BrokerFaults, ConnectionPlace } from './broker-faults.js';
 import { lostOnPurpose } from './broker-faults.js';
@@ -188,6 +188,6 @@ function lasting(delivered: DeliveredEntry): DeliveredEntry {
   const { unacked, entry } = delivered;
   if (unacked === undefined) return { ...delivered };
   const copy = new AckSet(entry.messageCount);
-  for (let index = 0; index < entry.messageCount; index++) if (!unacked.has(index)) copy.acknowledge(index);
+  for (let index = 0; index < entry.messageCount; index++) if (!unacked.has(index)) copy.clear(index);
   return { ...delivered, unacked: copy };
 }

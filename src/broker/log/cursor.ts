@@ -1,6 +1,6 @@
 // A subscription's acknowledgements: the mark-delete position, individual positions after it, and batch indexes (S-25,
 // Positions number a topic's entries from 0 across all ledgers.
-import { AckSet } from '../base/ack-set.js';
+import { AckSet } from '../../core/message/ack-set.js';
 import { passedPositions } from '../base/passed-positions.js';
 import { PositionSet } from '../base/position-set.js';
 
@@ -59,7 +59,7 @@ export class Cursor {
   acknowledgeIndex(position: number, index: number, batchSize: number): AckEffect {
     if (this.isAcked(position)) return 'again';
     const unacked = this.#ackSet(position, batchSize);
-    if (!unacked.acknowledge(index)) return 'again';
+    if (!unacked.clear(index)) return 'again';
     return unacked.count === 0 ? this.acknowledge(position) : 'partial';
   }
 

@@ -1,6 +1,6 @@
 // Synchronous pending acknowledgement state: detects conflicts (T-10 to T-12) and blocks dispatch (T-15). An
 // acknowledgement being written already causes conflicts, but takes effect only after the write.
-import { AckSet } from '../base/ack-set.js';
+import { AckSet } from '../../core/message/ack-set.js';
 import type { Cursor } from '../log/cursor.js';
 import type { MessagePlace } from '../topics/topic-subscription.js';
 import * as errors from './pending-ack-errors.js';
@@ -78,7 +78,7 @@ export class PendingState {
     const batchSize = this.#facts.batchSizeAt(position);
     const sendable = new AckSet(batchSize);
     for (let index = 0; index < batchSize; index++)
-      if (unacked?.has(index) === false || this.#isPendingAt(position, index)) sendable.acknowledge(index);
+      if (unacked?.has(index) === false || this.#isPendingAt(position, index)) sendable.clear(index);
     return sendable;
   }
 

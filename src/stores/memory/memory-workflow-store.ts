@@ -28,6 +28,7 @@ import type { KeptSignals, KeptWorkflow, Wake } from './kept-workflow.js';
 import { changeWorkflow, compareWakes, keyText, matches, newWorkflow, recordOf, wakeOf } from './kept-workflow.js';
 import { OutgoingQueue } from './outgoing-queue.js';
 import { SortedList } from './sorted-list.js';
+import { leaseLost } from '../../core/records/lease-lost.js';
 
 /** Creates a workflow store for tests. Its workflows are lost when the process exits. */
 export function memoryWorkflowStore(): WorkflowStore {
@@ -248,11 +249,4 @@ function compareByCreation(a: WorkflowRecord, b: WorkflowRecord): number {
 
 function compareTexts(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
-}
-
-function leaseLost({ name, id }: WorkflowKey): PulseworkError {
-  return new PulseworkError(
-    'WORKFLOW_LEASE_LOST',
-    `workflow ${JSON.stringify(name)} ${JSON.stringify(id)}: another process has taken it over, or it has ended; nothing was written`,
-  );
 }

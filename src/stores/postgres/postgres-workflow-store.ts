@@ -2,7 +2,7 @@
 // early signals have no row yet and use an advisory lock on the key. Leases use the callers' clocks, but writes are
 // fenced by epoch, not by time.
 import { createHash } from 'node:crypto';
-import { PulseworkError, toError } from '../../core/base/errors.js';
+import { toError } from '../../core/base/errors.js';
 import { SharedOpening } from '../../core/records/shared-opening.js';
 import { storedText } from '../../core/records/stored-text.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
@@ -32,6 +32,7 @@ import type { PostgresDatabase } from './postgres-database.js';
 import { eventOf, recordOf, snapshotOf, takenOutgoing, workflowKey } from './workflow-rows.js';
 import type { Statement } from './workflow-statements.js';
 import { WorkflowStatements } from './workflow-statements.js';
+import { leaseLost } from '../../core/records/lease-lost.js';
 
 /** A concurrent insert of the same key won. */
 const UNIQUE_VIOLATION = '23505';
@@ -242,11 +243,4 @@ async function run(client: PostgresQuerier, { text, values }: Statement): Promis
 
 function answerOf(row: PostgresRow): WriteAnswer {
   return { writeVersion: Number(row['write_version']), released: row['was_released'] === true };
-}
-
-function leaseLost({ name, id }: WorkflowKey): PulseworkError {
-  return new PulseworkError(
-    'WORKFLOW_LEASE_LOST',
-    `workflow ${JSON.stringify(name)} ${JSON.stringify(id)}: another process has taken it over, or it has ended; nothing was written`,
-  );
 }

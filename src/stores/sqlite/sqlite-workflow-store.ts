@@ -1,6 +1,5 @@
 // A SQLite WorkflowStore that processes on one host can share. Calls resolve after the commit. If the store opened the
 // file itself, commits are synced to disk.
-import { PulseworkError } from '../../core/base/errors.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import { CONSUMED_IDS_KEPT, changedState, endsLease, isStill, newState } from '../../ports/workflow-state.js';
 import type {
@@ -27,6 +26,7 @@ import type { SqliteFileOptions } from './sqlite-file.js';
 import { SqliteFile } from './sqlite-file.js';
 import type { WorkflowRow } from './workflow-statements.js';
 import { WorkflowStatements, recordOf } from './workflow-statements.js';
+import { leaseLost } from '../../core/records/lease-lost.js';
 
 export class SqliteWorkflowStore implements WorkflowStore {
   readonly name: string;
@@ -203,11 +203,4 @@ function written(
     : { owner: row.owner, untilMs: row.untilMs, wakeMs: row.wakeMs };
   statements.update(number, { state, ...lease, epoch, writeVersion, lastEpoch: epoch, wasReleased: released });
   return { writeVersion, released };
-}
-
-function leaseLost({ name, id }: WorkflowKey): PulseworkError {
-  return new PulseworkError(
-    'WORKFLOW_LEASE_LOST',
-    `workflow ${JSON.stringify(name)} ${JSON.stringify(id)}: another process has taken it over, or it has ended; nothing was written`,
-  );
 }

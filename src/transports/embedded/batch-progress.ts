@@ -1,6 +1,6 @@
 // Tracks acknowledged messages of producer batches for a broker without batch index acknowledgement. As in Pulsar's
 // clients, the last acknowledgement of a batch is sent for the whole entry.
-import { AckSet } from '../../broker/base/ack-set.js';
+import { AckSet } from '../../core/message/ack-set.js';
 import type { EntryPosition, MessageId } from '../../core/message/message-id.js';
 
 /** Batches that another consumer finishes are never completed here. Forgetting a batch can only cause duplicates. */
@@ -22,7 +22,7 @@ export class BatchProgress {
       if (id.batchIndex < 0 || id.batchIndex >= id.batchSize) continue;
       const key = keyOf(id);
       const left = this.#unacknowledged.get(key) ?? this.#track(key, id.batchSize);
-      left.acknowledge(id.batchIndex);
+      left.clear(id.batchIndex);
       if (left.count > 0) continue;
       this.#unacknowledged.delete(key);
       completed.push({ ...id, batchIndex: -1, batchSize: 0 });

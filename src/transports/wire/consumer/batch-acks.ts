@@ -7,7 +7,7 @@ import { EntryMap } from '../../../core/message/entry-map.js';
 import type { EntryPosition, MessageId } from '../../../core/message/message-id.js';
 import { formatMessageId } from '../../../core/message/message-id.js';
 import type { SeekTarget } from '../../../core/message/topic-parts.js';
-import { AckSet, MAX_BATCH_SIZE } from './ack-set.js';
+import { AckSet, MAX_BATCH_SIZE } from '../../../core/message/ack-set.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
 
 /** How many partly acknowledged batches to remember that were returned or delivered to another consumer. */

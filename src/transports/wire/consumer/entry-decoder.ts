@@ -2,7 +2,7 @@
 import { toError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
-import { AckSet, MAX_BATCH_SIZE } from './ack-set.js';
+import { AckSet, MAX_BATCH_SIZE } from '../../../core/message/ack-set.js';
 import type { Chunk } from '../../../chunks/chunk.js';
 import { ENTRY_PROPERTY, markUnreadable } from '../../../chunks/unreadable-message.js';
 import { copyOf, keyOf, propertiesOf, timeOf } from '../protocol/message-fields.js';

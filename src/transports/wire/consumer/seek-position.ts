@@ -1,6 +1,6 @@
 // Converts a seek target to the fields of a SEEK command.
 import type { SeekTarget } from '../../../core/message/topic-parts.js';
-import { AckSet } from './ack-set.js';
+import { AckSet } from '../../../core/message/ack-set.js';
 import type { CommandBody } from '../protocol/commands.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
 

@@ -1,7 +1,7 @@
 // A consumer's transactional acknowledgements. They cover only the given ids, because repeating an earlier
 // acknowledgement from the same batch causes a conflict (T-10).
 import type { MessageId } from '../../../core/message/message-id.js';
-import { AckSet } from './ack-set.js';
+import { AckSet } from '../../../core/message/ack-set.js';
 import { BatchEntry } from './batch-acks.js';
 import type { Connection } from '../network/connection.js';
 import type { EntryAcks } from './entry-acks.js';

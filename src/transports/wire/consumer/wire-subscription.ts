@@ -8,7 +8,7 @@ import { ReceiveQueue, signalProblem } from '../../../core/message/receive-queue
 import { StateListener } from '../../../core/message/state-listener.js';
 import { redeliversSingly } from '../../../core/message/subscription-spec.js';
 import type { Subscription, SubscriptionState } from '../../../ports/transport.js';
-import { MAX_BATCH_SIZE } from './ack-set.js';
+import { MAX_BATCH_SIZE } from '../../../core/message/ack-set.js';
 import type { LastMessage } from './last-message.js';
 import type { SeekTarget } from '../../../core/message/topic-parts.js';
 import { groupedByPart, notOfSubscription, partOf, seeksMessage } from '../../../core/message/topic-parts.js';

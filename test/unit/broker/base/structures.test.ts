@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { AckSet } from '../../../../src/broker/base/ack-set.js';
+import { AckSet } from '../../../../src/core/message/ack-set.js';
 import { Cursor } from '../../../../src/broker/log/cursor.js';
 import { DelayedPositions } from '../../../../src/broker/dispatch/delayed-positions.js';
 import { KeyReplay } from '../../../../src/broker/dispatch/key-replay.js';
@@ -151,7 +151,7 @@ describe('A-11: the ack set of a batch', () => {
 
   it('counts an index once', () => {
     const set = new AckSet(40);
-    expect([set.acknowledge(33), set.acknowledge(33), set.count]).toEqual([true, false, 39]);
+    expect([set.clear(33), set.clear(33), set.count]).toEqual([true, false, 39]);
   });
 });
 

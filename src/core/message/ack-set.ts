@@ -8,37 +8,42 @@ export const MAX_BATCH_SIZE = 2 ** 21;
 export class AckSet {
   readonly size: number;
   readonly #words: Uint32Array;
+  #count: number;
 
   /** Starts with all `size` messages, or with the broker's ack set `left`. Missing trailing words count as zero. */
   constructor(size: number, left?: readonly bigint[]) {
     this.size = size;
+    this.#count = size;
     this.#words = new Uint32Array(Math.ceil(size / 32)).fill(ONES);
     if (size % 32 !== 0) this.#words[this.#words.length - 1] = ONES >>> (32 - (size % 32));
     if (left !== undefined && left.length > 0) this.intersect(left);
   }
 
   get isEmpty(): boolean {
-    return this.#words.every((word) => word === 0);
+    return this.#count === 0;
   }
 
   get count(): number {
-    let count = 0;
-    for (const word of this.#words) count += bitsOf(word);
-    return count;
+    return this.#count;
   }
 
   has(index: number): boolean {
     return ((this.#words[index >>> 5] ?? 0) & (1 << (index & 31))) !== 0;
   }
 
-  clear(index: number): void {
+  /** @returns false if the message was already acknowledged. */
+  clear(index: number): boolean {
+    if (!this.has(index)) return false;
     const at = index >>> 5;
-    if (at < this.#words.length) this.#words[at] = (this.#words[at] ?? 0) & ~(1 << (index & 31));
+    this.#words[at] = (this.#words[at] ?? 0) & ~(1 << (index & 31));
+    this.#count -= 1;
+    return true;
   }
 
   /** Removes the members of `others`, which must have the same size. */
   subtract(others: AckSet): void {
     others.#words.forEach((word, at) => (this.#words[at] = (this.#words[at] ?? 0) & ~word));
+    this.#recount();
   }
 
   /** Clears all indexes up to and including `index`. */
@@ -52,6 +57,7 @@ export class AckSet {
       const word = left[at >>> 1] ?? 0n;
       this.#words[at] = (this.#words[at] ?? 0) & Number((at % 2 === 0 ? word : word >> 32n) & 0xffffffffn);
     }
+    this.#recount();
   }
 
   /** The wire format: signed 64-bit words, lowest indexes first. */
@@ -61,6 +67,10 @@ export class AckSet {
       words.push(BigInt.asIntN(64, (BigInt(this.#words[at + 1] ?? 0) << 32n) | BigInt(this.#words[at] ?? 0)));
     }
     return words;
+  }
+
+  #recount(): void {
+    this.#count = this.#words.reduce((count, word) => count + bitsOf(word), 0);
   }
 }
 
