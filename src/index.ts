@@ -133,9 +133,9 @@ export { systemClock } from './system/system-clock.js';
 export type { ConsoleLoggerOptions, LogLevel } from './system/console-logger.js';
 
 // the runtime
-export { explain } from './runtime/explain/explain.js';
-export type { ExplainOptions, Explanation } from './runtime/explain/explain.js';
-export type { CrashConsequence, HandlerExplanation, WaitExplanation } from './runtime/explain/explanation.js';
+export { explain } from './runtime/explain.js';
+export type { ExplainOptions, Explanation } from './runtime/explain.js';
+export type { CrashConsequence, HandlerExplanation, WaitExplanation } from './runtime/explain/explanation-types.js';
 export type { HandlerResolver, ResolvableClass } from './runtime/plan/handler-classes.js';
 export { Runtime } from './runtime/runtime.js';
 export type { DrainReport } from './runtime/runtime.js';

@@ -9,12 +9,14 @@ export { conformanceCases, runConformanceCase } from './testing/conformance/tran
 export { missingFor } from './testing/conformance/transport/conformance-case.js';
 export type {
   ConformanceCase,
-  ConformanceHarness,
   ConformanceRule,
-  HarnessAbility,
   RealTimeLimit,
-  SubscriptionFigures,
 } from './testing/conformance/transport/conformance-case.js';
+export type {
+  ConformanceHarness,
+  HarnessAbility,
+  SubscriptionFigures,
+} from './testing/conformance/transport/conformance-harness.js';
 export { checkPlugin } from './testing/conformance/plugin/plugin-check.js';
 export type { PluginCheckOptions } from './testing/conformance/plugin/plugin-world.js';
 export { ConformanceFailure } from './testing/conformance/transport/expectations.js';

@@ -1,15 +1,6 @@
 // Entry point `pulsework/workflow`: durable workflows on a runtime and a store.
 export { Workflow, defineWorkflow } from './workflow/define/definition.js';
 export type {
-  WorkflowClass,
-  WorkflowDefinition,
-  WorkflowInput,
-  WorkflowMethod,
-  WorkflowOptions,
-  WorkflowReference,
-  WorkflowResult,
-} from './workflow/define/definition.js';
-export type {
   ChildOptions,
   Compensation,
   FailureOptions,
@@ -23,7 +14,14 @@ export type {
   StepOptions,
   StepOutcome,
   StepPolicy,
-} from './workflow/define/flow.js';
+  WorkflowClass,
+  WorkflowDefinition,
+  WorkflowInput,
+  WorkflowMethod,
+  WorkflowOptions,
+  WorkflowReference,
+  WorkflowResult,
+} from './workflow/define/definition.js';
 export { Workflows } from './workflow/workflows.js';
 export { remoteStep, stepFailure, stepResult, workflowEvents } from './workflow/events/step-answers.js';
 export type { RemoteStepCall, StepFailureOptions } from './workflow/events/step-answers.js';

@@ -1,10 +1,8 @@
 // Lets an internal layer add handlers to a running runtime and take part in its shutdown.
 import type { GlobalGuard } from '../ports/global-guard.js';
 import type { RuntimeStall, StallReporter } from '../ports/stall-slot.js';
-import type { RuntimeOptions } from './plan/runtime-options.js';
-import type { ResolvedRuntimeOptions } from './plan/runtime-options.js';
+import type { ResolvedRuntimeOptions, RuntimeOptions } from './plan/runtime-options.js';
 import type { Publishers } from './publish/publishers.js';
-import type { Runtime } from './runtime.js';
 import type { TelemetryHost } from './hooks/telemetry-host.js';
 
 export interface RuntimeExtension {
@@ -34,7 +32,7 @@ type Extend = (extensionOf: (ground: ExtensionGround) => RuntimeExtension) => Pr
 const EXTENDERS = new WeakMap<object, Extend>();
 
 /** Each runtime registers itself here. */
-export function extensible(runtime: Runtime, extend: Extend): void {
+export function extensible(runtime: object, extend: Extend): void {
   EXTENDERS.set(runtime, extend);
 }
 

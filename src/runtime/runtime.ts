@@ -10,7 +10,6 @@ import type { OutboxHealth, RuntimeControl, StallHealth, SubscriptionHealth } fr
 import type { Subscription } from '../ports/transport.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
 import { StallRegistry } from '../system/stall-registry.js';
-import { explain, explainable } from './explain/explain.js';
 import type { ExtensionGround, RuntimeExtension } from './extension.js';
 import { extensible } from './extension.js';
 import { startReport } from './explain/explanation-text.js';
@@ -38,6 +37,8 @@ import type { TopicPublisher } from './publish/topic-publisher.js';
 import { topicPublisher } from './publish/topic-publisher.js';
 import type { TopologyEntry } from './explain/topology.js';
 import { topologyOf } from './explain/topology.js';
+import { explainHandler, runtimePlans } from './explain/explanation.js';
+import type { ExplanationFacts } from './explain/explanation-types.js';
 
 /** A handler that succeeds within this time after its signal aborts is still settled. */
 const ABORT_GRACE_MS = 1_000;
@@ -68,6 +69,7 @@ export class Runtime {
   /** Resolves once the runtime has closed; rejects when a handler asked it to stop with `fatal`. */
   readonly closed: Promise<void>;
   #plan: StartPlan;
+  readonly #facts: ExplanationFacts;
   readonly #resolver: ReturnType<typeof resolverOf>;
   readonly #lifecycle = new Lifecycle();
   readonly #stalls: StallRegistry;
@@ -88,8 +90,9 @@ export class Runtime {
   private constructor(plan: StartPlan, resolver: HandlerResolver | undefined) {
     const { clock, callTimeoutMs, logger, transport } = plan.options;
     this.#plan = plan;
+    this.#facts = { recordsAttempts: plan.options.attemptStore !== undefined };
     extensible(this, (extensionOf) => this.#extend(extensionOf));
-    explainable(this, plan.plans, { recordsAttempts: plan.options.attemptStore !== undefined });
+    runtimePlans.set(this, { plans: plan.plans, facts: this.#facts });
     this.#resolver = resolverOf(resolver);
     this.#stalls = new StallRegistry(clock, logger);
     this.#calls = new PortCalls(clock, callTimeoutMs, this.#stalls);
@@ -234,8 +237,8 @@ export class Runtime {
       transport: this.#plan.options.transport.name,
       handlers: this.#plan.plans.map(({ name }) => name),
     });
-    for (const handler of explain(this).handlers)
-      this.#plan.options.logger.info('handler started', startReport(handler));
+    for (const plan of this.#plan.plans)
+      this.#plan.options.logger.info('handler started', startReport(explainHandler(plan, this.#facts)));
   }
 
   /**
@@ -257,7 +260,7 @@ export class Runtime {
       throw error;
     }
     this.#plan = plan;
-    explainable(this, plan.plans, { recordsAttempts: options.attemptStore !== undefined });
+    runtimePlans.set(this, { plans: plan.plans, facts: this.#facts });
     this.#extensions.push(extension);
     for (const runner of this.#runners.slice(before)) runner.start();
   }

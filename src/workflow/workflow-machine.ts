@@ -10,7 +10,7 @@ import type { Command } from './replay/command.js';
 import { eventHandler } from './worker/event-handler.js';
 import type { MethodWatch } from './define/determinism.js';
 import { methodWatch } from './define/determinism.js';
-import type { StepContext } from './define/flow.js';
+import type { StepContext } from './define/definition.js';
 import { KeptExecutions } from './worker/execution-cache.js';
 import type { OutgoingRowsOptions } from './worker/outgoing-rows.js';
 import type { BoundWorkflows } from './define/workflow-plans.js';

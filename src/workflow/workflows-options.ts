@@ -9,7 +9,7 @@ import type { Runtime } from '../runtime/runtime.js';
 import type { Command } from './replay/command.js';
 import type { DeterminismGuard } from './define/determinism.js';
 import { DETERMINISM_GUARDS } from './define/determinism.js';
-import type { StepContext } from './define/flow.js';
+import type { StepContext } from './define/definition.js';
 import type { GivenDefinition, UnboundWorkflow } from './define/workflow-plans.js';
 import { readDefinitions } from './define/workflow-plans.js';
 

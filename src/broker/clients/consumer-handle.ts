@@ -9,7 +9,8 @@ import type { Stored } from '../log/broker-store.js';
 import type { ConsumerConnection } from './consumer-connection.js';
 import type { BrokerTopic } from '../topics/broker-topic.js';
 import { allStored } from '../topics/topic-subscription.js';
-import type { MessagePlace, TopicSubscription } from '../topics/topic-subscription.js';
+import type { TopicSubscription } from '../topics/topic-subscription.js';
+import type { MessagePlace } from '../log/entry.js';
 import { acknowledgedBefore } from '../transactions/pending-ack-errors.js';
 
 export class ConsumerHandle {

@@ -3,12 +3,7 @@
 import { HashRing } from './hash-ring.js';
 import { SplitRanges } from './split-ranges.js';
 import { StickyRanges } from './sticky-ranges.js';
-
-/** Slots from `start` to `end`, both included; 0 to 65,535. */
-export interface SlotRange {
-  readonly start: number;
-  readonly end: number;
-}
+import type { KeySelector, SlotRange } from './slots.js';
 
 /** What a Key_Shared consumer asks for; all consumers of a subscription ask for the same mode and order (K-07). */
 export interface KeySharedSettings {
@@ -16,15 +11,6 @@ export interface KeySharedSettings {
   readonly stickyRanges: readonly SlotRange[] | undefined;
   /** A key that moves to another consumer is not drained first (K-15). */
   readonly allowOutOfOrder: boolean;
-}
-
-export interface KeySelector<Owner> {
-  slotOf(keyHash: number): number;
-  /** @throws TransportError NOT_ALLOWED when there is nothing for it; then nothing has changed. */
-  add(owner: Owner): void;
-  remove(owner: Owner): void;
-  /** Undefined while nobody has the slot. */
-  select(slot: number): Owner | undefined;
 }
 
 export function keySelectorFor<

@@ -4,7 +4,7 @@
 import type { BrokerConsumer } from './broker-consumer.js';
 import type { DispatchContext, DispatcherStats } from './dispatcher.js';
 import { KeyReplay } from './key-replay.js';
-import type { KeySelector } from './key-selector.js';
+import type { KeySelector } from './slots.js';
 import { MultiDispatcher } from './multi-dispatcher.js';
 import { RetryingHashes } from './retrying-hashes.js';
 

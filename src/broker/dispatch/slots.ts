@@ -1,5 +1,20 @@
-// The 65,536 slots of the selectors that go by ranges. The consistent ring has one fewer (K-03).
+// Key_Shared hash slots. Range selectors have 65,536 slots; the consistent hash ring has one fewer.
 import { firstIndex } from '../base/bisect.js';
+
+/** Slots from `start` to `end`, both included; 0 to 65,535. */
+export interface SlotRange {
+  readonly start: number;
+  readonly end: number;
+}
+
+export interface KeySelector<Owner> {
+  slotOf(keyHash: number): number;
+  /** @throws TransportError NOT_ALLOWED when there is nothing for it; then nothing has changed. */
+  add(owner: Owner): void;
+  remove(owner: Owner): void;
+  /** Undefined while nobody has the slot. */
+  select(slot: number): Owner | undefined;
+}
 
 export const RANGE_SLOTS = 65_536;
 

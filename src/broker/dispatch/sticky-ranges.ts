@@ -1,6 +1,6 @@
 // The Key_Shared selector of the STICKY mode (G-09): consumers name the slots they take. Slots that nobody took wait.
 import { TransportError, describeValue } from '../../core/base/errors.js';
-import type { KeySelector, SlotRange } from './key-selector.js';
+import type { KeySelector, SlotRange } from './slots.js';
 import { RANGE_SLOTS, ceilingIndex, rangeSlotOf } from './slots.js';
 
 interface OwnedRange<Owner> extends SlotRange {

@@ -4,6 +4,12 @@ import type { ChunkOrigin } from '../../core/message/chunk-origin.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import { murmur3 } from '../../core/message/key-hash.js';
 
+/** The place of a message: an entry of the topic, and one message of a batch or -1. */
+export interface MessagePlace {
+  readonly position: number;
+  readonly batchIndex: number;
+}
+
 /** What a producer says about an entry. */
 export interface EntryOrigin {
   readonly producerName: string;

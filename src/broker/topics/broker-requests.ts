@@ -7,7 +7,7 @@ import { checkSequenceId } from '../../core/message/sequence-id.js';
 import type { InitialPosition, SubscriptionType } from '../../core/message/subscription-spec.js';
 import { SUBSCRIPTION_TYPES } from '../../core/message/subscription-spec.js';
 import type { ChunkOrigin, EntryOrigin } from '../log/entry.js';
-import type { SlotRange } from '../dispatch/key-selector.js';
+import type { SlotRange } from '../dispatch/slots.js';
 import { stickyRangeProblems } from '../dispatch/sticky-ranges.js';
 
 type Unchecked<Request> = { readonly [K in keyof Request]: unknown };

@@ -20,6 +20,7 @@ import { SubscriptionAcks } from '../transactions/subscription-acks.js';
 import type { SubscriptionSteps } from '../transactions/subscription-acks.js';
 import type { TransactionBuffers } from '../transactions/topic-transactions.js';
 import type { Turn } from '../dispatch/dispatch-turn.js';
+import type { MessagePlace } from '../log/entry.js';
 
 /** Pulsar's names of the types, as its messages have them. */
 const TYPE_NAMES: Readonly<Record<SubscriptionType, string>> = {
@@ -45,12 +46,6 @@ export interface TopicFacts {
   readonly transactionBuffers?: TransactionBuffers | undefined;
   /** A mark-delete position moved past a ledger: it may be trimmed. */
   readonly passed: () => void;
-}
-
-/** The place of a message: an entry of the topic, and one message of a batch or -1. */
-export interface MessagePlace {
-  readonly position: number;
-  readonly batchIndex: number;
 }
 
 export class TopicSubscription {

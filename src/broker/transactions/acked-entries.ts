@@ -1,5 +1,5 @@
 // Converts between acknowledged log positions, pending entry parts, and stored records keyed by ledger and entry id.
-import type { MessagePlace } from '../topics/topic-subscription.js';
+import type { MessagePlace } from '../log/entry.js';
 import type { AckedEntry } from './pending-ack-store.js';
 import type { EntryPart } from '../dispatch/pending-positions.js';
 

@@ -3,7 +3,7 @@
 import type { Clock } from '../../ports/clock.js';
 import type { AckSet } from '../../core/message/ack-set.js';
 import type { Stored } from '../log/broker-store.js';
-import type { MessagePlace } from '../topics/topic-subscription.js';
+import type { MessagePlace } from '../log/entry.js';
 import { ackedEntries, ackedPlace, entryParts, normalPlace, partOf, placeOf } from './acked-entries.js';
 import * as errors from './pending-ack-errors.js';
 import type { PendingAcksState } from './pending-ack-gate.js';

@@ -2,7 +2,7 @@
 // acknowledgement being written already causes conflicts, but takes effect only after the write.
 import { AckSet } from '../../core/message/ack-set.js';
 import type { Cursor } from '../log/cursor.js';
-import type { MessagePlace } from '../topics/topic-subscription.js';
+import type { MessagePlace } from '../log/entry.js';
 import * as errors from './pending-ack-errors.js';
 import type { AckSubject, EntryId } from './pending-ack-errors.js';
 import type { EntryPart } from '../dispatch/pending-positions.js';

@@ -4,7 +4,7 @@ import type { AckSet } from '../../core/message/ack-set.js';
 import type { Stored } from '../log/broker-store.js';
 import type { Cursor } from '../log/cursor.js';
 import type { TopicLog } from '../log/topic-log.js';
-import type { MessagePlace } from '../topics/topic-subscription.js';
+import type { MessagePlace } from '../log/entry.js';
 import type { EntryId } from './pending-ack-errors.js';
 import type { PendingAckStoreProvider } from './pending-ack-store.js';
 import { PendingAcks } from './pending-acks.js';

@@ -2,7 +2,7 @@
 // differ in which work is repeated, how soon, and with which attempt number.
 import { durationText } from '../../core/base/duration-text.js';
 import { redeliversSingly } from '../../core/message/subscription-spec.js';
-import type { CrashConsequence, ExplanationFacts, WaitExplanation } from './explanation.js';
+import type { CrashConsequence, ExplanationFacts, WaitExplanation } from './explanation-types.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import { placelessOf } from '../state/non-persistent-messages.js';
 

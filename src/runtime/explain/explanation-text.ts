@@ -3,7 +3,7 @@ import { durationText } from '../../core/base/duration-text.js';
 import type { RedeliveryStrategy } from '../../core/outcome/settlement.js';
 import { redeliversSingly } from '../../core/message/subscription-spec.js';
 import type { LogFields } from '../../ports/logger.js';
-import type { HandlerExplanation, WaitExplanation } from './explanation.js';
+import type { HandlerExplanation, WaitExplanation } from './explanation-types.js';
 
 type Explained = Omit<HandlerExplanation, 'text'>;
 

@@ -1,98 +1,25 @@
 // Computes the retry schedule and final destination of a message that always fails.
-import type { BatchLimits } from '../../core/handler/batch-handler.js';
 import { toError } from '../../core/base/errors.js';
-import type { HandlerOptions, OnDeadLetter } from '../../core/handler/handler-definition.js';
+import type { HandlerOptions } from '../../core/handler/handler-definition.js';
 import type { RedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
 import { DEFAULT_REDELIVERY_POLICY, redeliveryDelayMs } from '../../core/outcome/redelivery-policy.js';
-import type { DeadLetterChoice, RedeliveryStrategy, StrategyFacts } from '../../core/outcome/settlement.js';
+import type { StrategyFacts } from '../../core/outcome/settlement.js';
 import { longestHoldMs, redeliveryStrategy } from '../../core/outcome/settlement.js';
-import type { OrderedNegativeAckMode, Ordering, SubscriptionType } from '../../core/message/subscription-spec.js';
+import type { SubscriptionType } from '../../core/message/subscription-spec.js';
 import { crashConsequences } from './crash-consequences.js';
 import { explanationText } from './explanation-text.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import { placelessOf } from '../state/non-persistent-messages.js';
-import type { TopologyEntry } from './topology.js';
 import { topologyOf } from './topology.js';
+import type { ExplanationFacts, HandlerExplanation, WaitExplanation } from './explanation-types.js';
 
-/** The delay between a failed delivery and its retry. */
-export interface WaitExplanation {
-  /** The delivery that failed: 1 for the first. */
-  readonly afterDelivery: number;
-  /** The shortest delay in milliseconds. Equals `maxMs` if the backoff has no jitter. */
-  readonly minMs: number;
-  readonly maxMs: number;
-  /** How the retry is scheduled. Has two entries if that depends on jitter or topic persistence. */
-  readonly strategies: readonly RedeliveryStrategy[];
-  /** The error message, if the handler's backoff failed and the default is used. */
-  readonly policyFailure: string | undefined;
+export interface PlannedHandlers {
+  readonly plans: readonly HandlerPlan[];
+  readonly facts: ExplanationFacts;
 }
 
-/** What happens to a message if the process crashes at a given stage. */
-export interface CrashConsequence {
-  readonly stage: string;
-  readonly consequence: string;
-}
-
-/** The effective behaviour of one handler. Topic names are fully qualified. */
-export interface HandlerExplanation extends TopologyEntry {
-  /** Maximum number of concurrent runs, or of batches for a batch handler. */
-  readonly concurrency: number;
-  /** Undefined unless this is a batch handler. */
-  readonly batch: BatchLimits | undefined;
-  readonly ordering: Ordering;
-  /** The ordering guarantee, in one sentence. */
-  readonly orderingPromise: string;
-  /** The Pulsar transaction timeout in milliseconds. Undefined without `transactional`. */
-  readonly transactionTimeoutMs: number | undefined;
-  /** Names of the error classes that have a rule in `onError`, in order. */
-  readonly errorRules: readonly string[];
-  /** Errors that indicate an outage if no `onError` rule matches. All other errors are retried. */
-  readonly outageRules: readonly { readonly dependency: string; readonly errors: readonly string[] }[];
-  /** Maximum number of attempts, including the first. */
-  readonly maxDeliveries: number;
-  /** The handler timeout in milliseconds, if any. */
-  readonly timeoutMs: number | undefined;
-  /** Milliseconds that a timed-out run may continue before it is abandoned. */
-  readonly abandonAfterMs: number;
-  /** Milliseconds after which a running message is redelivered. Undefined if disabled. */
-  readonly ackTimeoutMs: number | undefined;
-  /** Whether the client or the broker delays a message until its `deliverAt`. */
-  readonly delayedDelivery: 'client' | 'broker';
-  /** How many of the source topics are persistent. */
-  readonly keptByBroker: 'all' | 'some' | 'none';
-  /** The delay before each retry, up to the first 1,000. */
-  readonly waits: readonly WaitExplanation[];
-  /** Delays above this many milliseconds use the retry topic, if there is one. */
-  readonly longestHoldMs: number;
-  /** Maximum number of deliveries that wait for a retry in this process. */
-  readonly maxHeld: number;
-  /**
-   * Maximum milliseconds from the first delivery to the final failure. Includes the longest retry delays, `maxWaitMs`
-   * per batch and, if a timeout is set, `timeoutMs` and `abandonAfterMs` per run. Excludes deferrals, outages, pauses,
-   * queueing and delays set by an outcome. Undefined if `maxDeliveries` exceeds 1,001.
-   */
-  readonly worstCaseMs: number | undefined;
-  /** What happens to a message that fails permanently. */
-  readonly deadLetter: DeadLetterChoice;
-  /** Whether a permanent failure blocks the key until an operator intervenes. */
-  readonly onDeadLetter: OnDeadLetter;
-  /** Whether ordered nacks (PIP-493) are used to preserve key order after a failure. */
-  readonly orderedNegativeAck: OrderedNegativeAckMode;
-  /** The initial subscription on the dead letter topic, if any. */
-  readonly deadLetterSubscription: string | undefined;
-  /** What happens when the broker permanently rejects a dead letter. */
-  readonly onDeadLetterRefused: 'hold' | 'function' | { readonly fallbackTopic: string };
-  /** The effect of a crash at each processing stage, in order. */
-  readonly crashes: readonly CrashConsequence[];
-  /** A readable, multi-line report on this handler. */
-  readonly text: string;
-}
-
-/** Runtime settings that affect the explanation. */
-export interface ExplanationFacts {
-  /** Whether an AttemptStore is configured. */
-  readonly recordsAttempts: boolean;
-}
+/** The handlers of each runtime. Lets `explain(runtime)` read them without making plans public. */
+export const runtimePlans = new WeakMap<object, PlannedHandlers>();
 
 /** Limits the listed delays, because `maxDeliveries` can be very large. */
 const MAX_WAITS = 1_000;

@@ -1,6 +1,6 @@
 // Options of `Workflows.start` whose steps are watched, and some of them replaced.
 import type { Command } from '../../workflow/replay/command.js';
-import type { StepContext } from '../../workflow/define/flow.js';
+import type { StepContext } from '../../workflow/define/definition.js';
 import type { StepStubs, WorkflowsOptions } from '../../workflow/workflows-options.js';
 import { STEP_STUBS } from '../../workflow/workflows-options.js';
 import type { StepLedger } from './step-ledger.js';

@@ -14,12 +14,16 @@ import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.j
 import { consoleLogger } from '../../system/console-logger.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { embedded } from '../../transports/embedded/embedded-transport.js';
-import type { WorkflowInput, WorkflowReference, WorkflowResult } from '../../workflow/define/definition.js';
+import type {
+  StepContext,
+  WorkflowInput,
+  WorkflowReference,
+  WorkflowResult,
+} from '../../workflow/define/definition.js';
 import { referencedName } from '../../workflow/define/definition.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-message.js';
 import type { DeterminismGuard } from '../../workflow/define/determinism.js';
 import { SeededValues } from '../../workflow/replay/seeded-values.js';
-import type { StepContext } from '../../workflow/define/flow.js';
 import type { SignalSendOptions, WorkflowHandle, WorkflowHistory } from '../../workflow/workflow-handle.js';
 import type { GivenDefinition } from '../../workflow/define/workflow-plans.js';
 import type { StartOptions } from '../../workflow/workflows.js';

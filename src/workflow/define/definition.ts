@@ -1,8 +1,11 @@
-// Workflow definitions: `@Workflow` and `defineWorkflow`. `Workflows.start` validates them and reports all problems
-// together.
+// The API for writing workflows: definitions, and the `Flow` object that their code receives.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { OptionChecker } from '../../core/base/options.js';
-import type { Flow } from './flow.js';
+import type { MessageOptions } from '../../core/message/message.js';
+import type { Defer, DependencyDown, Outcome, Poison, Retry, RetryAfter } from '../../core/outcome/outcome.js';
+import type { RedeliveryPolicyOptions } from '../../core/outcome/redelivery-policy.js';
+import type { Topic } from '../../core/message/topic.js';
+import type { WorkflowError } from './workflow-errors.js';
 
 export interface WorkflowOptions<
   I extends StandardSchemaV1 = StandardSchemaV1,
@@ -142,4 +145,190 @@ export function isDefinition(value: unknown): value is WorkflowDefinition {
 export function recordOf(workflowClass: object): WorkflowClassRecord | undefined {
   if (!Object.hasOwn(workflowClass, WORKFLOW_CLASS)) return undefined;
   return (workflowClass as { readonly [WORKFLOW_CLASS]?: WorkflowClassRecord })[WORKFLOW_CLASS];
+}
+
+/** Outcomes that a step can return instead of a value to control how its failure is handled. */
+export type StepOutcome = Retry | RetryAfter | Defer | Poison | DependencyDown;
+
+export interface StepContext {
+  /** Unique to this step and stable across attempts. Pass it to services that deduplicate requests. */
+  readonly idempotencyKey: string;
+  /** The attempt number, starting at 1. */
+  readonly attempt: number;
+  /** Aborts on cancellation, termination, timeout, lease loss, or when the shutdown deadline passes. */
+  readonly signal: AbortSignal;
+}
+
+export interface StepPolicy {
+  /** The retry policy. Omitted fields use their defaults. @default 10 attempts, 1 s to 10 min */
+  readonly redelivery?: RedeliveryPolicyOptions | undefined;
+  /**
+   * Timeout per attempt, in milliseconds. On timeout the signal aborts. The attempt then fails when it ends, or at the
+   * latest after another `timeoutMs`.
+   * @default none
+   */
+  readonly timeoutMs?: number | undefined;
+}
+
+export interface Compensation<Done> extends StepPolicy {
+  readonly run: (done: Done, context: StepContext) => unknown;
+}
+
+/** A compensation that a message handler runs. */
+export interface RemoteCompensation<Done> extends StepPolicy {
+  readonly topic: Topic<never> | string;
+  /** Builds the payload. Called for each attempt, so it must have no side effects. */
+  readonly input: (done: Done) => unknown;
+  /** Options for the request message. @default the key is the workflow's id */
+  readonly message?: MessageOptions | undefined;
+}
+
+export interface StepOptions<Done> extends StepPolicy {
+  /**
+   * Undoes the step if the workflow later fails or is cancelled. Receives the step's result. Compensations run as
+   * separate steps, in reverse order of completion. Pass `{ run, redelivery, timeoutMs }` to override the default
+   * policy, or `{ topic, input }` to run the compensation in a handler.
+   * @default none
+   */
+  readonly compensate?:
+    | ((done: Done, context: StepContext) => unknown)
+    | Compensation<Done>
+    | RemoteCompensation<Done>
+    | undefined;
+}
+
+/** A step that a message handler runs, in this process or another one. */
+export interface RemoteStep<In, S extends StandardSchemaV1 | undefined = undefined> {
+  /** The handler's topic. The handler replies with `stepResult(delivery, value)` or `stepFailure(delivery, reason)`. */
+  readonly topic: Topic<In> | string;
+  /** The payload. */
+  readonly input: NoInfer<In>;
+  /** Schema for the result. A mismatch counts as a failed attempt. @default unchecked */
+  readonly result?: S;
+  /** Options for the request message. @default the key is the workflow's id */
+  readonly message?: MessageOptions | undefined;
+}
+
+export interface SignalOptions<S extends StandardSchemaV1 | undefined> {
+  /**
+   * Schema for the payload. A signal that does not match is dropped with a warning, and the wait continues.
+   * @default the definition's schema, otherwise unchecked
+   */
+  readonly payload?: S;
+  /** Timeout in milliseconds, after which the result is `undefined`. @default none */
+  readonly timeoutMs?: number | undefined;
+}
+
+export interface ChildOptions {
+  /** The child's workflow id. @default derived from the parent's name, id, run and command number */
+  readonly id?: string | undefined;
+  readonly attributes?: Readonly<Record<string, string>> | undefined;
+}
+
+export interface FailureOptions {
+  readonly cause?: unknown;
+}
+
+export type SignalPayload<S> = S extends StandardSchemaV1 ? StandardSchemaV1.InferOutput<S> : unknown;
+
+/** The name and value of the entry that won a race. */
+export type RaceResult<Entries extends Readonly<Record<string, PromiseLike<unknown>>>> = {
+  readonly [Name in keyof Entries]: { readonly winner: Name; readonly value: Awaited<Entries[Name]> };
+}[keyof Entries];
+
+/**
+ * Durable operations for a workflow method. Call them only from the method itself, and await nothing else. The method
+ * is replayed from its journal when the workflow resumes, so it must make the same calls in the same order each time.
+ *
+ * Names of steps, sleeps and children need not be unique. They appear in logs and detect incompatible code changes.
+ */
+export interface Flow {
+  /** The workflow id. */
+  readonly id: string;
+  /** The run number. Starts at 1 and increases with each `continueAsNew`. */
+  readonly run: number;
+  /** Aborted once a cancellation has reached the method. */
+  readonly cancelled: AbortSignal;
+
+  /**
+   * Runs a function at least once, and never again after its result is recorded. The result must be plain
+   * JSON-serializable data. Errors are retried according to the policy; after the last attempt the promise rejects with
+   * WORKFLOW_STEP_FAILED.
+   *
+   * @example
+   * const charge = await flow.step('charge', ({ idempotencyKey }) => payments.charge(order, idempotencyKey), {
+   *   compensate: (done) => payments.refund(done.id),
+   * });
+   */
+  step<R>(
+    name: string,
+    run: (context: StepContext) => R,
+    options?: StepOptions<Exclude<Awaited<R>, Outcome>>,
+  ): Promise<Exclude<Awaited<R>, Outcome>>;
+  /**
+   * Runs a step in a message handler. Each attempt publishes a message with the same idempotency key and waits up to
+   * `timeoutMs` without occupying a worker. The first result from any attempt wins. Cancellation does not reach the
+   * handler: the workflow still waits for the reply, so that it knows what to compensate.
+   */
+  step<In, S extends StandardSchemaV1 | undefined = undefined>(
+    name: string,
+    work: RemoteStep<In, S>,
+    options?: StepOptions<SignalPayload<S>>,
+  ): Promise<SignalPayload<S>>;
+  /** Sleeps durably and never wakes early. @param until a duration in milliseconds, or a date */
+  sleep(name: string, until: number | Date): Promise<void>;
+  /**
+   * Waits for the next unconsumed signal with this name, in arrival order. Returns `undefined` after `timeoutMs`.
+   *
+   * @example
+   * const approval = await flow.signal('approved', { payload: Approval, timeoutMs: days(2) });
+   * if (approval === undefined) throw flow.failure('not approved in time');
+   */
+  signal<S extends StandardSchemaV1 | undefined = undefined>(
+    name: string,
+    options: SignalOptions<S> & { readonly timeoutMs: number },
+  ): Promise<SignalPayload<S> | undefined>;
+  signal<S extends StandardSchemaV1 | undefined = undefined>(
+    name: string,
+    options?: SignalOptions<S>,
+  ): Promise<SignalPayload<S>>;
+  /**
+   * Starts a child workflow and waits for its result. Rejects with WORKFLOW_FAILED unless the child completes. If the
+   * parent fails or is cancelled, pending children are cancelled.
+   */
+  child<W extends WorkflowReference>(
+    workflow: W,
+    input: WorkflowInput<W>,
+    options?: ChildOptions,
+  ): Promise<WorkflowResult<W>>;
+  /** Publishes a message at least once, always with the same `pulsework-message-id`. Resolves once it is recorded. */
+  publish<In>(topic: Topic<In> | string, payload: In, options?: MessageOptions): Promise<void>;
+
+  /** Waits for all entries, like `Promise.all`. Rejects on the first failure. */
+  all<const T extends readonly unknown[]>(these: T): Promise<{ -readonly [I in keyof T]: Awaited<T[I]> }>;
+  /**
+   * Settles with the first entry that settles. Losing sleeps and signal waits are cancelled; a signal that arrives
+   * later goes to the next `flow.signal` call. Losing steps and children keep running, and the workflow waits for them
+   * before it ends.
+   */
+  race<Entries extends Readonly<Record<string, PromiseLike<unknown>>>>(entries: Entries): Promise<RaceResult<Entries>>;
+
+  /** The time of the workflow's latest event, in epoch milliseconds. Stable across replays. */
+  now(): number;
+  /** A random number in [0, 1). Stable across replays. */
+  random(): number;
+  /** A version 4 UUID. Stable across replays. */
+  uuid(): string;
+
+  /** Registers a handler for `workflows.query`. Call it before the first await. */
+  query(name: string, answer: () => unknown): void;
+  /** Guards a code change. Returns false if the workflow passed this point under older code, otherwise true. */
+  patched(change: string): boolean;
+  /** Creates an error to throw. The workflow then compensates its completed steps and fails. */
+  failure(message: string, options?: FailureOptions): WorkflowError;
+  /**
+   * Restarts the workflow with new input and an empty journal. Unconsumed signals carry over; compensations do not. The
+   * promise never resolves, so `return` it.
+   */
+  continueAsNew(input: unknown): Promise<never>;
 }

@@ -5,8 +5,15 @@ import type { MessageOptions } from '../../core/message/message.js';
 import type { RedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
 import type { Topic } from '../../core/message/topic.js';
 import type { CommandKind, JournalError } from '../../core/records/workflow-journal.js';
-import type { Compensation, StepContext } from '../define/flow.js';
-import type { RemoteWork } from '../worker/remote-steps.js';
+import type { Compensation, StepContext } from '../define/definition.js';
+
+export interface RemoteWork {
+  readonly topic: Topic<never>;
+  /** Builds the payload. For a compensation this calls user code. */
+  readonly input: () => unknown;
+  readonly message: MessageOptions | undefined;
+  readonly result: StandardSchemaV1 | undefined;
+}
 
 export interface PlannedPolicy {
   readonly policy: RedeliveryPolicy;

@@ -1,5 +1,5 @@
 // Completed steps that have a compensation, in completion order.
-import type { StepContext } from '../define/flow.js';
+import type { StepContext } from '../define/definition.js';
 import type { Command, PlannedCompensation, StepWork } from './command.js';
 
 export class Compensations {

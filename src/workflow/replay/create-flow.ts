@@ -7,19 +7,37 @@ import { commandText } from './command.js';
 import type { Command, CommandWork } from './command.js';
 import { isWorkflowName, referencedName } from '../define/definition.js';
 import { isStringMap } from '../events/event-message.js';
-import type { Execution } from './execution.js';
-import type { Flow, StepOptions } from '../define/flow.js';
+import type { Flow, StepOptions } from '../define/definition.js';
 import { plainValue } from '../define/plain-value.js';
 import { uuidOf } from './seeded-values.js';
 import type { GivenWork } from './step-command.js';
 import { stepOf } from './step-command.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { checkSchema } from '../define/workflow-plans.js';
+import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import type { PlannedWorkflow } from '../define/planned-workflow.js';
+import type { SeededValues } from './seeded-values.js';
+
+/** The part of an execution that a `Flow` uses. */
+interface FlowHost {
+  readonly workflow: PlannedWorkflow;
+  readonly record: WorkflowRecord;
+  readonly commands: readonly Command[];
+  readonly values: SeededValues;
+  readonly queries: Map<string, () => unknown>;
+  readonly nowMs: number;
+  readonly cancelled: AbortSignal;
+  readonly isTurn: boolean;
+  issue(name: string, work: CommandWork): Command;
+  patched(change: string): boolean;
+  continueAsNew(input: unknown): void;
+  refuse(reason: string): void;
+}
 
 /** The commands behind each flow promise, so that a race can withdraw its losing waits. */
 const COMMANDS = new WeakMap<object, readonly Command[]>();
 
-export function flowOf(execution: Execution): Flow {
+export function flowOf(execution: FlowHost): Flow {
   const { record, values } = execution;
   const next = (): number => {
     // Replay skips steps, so a value drawn inside a step would shift all later values.
@@ -89,12 +107,12 @@ function isName(name: unknown): name is string {
   return typeof name === 'string' && name !== '';
 }
 
-function refused(execution: Execution, sentence: string): Promise<never> {
+function refused(execution: FlowHost, sentence: string): Promise<never> {
   execution.refuse(sentence);
   return new Promise(() => undefined);
 }
 
-function registered(execution: Execution, name: string, answer: () => unknown): void {
+function registered(execution: FlowHost, name: string, answer: () => unknown): void {
   if (isName(name) && typeof answer === 'function') execution.queries.set(name, answer);
   else
     execution.refuse(
@@ -103,7 +121,7 @@ function registered(execution: Execution, name: string, answer: () => unknown): 
 }
 
 /** Issues a command. Invalid arguments block the workflow, because no retry or compensation can fix them. */
-function asked(execution: Execution, name: string, workOf: () => CommandWork): Promise<unknown> {
+function asked(execution: FlowHost, name: string, workOf: () => CommandWork): Promise<unknown> {
   try {
     if (!isName(name)) throw new TypeError(`the name must be a non-empty string, got ${describeValue(name)}`);
     const command = execution.issue(name, workOf());
@@ -125,7 +143,7 @@ function checkedUntil(name: string, until: number | Date): number | Date {
 }
 
 function signalOf(
-  execution: Execution,
+  execution: FlowHost,
   name: string,
   options: { readonly payload?: StandardSchemaV1; readonly timeoutMs?: number | undefined },
 ): CommandWork {
@@ -142,7 +160,7 @@ function signalOf(
   return { command: 'signal', schema: options.payload ?? signals?.[name], timeoutMs: options.timeoutMs };
 }
 
-function childOf(execution: Execution, workflow: unknown, input: unknown, options: ChildGiven): CommandWork {
+function childOf(execution: FlowHost, workflow: unknown, input: unknown, options: ChildGiven): CommandWork {
   const name = referencedName(workflow);
   if (name === undefined)
     throw new TypeError(`child() takes a workflow's name, definition or class, got ${describeValue(workflow)}`);
@@ -172,7 +190,7 @@ function waitingFor<T extends Promise<unknown>>(these: readonly unknown[], promi
 }
 
 /** Blocks the workflow if it reuses a withdrawn wait, which would otherwise hang silently. */
-function refuseWithdrawn(execution: Execution, call: 'all' | 'race', these: readonly unknown[]): void {
+function refuseWithdrawn(execution: FlowHost, call: 'all' | 'race', these: readonly unknown[]): void {
   const withdrawn = these
     .flatMap((each) => commandsOf(each).filter(({ promise }) => promise === each))
     .find(({ state }) => state === 'withdrawn');
@@ -187,7 +205,7 @@ function isThenable(value: unknown): boolean {
   return typeof (value as { readonly then?: unknown } | null | undefined)?.then === 'function';
 }
 
-function raceOf(execution: Execution, entries: Readonly<Record<string, PromiseLike<unknown>>>): Promise<unknown> {
+function raceOf(execution: FlowHost, entries: Readonly<Record<string, PromiseLike<unknown>>>): Promise<unknown> {
   const isGiven = typeof entries === 'object' && (entries as unknown) !== null && !Array.isArray(entries);
   if (!isGiven || !Object.values(entries).every(isThenable))
     return refused(

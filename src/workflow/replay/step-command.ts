@@ -6,9 +6,8 @@ import { OptionChecker } from '../../core/base/options.js';
 import { checkRedeliveryPolicy, resolveRedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
 import type { Topic } from '../../core/message/topic.js';
 import { isTopic, topic as topicNamed } from '../../core/message/topic.js';
-import type { PlannedCompensation, PlannedPolicy, StepWork } from './command.js';
-import type { StepContext, StepOptions, StepPolicy } from '../define/flow.js';
-import type { RemoteWork } from '../worker/remote-steps.js';
+import type { PlannedCompensation, PlannedPolicy, RemoteWork, StepWork } from './command.js';
+import type { StepContext, StepOptions, StepPolicy } from '../define/definition.js';
 
 interface RemoteGiven {
   readonly topic: Topic<never> | string;

@@ -3,7 +3,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import type { Command } from '../replay/command.js';
-import type { StepContext } from '../define/flow.js';
+import type { StepContext } from '../define/definition.js';
 import type { KeptExecutions } from './execution-cache.js';
 import type { OutgoingRowsOptions } from './outgoing-rows.js';
 import type { PlannedWorkflow } from '../define/planned-workflow.js';

@@ -7,7 +7,7 @@ import type { AcquiredWorkflow, WorkflowChange, WorkflowRecord } from '../../por
 import type { ActivationEnd, ActivationObserver, StepEnd, StepObserver } from '../../ports/workflow-telemetry.js';
 import type { ActivationParts } from './activation-parts.js';
 import type { Command } from '../replay/command.js';
-import type { StepContext } from '../define/flow.js';
+import type { StepContext } from '../define/definition.js';
 import { progressOf } from './progress.js';
 
 type Parts = Pick<ActivationParts, 'clock' | 'feed' | 'telemetry'>;

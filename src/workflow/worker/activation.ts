@@ -14,7 +14,7 @@ import type {
 import { isStill } from '../../ports/workflow-state.js';
 import { ActivationReporter } from './activation-reporter.js';
 import type { ActivationParts } from './activation-parts.js';
-import type { Command } from '../replay/command.js';
+import type { Command, RemoteWork } from '../replay/command.js';
 import { endOf } from './workflow-end.js';
 import { Execution } from '../replay/execution.js';
 import { Inbox } from './inbox.js';
@@ -24,7 +24,6 @@ import { dueEntry, stepInBackoff, newEntries, waitsOf, wakeMsOf } from './new-co
 import type { AttemptEnd, StepFacts } from '../replay/step-end.js';
 import { entryOf } from '../replay/step-end.js';
 import { StepRun } from './step-run.js';
-import type { RemoteWork } from './remote-steps.js';
 import { remoteAttempt } from './remote-steps.js';
 import { idempotencyKeyOf } from '../events/workflow-ids.js';
 import { WorkflowError, keyOf, workflowCancelled } from '../define/workflow-errors.js';

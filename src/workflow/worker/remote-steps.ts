@@ -1,12 +1,9 @@
 // Requests and replies of remote steps. The request is stored in the same write as its attempt, so neither exists
 // without the other. A workflow that waits for a reply needs only its stored row.
-import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { durationText } from '../../core/base/duration-text.js';
-import type { MessageOptions } from '../../core/message/message.js';
-import type { Topic } from '../../core/message/topic.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { OutgoingRow } from '../../ports/workflow-store.js';
-import type { Command } from '../replay/command.js';
+import type { Command, RemoteWork } from '../replay/command.js';
 import { commandText } from '../replay/command.js';
 import type { Execution } from '../replay/execution.js';
 import type { OutgoingRows } from './outgoing-rows.js';
@@ -17,14 +14,6 @@ import { STEP_PROPERTY } from '../events/step-address.js';
 import type { StepFacts } from '../replay/step-end.js';
 import { attemptFailed, permanentFailure } from '../replay/step-end.js';
 import { WorkflowError, recordedCause } from '../define/workflow-errors.js';
-
-export interface RemoteWork {
-  readonly topic: Topic<never>;
-  /** Builds the payload. For a compensation this calls user code. */
-  readonly input: () => unknown;
-  readonly message: MessageOptions | undefined;
-  readonly result: StandardSchemaV1 | undefined;
-}
 
 /** Builds the next attempt. Fails permanently if the message cannot be built or can never be sent. */
 export async function remoteAttempt(

@@ -3,7 +3,7 @@ import { durationText } from '../../core/base/duration-text.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Command } from '../replay/command.js';
 import { commandText } from '../replay/command.js';
-import type { StepContext } from '../define/flow.js';
+import type { StepContext } from '../define/definition.js';
 import type { AttemptEnd } from '../replay/step-end.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 

@@ -11,7 +11,7 @@ import { StepLedger } from '../../../src/testing/workflow/step-ledger.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../../src/workflow/events/event-message.js';
 import type { EventMessage } from '../../../src/workflow/events/event-message.js';
 import type { Command } from '../../../src/workflow/replay/command.js';
-import type { StepContext } from '../../../src/workflow/define/flow.js';
+import type { StepContext } from '../../../src/workflow/define/definition.js';
 import type { StepStubs, WorkflowsOptions } from '../../../src/workflow/workflows-options.js';
 import { KEPT_FROM, STEP_STUBS } from '../../../src/workflow/workflows-options.js';
 import { Workflows } from '../../../src/workflow/workflows.js';

@@ -3,7 +3,7 @@
 import { dependencyDown, poison, retryAfter, seconds } from '../../../src/index.js';
 import type { Clock } from '../../../src/ports/clock.js';
 import type { Command } from '../../../src/workflow/replay/command.js';
-import type { StepContext } from '../../../src/workflow/define/flow.js';
+import type { StepContext } from '../../../src/workflow/define/definition.js';
 import { SeededValues } from '../../../src/workflow/replay/seeded-values.js';
 import type { Ledger } from './ledger.js';
 import type { Setting } from './program.js';

@@ -6,7 +6,12 @@ import type { SubscriptionSpec } from '../../../core/message/subscription-spec.j
 import type { Clock } from '../../../ports/clock.js';
 import type { Transaction, TransactionOptions } from '../../../ports/transaction.js';
 import type { Publisher, Transport } from '../../../ports/transport.js';
-import type { BrokerBehaviour, ConformanceHarness, OptionalMember, SubscriptionFigures } from './conformance-case.js';
+import type {
+  BrokerBehaviour,
+  ConformanceHarness,
+  OptionalMember,
+  SubscriptionFigures,
+} from './conformance-harness.js';
 import { ConformanceFailure, expectTrue } from './expectations.js';
 import { TestSubscription } from './test-subscription.js';
 

@@ -3,8 +3,13 @@ import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import type { Transaction } from '../../../ports/transaction.js';
 import type { Subscription } from '../../../ports/transport.js';
-import type { ConformanceWorld } from './conformance-world.js';
 import { ConformanceFailure, expectEqual, textOf, textsOf } from './expectations.js';
+
+/** Waits in real or virtual time, whichever the harness uses. */
+interface Waiter {
+  until<T>(promise: Promise<T>, what: string): Promise<T>;
+  comes(promise: Promise<unknown>, withinMs: number): Promise<boolean>;
+}
 
 /** How long nothing must come for a case to believe that nothing will. */
 const QUIET_MS = 250;
@@ -13,10 +18,10 @@ const PATIENCE_MS = 20_000;
 export class TestSubscription {
   /** The port itself. */
   readonly port: Subscription;
-  readonly #world: ConformanceWorld;
+  readonly #waiter: Waiter;
 
-  constructor(world: ConformanceWorld, port: Subscription) {
-    this.#world = world;
+  constructor(waiter: Waiter, port: Subscription) {
+    this.#waiter = waiter;
     this.port = port;
   }
 
@@ -29,7 +34,7 @@ export class TestSubscription {
 
   /** The next `count` messages, in the order of their arrival. */
   async take(count: number): Promise<readonly ReceivedMessage[]> {
-    const [taken = []] = await takeFromAny(this.#world, [this], count);
+    const [taken = []] = await takeFromAny(this.#waiter, [this], count);
     return taken;
   }
 
@@ -68,12 +73,12 @@ export class TestSubscription {
   }
 
   async acknowledge(...messages: readonly (ReceivedMessage | undefined)[]): Promise<void> {
-    await this.#world.until(this.port.acknowledge(idsOf(messages)), 'an acknowledgement');
+    await this.#waiter.until(this.port.acknowledge(idsOf(messages)), 'an acknowledgement');
   }
 
   /** As parts of `transaction`. */
   async acknowledgeIn(transaction: Transaction, ...messages: readonly (ReceivedMessage | undefined)[]): Promise<void> {
-    await this.#world.until(
+    await this.#waiter.until(
       this.port.acknowledge(idsOf(messages), { transaction }),
       'an acknowledgement in a transaction',
     );
@@ -81,25 +86,25 @@ export class TestSubscription {
 
   async acknowledgeCumulative(message: ReceivedMessage | undefined): Promise<void> {
     const [id] = idsOf([message]);
-    if (id !== undefined) await this.#world.until(this.port.acknowledgeCumulative(id), 'a cumulative acknowledgement');
+    if (id !== undefined) await this.#waiter.until(this.port.acknowledgeCumulative(id), 'a cumulative acknowledgement');
   }
 
   async redeliver(...messages: readonly (ReceivedMessage | undefined)[]): Promise<void> {
-    await this.#world.until(this.port.redeliver(idsOf(messages)), 'a request for redelivery');
+    await this.#waiter.until(this.port.redeliver(idsOf(messages)), 'a request for redelivery');
   }
 
   async seek(to: MessageId | Date | 'earliest' | 'latest'): Promise<void> {
-    await this.#world.until(this.port.seek(to), 'a seek');
+    await this.#waiter.until(this.port.seek(to), 'a seek');
   }
 
   async close(): Promise<void> {
-    await this.#world.until(this.port.close(), 'closing a subscription');
+    await this.#waiter.until(this.port.close(), 'closing a subscription');
   }
 
   async #takeWithin(ms: number): Promise<ReceivedMessage | undefined> {
     const end = new AbortController();
     const receiving = this.port.receive(end.signal);
-    await this.#world.comes(receiving, ms);
+    await this.#waiter.comes(receiving, ms);
     end.abort();
     return receiving;
   }
@@ -107,7 +112,7 @@ export class TestSubscription {
 
 /** `count` messages from whichever of the subscriptions get them: for each what it got. */
 export async function takeFromAny(
-  world: ConformanceWorld,
+  waiter: Waiter,
   subscriptions: readonly TestSubscription[],
   count: number,
 ): Promise<readonly (readonly ReceivedMessage[])[]> {
@@ -128,7 +133,7 @@ export async function takeFromAny(
   let came = false;
   for (let before = -1; !came && total() > before;) {
     before = total();
-    came = await world.comes(taking, PATIENCE_MS);
+    came = await waiter.comes(taking, PATIENCE_MS);
   }
   end.abort();
   await taking;

@@ -2,10 +2,21 @@
 import { TransportReports } from '../../../system/transport-reports.js';
 import { ConnectionPool } from '../network/connection-pool.js';
 import { Lookup } from './lookup.js';
-import { PendingBytes } from '../producer/pending-message.js';
 import type { RetryOptions } from '../network/retry-transient.js';
 import { limitedLog } from '../network/wire-log.js';
 import type { ResolvedWireOptions } from '../network/wire-options.js';
+
+/** The bytes of one client that wait for receipts. */
+export class PendingBytes {
+  readonly max: number;
+  used = 0;
+  /** The publisher queues that are waiting for capacity. */
+  readonly waiting = new Set<{ admitWaiting(): void }>();
+
+  constructor(max: number) {
+    this.max = max;
+  }
+}
 
 export interface WireContext {
   readonly options: RetryOptions;

@@ -7,13 +7,7 @@ import type { OutgoingBatch } from './outgoing-batch.js';
 import type { PendingEntry } from './pending-entries.js';
 import type { EntryPlace } from './pending-receipts.js';
 
-/** Identifies an entry as a chunk of a message. */
-export interface OutgoingChunk {
-  readonly index: number;
-  readonly of: OutgoingChunks;
-}
-
-export class OutgoingChunks {
+class OutgoingChunks {
   readonly #count: number;
   #left: number;
   #first: EntryPlace | undefined;

@@ -1,9 +1,17 @@
 // Entries that await a receipt, in send order. Receipts arrive in that order, so a receipt for any entry but the oldest
 // means that an entry or receipt was lost.
 import { Fifo } from './fifo.js';
-import type { OutgoingChunk } from './outgoing-chunks.js';
-import type { PendingReceipts } from './pending-receipts.js';
+import type { EntryPlace, PendingReceipts } from './pending-receipts.js';
 import type { OpenTransaction } from '../../../transactions/open-transaction.js';
+
+/** Identifies an entry as a chunk of a message. */
+export interface OutgoingChunk {
+  readonly index: number;
+  readonly of: {
+    isLast(index: number): boolean;
+    stored(index: number, place: EntryPlace): EntryPlace | undefined;
+  };
+}
 
 /** One frame: a single message, a batch, or a chunk of a message. */
 export interface PendingEntry {

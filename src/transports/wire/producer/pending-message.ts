@@ -8,6 +8,7 @@ import type { Clock } from '../../../ports/clock.js';
 import { Fifo } from './fifo.js';
 import type { PendingReceipts } from './pending-receipts.js';
 import type { OpenTransaction } from '../../../transactions/open-transaction.js';
+import type { PendingBytes } from '../cluster/wire-context.js';
 
 export interface PendingMessage {
   /** The caller's message, or a copy if it has to wait for capacity. */
@@ -56,18 +57,6 @@ export function sizeOf({ payload, key, orderingKey, properties }: EncodedMessage
   return bytes;
 }
 
-/** The bytes of one client that wait for receipts. */
-export class PendingBytes {
-  readonly max: number;
-  used = 0;
-  /** The publisher queues that are waiting for capacity. */
-  readonly waiting = new Set<PendingRoom>();
-
-  constructor(max: number) {
-    this.max = max;
-  }
-}
-
 /** Sends an admitted message and returns its receipt. */
 type Admit = (message: PendingMessage) => Promise<MessageId>;
 
@@ -100,7 +89,7 @@ export class PendingRoom {
   leave({ count, bytes }: Pick<PendingReceipts, 'count' | 'bytes'>): void {
     this.#messages -= count;
     this.#bytes.used -= bytes;
-    for (const room of this.#bytes.waiting) room.#admitWaiting();
+    for (const room of this.#bytes.waiting) room.admitWaiting();
   }
 
   /** Rejects waiting messages. Admitted messages are unaffected. */
@@ -109,7 +98,7 @@ export class PendingRoom {
     for (const { settle } of this.#queue.takeAll()) settle(Promise.reject(error));
   }
 
-  #admitWaiting(): void {
+  admitWaiting(): void {
     if (this.#admitting) return;
     this.#admitting = true;
     for (let next = this.#queue.peek(); next !== undefined && this.#fits(next.message); next = this.#queue.peek()) {

@@ -1,5 +1,5 @@
 // Reads the settings that change test results from the broker, because their defaults differ between Pulsar versions.
-import type { BrokerBehaviour } from '../../../../src/testing/conformance/transport/conformance-case.js';
+import type { BrokerBehaviour } from '../../../../src/testing/conformance/transport/conformance-harness.js';
 import type { PulsarAdmin } from './pulsar-admin.js';
 
 export async function brokerBehaviour(admin: PulsarAdmin): Promise<BrokerBehaviour> {

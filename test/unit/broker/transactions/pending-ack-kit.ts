@@ -1,7 +1,7 @@
 // A subscription with a real cursor and what of it would survive; entries are named by ledger 7 and their position.
 import type { Stored } from '../../../../src/broker/log/broker-store.js';
 import { Cursor } from '../../../../src/broker/log/cursor.js';
-import type { MessagePlace } from '../../../../src/broker/topics/topic-subscription.js';
+import type { MessagePlace } from '../../../../src/broker/log/entry.js';
 import { memoryPendingAckLogs } from './memory-pending-ack-logs.js';
 import type {
   PendingAckStore,

@@ -2,7 +2,7 @@
 // of what became of each message (T-10 to T-18, T-41).
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { MessagePlace } from '../../../../src/broker/topics/topic-subscription.js';
+import type { MessagePlace } from '../../../../src/broker/log/entry.js';
 import { LoggedPendingAckStore } from '../../../../src/broker/transactions/logged-pending-ack-store.js';
 import { memoryPendingAckLogs } from './memory-pending-ack-logs.js';
 import { PulseworkError } from '../../../../src/core/base/errors.js';

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { z } from 'zod';
 import type { JournalEntry } from '../../../../src/core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../../../src/ports/workflow-store.js';
-import type { Flow } from '../../../../src/workflow/define/flow.js';
+import type { Flow } from '../../../../src/workflow/define/definition.js';
 import { Execution } from '../../../../src/workflow/replay/execution.js';
 import type { PlannedWorkflow } from '../../../../src/workflow/define/planned-workflow.js';
 import { KeptExecutions } from '../../../../src/workflow/worker/execution-cache.js';

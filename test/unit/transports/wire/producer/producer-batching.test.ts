@@ -12,7 +12,8 @@ import {
 } from '../../../../../src/transports/wire/producer/entry-encoder.js';
 import { OutgoingBatch } from '../../../../../src/transports/wire/producer/outgoing-batch.js';
 import { MessageRouting } from '../../../../../src/transports/wire/producer/message-routing.js';
-import { PendingBytes, PendingRoom, sizeOf } from '../../../../../src/transports/wire/producer/pending-message.js';
+import { PendingRoom, sizeOf } from '../../../../../src/transports/wire/producer/pending-message.js';
+import { PendingBytes } from '../../../../../src/transports/wire/cluster/wire-context.js';
 import type { PendingMessage } from '../../../../../src/transports/wire/producer/pending-message.js';
 import { decodeBatch } from '../../../../../src/transports/wire/protocol/batch.js';
 import { decompress, loadCodec } from '../../../../../src/transports/wire/protocol/compression.js';

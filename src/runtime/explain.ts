@@ -1,20 +1,20 @@
 // Describes how handlers will behave, without starting them or connecting to a broker.
-import { ConfigurationError, describeValue } from '../../core/base/errors.js';
-import type { HandlerClass, HandlerDefinition } from '../../core/handler/handler-definition.js';
-import { OptionChecker } from '../../core/base/options.js';
-import type { RedeliveryPolicyOptions } from '../../core/outcome/redelivery-policy.js';
-import { checkRedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
-import { DEFAULT_NAMESPACE, namespaceProblem } from '../../core/message/topic-name.js';
-import type { AttemptStore } from '../../ports/attempt-store.js';
-import type { Capability } from '../../ports/transport.js';
-import type { ExplanationFacts, HandlerExplanation } from './explanation.js';
-import { explainHandler } from './explanation.js';
-import { explanationText } from './explanation-text.js';
-import type { HandlerPlan } from '../plan/handler-plan.js';
-import { topicResolver } from '../plan/handler-plan.js';
-import type { Runtime } from '../runtime.js';
-import type { HandlersContext } from '../plan/start-checks.js';
-import { planHandlers } from '../plan/start-checks.js';
+import { ConfigurationError, describeValue } from '../core/base/errors.js';
+import type { HandlerClass, HandlerDefinition } from '../core/handler/handler-definition.js';
+import { OptionChecker } from '../core/base/options.js';
+import type { RedeliveryPolicyOptions } from '../core/outcome/redelivery-policy.js';
+import { checkRedeliveryPolicy } from '../core/outcome/redelivery-policy.js';
+import { DEFAULT_NAMESPACE, namespaceProblem } from '../core/message/topic-name.js';
+import type { AttemptStore } from '../ports/attempt-store.js';
+import type { Capability } from '../ports/transport.js';
+import type { HandlerExplanation } from './explain/explanation-types.js';
+import { explainHandler, runtimePlans } from './explain/explanation.js';
+import { explanationText } from './explain/explanation-text.js';
+import { topicResolver } from './plan/handler-plan.js';
+import type { Runtime } from './runtime.js';
+import type { HandlersContext } from './plan/start-checks.js';
+import { planHandlers } from './plan/start-checks.js';
+import type { PlannedHandlers } from './explain/explanation.js';
 
 export interface ExplainOptions {
   /** As for `Runtime.start`. @default 'public/default' */
@@ -48,7 +48,7 @@ export function explain(
   target: Runtime | readonly (HandlerDefinition | HandlerClass)[],
   options: ExplainOptions = {},
 ): Explanation {
-  const { plans, facts } = explained.get(target) ?? plansOf(target, options);
+  const { plans, facts } = runtimePlans.get(target) ?? plansOf(target, options);
   const handlers = plans.map((plan) => explainHandler(plan, facts));
   return { handlers, text: textOf(handlers) };
 }
@@ -65,19 +65,6 @@ function textOf(handlers: readonly HandlerExplanation[]): string {
   return texts.join('\n\n');
 }
 
-interface Explained {
-  readonly plans: readonly HandlerPlan[];
-  readonly facts: ExplanationFacts;
-}
-
-/** Stored here so that runtimes need not expose their plans. */
-const explained = new WeakMap<object, Explained>();
-
-/** Registers the plans that `explain(runtime)` describes. */
-export function explainable(runtime: Runtime, plans: readonly HandlerPlan[], facts: ExplanationFacts): void {
-  explained.set(runtime, { plans, facts });
-}
-
 /** The transport is unknown, so assume that it supports every handler option. */
 const ANY_TRANSPORT: HandlersContext['transport'] = {
   name: 'any',
@@ -89,7 +76,7 @@ const ANY_TRANSPORT: HandlersContext['transport'] = {
   ]),
 };
 
-function plansOf(handlers: unknown, options: ExplainOptions): Explained {
+function plansOf(handlers: unknown, options: ExplainOptions): PlannedHandlers {
   const problems = optionProblems(handlers, options);
   if (problems.length > 0) throw new ConfigurationError(problems);
   const { namespace = DEFAULT_NAMESPACE, topics = (name: string) => name, redelivery } = options;
