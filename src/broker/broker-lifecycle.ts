@@ -12,7 +12,7 @@ export interface BrokerLifeSteps {
   readonly close: () => Promise<void>;
 }
 
-export class BrokerLife {
+export class BrokerLifecycle {
   readonly #store: BrokerStore;
   readonly #durable: DurableBrokerStore | undefined;
   readonly #steps: BrokerLifeSteps;

@@ -21,13 +21,13 @@ import {
   checkProducerRequest,
   checkSubscriptionName,
 } from './topics/broker-requests.js';
-import { BrokerLife } from './broker-lifecycle.js';
+import { BrokerLifecycle } from './broker-lifecycle.js';
 import type { BrokerStore, Stored } from './log/broker-store.js';
 import { isDurable, memoryStore } from './log/broker-store.js';
 import { BrokerTopic } from './topics/broker-topic.js';
 import { ConsumerHandle } from './clients/consumer-handle.js';
 import type { EntryOrigin } from './log/entry.js';
-import { EntryMaker } from './log/entry-factory.js';
+import { EntryFactory } from './log/entry-factory.js';
 import type { FaultOptions } from './clients/fault-options.js';
 import { ConsumerConnection } from './clients/consumer-connection.js';
 import { LedgerIds } from './log/ledger-ids.js';
@@ -69,9 +69,9 @@ export class EmbeddedBroker {
   readonly #isAlone: boolean;
   readonly #turn = new Turn();
   readonly #faults = new BrokerFaults();
-  readonly #entries: EntryMaker;
+  readonly #entries: EntryFactory;
   readonly #registry: TopicRegistry;
-  readonly #life: BrokerLife;
+  readonly #life: BrokerLifecycle;
   readonly #ledgerIds: LedgerIds;
   #lastProducerId = 0;
   #ownProducerName = 'embedded-broker';
@@ -88,9 +88,9 @@ export class EmbeddedBroker {
     this.#isAlone = transactions?.store === metadata;
     this.transactions = transactions && new BrokerTransactions(transactions, this.clock);
     this.#pendingAcks = options.pendingAcks ?? this.transactions?.pendingAcks;
-    this.#entries = new EntryMaker(this.options, this.clock);
+    this.#entries = new EntryFactory(this.options, this.clock);
     const later = (report: () => void): void => this.#turn.later(report);
-    this.#life = new BrokerLife(this.#store, {
+    this.#life = new BrokerLifecycle(this.#store, {
       // Which topics something of a transaction was left on is to be known before these come.
       open: async ({ topics }) => this.transactions?.open(this.#isAlone ? topics : undefined),
       restore: (stored) => this.#restore(stored),

@@ -18,7 +18,7 @@ export interface RuntimeExtension {
 }
 
 /** The runtime services available to an extension. */
-export interface ExtensionGround {
+export interface ExtensionContext {
   readonly options: ResolvedRuntimeOptions;
   readonly publishers: Publishers;
   readonly telemetry: TelemetryHost;
@@ -27,7 +27,7 @@ export interface ExtensionGround {
   readonly fullName: (name: string) => string;
 }
 
-type Extend = (extensionOf: (ground: ExtensionGround) => RuntimeExtension) => Promise<void>;
+type Extend = (extensionOf: (context: ExtensionContext) => RuntimeExtension) => Promise<void>;
 
 const EXTENDERS = new WeakMap<object, Extend>();
 

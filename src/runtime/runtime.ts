@@ -10,7 +10,7 @@ import type { OutboxHealth, RuntimeControl, StallHealth, SubscriptionHealth } fr
 import type { Subscription } from '../ports/transport.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
 import { StallRegistry } from '../system/stall-registry.js';
-import type { ExtensionGround, RuntimeExtension } from './extension.js';
+import type { ExtensionContext, RuntimeExtension } from './extension.js';
 import { extensible } from './extension.js';
 import { startReport } from './explain/explanation-text.js';
 import type { HandlerResolver } from './plan/handler-classes.js';
@@ -245,11 +245,11 @@ export class Runtime {
    * Starts all of an extension's handlers or none.
    * @throws ConfigurationError, PulseworkError START_FAILED, ILLEGAL_STATE
    */
-  async #extend(extensionOf: (ground: ExtensionGround) => RuntimeExtension): Promise<void> {
+  async #extend(extensionOf: (context: ExtensionContext) => RuntimeExtension): Promise<void> {
     this.#lifecycle.require('starting an extension such as workflows', 'running');
     const { options, fullName } = this.#plan;
-    const ground = { options, publishers: this.#publishers, telemetry: this.#telemetry, fullName };
-    const extension = extensionOf({ ...ground, stalls: this.#stalls, globalGuard: systemGlobalGuard });
+    const context = { options, publishers: this.#publishers, telemetry: this.#telemetry, fullName };
+    const extension = extensionOf({ ...context, stalls: this.#stalls, globalGuard: systemGlobalGuard });
     const { plan, added } = planMore(this.#plan, extension.handlers);
     const before = this.#runners.length;
     try {

@@ -1,7 +1,7 @@
 // The runtime extension behind `Workflows`. Connects the store, activations, relay and event handlers.
 import { PulseworkError, toError } from '../core/base/errors.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../ports/workflow-store.js';
-import type { ExtensionGround, RuntimeExtension } from '../runtime/extension.js';
+import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
 import { OperationStalls } from '../runtime/base/operation-stalls.js';
 import { PortCalls } from '../runtime/base/port-calls.js';
 import type { ActivationParts } from './worker/activation-parts.js';
@@ -11,7 +11,7 @@ import { eventHandler } from './worker/event-handler.js';
 import type { MethodWatch } from './define/determinism.js';
 import { methodWatch } from './define/determinism.js';
 import type { StepContext } from './define/definition.js';
-import { KeptExecutions } from './worker/execution-cache.js';
+import { ExecutionCache } from './worker/execution-cache.js';
 import type { OutgoingRowsOptions } from './worker/outgoing-rows.js';
 import type { BoundWorkflows } from './define/workflow-plans.js';
 import type { PlannedWorkflow } from './define/planned-workflow.js';
@@ -36,7 +36,7 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
   readonly owner: string;
   readonly leaseMs: number;
   readonly heartbeatMs: number;
-  readonly kept: KeptExecutions;
+  readonly kept: ExecutionCache;
   readonly feed: ProgressFeed;
   readonly telemetry: WorkflowTelemetry;
   readonly outgoing: OutgoingRowsOptions;
@@ -55,33 +55,33 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
   /** Callers waiting for a workflow to end. */
   readonly #watchers = new Set<(key: WorkflowKey | undefined) => void>();
 
-  constructor(options: ResolvedWorkflowsOptions, bound: BoundWorkflows, ground: ExtensionGround) {
-    const { clock, logger, environment, callTimeoutMs, transport } = ground.options;
+  constructor(options: ResolvedWorkflowsOptions, bound: BoundWorkflows, context: ExtensionContext) {
+    const { clock, logger, environment, callTimeoutMs, transport } = context.options;
     const { leaseMs, scanIntervalMs, concurrency, retentionMs } = options;
     this.clock = clock;
     this.logger = logger;
     this.leaseMs = leaseMs;
-    this.kept = new KeptExecutions(options.keptFrom);
-    this.telemetry = new WorkflowTelemetry(ground.telemetry);
+    this.kept = new ExecutionCache(options.keptFrom);
+    this.telemetry = new WorkflowTelemetry(context.telemetry);
     this.feed = new ProgressFeed(this.telemetry);
-    this.outgoing = { clock, fullName: ground.fullName, maxMessageBytes: () => transport.maxMessageBytes };
+    this.outgoing = { clock, fullName: context.fullName, maxMessageBytes: () => transport.maxMessageBytes };
     this.random = environment.random;
     // The heartbeat also detects events that other workers append to an active workflow's inbox.
     this.heartbeatMs = Math.min(leaseMs / BEATS_PER_LEASE, scanIntervalMs);
     this.owner = `${environment.host}:${environment.processId}-${this.newSeed()}`;
     this.names = [...new Set(bound.workflows.map(({ name }) => name))];
     this.#options = options;
-    const guard = options.globalGuard ?? ground.globalGuard;
+    const guard = options.globalGuard ?? context.globalGuard;
     const watch = methodWatch(options.determinismGuard, guard, logger);
     this.#bound = watch === undefined ? bound : watched(bound, watch);
     if (watch !== undefined) this.#releaseGlobals = guard.install();
-    this.#calls = new PortCalls(clock, callTimeoutMs, ground.stalls);
+    this.#calls = new PortCalls(clock, callTimeoutMs, context.stalls);
     const expiryMs = scanIntervalMs + RETRY_MARGIN_MS;
-    this.#storeStalls = new OperationStalls({ clock, stalls: ground.stalls, scope: { kind: 'storage' }, expiryMs });
+    this.#storeStalls = new OperationStalls({ clock, stalls: context.stalls, scope: { kind: 'storage' }, expiryMs });
     this.#relay = new Relay({
       parts: this,
-      stalls: ground.stalls,
-      publish: (pending) => ground.publishers.publishAll([pending], undefined),
+      stalls: context.stalls,
+      publish: (pending) => context.publishers.publishAll([pending], undefined),
     });
     const { names } = this;
     this.#counts = new WorkflowCounts({

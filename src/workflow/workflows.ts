@@ -53,7 +53,7 @@ export class Workflows {
     let machine: WorkflowMachine | undefined;
     await resolved.store.open();
     try {
-      await extend?.((ground) => (machine = new WorkflowMachine(resolved, bound, ground)));
+      await extend?.((context) => (machine = new WorkflowMachine(resolved, bound, context)));
     } catch (error) {
       machine?.abandon();
       await resolved.store.close();

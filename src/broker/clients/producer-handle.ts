@@ -10,14 +10,14 @@ import type { BrokerProducer } from '../topics/broker-producer.js';
 import { checkChunk } from '../topics/broker-requests.js';
 import type { BrokerTopic } from '../topics/broker-topic.js';
 import type { ChunkOrigin } from '../log/entry.js';
-import type { EntryMaker } from '../log/entry-factory.js';
+import type { EntryFactory } from '../log/entry-factory.js';
 import type { StoredMessage } from '../log/stored-message.js';
 
 export interface ProducerHandleParts {
   readonly topic: BrokerTopic;
   readonly producer: BrokerProducer;
   readonly lastSequenceId: number;
-  readonly entries: EntryMaker;
+  readonly entries: EntryFactory;
   readonly faults: BrokerFaults;
 }
 

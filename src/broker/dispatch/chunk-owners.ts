@@ -4,7 +4,7 @@ import type { BrokerConsumer } from './broker-consumer.js';
 import type { ChunkOrigin, Entry } from '../log/entry.js';
 import { PositionSet } from '../base/position-set.js';
 
-export class ChunkTakers {
+export class ChunkOwners {
   /** By message: of which the first chunk was sent and the last one not. */
   readonly #takers = new Map<string, BrokerConsumer>();
   /** Queues of consumers that cannot receive yet. No queue is empty. */

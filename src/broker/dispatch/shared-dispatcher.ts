@@ -1,14 +1,14 @@
 // Shared dispatch: round-robin in groups, with redeliveries first (S-04, S-20). All chunks of a message go to the same
 // consumer (G-10).
 import type { BrokerConsumer } from './broker-consumer.js';
-import { ChunkTakers } from './chunk-owners.js';
+import { ChunkOwners } from './chunk-owners.js';
 import { MultiDispatcher } from './multi-dispatcher.js';
 import { PositionSet } from '../base/position-set.js';
 
 export class SharedDispatcher extends MultiDispatcher {
   readonly type = 'shared';
   readonly #replay = new PositionSet();
-  readonly #chunks = new ChunkTakers();
+  readonly #chunks = new ChunkOwners();
   /** Where the next search for a consumer begins. */
   #turn = 0;
 

@@ -10,7 +10,7 @@ import type { ChunkOrigin, EntryOrigin } from './entry.js';
 import { ChunkEntry, Entry, TransactionEntry } from './entry.js';
 import { StoredMessage } from './stored-message.js';
 
-export class EntryMaker {
+export class EntryFactory {
   readonly #options: ResolvedBrokerOptions;
   readonly #clock: Clock;
   readonly #pool = new BytePool();

@@ -5,7 +5,7 @@ import type { Settlement } from '../outcome/settlement.js';
 
 export type BroadFailureState = 'closed' | 'open' | 'half-open';
 
-export class BroadFailure {
+export class CircuitBreaker {
   readonly #policy: DeliveryPausePolicy;
   #state: BroadFailureState = 'closed';
   /** Ring buffer of recent results; true is a failure. */

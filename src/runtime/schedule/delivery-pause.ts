@@ -1,6 +1,6 @@
 // Implements the `deliveryPause` circuit breaker (K-53). While most messages fail, it stops receiving but lets received
 // messages continue. After a delay it admits trial messages.
-import { BroadFailure, failedOf } from '../../core/handler/circuit-breaker.js';
+import { CircuitBreaker, failedOf } from '../../core/handler/circuit-breaker.js';
 import type { Settlement } from '../../core/outcome/settlement.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { DeliveryPauseHealth } from '../../ports/runtime-view.js';
@@ -17,7 +17,7 @@ export interface DeliveryPauseParts {
 
 export class DeliveryPause {
   readonly #parts: DeliveryPauseParts;
-  readonly #failure: BroadFailure | undefined;
+  readonly #failure: CircuitBreaker | undefined;
   /** Times the pause while open, and the wait for trial results while half-open. */
   #timer: Timer | undefined;
   #closed = false;
@@ -25,7 +25,7 @@ export class DeliveryPause {
   constructor(parts: DeliveryPauseParts) {
     this.#parts = parts;
     const { deliveryPause: policy } = parts.plan;
-    this.#failure = policy && new BroadFailure(policy);
+    this.#failure = policy && new CircuitBreaker(policy);
   }
 
   /** Undefined without the option. */
@@ -58,7 +58,7 @@ export class DeliveryPause {
     this.#timer?.cancel();
   }
 
-  #change(change: (failure: BroadFailure) => void): void {
+  #change(change: (failure: CircuitBreaker) => void): void {
     const failure = this.#failure;
     if (failure === undefined) return;
     const { state } = failure;
@@ -66,7 +66,7 @@ export class DeliveryPause {
     if (failure.state !== state) this.#entered(failure);
   }
 
-  #entered({ state, delayMs }: BroadFailure): void {
+  #entered({ state, delayMs }: CircuitBreaker): void {
     const { pauses, clock, onTaking } = this.#parts;
     this.#timer?.cancel();
     this.#timer = undefined;

@@ -9,7 +9,7 @@ import { embedded } from '../../transports/embedded/embedded-transport.js';
 import { FakeClock } from './fake-clock.js';
 import type { CountedCall, Fault } from './faulty-transport.js';
 import { FaultyTransport } from './faulty-transport.js';
-import { MortalClock } from './crashable-clock.js';
+import { CrashableClock } from './crashable-clock.js';
 import { readTopic } from '../runtime/read-topic.js';
 
 /** Selects which call of the first process fails (1-based, 0 for none) and how it fails. */
@@ -66,7 +66,7 @@ export class CrashWorld {
   /** Starts the first process. */
   async start(): Promise<void> {
     const inner = embedded({ broker: this.broker });
-    const clock = new MortalClock(this.clock);
+    const clock = new CrashableClock(this.clock);
     const onGone = (): void => {
       this.#gone = true;
       clock.end();

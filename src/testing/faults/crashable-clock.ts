@@ -1,7 +1,7 @@
 // The clock of a simulated process. Its timers stop when the process crashes.
 import type { Clock, Timer } from '../../ports/clock.js';
 
-export class MortalClock implements Clock {
+export class CrashableClock implements Clock {
   readonly #clock: Clock;
   #ended = false;
 

@@ -30,7 +30,7 @@ import type { StartOptions } from '../../workflow/workflows.js';
 import { Workflows } from '../../workflow/workflows.js';
 import { GLOBAL_GUARD } from '../../workflow/workflows-options.js';
 import { FakeClock } from '../faults/fake-clock.js';
-import { MortalClock } from '../faults/crashable-clock.js';
+import { CrashableClock } from '../faults/crashable-clock.js';
 import { LastWarning, noEndText } from './unfinished-workflow.js';
 import { readTopic } from '../runtime/read-topic.js';
 import type { StepRunRecord } from './step-ledger.js';
@@ -294,7 +294,7 @@ export class WorkflowTest implements AsyncDisposable {
   async begin(definitions: readonly GivenDefinition[], options: TestWorkflowOptions): Promise<void> {
     this.#definitions = definitions;
     this.#options = options;
-    const clock = new MortalClock(this.clock);
+    const clock = new CrashableClock(this.clock);
     const inner = embedded({ broker: this.broker });
     const transport = new Proxy(inner, {
       get: (target, name) => {

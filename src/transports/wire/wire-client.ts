@@ -4,7 +4,7 @@ import { redeliversSingly } from '../../core/message/subscription-spec.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { TransportObserver } from '../../ports/transport.js';
 import { isTopicMissing } from './cluster/missing-topic.js';
-import { repeatPassing } from './network/retry-transient.js';
+import { retryTransient } from './network/retry-transient.js';
 import { resolvePublisherOptions } from './producer/publisher-options.js';
 import type { WirePublisherOptions } from './producer/publisher-options.js';
 import { alreadyClosed } from './network/server-errors.js';
@@ -134,7 +134,7 @@ export class WireClient {
     this.#checkOpen();
     const full = fullTopicName(topic);
     const { options, pool } = this.#context;
-    return repeatPassing(() => pool.askService((host) => askSchema(host, full)), options);
+    return retryTransient(() => pool.askService((host) => askSchema(host, full)), options);
   }
 
   /** Whether the topic does not exist and the broker would not create it. Creates nothing. */
@@ -201,7 +201,7 @@ export class WireClient {
 
   async #fetchSizeLimit(): Promise<void> {
     const { options, pool } = this.#context;
-    this.#maxMessageBytes = (await repeatPassing(() => pool.toService(), options)).maxMessageBytes;
+    this.#maxMessageBytes = (await retryTransient(() => pool.toService(), options)).maxMessageBytes;
   }
 
   /** Tracks a new resource, or closes it if `close()` was called while it was opening. */

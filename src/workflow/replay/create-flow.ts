@@ -37,7 +37,7 @@ interface FlowHost {
 /** The commands behind each flow promise, so that a race can withdraw its losing waits. */
 const COMMANDS = new WeakMap<object, readonly Command[]>();
 
-export function flowOf(execution: FlowHost): Flow {
+export function createFlow(execution: FlowHost): Flow {
   const { record, values } = execution;
   const next = (): number => {
     // Replay skips steps, so a value drawn inside a step would shift all later values.

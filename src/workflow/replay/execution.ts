@@ -5,7 +5,7 @@ import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { Command, commandText } from './command.js';
 import type { CommandWork } from './command.js';
 import { Compensations } from './compensations.js';
-import { flowOf } from './create-flow.js';
+import { createFlow } from './create-flow.js';
 import type { PlannedWorkflow } from '../define/planned-workflow.js';
 import { checkedValue } from '../define/planned-workflow.js';
 import { SeededValues } from './seeded-values.js';
@@ -282,7 +282,7 @@ export class Execution {
 
   async #program(input: unknown): Promise<void> {
     try {
-      const run = (): Promise<unknown> => this.workflow.run(flowOf(this), input as never);
+      const run = (): Promise<unknown> => this.workflow.run(createFlow(this), input as never);
       const { watch } = this.workflow;
       const value = await (watch === undefined ? run() : watch((sentence) => this.refuse(sentence), run));
       if (this.#continued !== undefined) return;

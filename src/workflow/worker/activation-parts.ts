@@ -4,7 +4,7 @@ import type { Logger } from '../../ports/logger.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import type { Command } from '../replay/command.js';
 import type { StepContext } from '../define/definition.js';
-import type { KeptExecutions } from './execution-cache.js';
+import type { ExecutionCache } from './execution-cache.js';
 import type { OutgoingRowsOptions } from './outgoing-rows.js';
 import type { PlannedWorkflow } from '../define/planned-workflow.js';
 import type { ProgressFeed } from './progress-feed.js';
@@ -22,7 +22,7 @@ export interface ActivationParts {
   readonly owner: string;
   readonly leaseMs: number;
   readonly heartbeatMs: number;
-  readonly kept: KeptExecutions;
+  readonly kept: ExecutionCache;
   readonly feed: ProgressFeed;
   readonly telemetry: WorkflowTelemetry;
   readonly outgoing: OutgoingRowsOptions;

@@ -14,7 +14,7 @@ interface Kept {
   readonly known: KnownWorkflow;
 }
 
-export class KeptExecutions {
+export class ExecutionCache {
   /** Least recently used first. */
   readonly #kept = new Map<string, Kept>();
   readonly #minEntries: number;

@@ -26,7 +26,7 @@ import type { EmbeddedBroker, EmbeddedTransport } from '../../../src/embedded.js
 import { embedded } from '../../../src/embedded.js';
 import type { Fault, FaultPlan } from '../../../src/testing.js';
 import { FaultyTransport } from '../../../src/testing.js';
-import { MortalClock } from '../../../src/testing/faults/crashable-clock.js';
+import { CrashableClock } from '../../../src/testing/faults/crashable-clock.js';
 import { subscriptionWith } from '../../../src/testing/faults/subscription-with.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
 import type { Observer } from './observer.js';
@@ -51,7 +51,7 @@ export interface ProcessFacts {
 export class ModelProcess {
   readonly number: number;
   readonly #facts: ProcessFacts;
-  readonly #clock: MortalClock;
+  readonly #clock: CrashableClock;
   readonly #inner: EmbeddedTransport;
   readonly #faults: { -readonly [K in keyof FaultPlan]: FaultPlan[K] };
   readonly #transport: FaultyTransport;
@@ -66,7 +66,7 @@ export class ModelProcess {
     const { number, broker } = facts;
     this.number = number;
     this.#facts = facts;
-    this.#clock = new MortalClock(broker.clock);
+    this.#clock = new CrashableClock(broker.clock);
     this.#inner = embedded({ broker });
     this.#startEpochs = new Map(broker.partitionsOf(SOURCE).map((name) => [name, facts.observer.epochOf(name)]));
     // The name is the consumer's place on the ring, and the runtime's own is another one in each process of Node. Handlers have

@@ -4,7 +4,7 @@ import { TransportError, toError } from '../../../core/base/errors.js';
 import type { Timer } from '../../../ports/clock.js';
 import type { StallSlot } from '../../../ports/stall-slot.js';
 import type { Connection } from '../network/connection.js';
-import { isFinal, reconnectWaits, repeatPassing } from '../network/retry-transient.js';
+import { isFinal, reconnectWaits, retryTransient } from '../network/retry-transient.js';
 import type { RetryOptions } from '../network/retry-transient.js';
 import { alreadyClosed, connectionLost } from '../network/server-errors.js';
 
@@ -54,7 +54,7 @@ export class Attachment {
    */
   open(): Promise<void> {
     const givesUp = (error: unknown): boolean => this.#closed || isFinal(error) || isTaken(error);
-    return repeatPassing(() => this.#attempt(), this.#options, givesUp);
+    return retryTransient(() => this.#attempt(), this.#options, givesUp);
   }
 
   /** Reports a disconnect and schedules a reconnect. */

@@ -5,7 +5,7 @@ import { ConcurrencyLimit } from './concurrency-limit.js';
 import type { BrokerAddress, Connection } from '../network/connection.js';
 import type { ConnectionPool } from '../network/connection-pool.js';
 import type { Command, CommandBody } from '../protocol/commands.js';
-import { repeatPassing } from '../network/retry-transient.js';
+import { retryTransient } from '../network/retry-transient.js';
 import type { RetryOptions } from '../network/retry-transient.js';
 import { connectionLost, serverError } from '../network/server-errors.js';
 import { advertisedHost, hostPortText } from '../network/service-url.js';
@@ -37,7 +37,7 @@ export class Lookup {
    * @throws TransportError TOPIC_NOT_FOUND, CONNECTION_LOST, ...
    */
   partitions(topic: string): Promise<number> {
-    return repeatPassing(() => this.#pool.askService((host) => this.#askPartitions(host, topic, true)), this.#options);
+    return retryTransient(() => this.#pool.askService((host) => this.#askPartitions(host, topic, true)), this.#options);
   }
 
   /** Like `partitions`, without retries or auto-creation. @throws TransportError */

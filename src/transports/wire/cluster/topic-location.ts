@@ -3,7 +3,7 @@ import type { BrokerAddress, Connection } from '../network/connection.js';
 import type { HostPort } from '../network/service-url.js';
 import type { WireContext } from './wire-context.js';
 
-export class TopicPlace {
+export class TopicLocation {
   readonly #topic: string;
   readonly #context: Pick<WireContext, 'lookup' | 'pool'>;
   #assigned: BrokerAddress | undefined;

@@ -4,7 +4,7 @@ import type { TransactionId } from '../../../core/message/transaction-id.js';
 import { transactionText } from '../../../core/message/transaction-id.js';
 import type { Connection } from '../network/connection.js';
 import type { Command } from '../protocol/commands.js';
-import { repeatPassing } from '../network/retry-transient.js';
+import { retryTransient } from '../network/retry-transient.js';
 import { connectionLost } from '../network/server-errors.js';
 import { OpenTransaction } from '../../../transactions/open-transaction.js';
 import type { CoordinatorCalls } from '../../../transactions/open-transaction.js';
@@ -95,7 +95,7 @@ export class TransactionCoordinators implements CoordinatorCalls {
   async #coordinatorCount(): Promise<number> {
     if (this.#count !== undefined) return this.#count;
     const { lookup, options } = this.#context;
-    const count = await repeatPassing(() => lookup.partitionsNow(COORDINATOR_TOPIC), options).catch(asUnavailable);
+    const count = await retryTransient(() => lookup.partitionsNow(COORDINATOR_TOPIC), options).catch(asUnavailable);
     if (count === 0)
       throw transactionsUnavailable(
         'the cluster has no transaction coordinators; set transactionCoordinatorEnabled=true on the brokers',
@@ -105,7 +105,7 @@ export class TransactionCoordinators implements CoordinatorCalls {
   }
 
   #ask<T>(tcId: number, request: (connection: Connection) => Promise<T>): Promise<T> {
-    return repeatPassing(() => this.#askOnce(tcId, request), this.#context.options);
+    return retryTransient(() => this.#askOnce(tcId, request), this.#context.options);
   }
 
   async #askOnce<T>(tcId: number, request: (connection: Connection) => Promise<T>): Promise<T> {

@@ -1,7 +1,7 @@
 // Serializes a consumer's seeks and tracks whether one is in flight. Settling during a seek would apply to the old
 // position.
 
-export class SeekLine {
+export class SeekQueue {
   #asked: Promise<unknown> | undefined;
   #line: Promise<unknown> = Promise.resolve();
 

@@ -22,14 +22,14 @@ import type { AckType } from './pending-acks.js';
 import { Permits } from './permits.js';
 import type { CommandBody } from '../protocol/commands.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
-import { SeekLine } from './seek-queue.js';
+import { SeekQueue } from './seek-queue.js';
 import { seekPosition } from './seek-position.js';
 import type { SeekTarget } from '../../../core/message/topic-parts.js';
 import { alreadyClosed, connectionLost } from '../network/server-errors.js';
 import type { HostPort } from '../network/service-url.js';
 import { subscribeBody } from './subscribe-command.js';
 import type { ConsumerSpec } from './subscribe-command.js';
-import { TopicPlace } from '../cluster/topic-location.js';
+import { TopicLocation } from '../cluster/topic-location.js';
 import type { OpenTransaction } from '../../../transactions/open-transaction.js';
 import { TransactionalAcks } from './transactional-acks.js';
 import { UnackedWatch } from './unacked-watch.js';
@@ -76,9 +76,9 @@ export class TopicConsumer implements ConsumerSide {
   /** The prefetch target set by the subscription; 0 when no messages are wanted. */
   #target = 0;
   /** Reconnecting waits for any seek in flight. */
-  readonly #seeks = new SeekLine();
+  readonly #seeks = new SeekQueue();
   readonly #nextRegistration: NextOccurrence;
-  readonly #place: TopicPlace;
+  readonly #place: TopicLocation;
   #endReached = false;
   #closed = false;
 
@@ -89,7 +89,7 @@ export class TopicConsumer implements ConsumerSide {
     this.#owner = owner;
     this.#id = context.nextId();
     this.#partition = partitionOf(topic);
-    this.#place = new TopicPlace(context, topic);
+    this.#place = new TopicLocation(context, topic);
     this.#nextRegistration = new NextOccurrence(context.options.clock);
     const { clock, logger, maxDecompressedBytes } = context.options;
     this.#arrivals = new EntryArrivals({

@@ -26,7 +26,7 @@ export function isFinal(error: unknown): boolean {
  * @param givesUp identifies permanent errors.
  * @throws the error of the last attempt.
  */
-export async function repeatPassing<T>(
+export async function retryTransient<T>(
   attempt: () => Promise<T>,
   options: RetryOptions,
   givesUp: (error: unknown) => boolean = isFinal,

@@ -39,7 +39,7 @@ import {
   serverError,
 } from '../network/server-errors.js';
 import type { HostPort } from '../network/service-url.js';
-import { TopicPlace } from '../cluster/topic-location.js';
+import { TopicLocation } from '../cluster/topic-location.js';
 import { transactionBufferError } from './transaction-buffer-errors.js';
 import type { WireContext } from '../cluster/wire-context.js';
 
@@ -68,7 +68,7 @@ export class TopicProducer implements ProducerSide {
   readonly #parts: TopicProducerParts;
   readonly #id: number;
   readonly #partition: number;
-  readonly #place: TopicPlace;
+  readonly #place: TopicLocation;
   readonly #byKey: boolean;
   readonly #attachment: Attachment;
   readonly #batcher: Batcher;
@@ -104,7 +104,7 @@ export class TopicProducer implements ProducerSide {
     this.#parts = parts;
     this.#id = context.nextId();
     this.#partition = partitionOf(topic);
-    this.#place = new TopicPlace(context, topic);
+    this.#place = new TopicLocation(context, topic);
     this.#stall = new StallSlot(context.reports, { kind: 'publish', topic });
     this.#name = parts.options.producerName;
     this.#byKey = parts.options.batching?.byKey === true;

@@ -1,7 +1,7 @@
 // The delivery pause as a state machine without time, against a model that remembers everything (K-53).
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { BroadFailure, failedOf } from '../../../../src/core/handler/circuit-breaker.js';
+import { CircuitBreaker, failedOf } from '../../../../src/core/handler/circuit-breaker.js';
 import type { DeliveryPauseOptions, DeliveryPausePolicy } from '../../../../src/core/handler/delivery-pause.js';
 import {
   DEFAULT_DELIVERY_PAUSE,
@@ -23,11 +23,11 @@ import type { Outcome } from '../../../../src/core/outcome/outcome.js';
 import { settlementFor } from '../../../../src/core/outcome/settlement.js';
 import { settlementFacts } from '../../../support/fixtures/settlement-facts.js';
 
-function machine(options: DeliveryPauseOptions = {}): BroadFailure {
-  return new BroadFailure(resolveDeliveryPause({ windowSize: 4, ...options }));
+function machine(options: DeliveryPauseOptions = {}): CircuitBreaker {
+  return new CircuitBreaker(resolveDeliveryPause({ windowSize: 4, ...options }));
 }
 
-function add(failure: BroadFailure, results: string): void {
+function add(failure: CircuitBreaker, results: string): void {
   for (const result of results) failure.add(result === '-');
 }
 
@@ -138,7 +138,7 @@ describe('a broad failure (K-53)', () => {
     });
     fc.assert(
       fc.property(policies, steps, (policy, program) => {
-        const failure = new BroadFailure(policy);
+        const failure = new CircuitBreaker(policy);
         const model = new Model(policy);
         for (const step of program) {
           if (step === 'delay over') failure.delayOver();

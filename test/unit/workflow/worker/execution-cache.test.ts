@@ -6,14 +6,14 @@ import type { WorkflowRecord } from '../../../../src/ports/workflow-store.js';
 import type { Flow } from '../../../../src/workflow/define/definition.js';
 import { Execution } from '../../../../src/workflow/replay/execution.js';
 import type { PlannedWorkflow } from '../../../../src/workflow/define/planned-workflow.js';
-import { KeptExecutions } from '../../../../src/workflow/worker/execution-cache.js';
+import { ExecutionCache } from '../../../../src/workflow/worker/execution-cache.js';
 
 const key = (id: string) => ({ name: 'job', id });
 const MB = 2 ** 20;
 const execution = (bytes: number, entries = 100) => ({ entries, bytes, record: { seed: 's' } }) as unknown as Execution;
 
 it('a long execution is kept until it is taken, once, with the version at which it stood', () => {
-  const kept = new KeptExecutions();
+  const kept = new ExecutionCache();
   const long = execution(MB);
   kept.keep(key('1'), long, 7);
 
@@ -23,7 +23,7 @@ it('a long execution is kept until it is taken, once, with the version at which 
 });
 
 it('a short one is not, nor one that would need all the room', () => {
-  const kept = new KeptExecutions();
+  const kept = new ExecutionCache();
   kept.keep(key('short'), execution(MB, 99), 1);
   kept.keep(key('huge'), execution(33 * MB), 1);
 
@@ -32,7 +32,7 @@ it('a short one is not, nor one that would need all the room', () => {
 });
 
 it('beyond 32 MiB in all, those that were kept first are let go', () => {
-  const kept = new KeptExecutions();
+  const kept = new ExecutionCache();
   for (const id of ['1', '2', '3']) kept.keep(key(id), execution(15 * MB), 1);
   kept.keep(key('2'), execution(15 * MB), 2);
 
