@@ -280,7 +280,7 @@ describe('embedded()', () => {
 
   it('refuses a clock that is not the one of its broker', () => {
     const broker = new EmbeddedBroker({ clock: new FakeClock() });
-    expect(() => embedded({ broker, clock: new FakeClock() })).toThrow('leave it out');
+    expect(() => embedded({ broker, clock: new FakeClock() })).toThrow('omit "clock"');
   });
 
   it('has a broker of its own on the system clock', async () => {

@@ -82,7 +82,7 @@ describe('a history', () => {
     await expect(replayHistory(booking(z.unknown(), 2), history)).rejects.toThrow(
       'the history has version 1, but the definition has version 2; replay it with the matching definition',
     );
-    await expect(replayHistory(booking(), JSON.stringify(history))).rejects.toThrow('give it JSON.parse(text)');
+    await expect(replayHistory(booking(), JSON.stringify(history))).rejects.toThrow('pass JSON.parse(text)');
   });
 });
 

@@ -176,7 +176,7 @@ it(
   'a plugin that never starts or closes is found out, and holds nothing up for ever',
   { timeout: 120_000 },
   async () => {
-    expect(await problemsOf({ onStart: never })).toContain('the start never ended; onStart had not ended');
+    expect(await problemsOf({ onStart: never })).toContain('runtime startup never ended; onStart had not ended');
     expect(await problemsOf({ onClose: never })).toContain('onClose had not ended when the runtime had closed');
   },
 );
