@@ -9,6 +9,7 @@ import { NOT_FOUND, all, cluster, order } from '../../unit/transports/wire/clust
 
 const SILENT = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
 const COMMIT = 0;
+const ABORTED = 'Expect Txn `(0,7)` to be in OPEN status but it is in ABORTED status';
 const WATCHED = ['ACK', 'END_TXN', 'REDELIVER_UNACKNOWLEDGED_MESSAGES'] as const;
 
 it.each([
@@ -26,7 +27,7 @@ it.each([
           const refused = txnAction === COMMIT && ++commits === 1;
           peer.send(
             'END_TXN_RESPONSE',
-            refused ? { requestId, error: NOT_FOUND.status, message: 'over' } : { requestId },
+            refused ? { requestId, error: NOT_FOUND.status, message: ABORTED } : { requestId },
           );
           if (refused && asked.length === 0) isBack();
         },

@@ -14,6 +14,8 @@ import type { WireContext } from './wire-context.js';
 /** The broker that owns partition N of this topic runs coordinator N. */
 const COORDINATOR_TOPIC = 'persistent://pulsar/system/transaction_coordinator_assign';
 const ACTIONS = { commit: 0, abort: 1 } as const;
+/** Part of the broker's InvalidTxnStatus message. COMMITTING and ABORTING are already irreversible. */
+const NAMED_STATUS = /but it is in (COMMIT|ABORT)\w+ status/;
 
 export class TransactionCoordinators implements CoordinatorCalls {
   readonly #context: WireContext;
@@ -58,23 +60,25 @@ export class TransactionCoordinators implements CoordinatorCalls {
   }
 
   /**
-   * Coordinators forget finished transactions (T-04). An unknown transaction was therefore aborted, unless an earlier
-   * attempt may have committed it.
+   * An error does not prove that the commit failed. A coordinator that moves can report one after it has recorded the commit,
+   * and its successor then finishes the transaction and forgets it (T-04). Only a status named in the error is certain.
    */
   async commit(id: TransactionId): Promise<void> {
-    const earlier = { mayHaveBeen: false };
+    const attempts = { mayHaveCommitted: false };
     try {
       await this.#ask(coordinatorOf(id), async (connection) => {
         try {
           await this.#requestEnd(connection, id, 'commit');
         } catch (error) {
-          if (isTransient(error) && error.code !== 'TRANSACTIONS_UNAVAILABLE') earlier.mayHaveBeen = true;
+          if (isTransient(error) || isEnded(error)) attempts.mayHaveCommitted = true;
           throw error;
         }
         return undefined;
       });
     } catch (error) {
-      throw earlier.mayHaveBeen ? outcomeUnknown(id, error) : error;
+      const status = isEnded(error) ? NAMED_STATUS.exec(error.message)?.[1] : undefined;
+      if (status === 'COMMIT') return;
+      throw attempts.mayHaveCommitted && status !== 'ABORT' ? outcomeUnknown(id, error) : error;
     }
   }
 
@@ -83,7 +87,7 @@ export class TransactionCoordinators implements CoordinatorCalls {
     const end = (connection: Connection): Promise<unknown> => this.#requestEnd(connection, id, 'abort');
     const aborting = once ? this.#askOnce(coordinatorOf(id), end) : this.#ask(coordinatorOf(id), end);
     await aborting.catch((error: unknown) => {
-      if (!(error instanceof TransportError && error.code === 'TRANSACTION_ENDED')) throw error;
+      if (!isEnded(error)) throw error;
     });
   }
 
@@ -149,6 +153,10 @@ function bitsOf({ mostBits, leastBits }: TransactionId) {
 
 function coordinatorOf({ mostBits }: TransactionId): number {
   return Number(BigInt.asUintN(64, mostBits));
+}
+
+function isEnded(error: unknown): error is TransportError {
+  return error instanceof TransportError && error.code === 'TRANSACTION_ENDED';
 }
 
 function isTransient(error: unknown): error is TransportError {

@@ -163,15 +163,32 @@ describe('the end of a transaction', () => {
     expect(await second).toMatchObject({ entryId: 1 });
   });
 
-  it('a commit that finds the transaction gone was not done', async () => {
+  it.each([
+    ['COMMITTING', 'committed', undefined],
+    ['COMMITTED', 'committed', undefined],
+    ['ABORTING', 'timed-out', 'TRANSACTION_ENDED'],
+    ['ABORTED', 'timed-out', 'TRANSACTION_ENDED'],
+  ])('a commit rejected because the status is %s ends as %s', async (status, state, code) => {
+    const text = `Expect Txn \`(0,7)\` to be in COMMITTING status but it is in ${status} status`;
+    const { client } = await start({
+      END_TXN: ({ requestId }, peer) =>
+        peer.send('END_TXN_RESPONSE', { requestId, error: NOT_FOUND.status, message: text }),
+    });
+    const transaction = await client.newTransaction();
+
+    await expect(transaction.commit().catch((error: unknown) => (error as { code: string }).code)).resolves.toBe(code);
+    expect(transaction.state).toBe(state);
+  });
+
+  it('a commit that finds the transaction gone has an unknown outcome', async () => {
     const { client } = await start({
       END_TXN: ({ requestId }, peer) =>
         peer.send('END_TXN_RESPONSE', { requestId, error: NOT_FOUND.transaction, message: 'gone' }),
     });
     const transaction = await client.newTransaction();
 
-    await expect(transaction.commit()).rejects.toMatchObject({ code: 'TRANSACTION_ENDED' });
-    expect(transaction.state).toBe('timed-out');
+    await expect(transaction.commit()).rejects.toMatchObject({ code: 'TRANSACTION_OUTCOME_UNKNOWN' });
+    expect(transaction.state).toBe('error');
   });
 
   it.each([
@@ -193,7 +210,7 @@ describe('the end of a transaction', () => {
     await expect(transaction.abort()).rejects.toMatchObject({ code: 'TRANSACTION_ENDED' });
   });
 
-  it('a coordinator that moved has not committed: the repeated request tells', async () => {
+  it('a coordinator that moved may have committed first', async () => {
     let asked = 0;
     const { client, server } = await start({
       END_TXN: ({ requestId }, peer) => {
@@ -203,7 +220,7 @@ describe('the end of a transaction', () => {
     });
     const transaction = await client.newTransaction();
 
-    await expect(transaction.commit()).rejects.toMatchObject({ code: 'TRANSACTION_ENDED' });
+    await expect(transaction.commit()).rejects.toMatchObject({ code: 'TRANSACTION_OUTCOME_UNKNOWN' });
     expect(count(server, 'TC_CLIENT_CONNECT_REQUEST')).toBe(2);
   });
 
