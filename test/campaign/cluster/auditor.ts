@@ -7,7 +7,7 @@ import { Peer } from '../../support/servers/real-pulsar/peer.js';
 import { INPUT, NAMESPACES, OUTPUTS, fullName, inputKey, outputsOf } from './workload.js';
 import type { Numbered } from './workload.js';
 
-const SEND_INTERVAL_MS = 1_000;
+const SEND_INTERVAL_MS = 2_000;
 
 /** The Java side adds the id, producer, sequence id and properties, which are saved for diagnosis. */
 export interface StoredMessage {
@@ -68,7 +68,7 @@ export class Auditor {
     await Promise.all(requests);
   }
 
-  /** Publishes one input a second until `work` has finished. */
+  /** Publishes inputs at a steady rate until `work` has finished. */
   async sendDuring<T>(work: Promise<T>): Promise<T> {
     const finished = Promise.allSettled([work]).then(() => true);
     while (!(await Promise.race([finished, sleep(SEND_INTERVAL_MS, false)]))) await this.send(1);

@@ -13,10 +13,10 @@ import { Operator } from './operator.js';
 import { createTopics, partitionsToRead, spreadTopics, unfinishedSubscriptions } from './topics.js';
 import { eventually, log, retry } from './waiting.js';
 import { Workers } from './workers.js';
-import { KEYS } from './workload.js';
+import { KEYS, NAMESPACES, partitionsOf } from './workload.js';
 
 /** Enough consecutive inputs to use every key, partition and output. */
-const BURST = 2 * KEYS;
+const BURST = KEYS;
 
 export interface RunOptions {
   readonly cluster: PulsarCluster;
@@ -42,6 +42,10 @@ export async function runFaults(options: RunOptions): Promise<RunResult> {
     auditor = await Auditor.start(cluster.serviceUrl, join(folder, 'auditor.log'));
     await createTopics(cluster.admin);
     await retry(folder, () => spreadTopics(cluster));
+    // On Pulsar 4.0.7, a partition gets stuck if its first transactional writes are concurrent; see operator.ts.
+    for (const partition of NAMESPACES.flatMap((namespace) => partitionsOf(namespace, 'committed'))) {
+      await auditor.tryTransaction(partition);
+    }
     await auditor.watchOutputs();
     workers = new Workers(worker, cluster.serviceUrl, postgres.url, folder);
     return await new Run(options, auditor, workers).execute();

@@ -21,7 +21,9 @@ const SOURCE = fileURLToPath(new URL('worker.ts', import.meta.url));
  * @param packageFolder a built or installed Pulsework package to test instead of this checkout's sources.
  */
 export async function buildWorker(packageFolder?: string): Promise<readonly string[]> {
-  if (packageFolder === undefined) return bundledProgram(SOURCE);
+  // Source maps would make the many errors during an outage expensive.
+  if (packageFolder === undefined)
+    return (await bundledProgram(SOURCE)).filter((arg) => arg !== '--enable-source-maps');
   const manifest = JSON.parse(readFileSync(join(packageFolder, 'package.json'), 'utf8')) as {
     readonly exports: Readonly<Record<string, { readonly default: string }>>;
   };

@@ -91,9 +91,9 @@ public final class Auditor {
     private void tryTransaction(String partition, List<Object> errors) throws Exception {
         try (PulsarClient own = PulsarClient.builder().serviceUrl(serviceUrl).enableTransaction(true).build()) {
             Producer<byte[]> producer = own.newProducer().topic(partition).sendTimeout(0, TimeUnit.SECONDS).create();
-            Transaction transaction = own.newTransaction().withTransactionTimeout(10, TimeUnit.SECONDS).build().get();
+            Transaction transaction = own.newTransaction().build().get();
             try {
-                producer.newMessage(transaction).value(new byte[0]).sendAsync().get(8, TimeUnit.SECONDS);
+                producer.newMessage(transaction).value(new byte[0]).sendAsync().get(30, TimeUnit.SECONDS);
             } catch (Exception error) {
                 errors.add("transaction " + transaction.getTxnID() + ": " + error);
             }

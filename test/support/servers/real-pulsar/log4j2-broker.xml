@@ -3,7 +3,7 @@
 <Configuration status="WARN" shutdownHook="disable">
   <Appenders>
     <Console name="console" target="SYSTEM_OUT">
-      <PatternLayout pattern="%d{HH:mm:ss.SSS} [%t] %-5level %logger{1} - %msg%n"/>
+      <PatternLayout pattern="%d{HH:mm:ss.SSS} [%t] %-5level %logger{1} - %msg%equals{ %X}{ {}}{}%n"/>
     </Console>
   </Appenders>
   <Loggers>
