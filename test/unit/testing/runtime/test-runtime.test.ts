@@ -300,7 +300,7 @@ describe('testRuntime', () => {
     ).rejects.toMatchObject({
       problems: [
         expect.stringContaining('unknown option "plugin"') as string,
-        expect.stringContaining('"transport" is the kit') as string,
+        expect.stringContaining('"transport" is set by testRuntime') as string,
         'testRuntime: "partitions.orders" must be a positive integer, got 0',
         expect.stringMatching(
           /"partitions.oders": no handler subscribes to persistent:.*oders or .* listen to .*orders$/,
