@@ -322,7 +322,7 @@ describe('testRuntime', () => {
       ],
     });
     await expect(testRuntime(undefined as never)).rejects.toThrow(
-      /takes a list of handlers, or options with one, got undefined/,
+      /expected an array of handlers or an options object with "handlers", got undefined/,
     );
   });
 
