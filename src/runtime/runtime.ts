@@ -10,11 +10,10 @@ import type { OutboxHealth, RuntimeControl, StallHealth, SubscriptionHealth } fr
 import type { Subscription } from '../ports/transport.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
 import { StallRegistry } from '../system/stall-registry.js';
-import type { ExtensionContext, RuntimeExtension } from './extension.js';
-import { extensible } from './extension.js';
+import type { ExtensionContext, ResolverShare, RuntimeExtension } from './extension.js';
+import { extensible, shareResolver } from './extension.js';
 import { startReport } from './explain/explanation-text.js';
 import type { HandlerResolver } from './plan/handler-classes.js';
-import { resolverOf } from './plan/handler-classes.js';
 import { openSubscription } from './receive/joined-subscription.js';
 import { Dependencies } from './schedule/dependencies.js';
 import { warnAboutDestinations } from './plan/destination-warnings.js';
@@ -42,6 +41,7 @@ import type { ExplanationFacts } from './explain/explanation-types.js';
 
 /** A handler that succeeds within this time after its signal aborts is still settled. */
 const ABORT_GRACE_MS = 1_000;
+const EXTENDING = 'starting an extension such as workflows';
 
 export interface DrainReport {
   /** False if the deadline passed. Interrupted messages are redelivered without using an attempt. */
@@ -70,7 +70,7 @@ export class Runtime {
   readonly closed: Promise<void>;
   #plan: StartPlan;
   readonly #facts: ExplanationFacts;
-  readonly #resolver: ReturnType<typeof resolverOf>;
+  readonly #resolver: ResolverShare;
   readonly #lifecycle = new Lifecycle();
   readonly #stalls: StallRegistry;
   readonly #calls: PortCalls;
@@ -81,10 +81,13 @@ export class Runtime {
   readonly #dependencies = new Dependencies();
   readonly #runners: SubscriptionRunner[] = [];
   readonly #extensions: RuntimeExtension[] = [];
+  readonly #startingExtensions = new Map<RuntimeExtension, Promise<void>>();
   readonly #relay: OutboxRelay | undefined;
   #settleClosed!: { resolve: () => void; reject: (error: Error) => void };
   #draining: Promise<DrainReport> | undefined;
   #shutdown: Shutdown | undefined;
+  /** Stops waiting for the subscription that is being opened. They open one at a time. */
+  #cancelOpen: ((reason: Error) => void) | undefined;
   #fatal: Error | undefined;
 
   private constructor(plan: StartPlan, resolver: HandlerResolver | undefined) {
@@ -93,7 +96,7 @@ export class Runtime {
     this.#facts = { recordsAttempts: plan.options.attemptStore !== undefined };
     extensible(this, (extensionOf) => this.#extend(extensionOf));
     runtimePlans.set(this, { plans: plan.plans, facts: this.#facts });
-    this.#resolver = resolverOf(resolver);
+    this.#resolver = shareResolver(this, resolver);
     this.#stalls = new StallRegistry(clock, logger);
     this.#calls = new PortCalls(clock, callTimeoutMs, this.#stalls);
     this.#plugins = new PluginHost(plan.plugins, { logger, clock, closeLimitMs: callTimeoutMs });
@@ -219,7 +222,7 @@ export class Runtime {
       await this.#openTables();
       const transactional = this.#plan.plans.find((plan) => plan.transactional !== undefined);
       if (transactional !== undefined) await this.#transactions.check(transactional.name);
-      for (const plan of this.#plan.plans) await this.#open(plan);
+      for (const plan of this.#plan.plans) this.#runners.push(await this.#open(plan));
       const control = this.#control();
       this.#telemetry.start(control);
       await this.#plugins.start(control);
@@ -241,28 +244,42 @@ export class Runtime {
       this.#plan.options.logger.info('handler started', startReport(explainHandler(plan, this.#facts)));
   }
 
-  /**
-   * Starts all of an extension's handlers or none.
-   * @throws ConfigurationError, PulseworkError START_FAILED, ILLEGAL_STATE
-   */
-  async #extend(extensionOf: (context: ExtensionContext) => RuntimeExtension): Promise<void> {
-    this.#lifecycle.require('starting an extension such as workflows', 'running');
+  /** Starts extensions one at a time, so that each is validated against the handlers of the earlier ones. */
+  #extend(create: (context: ExtensionContext) => RuntimeExtension): Promise<void> {
+    this.#lifecycle.require(EXTENDING, 'running');
     const { options, fullName } = this.#plan;
     const context = { options, publishers: this.#publishers, telemetry: this.#telemetry, fullName };
-    const extension = extensionOf({ ...context, stalls: this.#stalls, globalGuard: systemGlobalGuard });
-    const { plan, added } = planMore(this.#plan, extension.handlers);
-    const before = this.#runners.length;
+    const extension = create({ ...context, stalls: this.#stalls, globalGuard: systemGlobalGuard });
+    const starting = Promise.allSettled(this.#startingExtensions.values())
+      .then(() => this.#startExtension(extension))
+      .finally(() => this.#startingExtensions.delete(extension));
+    this.#startingExtensions.set(extension, starting);
+    return starting;
+  }
+
+  /** Starts all of an extension's handlers, or closes the extension. A drain cancels the start. */
+  async #startExtension(extension: RuntimeExtension): Promise<void> {
+    const runners: SubscriptionRunner[] = [];
     try {
-      for (const each of added) await this.#open(each);
-      this.#lifecycle.require('starting an extension such as workflows', 'running');
+      this.#lifecycle.require(EXTENDING, 'running');
+      const { plan, added } = planMore(this.#plan, extension.handlers);
+      for (const each of added) {
+        runners.push(await this.#open(each));
+        this.#lifecycle.require(EXTENDING, 'running');
+      }
+      this.#plan = plan;
     } catch (error) {
-      await Promise.all(this.#runners.splice(before).map((runner) => runner.close()));
+      const { clock, logger } = this.#plan.options;
+      await closeHandlers(new Shutdown(clock, logger, Infinity), runners, [extension]);
+      this.#lifecycle.require(EXTENDING, 'running');
       throw error;
     }
-    this.#plan = plan;
-    runtimePlans.set(this, { plans: plan.plans, facts: this.#facts });
+    // No await from the last state check on: a drain sees either all of the extension or none of it.
+    runtimePlans.set(this, { plans: this.#plan.plans, facts: this.#facts });
+    this.#runners.push(...runners);
     this.#extensions.push(extension);
-    for (const runner of this.#runners.slice(before)) runner.start();
+    for (const runner of runners) runner.start();
+    extension.start();
   }
 
   async #bindClasses(): Promise<void> {
@@ -306,12 +323,15 @@ export class Runtime {
       }
   }
 
-  async #open(plan: StartPlan['plans'][number]): Promise<void> {
+  async #open(plan: StartPlan['plans'][number]): Promise<SubscriptionRunner> {
     const { options, fullName } = this.#plan;
     const what = `subscription ${JSON.stringify(plan.spec.subscription)} on ${sourceText(plan.spec)}`;
     let opening: Promise<Subscription> | undefined;
     try {
-      const subscription = await this.#calls.run(`opening ${what}`, () => (opening = openSubscription(plan, options)));
+      const subscription = await new Promise<Subscription>((resolve, reject) => {
+        this.#cancelOpen = reject;
+        this.#calls.run(`opening ${what}`, () => (opening = openSubscription(plan, options))).then(resolve, reject);
+      });
       const parts = {
         plugins: this.#plugins,
         telemetry: this.#telemetry,
@@ -320,12 +340,13 @@ export class Runtime {
         stalls: this.#stalls,
       };
       const shared = { options, ...parts, dependencies: this.#dependencies, fullName };
-      this.#runners.push(
-        new SubscriptionRunner(plan, subscription, { ...shared, onFatal: (error) => this.#stopFor(plan.name, error) }),
-      );
       warnAboutDestinations(plan, options);
+      return new SubscriptionRunner(plan, subscription, {
+        ...shared,
+        onFatal: (error) => this.#stopFor(plan.name, error),
+      });
     } catch (error) {
-      // Close a subscription that opens after the timeout.
+      // Close a subscription that opens after a timeout or cancellation.
       void opening?.then((late) => late.close()).catch(() => undefined);
       throw startFailed(`handler ${JSON.stringify(plan.name)} cannot start: ${what}`, error);
     }
@@ -358,6 +379,7 @@ export class Runtime {
     logger.info('runtime draining', { deadlineMs });
     const shutdown = new Shutdown(clock, logger, deadlineMs);
     this.#shutdown = shutdown;
+    this.#cancelOpen?.(new Error('the runtime is shutting down'));
     this.#telemetry.drain();
     const handled = Promise.all([
       this.#plugins.drain(),
@@ -397,12 +419,8 @@ export class Runtime {
     const closePort = (port: string, close: () => Promise<void>): Promise<boolean> =>
       shutdown.close(port, () => this.#calls.run(`closing the ${port}`, close));
     this.#stalls.close();
-    await Promise.all(
-      this.#runners.map((runner) =>
-        shutdown.close(`subscription ${runner.plan.spec.subscription}`, () => runner.close()),
-      ),
-    );
-    await Promise.all(this.#extensions.map((extension) => shutdown.close('extension', () => extension.close())));
+    await closeHandlers(shutdown, this.#runners, this.#extensions);
+    await shutdown.close('extension', () => Promise.allSettled(this.#startingExtensions.values()));
     // Do not wait for publishes past the deadline. The next leader repeats them.
     if (this.#relay !== undefined) await endsWithin(clock, this.#relay.drain(), ABORT_GRACE_MS, shutdown.forced);
     await shutdown.close('publishers', () => this.#publishers.close());
@@ -412,7 +430,7 @@ export class Runtime {
     await closePort('resolver', () => this.#resolver.close());
     await this.#plugins.close(shutdown);
     await shutdown.end();
-    for (const extension of this.#extensions) extension.destroy();
+    for (const extension of [...this.#extensions, ...this.#startingExtensions.keys()]) extension.destroy();
     this.#telemetry.close();
     this.#calls.close();
   }
@@ -423,4 +441,15 @@ export class Runtime {
     logger.warn('closing the transport by force; unacknowledged messages will be redelivered');
     transport.destroy();
   }
+}
+
+async function closeHandlers(
+  shutdown: Shutdown,
+  runners: readonly SubscriptionRunner[],
+  extensions: readonly RuntimeExtension[],
+): Promise<void> {
+  await Promise.all(
+    runners.map((runner) => shutdown.close(`subscription ${runner.plan.spec.subscription}`, () => runner.close())),
+  );
+  await Promise.all(extensions.map((extension) => shutdown.close('extension', () => extension.close())));
 }

@@ -115,7 +115,6 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
     return this.#options.scanIntervalMs;
   }
 
-  /** Call once the store and the subscriptions are open. */
   start(): void {
     this.logger.info('workflows started; workflows held by a stopped worker resume when their leases expire', {
       workflows: this.names,
@@ -136,12 +135,12 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
   }
 
   async close(): Promise<void> {
-    this.abandon();
+    this.#abandon();
     try {
       await this.storeOnce('closing the workflow store', (store) => store.close());
-      await this.#bound.close();
     } finally {
       this.#calls.close();
+      await this.#bound.close();
     }
   }
 
@@ -150,7 +149,7 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
   }
 
   /** Stops all work but leaves the store open. */
-  abandon(): void {
+  #abandon(): void {
     this.#activations.abandon();
     this.#storeStalls.close();
     this.#relay.close();

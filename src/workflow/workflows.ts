@@ -4,7 +4,7 @@ import type { PulseworkError } from '../core/base/errors.js';
 import { WORKFLOW_STATUSES } from '../core/records/workflow-journal.js';
 import { OptionChecker } from '../core/base/options.js';
 import type { WorkflowFilter, WorkflowKey, WorkflowRecord } from '../ports/workflow-store.js';
-import { extenderOf } from '../runtime/extension.js';
+import { extenderOf, shareResolver } from '../runtime/extension.js';
 import type { WorkflowInput, WorkflowReference, WorkflowResult } from './define/definition.js';
 import { referencedName } from './define/definition.js';
 import type { EventMessage } from './events/event-message.js';
@@ -40,7 +40,8 @@ const DEFAULT_LIMIT = 100;
 /** Runs, controls and inspects durable workflows. Create an instance with `Workflows.start`. */
 export class Workflows {
   /**
-   * Opens the store and subscriptions, and resumes stored workflows. Leaves nothing open if it fails.
+   * Opens the store and subscriptions, and resumes stored workflows. Leaves nothing open if it fails. Concurrent
+   * calls on one runtime take effect one after the other. A drain cancels a call in progress with ILLEGAL_STATE.
    * @throws ConfigurationError listing every problem in the options and definitions
    * @throws PulseworkError START_FAILED, ILLEGAL_STATE
    * @example
@@ -48,21 +49,24 @@ export class Workflows {
    */
   static async start(options: WorkflowsOptions): Promise<Workflows> {
     const resolved = resolveWorkflowsOptions(options);
-    const bound = await bindWorkflows(resolved.unbound, options.resolve);
-    const extend = extenderOf(resolved.runtime);
-    let machine: WorkflowMachine | undefined;
-    await resolved.store.open();
+    const resolver = shareResolver(resolved.runtime, options.resolve);
+    // Holds what must be closed on failure, until the runtime takes over.
+    let opened: { close(): Promise<void> }[] = [resolver];
     try {
-      await extend?.((context) => (machine = new WorkflowMachine(resolved, bound, context)));
+      const bound = await bindWorkflows(resolved.unbound, resolver);
+      await resolved.store.open();
+      opened.push(resolved.store);
+      let machine!: WorkflowMachine;
+      await extenderOf(resolved.runtime)?.((context) => {
+        machine = new WorkflowMachine(resolved, bound, context);
+        opened = [];
+        return machine;
+      });
+      return new Workflows(resolved, machine);
     } catch (error) {
-      machine?.abandon();
-      await resolved.store.close();
-      await bound.close();
+      await Promise.allSettled(opened.map(async (part) => part.close()));
       throw error;
     }
-    const started = machine as unknown as WorkflowMachine;
-    started.start();
-    return new Workflows(resolved, started);
   }
 
   readonly #runtime: WorkflowsOptions['runtime'];

@@ -12,6 +12,7 @@ import { WorkflowError } from '../../workflow/define/workflow-errors.js';
 import type { WorkflowHistory } from '../../workflow/workflow-handle.js';
 import type { GivenDefinition } from '../../workflow/define/workflow-plans.js';
 import { bindWorkflows, readDefinitions } from '../../workflow/define/workflow-plans.js';
+import { resolverOf } from '../../runtime/plan/handler-classes.js';
 
 export interface ReplayHistoryOptions {
   /** As for `Workflows.start`. @default `new WorkflowClass()` */
@@ -37,7 +38,7 @@ export async function replayHistory(
     else if (own.version !== record.version) check.problem(otherVersion(record.version, own.version));
   }
   check.throwIfAny();
-  const bound = await bindWorkflows(unbound, options.resolve);
+  const bound = await bindWorkflows(unbound, resolverOf(options.resolve));
   try {
     const [workflow] = bound.workflows;
     if (workflow === undefined) return;

@@ -2,11 +2,10 @@
 import type { HandlerClass } from '../../core/handler/handler-definition.js';
 import { ConfigurationError, PulseworkError, describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
-import type { HandlerResolver } from '../../runtime/plan/handler-classes.js';
-import { resolverOf } from '../../runtime/plan/handler-classes.js';
 import type { WorkflowClass, WorkflowDefinition, WorkflowMethod, WorkflowOptions } from './definition.js';
 import { WORKFLOW_OPTION_NAMES, isDefinition, isWorkflowName, recordOf } from './definition.js';
 import type { PlannedWorkflow } from './planned-workflow.js';
+import type { ResolverShare } from '../../runtime/extension.js';
 
 /** A definition whose class is not instantiated yet. */
 export interface UnboundWorkflow {
@@ -104,9 +103,8 @@ export interface BoundWorkflows {
 /** @throws PulseworkError START_FAILED, or the resolver's ConfigurationError */
 export async function bindWorkflows(
   unbound: readonly UnboundWorkflow[],
-  resolve: HandlerResolver | undefined,
+  resolver: ResolverShare,
 ): Promise<BoundWorkflows> {
-  const resolver = resolverOf(resolve);
   const workflows: PlannedWorkflow[] = [];
   for (const { name, options, run, workflowClass } of unbound) {
     const method = workflowClass === undefined ? run : await methodOf(workflowClass, (c) => resolver.resolve(c));

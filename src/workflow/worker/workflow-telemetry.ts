@@ -11,6 +11,9 @@ import type {
 } from '../../ports/workflow-telemetry.js';
 import type { TelemetryHost } from '../../runtime/hooks/telemetry-host.js';
 
+/** By runtime, then by `Workflows` instance. */
+const LATEST_COUNTS = new WeakMap<TelemetryHost, Map<object, readonly WorkflowCount[]>>();
+
 export class WorkflowTelemetry {
   readonly #host: TelemetryHost;
 
@@ -48,9 +51,14 @@ export class WorkflowTelemetry {
     if (this.hasListeners) this.#host.contain('onWorkflow', () => hooks.onWorkflow?.(progress));
   }
 
+  /** Replaces this instance's counts. The hook gets those of the whole runtime, since it treats a missing name as 0. */
   count(counts: readonly WorkflowCount[]): void {
+    const latest = LATEST_COUNTS.get(this.#host) ?? new Map<object, readonly WorkflowCount[]>();
+    LATEST_COUNTS.set(this.#host, latest);
+    if (counts.length === 0) latest.delete(this);
+    else latest.set(this, counts);
     const hooks = this.#host.workflowHooks;
-    if (this.wantsCounts) this.#host.contain('onWorkflowCounts', () => hooks.onWorkflowCounts?.(counts));
+    this.#host.contain('onWorkflowCounts', () => hooks.onWorkflowCounts?.([...latest.values()].flat()));
   }
 
   #contained(observer: ActivationObserver): ActivationObserver {
