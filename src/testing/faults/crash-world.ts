@@ -102,7 +102,7 @@ export class CrashWorld {
     return this.#gone && !this.#restarted ? undefined : draining;
   }
 
-  /** Messages of the subscription that are not acknowledged; 0 where topic or subscription do not exist. */
+  /** Returns the subscription's backlog, or 0 if the topic or subscription does not exist. */
   backlog(topic: string, subscription: string): number {
     if (!this.broker.topics().includes(this.broker.fullName(topic))) return 0;
     return this.broker.stats(topic).subscriptions.get(subscription)?.backlog ?? 0;

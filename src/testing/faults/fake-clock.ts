@@ -53,7 +53,7 @@ export class FakeClock implements Clock {
     };
   }
 
-  /** Runs with the timers that are due now: in the next `advanceBy`, also of 0. */
+  /** Schedules `run` for the next call to `advanceBy`, including `advanceBy(0)`. */
   nextTurn(run: () => void): void {
     this.setTimer(0, run);
   }
@@ -138,7 +138,7 @@ function realMillisecond(): Promise<void> {
   });
 }
 
-/** Lets every promise that can settle without time or input do so. */
+/** Waits for all promises that can settle without timers or I/O. */
 export function settlePromises(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

@@ -199,7 +199,7 @@ export class FaultyTransport implements Transport {
   }
 }
 
-/** The transport takes its own transactions only. */
+/** Keeps the inner transaction, because a transport accepts only transactions that it created. */
 class FaultyTransaction implements Transaction {
   readonly inner: Transaction;
   readonly #call: (call: 'commit' | 'abort', run: () => Promise<void>) => Promise<void>;

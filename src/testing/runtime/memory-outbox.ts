@@ -18,7 +18,7 @@ export class MemoryOutbox extends SyncOutbox<MemoryOutboxTransaction> {
     this.#clock = clock;
   }
 
-  /** A transaction for `add`: `commit()` or `rollback()` it. */
+  /** Begins a transaction to pass to `add`. End it with `commit()` or `rollback()`. */
   begin(): MemoryOutboxTransaction {
     return this.store.begin();
   }

@@ -18,10 +18,10 @@ import type {
 /** One recorded handler run. */
 export interface RecordedRun {
   readonly start: RunStart;
-  /** `running` until it was settled or dropped. */
+  /** `running` until the delivery is settled or dropped. */
   readonly end: 'running' | 'settled' | 'dropped';
   readonly report: SettlementReport | undefined;
-  /** Calls of its settlement that failed. */
+  /** The calls that failed while the delivery was being settled. */
   readonly failedCalls: readonly string[];
   /** Transaction coordinator calls: `begin`, `commit` or `abort`. Failed calls have the suffix ` failed`. */
   readonly transactionCalls: readonly string[];
@@ -36,7 +36,10 @@ export interface RecordedPublish {
 }
 
 export interface RecordingTelemetryOptions {
-  /** Whether published messages carry the property `recorded-run`: id and attempt of their run, or `outside`. @default false */
+  /**
+   * Adds the property `recorded-run` to published messages. Its value is the id and attempt of the publishing run, or
+   * `outside` if there is no run. @default false
+   */
   readonly marksMessages?: boolean | undefined;
 }
 
@@ -45,13 +48,13 @@ export class RecordingTelemetry implements Telemetry {
   /** Messages published outside handlers. */
   readonly published: RecordedPublish[] = [];
   readonly reports: SettlementReport[] = [];
-  /** Deliveries of each batch. */
+  /** The size of each batch. */
   readonly batches: number[] = [];
   /** Duplicate, late or unexpected telemetry calls. Empty if the runtime follows the contract. */
   readonly problems: string[] = [];
   readonly #marksMessages: boolean;
   #runtime: RuntimeView | undefined;
-  /** Runtimes that are observed now. */
+  /** The number of runtimes currently observed. */
   #started = 0;
 
   constructor({ marksMessages = false }: RecordingTelemetryOptions = {}) {

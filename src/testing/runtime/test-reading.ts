@@ -25,7 +25,7 @@ export interface TestMessage {
   readonly properties: MessageProperties;
 }
 
-/** Its `properties` are those of the original message. */
+/** A dead-lettered message. Its `properties` are those of the original message. */
 export interface TestDeadLetter extends TestMessage {
   readonly reason: string;
   readonly cause: DeadLetterCause;
@@ -50,7 +50,7 @@ export class TestReading {
     return { ...report, payload: message && read(message.payload, this.codecOf(report.topic)) };
   }
 
-  /** @param topic full name, as in all that follows. @throws ConfigurationError */
+  /** @param topic The full topic name, as in the methods below. @throws ConfigurationError */
   deadLetters(topic: string): readonly TestDeadLetter[] {
     const plans = this.#handlersOf(topic);
     if (plans.length === 0) throw this.#unknown('deadLetters', topic, 'no handler listens to it');
@@ -62,7 +62,7 @@ export class TestReading {
       .map((letter) => this.#deadLetter(topic, letter));
   }
 
-  /** @param codec of the topic, where the test has it. @throws ConfigurationError */
+  /** @param codec The topic's codec, if the test supplied one. @throws ConfigurationError */
   published(topic: string, codec: Codec | undefined): readonly TestMessage[] {
     const messages = this.#record.messages(topic);
     const declared = this.#plans.some(({ publishes }) => publishes?.has(topic));
@@ -120,7 +120,7 @@ export class TestReading {
   }
 }
 
-/** One dead letter topic may be that of several handlers, or of several topics of one. */
+/** Filters dead letters by origin, because several handlers or source topics may share a dead letter topic. */
 function isLetterOf(properties: MessageProperties, { name, spec }: HandlerPlan, topic: string): boolean {
   const from = properties['REAL_TOPIC'] ?? topic;
   return properties['pulsework-handler'] === name && (from === topic || !takesFrom(spec, from));
@@ -129,7 +129,7 @@ function isLetterOf(properties: MessageProperties, { name, spec }: HandlerPlan, 
 function read(payload: Uint8Array | null, codec: Codec): unknown {
   if (payload === null) return null;
   try {
-    // A copy: what a test does to it must not change what the broker holds.
+    // Decode a copy, so that a test cannot modify the broker's data.
     return codec.decode(payload.slice());
   } catch {
     return new TextDecoder().decode(payload);

@@ -19,18 +19,18 @@ export interface TestRuntimeOptions extends Omit<RuntimeOptions, 'transport' | '
   readonly partitions?: Readonly<Record<string, number>> | undefined;
 }
 
-/** Options of `Runtime.start` that a test must not give. */
+/** Options of `Runtime.start` that the test kit sets and a test must not pass. */
 const KIT_OWNS: readonly string[] = ['transport', 'clock'];
 
 export interface TestStart extends StartPlan {
   readonly runtimeOptions: RuntimeOptions;
-  /** By full name. */
+  /** Partition counts by full topic name. */
   readonly partitions: ReadonlyMap<string, number>;
 }
 
 /**
- * @param kit what the kit adds: a transport, defaults, and its plugin, which comes last.
- * @throws ConfigurationError with every problem found.
+ * @param kit The test kit's transport and defaults. Its `plugin` is installed last.
+ * @throws ConfigurationError listing every problem.
  */
 export function planTest(given: unknown, kit: Omit<RuntimeOptions, 'handlers' | 'plugins'>, plugin: object): TestStart {
   const check = new OptionChecker('testRuntime');

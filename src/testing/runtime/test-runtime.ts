@@ -27,7 +27,7 @@ const QUIET_TURNS = 3;
 
 /** Closing advances time slowly enough that calls under 30 real milliseconds never time out. */
 const STEPS_PER_CALL = 30;
-/** More calls than a close waits for one after the other. */
+/** An upper bound on the number of sequential calls that closing waits for. */
 const CALLS_OF_CLOSE = 30;
 
 /**
@@ -61,7 +61,7 @@ interface TestRuntimeParts {
   readonly reading: TestReading;
   readonly reports: readonly SettlementReport[];
   readonly fullName: (name: string) => string;
-  /** Grows with everything that happens. */
+  /** Returns a counter that increases with any activity. */
   readonly activity: () => number;
   readonly callTimeoutMs: number;
 }
@@ -73,7 +73,7 @@ export class TestRuntime implements AsyncDisposable {
   readonly runtime: Runtime;
   readonly #parts: TestRuntimeParts;
 
-  /** Made by `testRuntime`. @internal */
+  /** Use `testRuntime` to create an instance. @internal */
   constructor(world: Pick<TestRuntime, 'clock' | 'broker' | 'runtime'>, parts: TestRuntimeParts) {
     this.clock = world.clock;
     this.broker = world.broker;

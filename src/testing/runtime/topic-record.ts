@@ -7,23 +7,23 @@ import type { MessageId } from '../../core/message/message-id.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 
 export interface RecordedMessage extends Pick<EncodedMessage, 'payload' | 'key' | 'properties'> {
-  /** Its place among all that the broker has stored. */
+  /** The order in which the broker stored the message, across all topics. */
   readonly order: number;
 }
 
 export class TopicRecord implements BrokerStore {
-  /** By full topic name, partitions together; in the order of storing. */
+  /** Messages in storage order, by full topic name. Partitions are merged. */
   readonly #topics = new Map<string, RecordedMessage[]>();
   /** By partition, ledger and entry. */
   readonly #entries = new Map<string, Entry>();
-  /** Messages in chunks, as their last chunk names them. */
+  /** Reassembled chunked messages, by the id of their last chunk. */
   readonly #joined = new Map<string, EncodedMessage>();
-  /** By producer and message: the chunks that are stored of it. */
+  /** The chunks stored so far, by producer and message. */
   readonly #chunks = new Map<string, Entry[]>();
   #stored = 0;
   #acknowledged = 0;
 
-  /** Grows with each thing that the broker is told. */
+  /** A counter that increases with each publish and acknowledgement. */
   get activity(): number {
     return this.#stored + this.#acknowledged;
   }
@@ -34,7 +34,7 @@ export class TopicRecord implements BrokerStore {
     else this.#noteChunk(address, entry, entry.chunk);
   }
 
-  /** Its place is that of all others on its topic: it can be listed, but not found by its id. */
+  /** Records a non-persistent entry. These all share one id, so they can be listed but not looked up. */
   passed(topic: string, entry: Entry): void {
     this.#note(topic, entry);
   }
@@ -43,22 +43,22 @@ export class TopicRecord implements BrokerStore {
     this.#acknowledged++;
   }
 
-  /** Undefined for a topic that has never held anything. @param topic full name without a partition */
+  /** Returns undefined if nothing was ever published to the topic. @param topic The full name, without a partition. */
   messages(topic: string): readonly RecordedMessage[] | undefined {
     return this.#topics.get(topic);
   }
 
-  /** The message as it was published; undefined when none of this id was. @param id with its full topic name */
+  /** Returns the message as published, or undefined for an unknown id. @param id Must contain the full topic name. */
   find(id: MessageId): EncodedMessage | undefined {
     return this.#joined.get(keyOf(id)) ?? this.#entries.get(keyOf(id))?.messageAt(Math.max(0, id.batchIndex));
   }
 
-  /** @param partition full name, with a partition where there is one */
+  /** @param partition The full topic name, including any partition suffix. */
   #note(partition: string, entry: Entry): void {
     for (let index = 0; index < entry.messageCount; index++) this.#noteOne(partition, entry.messageAt(index));
   }
 
-  /** Listed and found as the one message that its subscribers get. */
+  /** Records chunks as the single message that consumers receive. */
   #noteChunk(address: EntryAddress, entry: Entry, chunk: ChunkOrigin): void {
     this.#stored++;
     const whole = this.#join(entry, chunk);
@@ -74,7 +74,7 @@ export class TopicRecord implements BrokerStore {
     messages.push({ payload, key, properties, order: this.#stored++ });
   }
 
-  /** @returns the message when this is its last chunk, and all of the others are stored in their order before it. */
+  /** @returns The reassembled message, if this is the last chunk and all earlier chunks were stored in order. */
   #join(entry: Entry, { uuid, index, count, totalBytes }: ChunkOrigin): EncodedMessage | undefined {
     const key = JSON.stringify([entry.producerName, uuid]);
     const before = index === 0 ? [] : (this.#chunks.get(key) ?? []);

@@ -1,7 +1,7 @@
 // Tracks which workflow steps ran and which results the store recorded.
 import type { WorkflowKey, WorkflowStore, WorkflowWrite, WriteAnswer } from '../../ports/workflow-store.js';
 
-/** One run of a step's work. */
+/** One execution of a step function. */
 export interface StepRunRecord {
   readonly workflow: string;
   readonly id: string;

@@ -61,9 +61,9 @@ const TAKE_OVER_MS = minutes(2);
 const SCAN_MS = hours(12);
 /** A virtual day of lease renewals. A step that has not finished by then is considered hung. */
 const MAX_LOOKS_FOR_NOTHING = 3_000;
-/** Workflows of a test, of which some wait may end by itself. */
+/** The maximum number of running workflows to check for a pending timer. */
 const MAX_LOOKED_AT = 1_000;
-/** A workflow that waits longer than this waits for a signal. */
+/** A workflow that waits longer than this is assumed to be waiting for a signal. */
 const MAX_SKIPPED_MS = days(3_660);
 
 const KNOWN = ['resolve', 'steps', 'handlers', 'telemetry', 'determinismGuard', 'logger'];
@@ -111,7 +111,7 @@ export class WorkflowTest implements AsyncDisposable {
     return this.#running.runtime;
   }
 
-  /** Every run of a step's work, compensations too, in order. */
+  /** All step executions, including compensations, in order. */
   get runs(): readonly StepRunRecord[] {
     return this.#ledger.runs;
   }
@@ -151,7 +151,10 @@ export class WorkflowTest implements AsyncDisposable {
     await this.settled();
   }
 
-  /** Skips time until the workflow has ended. @throws as `handle.result`; Error when only a signal could end it */
+  /**
+   * Advances virtual time until the workflow ends, and returns its result.
+   * @throws The same errors as `handle.result`, or Error if the workflow cannot end without a signal.
+   */
   async result<W extends WorkflowReference>(workflow: W, id: string): Promise<WorkflowResult<W>> {
     const record = (await this.ended(workflow, id)) ?? (await this.describe(workflow, id));
     if (record === undefined || !hasEnded(record.status)) {
@@ -176,7 +179,7 @@ export class WorkflowTest implements AsyncDisposable {
       const record = await this.describe(workflow, id);
       if (record !== undefined && hasEnded(record.status)) return record;
       if (record?.status === 'blocked' || record?.status === 'stuck') return undefined;
-      // Of any workflow: it may be what this one waits for.
+      // Consider all workflows, because this workflow may be waiting for another.
       const [next] = await this.#store.due({ names: this.#names, beforeMs: untilMs, limit: 1 });
       if (next === undefined) return undefined;
       await this.clock.advanceBy(Math.max(seconds(1), next.wakeMs - this.clock.now()));
@@ -184,7 +187,7 @@ export class WorkflowTest implements AsyncDisposable {
     return undefined;
   }
 
-  /** Some wait, or the time limit of a step that runs, will be over by itself. */
+  /** Whether any running workflow has a pending timer or step timeout. */
   async #hasEnd(): Promise<boolean> {
     const records = await this.#store.list({ status: 'running', limit: MAX_LOOKED_AT });
     return records.some(({ waits }) => waits.some(({ untilMs = 0 }) => untilMs > this.clock.now()));
@@ -259,13 +262,13 @@ export class WorkflowTest implements AsyncDisposable {
     return () => (this.#isCut = false);
   }
 
-  /** Drains and closes. */
+  /** Shuts down gracefully. */
   async close(): Promise<void> {
     this.#warnOfSteps();
     await this.#endProcess();
   }
 
-  /** A name that is misspelt replaces nothing, and the real work is done. */
+  /** Warns about unused stubs. With a misspelled stub name, the real step runs. */
   #warnOfSteps(): void {
     const { steps = {}, logger = consoleLogger({ level: 'warn' }) } = this.#options;
     const replacedNothing = Object.keys(steps).filter((step) => !this.steps.includes(step));
@@ -306,7 +309,7 @@ export class WorkflowTest implements AsyncDisposable {
     const { resolve, steps, handlers = [], telemetry } = options;
     const logger = this.#warning.of(options.logger ?? consoleLogger({ level: 'silent' }));
     const runtime = await this.#while(Runtime.start({ transport, handlers, logger, telemetry, random: this.#random }));
-    // A process that is killed closes nothing, and this one goes on.
+    // A simulated crash skips cleanup, but the test process continues and needs its globals restored.
     let releaseGlobals = (): void => undefined;
     const guard = { ...systemGlobalGuard, install: () => (releaseGlobals = systemGlobalGuard.install()) };
     const { determinismGuard = 'block' } = options;
@@ -321,7 +324,7 @@ export class WorkflowTest implements AsyncDisposable {
     this.#process = { runtime, workflows, end };
   }
 
-  /** The store, while it is reached. */
+  /** Wraps the store so that an outage can be simulated. */
   #reachable(): WorkflowStore {
     return new Proxy(this.#store, {
       get: (target, name) => {

@@ -31,7 +31,7 @@ function textOf(message: string, fields: LogFields = {}): string {
   return typeof why === 'string' ? `${message} (${why})` : message;
 }
 
-/** @param ranHere whether the work of a step of that name was run by the workflow itself */
+/** @param ranHere Whether the workflow itself executed the named step. */
 export function noEndText(
   key: WorkflowKey,
   record: WorkflowRecord | undefined,

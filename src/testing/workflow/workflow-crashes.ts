@@ -35,7 +35,7 @@ export type CrashEvent = { readonly afterMs: number; readonly workflow: Workflow
 /** A scenario to test. Create it anew for each run, so that side effects do not carry over. */
 export interface CrashScenario {
   readonly definitions: readonly GivenDefinition[];
-  /** For each process. @default `new WorkflowClass()` */
+  /** Creates the resolver for each simulated process. @default `new WorkflowClass()` */
   readonly resolve?: (() => HandlerResolver) | undefined;
   readonly steps?: WorkflowStepStubs | undefined;
   /** Handlers to run alongside the workflows, such as step workers. Created for each process. @default none */
@@ -46,16 +46,16 @@ export interface CrashScenario {
 }
 
 export interface CrashedRun {
-  /** Undefined for the run in which nothing goes wrong. */
+  /** The injected fault. Undefined for the fault-free run. */
   readonly cut: Cut | undefined;
-  /** The call that went wrong. */
+  /** The call at which the fault was injected. */
   readonly hit: CountedCall | undefined;
   /** The final state of every workflow. */
   readonly workflows: readonly WorkflowRecord[];
   readonly runs: readonly StepRunRecord[];
   /** Violated invariants, such as a step that ran again after its result was recorded. */
   readonly violations: readonly string[];
-  /** Ids of the messages on a topic, each once, in order. */
+  /** Returns the distinct ids of the messages on a topic, in order. */
   messageIds(topic: string): Promise<readonly string[]>;
 }
 
@@ -71,9 +71,10 @@ const LASTS_MS = minutes(10);
 const SCAN_MS = minutes(60);
 
 /**
- * Runs the scenario without a fault, and then once for each of its calls and each fault: `for await (const { run } of
- * workflowCrashes(...))`.
- * @param newScenario called for each run @throws ConfigurationError
+ * Runs the scenario once without faults, then once for each combination of call and fault. Iterate over the runs with
+ * `for await (const { run } of workflowCrashes(...))`.
+ * @param newScenario Creates a fresh scenario for each run.
+ * @throws ConfigurationError
  */
 export async function* workflowCrashes<S extends CrashScenario>(
   newScenario: () => S,
@@ -149,7 +150,7 @@ async function runWith(
   return { run, calls: world.calls };
 }
 
-/** As another service does: what it sent is with the broker. */
+/** Publishes the event directly to the broker, as an external service would. */
 async function publish(world: CrashWorld, event: CrashEvent): Promise<void> {
   const name = referencedName(event.workflow) ?? '';
   const message = eventOf(event, world.clock.now());

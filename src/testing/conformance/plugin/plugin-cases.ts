@@ -158,7 +158,7 @@ export const pluginCases: readonly PluginCase[] = [
   },
 ];
 
-/** One message for each behaviour. */
+/** Handles one message for each behaviour. */
 async function behave(world: PluginWorld, behaviours: Readonly<Record<string, Behaviour>>): Promise<void> {
   await world.start({ handle: (delivery) => behaviours[delivery.payload]?.(delivery, world) ?? success() });
   await world.publish(...Object.keys(behaviours));

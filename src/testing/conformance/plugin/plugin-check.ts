@@ -87,7 +87,7 @@ function madeBy(
   }
 }
 
-/** Sockets, timers and listeners of the process that each runtime with the plugin leaves open. */
+/** Lists the sockets, timers and process listeners that leak each time a runtime uses the plugin. */
 async function leftBehind(newPlugin: () => Plugin, options: PluginCheckOptions): Promise<readonly string[]> {
   const before = processActivity();
   for (let round = 0; round < LEAK_ROUNDS; round += 1) {

@@ -38,7 +38,7 @@ export const outbox = topic('outbox', { codec: textCodec });
 
 export interface HandlerUnderPlugin {
   readonly handle?: HandlerFunction<string>;
-  /** In place of `handle`: batches of up to three. */
+  /** Replaces `handle`. Receives batches of up to three messages. */
   readonly handleBatch?: BatchHandlerFunction<string>;
   readonly concurrency?: number;
 }
@@ -52,7 +52,7 @@ export class PluginWorld {
   readonly clock = new FakeClock();
   readonly options: PluginCheckOptions;
   readonly reports: SettlementReport[] = [];
-  /** The next publishes fail with it. */
+  /** While set, publishes fail with this error. */
   publishFailure: Error | undefined;
   readonly problem: (sentence: string) => void;
   readonly #broker = new EmbeddedBroker({ clock: this.clock, transactions: { store: memoryMetadataStore() } });
@@ -71,12 +71,12 @@ export class PluginWorld {
     });
   }
 
-  /** Hooks of the plugin that were called, in order; `around*` not among them. */
+  /** The plugin hooks that were called, in order, excluding the `around*` hooks. */
   get called(): readonly string[] {
     return this.#watched.called;
   }
 
-  /** @param others plugins beside it. */
+  /** @param others Additional plugins to install. */
   async start(handler: HandlerUnderPlugin = {}, others: readonly Plugin[] = []): Promise<Runtime> {
     const { handle, handleBatch, concurrency = 4 } = handler;
     const redelivery = { backoff: fixedBackoff(STEP_MS), maxDeliveries: 3 };

@@ -17,7 +17,7 @@ export class WatchedCall {
     this.#problem = problem;
   }
 
-  /** What the hook gets as its `next`. */
+  /** The `next` function passed to the hook. */
   next<T>(call: () => T): T {
     if (this.#over) this.#problem(`${this.#hook} calls next() after the hook has returned`);
     else if (this.#calls > 0) this.#problem(`${this.#hook} calls next() more than once`);
@@ -33,8 +33,8 @@ export class WatchedCall {
   }
 
   /**
-   * The hook has ended.
-   * @param excused whether it may end without the run: its signal has aborted, or it replaces on purpose.
+   * Checks the hook's result.
+   * @param excused Whether the hook may skip `next`, because its signal was aborted or it replaces results by design.
    */
   ended(returned: Ended, excused: boolean): void {
     this.#over = true;

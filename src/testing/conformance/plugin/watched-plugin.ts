@@ -9,7 +9,7 @@ import { WatchedCall, shown } from './watched-call.js';
 export interface Watch {
   /** Reports a problem. May be called repeatedly with the same message. */
   readonly problem: (sentence: string) => void;
-  /** Whether the plugin may put its own results in place of those that `next` gives. */
+  /** Whether the plugin may replace the results of `next`. */
   readonly replaces: boolean;
   /** The error with which the current publish fails instead of reaching the broker. */
   readonly publishFailure: () => Error | undefined;

@@ -5,7 +5,7 @@ import type { ConformanceCase, ConformanceRule } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, expectRefused, expectTrue, textsOf } from './expectations.js';
 
-/** So long nothing may happen. Brokers answer in a few milliseconds. */
+/** How long to wait to confirm that nothing happens. Brokers respond within a few milliseconds. */
 const QUIET_MS = 300;
 
 const ALONE: ConformanceRule = 'G-14: who wants a topic for itself is refused while anybody else publishes to it';
@@ -13,7 +13,7 @@ const LINE: ConformanceRule =
   'G-14: who waits for exclusive access waits in line, without a limit, also over an unload';
 const FENCING: ConformanceRule = 'G-14: fencing ends the owner and the line for good, shared producers it cuts off';
 
-/** Each from a client of its own, as from another process. */
+/** Opens a publisher on a separate client, to simulate another process. */
 async function open(world: ConformanceWorld, topic: string, mode: AccessMode): Promise<Publisher> {
   return world.until(world.publisherAs(topic, mode), `opening a publisher with access mode ${mode}`);
 }
@@ -23,9 +23,9 @@ function publish(publisher: Publisher, text: string): Promise<unknown> {
   return publisher.publish(message, publisher.nextSequenceId());
 }
 
-/** Whether it waits, and is not refused. */
+/** Asserts that `opening` stays pending. */
 async function expectWaiting(world: ConformanceWorld, opening: Promise<Publisher>, who: string): Promise<void> {
-  // Looked at later, or not at all when the case has failed before.
+  // The promise is awaited later, or never if the case fails first.
   opening.catch(() => undefined);
   expectTrue(!(await world.comes(opening, QUIET_MS)), `${who} must wait for exclusive access`);
 }
@@ -67,7 +67,7 @@ const refusals: readonly ConformanceCase[] = [
     async run(world) {
       const topic = await world.newTopic();
       const owner = await open(world, topic, 'exclusive');
-      // A client may ask again for some time before it gives the refusal on.
+      // A client may retry for a while before it reports the rejection.
       const early = world.publisherAs(topic, 'shared');
       early.catch(() => undefined);
       if (await world.comes(early, QUIET_MS))
@@ -252,7 +252,7 @@ const fencing: readonly ConformanceCase[] = [
       const shared = await open(world, topic, 'shared');
       await world.until(publish(shared, 'a'), 'the receipt of the shared publisher');
       const owner = await open(world, topic, 'exclusive-with-fencing');
-      // A client may ask again for some time before it gives the refusal on.
+      // A client may retry for a while before it reports the rejection.
       const early = publish(shared, 'b');
       early.catch(() => undefined);
       const isAnswered = await world.comes(early, QUIET_MS);

@@ -12,21 +12,21 @@ import type { WatchedHandlerOptions } from './watched-handler.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled, gate, json } from './watched-handler.js';
 
 const MULTI = ['shared', 'key-shared'] as const;
-/** The smallest that there is. */
+/** The minimum ack timeout. */
 const TIMEOUT_MS = 1_000;
-/** More than lie in a client with one slot and a prefetch of 1. */
+/** Enough messages to overfill a client with a concurrency of 1 and a prefetch of 1. */
 const FILLERS = ['0', '1', '2', '3', '4'].map((text) => `filler${text}-`);
 
 interface Reclaimed {
-  /** What the other consumer got, the message that was asked back last. */
+  /** The messages that the other consumer received. The redelivered message is last. */
   readonly taken: readonly ReceivedMessage[];
-  /** From the beginning of its run, milliseconds. */
+  /** Milliseconds from the start of the run to the redelivery. */
   readonly afterMs: number;
 }
 
 /**
- * Runs of all but "quick" hang, and the client is full, so that the message "slow" can go to another consumer only when it is
- * asked back. `publish` publishes it. Checks that no message is run twice, and that none is left.
+ * Hangs on every message except "quick" and fills the client, so that "slow" can reach another consumer only through a
+ * redelivery request. `publish` publishes "slow". Asserts that no message runs twice or stays in the backlog.
  */
 async function reclaim(
   world: ConformanceWorld,

@@ -8,7 +8,7 @@ import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, expectRefused, expectTrue, textsOf } from './expectations.js';
 import type { TestSubscription } from './test-subscription.js';
 
-/** Clients look for new partitions once a minute, a tenth more at most. */
+/** Clients poll for new partitions once a minute, plus up to 10%. */
 const GROWTH_SEEN_MS = 70_000;
 const encoder = new TextEncoder();
 const message = (text: string): EncodedMessage => ({ payload: encoder.encode(text), properties: {} });
@@ -68,7 +68,7 @@ const growth: readonly ConformanceCase[] = [
       await world.publish(topic, 'before');
       await subscription.acknowledge(...(await subscription.expectTexts('before')));
       await world.grow(topic, 3);
-      // A client that is new knows all partitions at once, and publishes to those that the old one does not know yet.
+      // A new client sees all partitions immediately, including those the old client has not discovered yet.
       const transport = await world.newTransport();
       const publisher = await transport.publisher(topic);
       const texts = ['0', '1', '2'];
@@ -85,7 +85,7 @@ const growth: readonly ConformanceCase[] = [
   },
 ];
 
-/** Of a subscription that is nearly caught up brokers take nothing before one and a half times the whole seconds they are told. */
+/** On a subscription that is nearly caught up, brokers expire nothing before 1.5 times the TTL in whole seconds. */
 const TIME_TO_LIVE_MS = 1_000;
 const EXPIRED_MS = 1_200;
 
@@ -164,7 +164,7 @@ async function publishWith(
   return world.until(Promise.all(publishing), 'the receipts');
 }
 
-/** A topic that deduplicates, who gets what is published from now on, and the first sequence id of a publisher. */
+/** Returns a topic with deduplication, a subscription to its new messages, and the publisher's first sequence id. */
 async function deduplicating(
   world: ConformanceWorld,
 ): Promise<{ topic: string; subscription: TestSubscription; start: number }> {
@@ -279,7 +279,7 @@ const deletion: readonly ConformanceCase[] = [
   },
 ];
 
-/** Of a call that fails while the connection is lost. */
+/** Promise handlers for a call that fails while the client is disconnected. */
 const isConnected = [() => true, () => false] as const;
 
 export const administrationCases: readonly ConformanceCase[] = [

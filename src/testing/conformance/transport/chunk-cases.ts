@@ -15,7 +15,7 @@ import { SUBSCRIPTION, WatchedHandler, expectSettled } from './watched-handler.j
 
 const MAX_CHUNK_BYTES = 2_000;
 
-/** A text of three chunks that is nowhere the same. */
+/** Returns a non-repeating string that spans three chunks. */
 function largeText(seed: number): string {
   const numbers = Array.from({ length: 1_000 }, (_, index) => 10_000 + ((seed * 7_919 + index * 31) % 90_000));
   return numbers.join('');
@@ -243,7 +243,7 @@ const shared: readonly ConformanceCase[] = [
   },
 ];
 
-/** A consumer that has the first two chunks of a message with the key `k`, and no room for more until it is resumed. */
+/** Opens a consumer that holds the first two chunks of a message with key `k` and has no permits until resumed. */
 async function withTwoChunks(world: ConformanceWorld, topic: string, type: SubscriptionType) {
   const first = await world.subscribe(topic, { type, prefetch: 2, consumerName: 'first' });
   const permitsAre = (count: number) => async (): Promise<boolean> =>

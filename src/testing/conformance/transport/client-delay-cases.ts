@@ -12,7 +12,7 @@ const DELAY_MS = 1_500;
 /** Outlasts the case, so that the order of the runs does not depend on the speed of the machine. */
 const FOREVER_MS = 600_000;
 
-/** A message that the broker hands out at once and this client must keep: the time travels as a property. */
+/** Creates a message with its due time in a property, so that the client delays it instead of the broker. */
 function delayed(text: string, deliverAtMs: number, key = text): Partial<EncodedMessage> {
   return json(text, { key, properties: { 'pulsework-deliver-at': String(deliverAtMs) } });
 }

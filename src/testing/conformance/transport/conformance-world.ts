@@ -15,20 +15,20 @@ import type {
 import { ConformanceFailure, expectTrue } from './expectations.js';
 import { TestSubscription } from './test-subscription.js';
 
-/** How long something that must happen may take: three times what an overloaded machine needed. */
+/** The timeout for an expected event: three times the duration measured on an overloaded machine. */
 const PATIENCE_MS = 20_000;
-/** A broker that starts has more to do. */
+/** The timeout for a broker restart. */
 const RESTART_PATIENCE_MS = 120_000;
-/** How often it is looked whether it happened: more often at first, since most things happen at once. */
+/** Polling intervals. The first polls are more frequent because most events happen immediately. */
 const FIRST_STEPS_MS = 1;
 const STEP_MS = 10;
 
-/** A text stands for a message with that payload and nothing else. */
+/** A string is shorthand for a message with only that payload. */
 export type TestMessage = string | Partial<EncodedMessage>;
 
-/** What a case wants of a subscription; the rest is the same everywhere. */
+/** Overrides for the default subscription settings. */
 export type TestSubscriptionOptions = Partial<Omit<SubscriptionSpec, 'topics'>> & {
-  /** A client of its own, as another process has it. @default the one of the world */
+  /** A separate client, to simulate another process. @default the world's default transport */
   readonly transport?: Transport | undefined;
 };
 
@@ -50,7 +50,7 @@ export class ConformanceWorld {
     return this.#harness.clock;
   }
 
-  /** The transport that is used where a case does not say which. */
+  /** Returns the default transport. */
   transport(): Promise<Transport> {
     return (this.#main ??= this.newTransport());
   }
@@ -61,7 +61,7 @@ export class ConformanceWorld {
     return transport;
   }
 
-  /** Full name of a topic that nobody else uses. */
+  /** Returns the full name of an unused topic. */
   newTopic(partitions = 0): Promise<string> {
     return this.#harness.newTopic(partitions);
   }
@@ -81,7 +81,7 @@ export class ConformanceWorld {
     expectTrue(earlyMs <= this.broker.earlyDeliveryMs, `the delayed message arrived ${earlyMs} ms early`);
   }
 
-  /** Publishes one after the other and gives the receipts. */
+  /** Publishes the messages sequentially and returns their ids. */
   async publish(topic: string, ...messages: readonly TestMessage[]): Promise<MessageId[]> {
     const publisher = await this.publisher(topic);
     const ids: MessageId[] = [];
@@ -92,7 +92,7 @@ export class ConformanceWorld {
     return ids;
   }
 
-  /** Of the transport of the world. Only for cases that need 'transactions'. */
+  /** Begins a transaction on the default transport. Requires 'transactions' in the case's `needs`. */
   async begin(options?: TransactionOptions): Promise<Transaction> {
     const transport = await this.transport();
     if (transport.newTransaction === undefined)
@@ -100,7 +100,7 @@ export class ConformanceWorld {
     return this.until(transport.newTransaction(options), 'a new transaction');
   }
 
-  /** As parts of `transaction`, one after the other. Gives the receipts. */
+  /** Publishes the messages sequentially in `transaction` and returns their ids. */
   async publishIn(
     transaction: Transaction,
     topic: string,
@@ -115,7 +115,7 @@ export class ConformanceWorld {
     return ids;
   }
 
-  /** Until its outcome is decided; readers see it within moments. */
+  /** Resolves when the outcome is decided. Consumers see the result shortly afterwards. */
   async commit(transaction: Transaction): Promise<void> {
     await this.until(transaction.commit(), 'a commit');
   }
@@ -124,13 +124,13 @@ export class ConformanceWorld {
     await this.until(transaction.abort(), 'an abort');
   }
 
-  /** Only for cases that need 'statistics': what is committed is acknowledged within moments. */
+  /** Waits for the backlog to reach this size, since commits apply asynchronously. Requires 'statistics'. */
   async backlogIs(topic: string, backlog: number, subscription = 's'): Promise<void> {
     const left = async (): Promise<boolean> => (await this.figures(topic, subscription)).backlog === backlog;
     await this.eventually(left, `a backlog of ${backlog}`);
   }
 
-  /** One publisher per topic, so that order and sequence ids are one producer's. */
+  /** Returns one cached publisher per topic, so that order and sequence ids come from a single producer. */
   publisher(topic: string): Promise<Publisher> {
     const known = this.#publishers.get(topic);
     if (known !== undefined) return known;
@@ -180,7 +180,7 @@ export class ConformanceWorld {
     await this.until(this.#able('expire')(topic, subscription, olderThanMs), 'the expiry of messages');
   }
 
-  /** False when it was refused. Only for cases that need 'delete-subscription'. */
+  /** Returns false if the broker rejects the deletion. Only for cases that need 'delete-subscription'. */
   deleteSubscription(topic: string, subscription = 's'): Promise<boolean> {
     return this.until(this.#able('deleteSubscription')(topic, subscription), 'the deletion of a subscription');
   }
@@ -190,10 +190,7 @@ export class ConformanceWorld {
     await this.until(this.#able('deleteTopic')(topic), 'the deletion of a topic');
   }
 
-  /**
-   * A publisher on a client of its own unless `transport` says which, as another process has it. Only for cases that need
-   * 'access-modes'.
-   */
+  /** Opens a publisher on `transport`, or on a new client by default. Only for cases that need 'access-modes'. */
   async publisherAs(topic: string, mode: AccessMode, transport?: Transport): Promise<Publisher> {
     return this.#able('publisherAs')(transport ?? (await this.newTransport()), topic, mode);
   }
@@ -207,7 +204,7 @@ export class ConformanceWorld {
     return this.#harness.readDeadLetters(topic, subscription);
   }
 
-  /** Opens subscription `s`, Shared, from the earliest message on, with room for 100, unless `options` say otherwise. */
+  /** Opens a subscription. Defaults: name `s`, type Shared, earliest position, prefetch 100. */
   async subscribe(
     topics: string | readonly string[],
     options: TestSubscriptionOptions = {},
@@ -226,7 +223,7 @@ export class ConformanceWorld {
     return new TestSubscription(this, subscription);
   }
 
-  /** What `promise` gives. @throws ConformanceFailure naming `what` when it does not come in time. */
+  /** Awaits `promise`. @throws ConformanceFailure naming `what` on timeout. */
   async until<T>(promise: Promise<T>, what: string, withinMs = PATIENCE_MS): Promise<T> {
     if (await this.comes(promise, withinMs)) return promise;
     throw new ConformanceFailure(`${what}: timed out after ${withinMs} ms`);
@@ -247,7 +244,7 @@ export class ConformanceWorld {
     return isSettled();
   }
 
-  /** Looks again until `look` says true. @throws ConformanceFailure naming `what`. */
+  /** Polls until `look` returns true. @throws ConformanceFailure naming `what` on timeout. */
   async eventually(look: () => boolean | Promise<boolean>, what: string): Promise<void> {
     const begunMs = this.clock.now();
     while (!(await look())) {
@@ -257,7 +254,7 @@ export class ConformanceWorld {
     }
   }
 
-  /** What of the harness a case must have named in `needs`. */
+  /** Returns an optional harness method. The case must list the matching feature in `needs`. */
   #able<K extends OptionalMember>(member: K): NonNullable<ConformanceHarness[K]> {
     const able = this.#harness[member];
     if (able === undefined)
@@ -265,7 +262,7 @@ export class ConformanceWorld {
     return able;
   }
 
-  /** Ends everything that the case has opened. */
+  /** Closes all transports that the case opened. */
   async close(): Promise<void> {
     const closing = Promise.allSettled(this.#transports.map((transport) => transport.close()));
     await this.until(closing, 'closing the transports');

@@ -154,7 +154,7 @@ const kept: readonly ConformanceCase[] = [
         const message = { payload: encoder.encode(text), key: text, properties: {} };
         await world.until(publisher.publish(message, publisher.nextSequenceId()), 'a receipt');
       }
-      // A subscription that did not exist would begin after them.
+      // A newly created subscription would start after these messages.
       const desk = await world.subscribe(topic, { subscription: 'desk', initialPosition: 'latest' });
       expectEqual([...textsOf(await desk.take(4))].sort(), texts, 'the retained messages');
     },

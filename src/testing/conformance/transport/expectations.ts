@@ -3,7 +3,7 @@ import { PulseworkError, describeValue } from '../../../core/base/errors.js';
 import type { ErrorCode } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 
-/** A transport did not do what a case asks. */
+/** Thrown when a transport fails a conformance case. */
 export class ConformanceFailure extends Error {
   override readonly name = 'ConformanceFailure';
 }
@@ -13,13 +13,13 @@ export function expectTrue(condition: boolean, message: string): asserts conditi
   if (!condition) throw new ConformanceFailure(message);
 }
 
-/** Equal in value: numbers, texts, bytes, lists, records. @param what names what was looked at. */
+/** Asserts deep equality of numbers, strings, bytes, arrays and objects. @param what Names the value in the error. */
 export function expectEqual(actual: unknown, expected: unknown, what: string): void {
   const [shown, wanted] = [shownValue(actual), shownValue(expected)];
   if (shown !== wanted) throw new ConformanceFailure(`${what}: expected ${wanted}, got ${shown}`);
 }
 
-/** The error, which must be one of Pulsework's with this code. */
+/** Asserts that `call` rejects with a PulseworkError with this code, and returns the error. */
 export async function expectRefused(call: Promise<unknown>, code: ErrorCode, what: string): Promise<PulseworkError> {
   const result = await call.then(
     (value: unknown) => ({ value }),
@@ -46,7 +46,7 @@ export function countsOf(messages: readonly ReceivedMessage[]): number[] {
   return messages.map(({ redeliveryCount }) => redeliveryCount);
 }
 
-/** One text per value: fields in the order of their names, so that equal values have equal texts. */
+/** Formats a value with sorted keys, so that equal values produce equal strings. */
 function shownValue(value: unknown): string {
   if (value instanceof Uint8Array) return `bytes [${[...value].join(' ')}]`;
   if (Array.isArray(value)) return `[${value.map(shownValue).join(', ')}]`;

@@ -3,7 +3,7 @@ import type { ConformanceCase } from './conformance-case.js';
 import { expectEqual, expectTrue, textsOf } from './expectations.js';
 import { openKeyShared, publishRounds } from './key-shared-cases.js';
 
-/** Two consumers that it may put 2,000 messages aside for each, and some more. */
+/** Exceeds the broker's look-ahead limit for two consumers, at 2,000 messages each. */
 const BEYOND_LOOK_AHEAD = 4_100;
 /** Keys that move to c2 when it joins c1. */
 const MOVING = ['A', 'B', 'k1', 'k2', 'key2', 'key01'];
@@ -20,7 +20,7 @@ export const keyOrderCases: readonly ConformanceCase[] = [
       const c1 = await openKeyShared(world, topic, 'c1');
       await publishRounds(world, topic, ['key-107'], [0]);
       const held = await c1.expectTexts('key-107:0');
-      // With c2 there, the slot of both keys is its, and so is `A`.
+      // Once c2 joins, it owns the slot that both keys share, as well as `A`.
       const c2 = await openKeyShared(world, topic, 'c2');
       await publishRounds(world, topic, ['key-411', 'A'], [0]);
       await c2.expectTexts('A:0');
@@ -127,7 +127,7 @@ export const keyOrderCases: readonly ConformanceCase[] = [
   },
 ];
 
-/** Whole numbers, both ends included. */
+/** Returns the integers from `from` to `to`, inclusive. */
 function range(from: number, to: number): readonly number[] {
   return Array.from({ length: to - from + 1 }, (_, i) => from + i);
 }

@@ -16,7 +16,7 @@ export async function openKeyShared(
   return world.subscribe(topic, { type: 'key-shared', consumerName, transport: await world.newTransport() });
 }
 
-/** Publishes `key:round` for each key, rounds one after the other, so that no two of a key share an entry. */
+/** Publishes `key:round` for each key, one round at a time, so that messages with the same key never share an entry. */
 export async function publishRounds(
   world: ConformanceWorld,
   topic: string,
@@ -43,7 +43,7 @@ function expectApart(one: readonly ReceivedMessage[], two: readonly ReceivedMess
   expectEqual(shared, [], `keys that two consumers got ${when}`);
 }
 
-/** Checks that the rounds of each key rise. */
+/** Asserts that the rounds of each key are in ascending order. */
 function expectInOrder(messages: readonly ReceivedMessage[]): void {
   const last = new Map<string, number>();
   for (const message of messages) {
@@ -240,7 +240,7 @@ const changes: readonly ConformanceCase[] = [
     async run(world) {
       const topic = await world.newTopic();
       const c1 = await openKeyShared(world, topic, 'c1');
-      // With c2 there, A and k1 move to it, C stays.
+      // When c2 joins, A and k1 move to it and C stays with c1.
       await publishRounds(world, topic, ['A', 'k1', 'C'], [0]);
       const [a, k1] = await c1.take(3);
       const c2 = await openKeyShared(world, topic, 'c2');
@@ -268,7 +268,7 @@ const changes: readonly ConformanceCase[] = [
       const c2 = await openKeyShared(world, topic, 'c2');
       await publishRounds(world, topic, ['A'], [1]);
       await c1.redeliver(a);
-      // Asking back gives up the order of the key (K-13), so either may come first.
+      // A redelivery request does not preserve key order (K-13), so either message may arrive first.
       const moved = (await c2.take(2)).map((message) => `${textOf(message)} count ${message.redeliveryCount}`);
       expectEqual(moved.sort(), ['A:0 count 1', 'A:1 count 0'], 'the messages received by the new consumer');
       await c1.expectQuiet();

@@ -7,7 +7,7 @@ import { forTypes } from './conformance-case.js';
 import { countsOf, expectEqual, expectTrue } from './expectations.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-handler.js';
 
-/** Longer than any case has patience for. */
+/** Longer than any timeout in these cases. */
 const FOREVER_MS = 600_000;
 const MANY = 2_500;
 
@@ -169,7 +169,7 @@ const onMulti: readonly ConformanceCase[] = forTypes(
       const subscription = await world.subscribe(topic, { type, prefetch: 3_000 });
       await subscription.take(MANY);
       await world.until(subscription.port.redeliver(ids), 'the request');
-      // Producers may batch, and of a batch in which nothing was acknowledged each message comes again.
+      // The producer may batch. A batch without any acknowledgement is redelivered in full.
       const again = await subscription.take(MANY);
       expectEqual([...new Set(countsOf(again))], [1], 'the redelivery counts');
       await subscription.acknowledge(...again);

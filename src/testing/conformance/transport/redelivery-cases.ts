@@ -63,7 +63,7 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       await one.expectQuiet();
       await two.expectQuiet();
       await one.redeliver(...ofOne);
-      // On Shared they may come to either consumer.
+      // On a Shared subscription, either consumer may receive the redeliveries.
       const again = (await takeFromAny(world, [one, two], ofOne.length)).flat();
       expectTrue(
         again.every(({ redeliveryCount }) => redeliveryCount === 1),
@@ -229,12 +229,12 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       const subscription = await world.subscribe(topic, { type, prefetch: 2 });
       const ids = await world.publish(topic, 'a', 'b', 'c', 'd');
       await world.elapse(100);
-      // Some lie in the client, some do not: either way nothing may be lost.
+      // Only some of the messages are buffered in the client. None may be lost.
       for (let round = 0; round < 10; round++) {
         await subscription.port.redeliver(ids);
         await world.elapse(10);
       }
-      // A copy that was on its way when it was asked back may come beside the new one.
+      // A copy that was in flight during the redelivery request may arrive in addition to the new copy.
       const messages = [await subscription.takeOne()];
       while (new Set(textsOf(messages)).size < ids.length) messages.push(await subscription.takeOne());
       expectEqual([...new Set(textsOf(messages))].sort(), ['a', 'b', 'c', 'd'], 'the received messages');

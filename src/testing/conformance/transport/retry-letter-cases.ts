@@ -13,10 +13,10 @@ import { SUBSCRIPTION, WatchedHandler, json } from './watched-handler.js';
 import type { Handle, WatchedHandlerOptions } from './watched-handler.js';
 
 const DELAY_MS = 700;
-/** Held on Key_Shared, too. */
+/** Long enough to use a delayed nack, even on Key_Shared. */
 const BLOCKED_MS = 50_000;
 
-/** A handler whose next wait is published again: its one place to hold something is taken. */
+/** Starts a handler whose only delayed-nack slot is occupied, so that its next retry is republished. */
 async function startBlocked(
   world: ConformanceWorld,
   topic: string,
@@ -77,7 +77,7 @@ const cases: readonly ConformanceCase[] = forTypes(
     needs: ['delayed-delivery'],
     async run(world) {
       const topic = await world.newTopic();
-      // On Exclusive nothing is delayed: the letters are seen when they are published.
+      // Exclusive subscriptions ignore delivery times, so retry messages are visible as soon as they are published.
       const desk = await world.subscribe(retryTopicName(topic, SUBSCRIPTION), {
         subscription: 'desk',
         type: 'exclusive',

@@ -166,7 +166,7 @@ const refused: readonly ConformanceCase[] = [
   },
 ];
 
-/** Keys of one case: recorded ones stay. */
+/** An in-memory store for one case. Recorded keys never expire. */
 class RecordedKeys implements IdempotencyStore {
   readonly name = 'keys';
   readonly #recorded = new Map<string, RecordedOutcome>();

@@ -34,7 +34,7 @@ const rewinds: readonly ConformanceCase[] = forTypes(
       const subscription = await world.subscribe(topic, { type });
       const [a, b, c] = await subscription.take(4);
       await subscription.acknowledge(a, c);
-      // A rewind that meets a read under way is not what is looked at here.
+      // Let pending reads finish. This case does not test a rewind during a read.
       await world.elapse(200);
       await subscription.redeliver(b);
       await subscription.expectTexts('b', 'd');
@@ -51,7 +51,7 @@ const rewinds: readonly ConformanceCase[] = forTypes(
       const subscription = await world.subscribe(topic, { type });
       const [, b, c] = await subscription.take(4);
       await subscription.acknowledgeCumulative(b);
-      // A rewind that meets a read under way is not what is looked at here.
+      // Let pending reads finish. This case does not test a rewind during a read.
       await world.elapse(200);
       await subscription.redeliver(c);
       await subscription.expectTexts('c', 'd');
@@ -66,7 +66,7 @@ const rewinds: readonly ConformanceCase[] = forTypes(
       const subscription = await world.subscribe(topic, { type, prefetch: 10 });
       await world.publish(topic, ...Array.from({ length: 10 }, (_, i) => String(i)));
       const taken = await subscription.take(4);
-      // A rewind that meets a read under way is not what is looked at here.
+      // Let pending reads finish. This case does not test a rewind during a read.
       await world.elapse(200);
       await subscription.redeliver(taken[0]);
       await subscription.expectTexts('0', '1', '2', '3', '4', '5', '6', '7', '8', '9');
@@ -109,7 +109,7 @@ const rewinds: readonly ConformanceCase[] = forTypes(
   }),
 );
 
-/** The subscription that gets what is published now, and the others. */
+/** Publishes a message and returns the index of the consumer that receives it. */
 async function activeOf(world: ConformanceWorld, topic: string, all: readonly TestSubscription[]): Promise<number> {
   await world.publish(topic, 'the active consumer');
   const taken = await takeFromAny(world, all, 1);
@@ -118,7 +118,7 @@ async function activeOf(world: ConformanceWorld, topic: string, all: readonly Te
   return index;
 }
 
-/** Two Failover consumers on clients of their own, `active` first. */
+/** Opens two Failover consumers on separate clients and determines which is active. */
 async function failoverPair(
   world: ConformanceWorld,
   topic: string,
@@ -126,7 +126,7 @@ async function failoverPair(
   const open = async (): Promise<TestSubscription> =>
     world.subscribe(topic, { type: 'failover', transport: await world.newTransport() });
   const [one, two] = [await open(), await open()];
-  // The second may take over; that takes a second.
+  // The second consumer may become active, which takes one second.
   await world.elapse(1_500);
   return (await activeOf(world, topic, [one, two])) === 0
     ? { active: one, standby: two }
@@ -231,7 +231,7 @@ const failover: readonly ConformanceCase[] = [
       const ofSecond = begun.length === 0 ? [] : [...begun, ...(await second.take(2))];
       await first.expectQuiet();
       await second.expectQuiet();
-      // Which of the two is active hangs on the name of the topic; both ways are right.
+      // The topic name determines which consumer is active, so both outcomes are valid.
       const [toFirst, toSecond] = ofSecond.length === 0 ? [['d'], []] : [[], ['b', 'c', 'd']];
       expectEqual(
         [textsOf(ofFirst), textsOf(ofSecond)],

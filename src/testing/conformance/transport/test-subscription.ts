@@ -11,12 +11,12 @@ interface Waiter {
   comes(promise: Promise<unknown>, withinMs: number): Promise<boolean>;
 }
 
-/** How long nothing must come for a case to believe that nothing will. */
+/** How long to wait before concluding that no message will arrive. */
 const QUIET_MS = 250;
 const PATIENCE_MS = 20_000;
 
 export class TestSubscription {
-  /** The port itself. */
+  /** The underlying subscription. */
   readonly port: Subscription;
   readonly #waiter: Waiter;
 
@@ -38,14 +38,14 @@ export class TestSubscription {
     return taken;
   }
 
-  /** Checks that no message comes. */
+  /** Asserts that no message arrives. */
   async expectQuiet(forMs = QUIET_MS): Promise<void> {
     const message = await this.#takeWithin(forMs);
     if (message === undefined) return;
     throw new ConformanceFailure(`expected no message, got ${textOf(message)} (count ${message.redeliveryCount})`);
   }
 
-  /** What comes until this text does, which is the last of it. */
+  /** Receives messages up to and including the one with this payload. */
   async takeThrough(text: string): Promise<readonly ReceivedMessage[]> {
     const taken: ReceivedMessage[] = [];
     for (;;) {
@@ -55,7 +55,7 @@ export class TestSubscription {
     }
   }
 
-  /** Everything that comes until nothing more does. */
+  /** Receives messages until none arrives for `QUIET_MS`. */
   async takeUntilQuiet(): Promise<readonly ReceivedMessage[]> {
     const taken: ReceivedMessage[] = [];
     for (;;) {
@@ -65,7 +65,7 @@ export class TestSubscription {
     }
   }
 
-  /** Checks that exactly these texts come, in this order. Gives the messages. */
+  /** Asserts that the next messages have these payloads, in order, and returns the messages. */
   async expectTexts(...texts: readonly string[]): Promise<readonly ReceivedMessage[]> {
     const messages = await this.take(texts.length);
     expectEqual(textsOf(messages), texts, 'the received messages');
@@ -76,7 +76,7 @@ export class TestSubscription {
     await this.#waiter.until(this.port.acknowledge(idsOf(messages)), 'an acknowledgement');
   }
 
-  /** As parts of `transaction`. */
+  /** Acknowledges the messages in `transaction`. */
   async acknowledgeIn(transaction: Transaction, ...messages: readonly (ReceivedMessage | undefined)[]): Promise<void> {
     await this.#waiter.until(
       this.port.acknowledge(idsOf(messages), { transaction }),
@@ -110,7 +110,7 @@ export class TestSubscription {
   }
 }
 
-/** `count` messages from whichever of the subscriptions get them: for each what it got. */
+/** Receives `count` messages in total and returns them grouped by subscription. */
 export async function takeFromAny(
   waiter: Waiter,
   subscriptions: readonly TestSubscription[],

@@ -5,7 +5,7 @@ import { expectEqual, expectRefused, expectTrue, textsOf } from './expectations.
 import { takeFromAny } from './test-subscription.js';
 
 const textBytes = (text: string): Uint8Array => new TextEncoder().encode(text);
-/** A message whose text is its key. Java's hash of a one-letter key is its code. */
+/** Creates a message whose payload is its key. Java's hash of a one-letter key is its character code. */
 const keyed = (key: string) => ({ key, payload: textBytes(key) });
 
 const partitioned: readonly ConformanceCase[] = [

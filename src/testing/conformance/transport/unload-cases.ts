@@ -145,7 +145,7 @@ const others: readonly ConformanceCase[] = [
   },
 ];
 
-/** All of the messages are handled and acknowledged at the broker. */
+/** Asserts that all messages were handled and acknowledged at the broker. */
 async function expectNothingLeft(
   world: ConformanceWorld,
   topic: string,
@@ -158,14 +158,14 @@ async function expectNothingLeft(
   await expectSettled(world, topic, { type });
 }
 
-/** Unloads the topic and waits until the handler has run something that was published after it. */
+/** Unloads the topic, publishes a message and waits until it is handled. */
 async function unloadAndGoOn(world: ConformanceWorld, topic: string, handler: WatchedHandler): Promise<void> {
   await world.unload(topic);
   await world.publish(topic, json('after', { key: 'other' }));
   await handler.until('after1');
 }
 
-/** Order by key where the type allows it: then messages wait in lanes, and order can be seen. */
+/** Enables key ordering where the subscription type allows it, so that cases can observe the per-key queues. */
 const orderingOf = (type: SubscriptionType): Pick<HandlerOptions, 'ordering'> =>
   type === 'shared' ? {} : { ordering: 'key' };
 
@@ -283,7 +283,7 @@ const registry: readonly ConformanceCase[] = forTypes(
     async run(world) {
       const topic = await world.newTopic();
       let unloading: Promise<void> | undefined;
-      // What is published while the topic goes may be stored twice: that is not what is looked at here.
+      // A message published during an unload may be stored twice, which this case does not test.
       const { opened: stored, open: allStored } = gate();
       const handler = await WatchedHandler.start(world, topic, { type, concurrency: 4 }, ({ payload }) => {
         if (payload === 5) unloading = stored.then(() => world.unload(topic));

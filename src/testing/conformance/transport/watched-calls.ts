@@ -5,13 +5,13 @@ import { subscriptionWith } from '../../faults/subscription-with.js';
 
 export class WatchedCalls {
   readonly transport: Transport;
-  /** `published` when a receipt came from the watched topic, `failed` when it was made to fail, `acknowledged`. */
+  /** The observed calls. `published` is a receipt from the watched topic, and `failed` is an injected failure. */
   readonly calls: ('published' | 'failed' | 'acknowledged')[] = [];
   /** Publishers that were opened on the watched topic. */
   publishers = 0;
-  /** While true, publishes to the watched topic fail for a passing reason. */
+  /** While true, publishes to the watched topic fail with a transient error. */
   failing = false;
-  /** While true, acknowledgements get lost on their way, as those of a client that waits for no receipt may. */
+  /** While true, acknowledgements are silently dropped, as can happen without ack receipts. */
   losing = false;
   readonly #topic: string;
 

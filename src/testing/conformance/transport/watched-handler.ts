@@ -16,14 +16,14 @@ export const SUBSCRIPTION = 'billing';
 const SILENT = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
 
 export interface WatchedHandlerOptions extends HandlerOptions {
-  /** @default a client of its own */
+  /** @default a new client */
   readonly transport?: Transport | undefined;
 }
 
-/** What a case decides of a run. */
+/** The handler function that a case supplies. */
 export type Handle = (delivery: Delivery) => Outcome | Promise<Outcome>;
 
-/** A runtime with one handler on `topic` that fails after 100 ms' waiting, three times at most, unless told otherwise. */
+/** Starts a runtime with one handler on `topic`. The default is at most three attempts, 100 ms apart. */
 export async function startHandler(
   world: ConformanceWorld,
   topic: string,
@@ -47,7 +47,7 @@ export async function drain(world: ConformanceWorld, runtime: Runtime): Promise<
   await world.until(runtime.drain({ deadlineMs: 5_000 }), 'runtime shutdown');
 }
 
-/** Checks that the subscription holds nothing any more. */
+/** Asserts that the subscription has no unacknowledged messages. */
 export async function expectSettled(
   world: ConformanceWorld,
   topic: string,
@@ -82,7 +82,7 @@ export class WatchedHandler {
     this.#outcomeOf = outcomeOf;
   }
 
-  /** Payloads must be texts or numbers. @param outcomeOf by default every run succeeds. */
+  /** Payloads must be strings or numbers. @param outcomeOf By default, every run succeeds. */
   static async start(
     world: ConformanceWorld,
     topic: string,
@@ -94,7 +94,7 @@ export class WatchedHandler {
     return watched;
   }
 
-  /** In the order of the runs. */
+  /** The names of the runs, in order. */
   get names(): readonly string[] {
     return this.runs.map(({ name }) => name);
   }
@@ -105,18 +105,18 @@ export class WatchedHandler {
     return (health?.held ?? 0) + (health?.kept ?? 0);
   }
 
-  /** When the run of this name began. */
+  /** Returns the start time of the named run. */
   atMs(name: string): number {
     return this.runs.find((run) => run.name === name)?.atMs ?? Number.NaN;
   }
 
-  /** Waits until these have run, in any order and among others. */
+  /** Waits for the named runs, in any order. Other runs are ignored. */
   async until(...names: readonly string[]): Promise<void> {
     const came = (): boolean => names.every((name) => this.names.includes(name));
     await this.#world.eventually(came, `the runs ${names.join(', ')}`);
   }
 
-  /** Checks which runs there were, in any order. */
+  /** Asserts that exactly these runs happened, in any order. */
   expectRuns(...names: readonly string[]): void {
     expectEqual([...this.names].sort(), [...names].sort(), 'the runs');
   }
@@ -132,7 +132,7 @@ export class WatchedHandler {
   }
 }
 
-/** A promise that a case resolves when it is time. */
+/** Creates a promise that resolves when the case calls `open`. */
 export function gate(): { readonly opened: Promise<void>; readonly open: () => void } {
   let open = (): void => undefined;
   const opened = new Promise<void>((resolve) => (open = resolve));

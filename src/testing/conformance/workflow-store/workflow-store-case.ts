@@ -31,7 +31,7 @@ export function entry(at: number): JournalEntry {
   return { kind: 'command', at, command: 'step', name: `step-${at}`, atMs: 0 };
 }
 
-/** A write of whoever acquired it, that changes nothing but the version. */
+/** Creates a write by the lease holder. Without `parts`, it changes only the version. */
 export function writeOf(
   { epoch, writeVersion }: Pick<AcquiredWorkflow, 'epoch' | 'writeVersion'>,
   parts: Partial<WorkflowWrite> = {},

@@ -19,7 +19,7 @@ export async function rejectsWith(code: string, call: Promise<unknown>): Promise
   if (got !== code) throw new Error(`expected a rejection with ${code}, got ${String(got)}`);
 }
 
-/** JSON with the fields of each object in the order of their names. */
+/** Serializes to JSON with sorted object keys. */
 function canonical(value: unknown): string | undefined {
   return JSON.stringify(value, (_, part: unknown) =>
     typeof part === 'object' && part !== null && !Array.isArray(part)

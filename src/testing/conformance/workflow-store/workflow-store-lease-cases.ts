@@ -135,7 +135,7 @@ export const LEASE_CASES: readonly WorkflowStoreCase[] = [
         first.map(({ messageId }) => messageId),
         ['m1'],
       );
-      // The second one is behind it: it would overtake.
+      // The second message must not overtake the first, which is still leased.
       equal(await store.takeOutgoing({ owner: 'two', nowMs: 99, leaseMs: 100, limit: 9 }), []);
       const late = await store.takeOutgoing({ owner: 'two', nowMs: 100, leaseMs: 100, limit: 9 });
       equal(
