@@ -4,7 +4,7 @@ import type { AckedEntry } from './pending-ack-store.js';
 import type { EntryPart } from '../dispatch/pending-positions.js';
 
 interface Batches {
-  /** 0 when the entry is no batch. */
+  /** Returns 0 if the entry is not a batch. */
   batchSizeAt(position: number): number;
 }
 
@@ -17,8 +17,8 @@ interface Positions {
 }
 
 /**
- * One part for each entry, in the order of the list. An index of an entry that is no batch means the entry, and the whole
- * entry includes its messages.
+ * Groups messages by entry, preserving order. An index into a non-batched entry means the whole entry, and a whole
+ * entry supersedes its individual messages.
  */
 export function entryParts(places: readonly MessagePlace[], batches: Batches): readonly EntryPart[] {
   const byPosition = new Map<number, Set<number> | 'whole'>();
@@ -35,7 +35,7 @@ export function entryParts(places: readonly MessagePlace[], batches: Batches): r
   }));
 }
 
-/** The last message of a batch ends the entry. */
+/** Treats the last message of a batch as the whole entry. */
 export function normalPlace({ position, batchIndex }: MessagePlace, batches: Batches): MessagePlace {
   const isInside = batchIndex >= 0 && batchIndex < batches.batchSizeAt(position) - 1;
   return { position, batchIndex: isInside ? batchIndex : -1 };
@@ -48,7 +48,7 @@ export function ackedEntries(parts: readonly EntryPart[], ids: Ids): readonly Ac
   }));
 }
 
-/** Of a cumulative acknowledgement: all messages of the batch up to its place are named. @param place see `normalPlace` */
+/** Converts a cumulative ack, listing all batch indexes up to its own. @param place See `normalPlace`. */
 export function ackedPlace({ position, batchIndex }: MessagePlace, ids: Ids): AckedEntry {
   const indexes = batchIndex < 0 ? undefined : Array.from({ length: batchIndex + 1 }, (_, index) => index);
   const [entry] = ackedEntries([{ position, indexes }], ids);
@@ -56,13 +56,13 @@ export function ackedPlace({ position, batchIndex }: MessagePlace, ids: Ids): Ac
   return entry;
 }
 
-/** Undefined when the entry is not kept any more. */
+/** Returns undefined if the entry was trimmed. */
 export function partOf({ ledgerId, entryId, batch }: AckedEntry, positions: Positions): EntryPart | undefined {
   const position = positions.positionOf(ledgerId, entryId);
   return position === undefined ? undefined : { position, indexes: batch?.indexes };
 }
 
-/** Undefined when the entry is not kept any more. */
+/** Returns undefined if the entry was trimmed. */
 export function placeOf({ ledgerId, entryId, batch }: AckedEntry, positions: Positions): MessagePlace | undefined {
   const position = positions.positionOf(ledgerId, entryId);
   return position === undefined ? undefined : { position, batchIndex: batch?.indexes.at(-1) ?? -1 };

@@ -8,10 +8,10 @@ export class ActiveTransactions {
   readonly #coordinator: number;
   readonly #max: number;
   readonly #known = new Set<string>();
-  /** Their headers are being written. */
+  /** The number of transactions whose headers are being written. */
   #starting = 0;
 
-  /** @param max 0: any number. */
+  /** @param max The limit on open transactions, or 0 for no limit. */
   constructor(store: TxnMetadataStore, coordinator: number, max: number) {
     this.#store = store;
     this.#coordinator = coordinator;
@@ -22,7 +22,7 @@ export class ActiveTransactions {
     return this.#known.size + this.#starting === 0;
   }
 
-  /** Takes what earlier coordinators of the same number left. */
+  /** Loads the transactions left open by earlier coordinators with the same id. */
   async load(): Promise<void> {
     for (const { transaction } of await this.#store.open()) {
       if (transaction.startsWith(`${this.#coordinator}_`)) this.#known.add(transaction);
@@ -30,8 +30,8 @@ export class ActiveTransactions {
   }
 
   /**
-   * Runs `start` when there is room for another one, and keeps it.
-   * @throws TransportError BROKER_ERROR (retriable) when there is none; what `start` throws.
+   * Runs `start` and tracks the new transaction. Errors from `start` propagate.
+   * @throws TransportError BROKER_ERROR (retriable) if the limit is reached.
    */
   async begin(start: () => Promise<string>): Promise<string> {
     if (this.#isFull) await this.forgetEnded();
@@ -50,7 +50,7 @@ export class ActiveTransactions {
     this.#known.delete(transaction);
   }
 
-  /** Those that a sweep or another process ended. */
+  /** Stops tracking transactions that a sweep or another process ended. */
   async forgetEnded(): Promise<void> {
     const known = [...this.#known];
     if (known.length === 0) return;

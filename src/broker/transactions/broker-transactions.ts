@@ -21,9 +21,9 @@ import { TxnMetadataStore } from './txn-metadata-store.js';
 import { segmentKey, subscriptionKey } from './txn-paths.js';
 
 export interface BrokerTransactionOptions extends CoordinatorOptions {
-  /** Where all that is to be known of transactions is kept. Opened here, and closed with the broker. */
+  /** Stores all transaction state. The broker opens and closes this store. */
   readonly store: MetadataStore;
-  /** Told what failed and will be tried again. @default nobody */
+  /** Called with background errors. The failed operation is retried. @default errors are ignored */
   readonly onFailed?: ((error: Error) => void) | undefined;
 }
 
@@ -38,7 +38,7 @@ export class BrokerTransactions {
   readonly #departures: Departures;
   readonly #provider: PendingAckStoreProvider;
   readonly #report: (error: unknown) => void;
-  /** Where something was left by an earlier broker; keys of topics and of subscriptions. */
+  /** Keys of the topics and subscriptions that have records from an earlier broker. */
   readonly #left = new Set<string>();
   #opening: Promise<void> | undefined;
 
@@ -59,17 +59,17 @@ export class BrokerTransactions {
     this.pendingAcks = this.#lazy(this.#provider);
   }
 
-  /** Whose transactions they are: brokers that share it have the same ones. */
+  /** Identifies the transaction store. Brokers with the same value share their transactions. */
   get place(): object {
     return this.#options.store;
   }
 
   /**
-   * What earlier brokers left is looked after from now on. Comes before the first transaction by itself; a broker whose topics
-   * outlive it calls it before it loads them. More calls than one are allowed, also after one that failed.
-   * @param kept by a broker that has the store for itself: everything that it keeps. Then whoever had a transaction that is
-   *   open is gone, so it is aborted, and records of what is not kept are removed.
-   * @throws what the store throws.
+   * Recovers the state left by earlier brokers. Runs automatically before the first transaction, but a durable broker
+   * must call it before loading topics. Safe to call again, including after a failure.
+   * @param kept All existing topics, passed only by a broker with exclusive use of the store. Open transactions are
+   * then aborted, because their clients are gone, and records of deleted topics and subscriptions are removed.
+   * @throws Any error from the store.
    */
   open(kept?: readonly KeptTopic[]): Promise<void> {
     this.#opening ??= this.#open(kept).catch((error: unknown) => {
@@ -79,19 +79,19 @@ export class BrokerTransactions {
     return this.#opening;
   }
 
-  /** @throws TransportError as the coordinator; what the store throws. */
+  /** @throws TransportError from the coordinator, or any error from the store. */
   async begin(wanted: NewTransaction): Promise<TransactionId> {
     await this.open().catch(asStoreFailed);
     return this.#coordinator.newTransaction(wanted);
   }
 
-  /** @throws TransportError as the coordinator; what the store throws. */
+  /** @throws TransportError from the coordinator, or any error from the store. */
   async end(id: TransactionId, action: TransactionAction): Promise<void> {
     await this.open().catch(asStoreFailed);
     await this.#coordinator.end(id, action);
   }
 
-  /** Once topics and subscriptions are closed. What is open stays open. More calls than one are allowed. */
+  /** Call after closing topics and subscriptions. Open transactions stay open. Idempotent. */
   async close(): Promise<void> {
     await this.#opening?.catch(() => undefined);
     await this.#coordinator.close();
@@ -104,7 +104,7 @@ export class BrokerTransactions {
     await this.#options.store.open();
     const left = [await this.#records.writtenSegments(), await this.#records.acknowledgingSubscriptions()];
     for (const key of left.flat()) this.#left.add(key);
-    // What fails is left to its time, and to the next broker: a disk that is full must not keep the topics closed.
+    // A full disk must not prevent topics from loading. Timeouts or the next broker finish a failed cleanup.
     if (kept !== undefined) await this.#clearUp(kept).catch(this.#report);
     await this.#coordinator.start();
   }
@@ -118,7 +118,7 @@ export class BrokerTransactions {
     return this.#left.size > 0 && this.#left.has(keyOf());
   }
 
-  /** What was never used in a transaction is not opened. */
+  /** Avoids opening a store for subscriptions that never took part in a transaction. */
   #lazy(provider: PendingAckStoreProvider): PendingAckStoreProvider {
     const keyOf = ({ topic, subscription }: PendingAckOwner): string => subscriptionKey(topic, subscription);
     return {

@@ -11,14 +11,14 @@ import type { EntryPlace } from './txn-records.js';
 export interface RecordedTopic {
   readonly name: string;
   readonly log: TopicLog;
-  /** Once what was trimmed so far is not stored any more either. */
+  /** Resolves when the entries trimmed so far are also deleted from storage. */
   written(): Stored;
 }
 
 /** A transaction that has ended, and whose operations are still recorded. */
 interface Ended {
   readonly state: FinalState;
-  /** The position of its last entry; undefined: it has none. */
+  /** The position of its last entry, if it has any. */
   readonly last: number | undefined;
 }
 
@@ -26,10 +26,10 @@ export class BufferRecords {
   readonly #topic: RecordedTopic;
   readonly #records: TxnMetadataStore;
   readonly #ended = new Map<string, Ended>();
-  /** Those that are recorded as aborted, and where their last entry is. */
+  /** The last entry of each transaction that is recorded as aborted. */
   readonly #aborted = new Map<string, EntryPlace>();
   #watermark = -1;
-  /** One write after the other: the order counts. */
+  /** Serializes writes, because their order matters. */
   #writing: Promise<void> = Promise.resolve();
 
   constructor(topic: RecordedTopic, records: TxnMetadataStore) {
@@ -37,7 +37,7 @@ export class BufferRecords {
     this.#records = records;
   }
 
-  /** What the last broker left. The watermark as a position, -1 before the first. */
+  /** Reads the stored state. The watermark is a position, or -1 if none is stored. */
   async read(): Promise<{ readonly watermark: number; readonly aborted: ReadonlySet<string> }> {
     const { name, log } = this.#topic;
     const place = await this.#records.readWatermark(name);
@@ -50,8 +50,8 @@ export class BufferRecords {
   }
 
   /**
-   * One for each transaction that writes here: where its entries are says the log.
-   * @param check whether it is still open: one that ended meanwhile was told to nobody here
+   * Records one operation per transaction that writes to this topic. Entry positions come from the log.
+   * @param check Verifies that the transaction is still open. If it ended in the meantime, this topic was not notified.
    */
   async appendOp(transaction: string, check: () => Promise<void>): Promise<void> {
     const op = { kind: 'WRITE', segment: this.#topic.name, ledgerId: 0, entryId: 0 } as const;
@@ -65,22 +65,24 @@ export class BufferRecords {
   }
 
   /**
-   * Its end is in effect. Told again it stays what it was: by then its header, without which it looks aborted, may be gone.
-   * @param last the position of its last entry
+   * Notes that an outcome was applied. The first outcome wins, because the header may be deleted later, and a
+   * transaction without a header looks aborted.
+   * @param last The position of the transaction's last entry.
    */
   ended(transaction: string, state: FinalState, last: number | undefined): void {
     const known = this.#ended.get(transaction);
     this.#ended.set(transaction, { state: known?.state ?? state, last: last ?? known?.last });
   }
 
-  /** What the one before could not record: entries that were dropped are not in the log any more. */
+  /** Inherits outcomes that the previous buffer could not record. Their dropped entries are no longer in the log. */
   takeOver(before: BufferRecords): void {
     for (const [transaction, ended] of before.#ended) this.#ended.set(transaction, ended);
   }
 
   /**
-   * Records what has ended. Operations, and with them the header, stay until nobody needs them to know the outcome.
-   * @param firstHidden says which is the first entry now whose transaction is open. Rejects where it must be called again.
+   * Records ended transactions. Operations, and therefore headers, are kept while they are needed to determine the
+   * outcome. Must be retried if it rejects.
+   * @param firstHidden Returns the current position of the first entry of any open transaction.
    */
   write(firstHidden: () => number): Promise<void> {
     const writing = this.#writing.then(() => this.#write(firstHidden));
@@ -93,15 +95,15 @@ export class BufferRecords {
     return this.#writing;
   }
 
-  /** Of entries that are gone nobody asks whether they were aborted. What cannot be deleted goes with the next one. */
+  /** Deletes the abort records of trimmed entries. Failed deletions are retried on the next call. */
   trimmed(): void {
     if (this.#aborted.size === 0) return;
     const { name, log } = this.#topic;
-    // By its ledger: where the store refused the entry itself, earlier ones may be kept.
+    // Compare ledgers: if the store rejected the last entry, earlier entries may still exist.
     const gone = [...this.#aborted].filter(([, { ledgerId }]) => log.ledgerCount === 0 || ledgerId < log.firstLedgerId);
     for (const [transaction, place] of gone) {
       this.#aborted.delete(transaction);
-      // Not earlier: were the entries still stored, the next broker would take them for committed.
+      // Wait until the entries are deleted from storage, or the next broker would treat them as committed.
       this.#writing = this.#writing
         .then(() => this.#topic.written())
         .then(() => this.#records.deleteAborted(name, transaction))
@@ -109,29 +111,30 @@ export class BufferRecords {
     }
   }
 
-  /** The topic is deleted. Rejects where something may be left. */
+  /** Removes the records of a deleted topic. If it rejects, some records may remain. */
   async removeAll(): Promise<void> {
     await removeRecordsOf(this.#topic.name, this.#records);
   }
 
   async #write(firstHidden: () => number): Promise<void> {
-    // What ends meanwhile has its own turn: none of its operations may go before it is recorded as aborted.
+    // Leave transactions that end meanwhile to the next write. An abort must be recorded before its operations are
+    // deleted.
     const ended = [...this.#ended];
     for (const [transaction, { state, last }] of ended) {
       if (state !== 'ABORTED' || last === undefined) continue;
       const place = placeOf(this.#topic.log, last);
       if (place !== undefined) await this.#writeAborted(transaction, place);
-      // It was trimmed: as long as it is stored the next broker would take it for committed.
+      // The entry was trimmed. Until it is deleted from storage, the next broker would treat it as committed.
       else await this.#topic.written();
     }
     await this.#moveWatermark(firstHidden());
     for (const [transaction, { state, last }] of ended) {
-      // Without its header, what is committed is told from what is unknown by the watermark alone.
+      // Once the header is gone, only the watermark distinguishes a committed transaction from an unknown one.
       if (state === 'COMMITTED' && (last ?? -1) > this.#watermark) continue;
       await this.#deleteOps(transaction);
       this.#ended.delete(transaction);
     }
-    // What was trimmed before it was recorded.
+    // Clean up after entries that were trimmed before their abort was recorded.
     this.trimmed();
   }
 
@@ -146,7 +149,7 @@ export class BufferRecords {
     const reached = Math.min(firstHidden, log.end) - 1;
     if (reached <= this.#watermark) return;
     const place = placeOf(log, reached);
-    // It was trimmed: there is nothing up to there that anybody could ask about.
+    // Trimmed entries need no watermark.
     if (place !== undefined) await this.#records.writeWatermark(name, place);
     this.#watermark = reached;
   }
@@ -158,13 +161,13 @@ export class BufferRecords {
   }
 }
 
-/** Undefined when the entry is not kept any more. */
+/** Returns undefined if the entry was trimmed. */
 function placeOf(log: TopicLog, position: number): EntryPlace | undefined {
   const ledger = log.ledgerOf(position);
   return ledger && { ledgerId: ledger.id, entryId: position - ledger.first };
 }
 
-/** Of a topic that is deleted, by its full name. Rejects where something may be left. */
+/** Removes the records of a deleted topic, given its full name. If it rejects, some records may remain. */
 export async function removeRecordsOf(topic: string, records: TxnMetadataStore): Promise<void> {
   const ops = await records.writesTo(topic);
   const aborted = await records.abortedOn(topic);

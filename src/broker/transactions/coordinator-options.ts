@@ -8,7 +8,7 @@ export interface CoordinatorOptions {
    * (T-37). @default 1 minute, as Pulsar's transactionCoordinatorScalableTopicsTimeoutSweepIntervalSeconds
    */
   readonly sweepIntervalMs?: number | undefined;
-  /** How often records of ended transactions are collected, milliseconds (T-37). @default 5 minutes, as Pulsar */
+  /** Milliseconds between garbage collections of ended transactions (T-37). @default 5 minutes, as in Pulsar */
   readonly collectionIntervalMs?: number | undefined;
   /**
    * Minimum retention of finished transactions in milliseconds (T-37). A commit can be retried during this time.

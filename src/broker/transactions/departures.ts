@@ -4,7 +4,7 @@ export class Departures {
   readonly #leaving = new Map<string, Promise<void>>();
   readonly #report: (error: unknown) => void;
 
-  /** @param report told of what could not be removed. */
+  /** @param report Called when a cleanup fails. */
   constructor(report: (error: unknown) => void) {
     this.#report = report;
   }
@@ -17,7 +17,7 @@ export class Departures {
     });
   }
 
-  /** Never rejects. */
+  /** Waits for any pending cleanup of `name`. Never rejects. */
   async left(name: string): Promise<void> {
     await this.#leaving.get(name);
   }

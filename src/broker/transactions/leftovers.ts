@@ -5,9 +5,9 @@ import { allDone } from './transaction-ending.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 import { parseSegmentKey, parseSubscriptionKey, segmentKey, subscriptionKey } from './txn-paths.js';
 
-/** A topic that is there, as its broker keeps it. */
+/** An existing topic in the broker's store. */
 export interface KeptTopic {
-  /** Full, with its partition. */
+  /** The full name, including any partition suffix. */
   readonly name: string;
   readonly subscriptions: readonly { readonly name: string }[];
 }
@@ -15,11 +15,11 @@ export interface KeptTopic {
 export interface LeftoverParts {
   readonly records: TxnMetadataStore;
   readonly provider: Pick<PendingAckStoreProvider, 'open'>;
-  /** Keys of topics and of subscriptions that records are left of; what is removed goes from it. */
+  /** Keys of the topics and subscriptions that have records. A key is deleted when its records are removed. */
   readonly left: Set<string>;
 }
 
-/** @param kept everything that is there. Rejects where something may be left: then the next broker removes it. */
+/** If this rejects, the next broker removes the remaining records. @param kept All existing topics. */
 export async function removeLeftovers(
   { records, provider, left }: LeftoverParts,
   kept: readonly KeptTopic[],

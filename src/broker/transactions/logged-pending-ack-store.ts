@@ -12,7 +12,7 @@ export class LoggedPendingAckStore implements PendingAckStore {
     this.#log = log;
   }
 
-  /** In the order in which it happened. An end that has a mark is applied again: perhaps it was not, before. */
+  /** Replays the records in order. Commit and abort marks are reapplied, since they may not have taken effect. */
   async replay(target: PendingAckTarget): Promise<void> {
     this.#checkOpen();
     for (const record of await this.#log.read()) await this.#replayOne(record, target);
@@ -40,7 +40,7 @@ export class LoggedPendingAckStore implements PendingAckStore {
   }
 
   async reconcile(): Promise<void> {
-    // The log knows no more than it was told.
+    // The log has no other source of outcomes to reconcile with.
   }
 
   async removeAll(): Promise<void> {

@@ -17,14 +17,14 @@ export class MetadataPendingAckStore implements PendingAckStore {
   #target: PendingAckTarget | undefined;
   #watch: SequenceWatch | undefined;
 
-  /** @param report what failed and will be tried again at the next occasion. */
+  /** @param report Called with background errors. The failed operation is retried later. */
   constructor(records: TxnMetadataStore, owner: PendingAckOwner, report: (error: Error) => void) {
     this.#records = records;
     this.#owner = owner;
     this.#open = new OpenTransactions({ records, apply: (...end) => this.#apply(...end), report });
   }
 
-  /** In the order of T-41: watch, scan, read headers, take over what is open, apply what has ended. */
+  /** Follows the order in T-41: watch, scan, read headers, restore open transactions, apply ended ones. */
   async replay(target: PendingAckTarget): Promise<void> {
     this.#checkOpen();
     this.#target = target;
@@ -48,12 +48,12 @@ export class MetadataPendingAckStore implements PendingAckStore {
     return this.#append(transaction, [entry], true);
   }
 
-  /** The header says it (T-39). */
+  /** Writes no mark, because the header holds the outcome (T-39). */
   async appendCommitMark(): Promise<void> {
     this.#checkOpen();
   }
 
-  /** The same. */
+  /** Writes no mark, because the header holds the outcome. */
   async appendAbortMark(): Promise<void> {
     this.#checkOpen();
   }
@@ -87,7 +87,7 @@ export class MetadataPendingAckStore implements PendingAckStore {
     const states = new Map<string, TransactionState>();
     await Promise.all([...ops.keys()].map(async (each) => states.set(each, await this.#open.stateOf(each))));
     for (const transaction of ops.keys()) this.#open.add(transaction);
-    // First what has ended: what is still open may have been acknowledged after it.
+    // Apply ended transactions first, because an open one may have acknowledged the same messages later.
     for (const [transaction, own] of ops) {
       const state = states.get(transaction);
       if (state === 'COMMITTED') takeOver(target, transaction, own);
@@ -99,8 +99,8 @@ export class MetadataPendingAckStore implements PendingAckStore {
   /** One operation per position (T-39). */
   async #append(transaction: string, entries: readonly AckedEntry[], cumulative: true | null): Promise<void> {
     this.#checkOpen();
-    // First of all: what fails here stays pending until the transaction ends, and an end that comes before the first operation
-    // would find it missing, and its event would be lost.
+    // Track the transaction first. An ack that fails here stays pending until the transaction ends, and the end event
+    // of an untracked transaction would be lost.
     this.#open.add(transaction);
     await this.#open.checkOpen(transaction);
     const { topic: segment, subscription } = this.#owner;
@@ -111,13 +111,13 @@ export class MetadataPendingAckStore implements PendingAckStore {
     try {
       await this.#open.checkOpen(transaction);
     } catch (error) {
-      // Its end may have been applied already, without these.
+      // The outcome may already have been applied without these operations.
       if (isEnded(error)) await allDone(appends.map(async (path) => this.#records.deleteOp(await path)));
       throw error;
     }
   }
 
-  /** First to the subscription, then its operations go (T-40). */
+  /** Applies the outcome to the subscription, then deletes the transaction's operations (T-40). */
   async #apply(transaction: string, state: FinalState): Promise<void> {
     await (state === 'COMMITTED' ? this.#target?.committed(transaction) : this.#target?.aborted(transaction));
     await this.#deleteOps(transaction);

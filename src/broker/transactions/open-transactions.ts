@@ -10,17 +10,17 @@ import type { TransactionState } from './txn-records.js';
 
 export interface OpenTransactionsParts {
   readonly records: TxnMetadataStore;
-  /** Puts the end into effect, then removes what is recorded of the transaction here. Rejects where it must be called again. */
+  /** Applies the outcome, then removes this participant's records of the transaction. Must be retried if it rejects. */
   readonly apply: (transaction: string, state: FinalState) => Promise<void>;
-  /** What failed and will be tried again at the next occasion. */
+  /** Called with background errors. The failed operation is retried later. */
   readonly report: (error: Error) => void;
 }
 
 export class OpenTransactions {
   readonly #parts: OpenTransactionsParts;
-  /** Keys of those that are not known to have ended, or whose end is not applied completely. */
+  /** Keys of the transactions that are presumed open or whose outcome is not fully applied. */
   readonly #open = new Set<string>();
-  /** Events before count for nothing: the recovery reads all there is. */
+  /** Events are ignored until recovery completes, because recovery reads the full state. */
   #isRecovered = false;
   #isClosed = false;
   #running: Promise<void> | undefined;
@@ -50,12 +50,12 @@ export class OpenTransactions {
     this.#open.clear();
   }
 
-  /** What was left by others is known: `reconcile` has an effect from now on. */
+  /** Marks recovery as complete, which enables `reconcile`. */
   recovered(): void {
     this.#isRecovered = true;
   }
 
-  /** Without a header it was aborted: what is recorded of a transaction outlives the header of no other (T-38). */
+  /** A missing header means ABORTED, because only an aborted transaction's records can outlive its header (T-38). */
   async stateOf(transaction: string): Promise<TransactionState> {
     return (await this.#parts.records.readHeader(transaction))?.header.state ?? 'ABORTED';
   }
@@ -68,7 +68,10 @@ export class OpenTransactions {
     throw stored === undefined ? transactionNotFound(id) : transactionNotOpen(id, stored.header.state);
   }
 
-  /** One run for all calls that come while another one runs. What fails is reported and left for the next call. */
+  /**
+   * Applies the outcomes of ended transactions. Calls made during a run share one further run. Failures are reported
+   * and retried on the next call.
+   */
   reconcile(): Promise<void> {
     if (!this.#isRecovered || this.#isClosed) return Promise.resolve();
     if (this.#running === undefined) {
@@ -82,19 +85,19 @@ export class OpenTransactions {
     return this.#next;
   }
 
-  /** Whoever takes it out of the open ones applies it (T-40). */
+  /** Only the caller that removes the transaction from the open set applies the outcome (T-40). */
   async ended(transaction: string, state: FinalState): Promise<void> {
     if (this.#isClosed || !this.#open.delete(transaction)) return;
     try {
       await this.#parts.apply(transaction, state);
     } catch (error) {
-      // Also where only its records are left: nobody else deletes them, and its header stays as long.
+      // Retry even if only the cleanup failed. Nothing else deletes these records, and they keep the header alive.
       this.#open.add(transaction);
       this.#parts.report(toError(error));
     }
   }
 
-  /** Waits for what is being applied. More calls than one are allowed. */
+  /** Waits for outcomes that are being applied. Idempotent. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#running;

@@ -5,11 +5,11 @@ import { transactionText } from '../../core/message/transaction-id.js';
 import { parseTransactionKey } from './txn-paths.js';
 import type { TransactionState } from './txn-records.js';
 
-/** Which acknowledgement of which subscription. */
+/** Identifies an acknowledgement in error messages. */
 export interface AckSubject {
   readonly topic: string;
   readonly subscription: string;
-  /** Its key. */
+  /** The transaction key. */
   readonly transaction: string;
 }
 
@@ -23,7 +23,7 @@ export function acknowledgedBefore(subject: AckSubject, id: EntryId): TransportE
   return conflict(subject, `try to ack message:${entryText(id)} already acked before.`);
 }
 
-/** @param ofBatch single messages of a batch were meant. */
+/** @param ofBatch Whether the acknowledgement was for individual messages of a batch. */
 export function alreadyPending(subject: AckSubject, id: EntryId, ofBatch: boolean): TransportError {
   return conflict(subject, `try to ack ${ofBatch ? 'batch ' : ''}message:${entryText(id)} in pending ack status.`);
 }
@@ -43,7 +43,7 @@ export function manyCumulative(subject: AckSubject): TransportError {
   return new TransportError('NOT_ALLOWED', text, { retriable: false });
 }
 
-/** Its records could not be read: nothing can be said about what is pending until the subscription is opened anew. */
+/** The records could not be read, so pending acks are unknown until the subscription is reopened. */
 export function notReplayed(cause: unknown): TransportError {
   return new TransportError('BROKER_ERROR', 'PendingAckHandle not replay error!', { retriable: true, cause });
 }

@@ -3,7 +3,7 @@ import { containRejection } from '../../core/base/errors.js';
 import * as errors from './pending-ack-errors.js';
 import type { PendingAckStore } from './pending-ack-store.js';
 
-/** `error`: what was kept could not be read. It stays so until the subscription is opened anew (T-20). */
+/** `error` means that the stored acks could not be read. It lasts until the subscription is reopened (T-20). */
 export type PendingAcksState = 'none' | 'initializing' | 'ready' | 'error' | 'closed';
 
 interface Waiting {
@@ -13,7 +13,7 @@ interface Waiting {
 
 export interface GateSteps {
   open(): Promise<PendingAckStore>;
-  /** What the store kept is pending again. */
+  /** Restores the pending acks from the store. */
   replay(store: PendingAckStore): Promise<void>;
 }
 
@@ -33,19 +33,22 @@ export class PendingAckGate {
     return this.#state;
   }
 
-  /** Undefined unless it is ready. */
+  /** Undefined unless the state is `ready`. */
   get store(): PendingAckStore | undefined {
     return this.#state === 'ready' ? this.#store : undefined;
   }
 
-  /** Resolves when it is ready. @throws TransportError BROKER_ERROR, retriable. */
+  /** Resolves when the store is ready. @throws TransportError BROKER_ERROR, retriable. */
   async open(): Promise<void> {
     if (this.#isClosed) throw errors.pendingAcksClosed();
     this.#opening ??= this.#open();
     return this.#opening;
   }
 
-  /** Now, or as soon as it is ready. @throws TransportError BROKER_ERROR, retriable, in the states `error` and `closed`. */
+  /**
+   * Runs `call` as soon as the store is ready.
+   * @throws TransportError BROKER_ERROR, retriable, in the states `error` and `closed`.
+   */
   async pass(call: (store: PendingAckStore) => Promise<void>): Promise<void> {
     if (this.#isClosed) throw errors.pendingAcksClosed();
     if (this.#state === 'error') throw errors.notReplayed(this.#failure);
@@ -59,13 +62,13 @@ export class PendingAckGate {
     return passed;
   }
 
-  /** Lets nothing pass any more. @param underWay what passed before: the store is closed after it. */
+  /** Rejects further calls. @param underWay Waits for the calls in progress before the store is closed. */
   async close(underWay: () => Promise<unknown>): Promise<void> {
     this.#state = 'closed';
     this.#refuseWaiting(errors.pendingAcksClosed());
     await underWay();
     await this.#store?.close();
-    // It may be bringing back what was kept, and must not do so to a subscription that somebody else has by now.
+    // Wait for a running replay, so that it cannot modify the subscription after a new instance takes over.
     await this.#opening?.catch(() => undefined);
   }
 
@@ -87,7 +90,7 @@ export class PendingAckGate {
     }
     this.#state = 'ready';
     for (const { start } of this.#waiting.splice(0)) start();
-    // For what was told while nobody listened (T-41).
+    // Catch up on events that were missed during recovery (T-41).
     void this.#store?.reconcile();
   }
 

@@ -11,26 +11,26 @@ export type PendingAckRecord =
   | { readonly kind: 'commit' | 'abort'; readonly transaction: string };
 
 export interface PendingAckLog {
-  /** Resolves when it would survive. Records stand in the order of the calls, also without being awaited. */
+  /** Resolves when the record is durable. Records are stored in call order, even if the calls are not awaited. */
   append(record: PendingAckRecord): Promise<void>;
-  /** All that is kept, in its order. */
+  /** Returns all records in order. */
   read(): Promise<readonly PendingAckRecord[]>;
-  /** Removes what is kept of the transaction. */
+  /** Removes the transaction's records. */
   forget(transaction: string): Promise<void>;
   close(): Promise<void>;
 }
 
 export interface PendingAckLogs {
-  /** Opened once at a time; what an earlier one kept is in it. */
+  /** Opens a subscription's log with its existing records. Only one instance may be open at a time. */
   open(owner: PendingAckOwner): Promise<PendingAckLog>;
 }
 
-/** Kept in a metadata store, as whatever else is there. @param store open */
+/** Keeps pending-ack logs in a metadata store. @param store Must be open. */
 export function metadataPendingAckLogs(store: MetadataStore): PendingAckLogs {
   return { open: async (owner) => new MetadataPendingAckLog(store, subscriptionKey(owner.topic, owner.subscription)) };
 }
 
-/** Of all records of a subscription, and of those of one transaction there. */
+/** Indexes records by subscription, and by transaction within a subscription. */
 const INDEXES = { bySubscription: 'idx:pending-ack-log', byTransaction: 'idx:pending-ack-log-by-txn' } as const;
 
 class MetadataPendingAckLog implements PendingAckLog {
@@ -57,12 +57,12 @@ class MetadataPendingAckLog implements PendingAckLog {
 
   async forget(transaction: string): Promise<void> {
     const found = await this.#store.scanIndex({ index: INDEXES.byTransaction, key: this.#keyOf(transaction) });
-    // The mark goes last: what is left of one that has ended must not look as if it were open.
+    // Delete the mark last, so that a partly deleted transaction does not look open.
     await allDone(found.map(({ path }) => this.#store.delete(path)));
   }
 
   async close(): Promise<void> {
-    // Nothing is open.
+    // There are no resources to release.
   }
 
   #keyOf(transaction: string): string {

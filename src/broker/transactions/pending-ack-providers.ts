@@ -11,7 +11,7 @@ import type { TxnMetadataStore } from './txn-metadata-store.js';
 export interface PendingAckPlaces {
   readonly records: TxnMetadataStore;
   readonly logs: PendingAckLogs;
-  /** What failed and will be tried again at the next occasion. */
+  /** Called with background errors. The failed operation is retried later. */
   readonly report: (error: Error) => void;
 }
 

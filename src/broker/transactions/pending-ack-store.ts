@@ -10,43 +10,50 @@ export interface AckedEntry {
 }
 
 /**
- * Where a store puts what it knows. Transactions are named by their keys. What it tells is not written again.
- * It may be used from `replay` on until the store is closed.
+ * Receives state from a store, from `replay` until the store is closed. This state is not written back to the store.
+ * Transactions are identified by their keys.
  */
 export interface PendingAckTarget {
-  /** Pending again: before Ready only. What the cursor has acknowledged is skipped, and so is what is pending already. */
+  /** Restores pending acks, only before the `ready` state. Skips messages that are already acknowledged or pending. */
   individual(transaction: string, entries: readonly AckedEntry[]): void;
   cumulative(transaction: string, entry: AckedEntry): void;
-  /** Resolves when the acknowledgements are in the cursor, and stored there. A transaction that is unknown here is done. */
+  /** Resolves when the acks are applied to the cursor and stored. Does nothing for an unknown transaction. */
   committed(transaction: string): Promise<void>;
-  /** What was acknowledged in it is free. A transaction that is unknown here is done. */
+  /** Releases the messages acknowledged in the transaction. Does nothing for an unknown transaction. */
   aborted(transaction: string): Promise<void>;
 }
 
 /**
- * A call that rejects may have been done in part, unless it says TRANSACTION_ENDED: then nothing of it is kept.
- * After `close` all calls but `close` reject with ALREADY_CLOSED; `reconcile` does nothing.
+ * Stores the pending acks of one subscription. A rejected call may have been partly applied, unless the code is
+ * TRANSACTION_ENDED, in which case nothing was kept. After `close`, `reconcile` does nothing and all other methods
+ * except `close` reject with ALREADY_CLOSED.
  */
 export interface PendingAckStore {
-  /** The first call. Rejects when what is kept cannot be told completely. */
+  /** Must be called first. Rejects if the stored state cannot be replayed completely. */
   replay(target: PendingAckTarget): Promise<void>;
-  /** Resolves when it would survive. @throws TransportError TRANSACTION_ENDED where the store knows that the transaction is not open. */
+  /**
+   * Resolves when the acks are durable.
+   * @throws TransportError TRANSACTION_ENDED if the store knows that the transaction is not open.
+   */
   appendIndividual(transaction: string, entries: readonly AckedEntry[]): Promise<void>;
-  /** Everything up to and including `entry`; of its batch, all messages that are named. @throws as `appendIndividual`. */
+  /**
+   * Stores a cumulative ack up to and including `entry`, or the listed messages of its batch.
+   * @throws The same errors as `appendIndividual`.
+   */
   appendCumulative(transaction: string, entry: AckedEntry): Promise<void>;
   appendCommitMark(transaction: string): Promise<void>;
   appendAbortMark(transaction: string): Promise<void>;
-  /** How the transaction ended has been applied: its records are not needed. Rejects where it must be called again. */
+  /** Called once the outcome is applied and the records are no longer needed. Must be retried if it rejects. */
   applied(transaction: string): Promise<void>;
-  /** Finds out what has ended, also where nobody told, and applies it. What fails is left for the next call; never rejects. */
+  /** Finds and applies ended transactions, even if their events were lost. Never rejects: the next call retries. */
   reconcile(): Promise<void>;
-  /** The subscription is deleted: removes what is kept of it. Rejects where something may be left. */
+  /** Removes the records of a deleted subscription. If it rejects, some records may remain. */
   removeAll(): Promise<void>;
-  /** Waits for what it is doing. More calls than one are allowed. */
+  /** Waits for operations in progress. Idempotent. */
   close(): Promise<void>;
 }
 
-/** Of which subscription. */
+/** Identifies the subscription that a store belongs to. */
 export interface PendingAckOwner {
   /** Full name of the topic, with its partition. */
   readonly topic: string;
@@ -55,12 +62,12 @@ export interface PendingAckOwner {
 
 export interface PendingAckStoreProvider {
   /**
-   * Whether something may be kept of it from before. Where not, nothing is opened before the first acknowledgement in a
-   * transaction. @default true
+   * Whether records may already exist for the subscription. If not, its store is opened only on the first transactional
+   * acknowledgement. @default true
    */
   mayHold?(owner: PendingAckOwner): boolean;
   /** One store per subscription may be open at a time. */
   open(owner: PendingAckOwner): Promise<PendingAckStore>;
-  /** The subscription is deleted: one of the same name is opened once `removed` is settled. */
+  /** Called when the subscription is deleted. A store for the same name is not opened until `removed` settles. */
   leave?(owner: PendingAckOwner, removed: Promise<void>): void;
 }

@@ -15,18 +15,18 @@ import type { PendingFacts, PendingOfTransaction } from './pending-state.js';
 import { isEnded } from './transaction-errors.js';
 import { TransactionTurns } from './transaction-turns.js';
 
-/** What happens to the subscription. Called in the caller's own turn; none of these may throw. */
+/** Operations on the subscription. They are called synchronously and must not throw. */
 export interface PendingAckSubscription extends PendingFacts {
-  /** Undefined when the entry was trimmed: then it was acknowledged by everybody. */
+  /** Returns undefined if the entry was trimmed, which means that all subscriptions acknowledged it. */
   positionOf(ledgerId: number, entryId: number): number | undefined;
-  /** Acknowledged in a transaction that may still abort: whoever holds it does so no more (T-19). */
+  /** Removes the messages from their consumer after an ack in a transaction that may still abort (T-19). */
   left(part: EntryPart): void;
   /**
-   * Committed: acknowledged like any other, and so released where the order of its key waits for it (K-28). Stored also where
-   * it was acknowledged before, for that may have failed. Resolves when it would survive; may reject, and is called again.
+   * Applies a committed ack like a normal one, which also unblocks its key (K-28). Stores the ack even if it is a
+   * duplicate, because the earlier write may have failed. Resolves when durable, and is retried if it rejects.
    */
   acknowledge(place: MessagePlace): Stored;
-  /** The same of everything up to and including it. */
+  /** The cumulative form of `acknowledge`. */
   acknowledgeUpTo(place: MessagePlace): Stored;
   /**
    * Aborted: whoever holds the rest of such an entry does so no more, and it is sent again with its count raised on Shared
@@ -37,18 +37,18 @@ export interface PendingAckSubscription extends PendingFacts {
 }
 
 interface RecordSteps {
-  /** @throws TransportError TRANSACTION_CONFLICT; then nothing has changed. */
+  /** @throws TransportError TRANSACTION_CONFLICT, without changing any state. */
   readonly reserve: () => void;
   readonly append: () => Promise<void>;
-  /** What was reserved is pending. */
+  /** Turns the reservation into a pending ack. */
   readonly confirm: () => void;
-  /** What was reserved is free. */
+  /** Cancels the reservation. */
   readonly release: () => void;
   /** After `confirm`, unless the append failed. */
   readonly recorded?: () => void;
 }
 
-/** How often using a subscription is a reason to look for ended transactions. */
+/** The minimum interval between checks for ended transactions that subscription activity triggers. */
 const LOOK_INTERVAL_MS = 1_000;
 
 export class PendingAcks {
@@ -57,9 +57,9 @@ export class PendingAcks {
   readonly #pending: PendingState;
   readonly #gate: PendingAckGate;
   readonly #turns = new TransactionTurns();
-  /** All of each transaction, also what was acknowledged without it since: storing that may have failed (T-14). */
+  /** All acks of each transaction. Includes messages since acked outside it, as that write may have failed (T-14). */
   readonly #recorded = new Map<string, EntryPart[]>();
-  /** In the cursor's memory, and not known to be stored there. */
+  /** Acks that were applied to the cursor in memory but are not yet confirmed as stored. */
   readonly #unstored = new Map<string, PendingOfTransaction>();
   #lookedAtMs = -Infinity;
 
@@ -77,34 +77,36 @@ export class PendingAcks {
     return this.#gate.state;
   }
 
-  /** Keys of those that have something pending, so that whoever ends them can ask what became of them. */
+  /** Keys of the transactions with pending acks, so that the caller can look up their outcomes. */
   get transactions(): readonly string[] {
     return [...new Set([...this.#pending.transactions, ...this.#unstored.keys()])];
   }
 
   /**
-   * Resolves when it is ready: no consumer is added before (T-20). More calls than one are allowed.
-   * @throws TransportError BROKER_ERROR, retriable, when what was kept cannot be read, or after `close`.
+   * Resolves when recovery is complete. No consumer is added before then (T-20). Idempotent.
+   * @throws TransportError BROKER_ERROR, retriable, if the stored acks cannot be read, or after `close`.
    */
   open(): Promise<void> {
     return this.#gate.open();
   }
 
-  /** For dispatchers: whether no message of the entry may be sent now (T-15). It comes back by `redeliver`, or never. */
+  /** Whether dispatchers must skip the whole entry (T-15). Only `redeliver` makes it available again. */
   withholds(position: number): boolean {
     return this.#pending.withholds(position);
   }
 
-  /** For dispatchers, instead of the cursor's: the messages of a batch that may be sent; undefined for all. */
+  /** The dispatchable messages of a batch, or undefined for all. Dispatchers use this instead of the cursor's set. */
   unackedOf(position: number): AckSet | undefined {
     return this.#pending.unackedOf(position);
   }
 
   /**
-   * All of them or none (T-11). Resolves when recorded, so that it survives; they are pending from then on. What is pending
-   * or being recorded conflicts with it, of its own transaction too (T-10). What rejects with another code than
-   * TRANSACTION_CONFLICT or TRANSACTION_ENDED may have been recorded: it stays pending until the transaction ends (T-13).
-   * @throws TransportError TRANSACTION_CONFLICT; TRANSACTION_ENDED; BROKER_ERROR (retriable) in the states `error`, `closed`.
+   * Acknowledges the messages atomically (T-11) and resolves when the pending acks are durable. Conflicts with acks
+   * that are pending or being recorded, even in the same transaction (T-10). After an error other than
+   * TRANSACTION_CONFLICT or TRANSACTION_ENDED, the acks may have been recorded and stay pending until the transaction
+   * ends (T-13).
+   * @throws TransportError TRANSACTION_CONFLICT; TRANSACTION_ENDED; BROKER_ERROR (retriable) in the states `error` and
+   * `closed`.
    */
   acknowledge(transaction: string, places: readonly MessagePlace[]): Promise<void> {
     return this.#gate.pass(async (store) => {
@@ -126,8 +128,8 @@ export class PendingAcks {
   }
 
   /**
-   * Everything up to and including one message. One transaction at a time, and only ever further (T-12).
-   * @throws TransportError as `acknowledge`; NOT_ALLOWED unless it is one place.
+   * Acknowledges cumulatively. Only one transaction at a time may do so, and its position must advance (T-12).
+   * @throws TransportError as for `acknowledge`; NOT_ALLOWED unless `places` has exactly one element.
    */
   acknowledgeUpTo(transaction: string, places: readonly MessagePlace[]): Promise<void> {
     return this.#gate.pass(async (store) => {
@@ -145,7 +147,7 @@ export class PendingAcks {
     });
   }
 
-  /** Whoever coordinates says so. A transaction that is unknown here is done (T-16). Rejects where it must be called again. */
+  /** Applies the coordinator's commit. Succeeds for an unknown transaction (T-16). Must be retried if it rejects. */
   commit(transaction: string): Promise<void> {
     return this.#gate.pass(async (store) => {
       await this.#turns.end(transaction, () => this.#commit(transaction, () => store.appendCommitMark(transaction)));
@@ -153,7 +155,7 @@ export class PendingAcks {
     });
   }
 
-  /** The same; what it acknowledged is free (T-17). A cumulative acknowledgement brings nothing back by itself. */
+  /** Like `commit`, but releases the messages (T-17). Aborting a cumulative ack does not trigger redelivery. */
   abort(transaction: string): Promise<void> {
     return this.#gate.pass(async (store) => {
       await this.#turns.end(transaction, () => this.#abort(transaction, () => store.appendAbortMark(transaction)));
@@ -161,17 +163,17 @@ export class PendingAcks {
     });
   }
 
-  /** Acknowledged without a transaction. @param batchIndex -1 for the whole entry. */
+  /** Notes a non-transactional ack. @param batchIndex -1 for the whole entry. */
   acknowledged(position: number, batchIndex: number): void {
     this.#pending.acknowledged(position, batchIndex);
   }
 
-  /** The same of everything in `from` to `to`, both included. */
+  /** Notes a non-transactional ack of the inclusive range. */
   acknowledgedRange(from: number, to: number): void {
     this.#pending.acknowledgedRange(from, to);
   }
 
-  /** The subscription is used: from time to time a reason to see which transactions have ended, if nobody told. */
+  /** Called on subscription activity. Periodically checks for ended transactions whose events were lost. */
   used(): void {
     const { store } = this.#gate;
     const nowMs = this.#clock.now();
@@ -180,7 +182,7 @@ export class PendingAcks {
     void store.reconcile();
   }
 
-  /** The subscription is deleted: nothing is kept of it, and it is closed. Rejects where something may be left. */
+  /** Removes the records of a deleted subscription and closes. If it rejects, some records may remain. */
   async remove(): Promise<void> {
     await this.#gate.pass(async (store) => {
       await this.#turns.allRecorded();
@@ -189,7 +191,7 @@ export class PendingAcks {
     await this.close();
   }
 
-  /** Waits for what is being recorded. More calls than one are allowed. */
+  /** Waits for writes in progress. Idempotent. */
   close(): Promise<void> {
     return this.#gate.close(() => this.#turns.allRecorded());
   }
@@ -199,7 +201,7 @@ export class PendingAcks {
       await this.#recordOnce(transaction, steps);
     } catch (error) {
       if (!errors.isTransactionConflict(error)) throw error;
-      // The other transaction may have ended, and nobody told.
+      // The conflicting transaction may have ended without a notification.
       await store.reconcile();
       if (this.#gate.state === 'closed') throw errors.pendingAcksClosed();
       await this.#recordOnce(transaction, steps);
@@ -209,7 +211,7 @@ export class PendingAcks {
   async #recordOnce(transaction: string, steps: RecordSteps): Promise<void> {
     if (this.#turns.isEnding(transaction) || this.#unstored.has(transaction))
       throw errors.transactionEnding(transaction);
-    // Before it is recorded, not after: what conflicts leaves no record (T-13).
+    // Reserve before recording, so that a conflicting ack leaves no record (T-13).
     steps.reserve();
     await this.#turns.record(transaction, recordReserved(steps));
   }
@@ -273,7 +275,7 @@ async function recordReserved({ append, recorded, confirm, release }: RecordStep
   try {
     await append();
   } catch (error) {
-    // Whether it is recorded is unknown otherwise: were it free, a commit would acknowledge what others have by now.
+    // After other errors the ack may be recorded. Keep it pending, or a commit could acknowledge redelivered messages.
     if (isEnded(error)) release();
     else confirm();
     throw error;

@@ -8,28 +8,28 @@ import type { AckSubject, EntryId } from './pending-ack-errors.js';
 import type { EntryPart } from '../dispatch/pending-positions.js';
 import { PendingPositions } from '../dispatch/pending-positions.js';
 
-/** What the rules ask of the subscription and its topic. */
+/** The subscription and topic state that conflict checks need. */
 export interface PendingFacts {
   readonly topic: string;
   readonly subscription: string;
   readonly cursor: Pick<Cursor, 'isAcked' | 'unackedOf' | 'markDelete'>;
-  /** The messages of the batch at the position; 0 when the entry is no batch, or is gone. */
+  /** Returns the batch size, or 0 if the entry is not a batch or no longer exists. */
   batchSizeAt(position: number): number;
-  /** Of an entry that is gone, one that no entry has. */
+  /** Returns a placeholder id if the entry no longer exists. */
   idOf(position: number): EntryId;
 }
 
 interface CumulativeAck {
   readonly transaction: string;
-  /** Undefined until one is recorded. */
+  /** Undefined until a cumulative ack is recorded. */
   pending: MessagePlace | undefined;
-  /** The furthest one that is being recorded or was. */
+  /** The furthest position that is recorded or being recorded. */
   reserved: MessagePlace;
-  /** How many are being recorded. */
+  /** The number of writes in progress. */
   recording: number;
 }
 
-/** What a transaction has acknowledged here. */
+/** One transaction's pending acks on this subscription. */
 export interface PendingOfTransaction {
   readonly parts: readonly EntryPart[];
   readonly cumulative: MessagePlace | undefined;
@@ -45,7 +45,7 @@ export class PendingState {
     this.#facts = facts;
   }
 
-  /** Those that have something pending. */
+  /** Keys of the transactions with pending acks. */
   get transactions(): readonly string[] {
     const all = new Set(this.#pending.transactions);
     if (this.#cumulative?.pending !== undefined) all.add(this.#cumulative.transaction);
@@ -59,13 +59,13 @@ export class PendingState {
     );
   }
 
-  /** Whether no message of the entry may be sent: acknowledged in a transaction, or else altogether. */
+  /** Whether pending acks leave the entry with no message to dispatch. */
   withholds(position: number): boolean {
     if (!this.#isTouched(position)) return false;
     const { cursor } = this.#facts;
     const batchSize = this.#facts.batchSizeAt(position);
     const unacked = cursor.unackedOf(position);
-    // Of an entry that is no batch everything is pending as soon as something is.
+    // A non-batched entry is always pending as a whole.
     for (let index = 0; index < batchSize; index++)
       if (unacked?.has(index) !== false && !this.#isPendingAt(position, index)) return false;
     return true;
@@ -82,13 +82,13 @@ export class PendingState {
     return sendable;
   }
 
-  /** All of them or none (T-11). @throws TransportError TRANSACTION_CONFLICT for the first that cannot be (T-10). */
+  /** Reserves all parts atomically (T-11). @throws TransportError TRANSACTION_CONFLICT on the first conflict (T-10). */
   reserve(transaction: string, parts: readonly EntryPart[]): void {
     for (const part of parts) this.#check(transaction, part);
     for (const part of parts) this.#reserved.add(transaction, part);
   }
 
-  /** Pending from now on, unless acknowledged without the transaction meanwhile (T-14). */
+  /** Marks the parts as pending, except those acknowledged outside the transaction in the meantime (T-14). */
   confirm(transaction: string, parts: readonly EntryPart[]): void {
     this.release(parts);
     for (const part of parts) {
@@ -97,7 +97,7 @@ export class PendingState {
     }
   }
 
-  /** It was not recorded. */
+  /** Cancels the reservation of these parts. */
   release(parts: readonly EntryPart[]): void {
     for (const part of parts) this.#reserved.remove(part);
   }
@@ -130,7 +130,7 @@ export class PendingState {
     else current.reserved = current.pending;
   }
 
-  /** What was recorded earlier is pending again, but for what conflicts: that was told to nobody as done (T-13). */
+  /** Restores recorded acks. Skips conflicting acks, which were never confirmed to a client (T-13). */
   restore(transaction: string, parts: readonly EntryPart[]): void {
     for (const part of parts) {
       const left = this.#unacked(part);
@@ -146,19 +146,19 @@ export class PendingState {
       current.pending = current.reserved = place;
   }
 
-  /** Acknowledged without a transaction: it leaves what is pending (T-14). @param batchIndex -1 for the whole entry. */
+  /** Removes a pending ack after a non-transactional ack (T-14). @param batchIndex -1 for the whole entry. */
   acknowledged(position: number, batchIndex: number): void {
     if (this.#pending.size === 0) return;
     const isWhole = batchIndex < 0 || this.#facts.cursor.isAcked(position);
     this.#pending.remove({ position, indexes: isWhole ? undefined : [batchIndex] });
   }
 
-  /** The same of everything in `from` to `to`, both included. */
+  /** Like `acknowledged`, for an inclusive range. */
   acknowledgedRange(from: number, to: number): void {
     this.#pending.removeRange(from, to);
   }
 
-  /** Takes out everything that the transaction has; nothing of it may be reserved. */
+  /** Removes and returns the transaction's pending acks. The transaction must have no reservations. */
   take(transaction: string): PendingOfTransaction {
     const cumulative = this.#cumulative?.transaction === transaction ? this.#cumulative.pending : undefined;
     if (cumulative !== undefined) this.#cumulative = undefined;
@@ -186,7 +186,7 @@ export class PendingState {
     throw errors.behindCumulative(subject, id, this.#facts.idOf(current.reserved.position));
   }
 
-  /** What of it the cursor has not acknowledged; undefined for nothing. */
+  /** Returns the subset of `part` that the cursor has not acknowledged, or undefined if it is empty. */
   #unacked(part: EntryPart): EntryPart | undefined {
     const { cursor } = this.#facts;
     if (cursor.isAcked(part.position)) return undefined;
@@ -210,7 +210,7 @@ export class PendingState {
   }
 }
 
-/** Whether `place` comes after `other`. The whole entry, -1, ends after its messages. */
+/** Whether `place` comes after `other`. Index -1, the whole entry, sorts after the entry's messages. */
 function isBehind(place: MessagePlace, other: MessagePlace): boolean {
   if (place.position !== other.position) return place.position > other.position;
   return endIndex(place) > endIndex(other);

@@ -8,7 +8,7 @@ import type { TxnMetadataStore } from './txn-metadata-store.js';
 import type { FinalState } from './txn-paths.js';
 
 export class RegisteredPendingAckStore implements PendingAckStore {
-  /** Where the positions are. */
+  /** The underlying store, which holds the acknowledged positions. */
   readonly #kept: PendingAckStore;
   readonly #records: TxnMetadataStore;
   readonly #owner: PendingAckOwner;
@@ -18,7 +18,7 @@ export class RegisteredPendingAckStore implements PendingAckStore {
   #target: PendingAckTarget | undefined;
   #watch: SequenceWatch | undefined;
 
-  /** @param report what failed and will be tried again at the next occasion. */
+  /** @param report Called with background errors. The failed operation is retried later. */
   constructor(
     kept: PendingAckStore,
     records: TxnMetadataStore,
@@ -31,7 +31,7 @@ export class RegisteredPendingAckStore implements PendingAckStore {
     this.#open = new OpenTransactions({ records, apply: (...end) => this.#apply(...end), report });
   }
 
-  /** What has ended meanwhile is applied before anything is sent (T-41): what it frees comes in its place. */
+  /** Applies ended transactions before dispatch starts (T-41), so that released messages are delivered in order. */
   async replay(target: PendingAckTarget): Promise<void> {
     this.#target = target;
     const { topic, subscription } = this.#owner;
@@ -94,11 +94,11 @@ export class RegisteredPendingAckStore implements PendingAckStore {
   }
 
   /**
-   * Once for each transaction, before its first acknowledgement is kept.
-   * @throws TransportError TRANSACTION_ENDED unless its header says that it is open.
+   * Registers the subscription once per transaction, before the first ack is stored.
+   * @throws TransportError TRANSACTION_ENDED unless the transaction's header is OPEN.
    */
   async #register(transaction: string): Promise<void> {
-    // First of all: what fails here stays pending until the transaction ends.
+    // Track the transaction first, because an ack that fails here stays pending until the transaction ends.
     this.#open.add(transaction);
     await this.#open.checkOpen(transaction);
     const known = this.#registered.get(transaction);
@@ -113,13 +113,13 @@ export class RegisteredPendingAckStore implements PendingAckStore {
       this.#registered.delete(transaction);
       throw error;
     }
-    // Ended in between, it was not told here: the next look finds that out.
+    // If the transaction ended during registration, this subscription was not notified.
     void this.#open.reconcile();
   }
 
-  /** The mark first: what others acknowledge afterwards must not be taken for a conflict with it after a restart. */
+  /** Writes the mark first, so that later acks do not appear to conflict with this transaction after a restart. */
   async #apply(transaction: string, state: FinalState): Promise<void> {
-    // Nothing is kept of one that is not registered, and nobody would look for what is kept now.
+    // An unregistered transaction has no records, and a mark written now would never be cleaned up.
     const isKept = this.#registered.has(transaction);
     if (state === 'COMMITTED') {
       if (isKept) await this.#kept.appendCommitMark(transaction);

@@ -5,7 +5,7 @@ import { PulseworkError } from '../../core/base/errors.js';
 export interface SegmentTopicName {
   readonly tenant: string;
   readonly namespace: string;
-  /** The topic that it is a part of, without tenant and namespace. */
+  /** The parent topic, without tenant and namespace. */
   readonly topic: string;
   /** 0 to 65,535, as is `hashEnd`. */
   readonly hashStart: number;
@@ -15,13 +15,13 @@ export interface SegmentTopicName {
 
 const DOMAIN = 'segment://';
 
-/** Whether a full topic name is one of a segment, by its domain. */
+/** Whether a full topic name has the segment domain. */
 export function isSegmentTopic(name: string): boolean {
-  // Callers without types are answered by whoever checks the name.
+  // JavaScript callers may pass a non-string. Topic name validation reports that error.
   return typeof (name as unknown) === 'string' && name.startsWith(DOMAIN);
 }
 
-/** Hashes with four hexadecimal digits, the number with as many as it needs. */
+/** Formats the hashes as four hexadecimal digits and the segment id without padding. */
 export function formatSegmentTopicName(name: SegmentTopicName): string {
   const { tenant, namespace, topic, hashStart, hashEnd, segmentId } = name;
   return `${DOMAIN}${tenant}/${namespace}/${topic}/${hexadecimal(hashStart)}-${hexadecimal(hashEnd)}-${segmentId}`;

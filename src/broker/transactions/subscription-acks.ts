@@ -22,9 +22,9 @@ export interface SubscriptionSteps extends Pick<
 > {
   readonly name: string;
   readonly cursor: Cursor;
-  /** What was kept is known: entries may be sent. */
+  /** Called when the pending acks are recovered and dispatch may start. */
   ready(): void;
-  /** It cannot be read. Whoever is connected must come again, and then it is tried anew. */
+  /** Called when recovery fails. Consumers must reconnect, which retries the recovery. */
   failed(): void;
 }
 
@@ -34,7 +34,7 @@ export class SubscriptionAcks {
   readonly #provider: PendingAckStoreProvider;
   readonly #clock: Clock;
   #acks: PendingAcks;
-  /** Of one subscription one store at a time is open. */
+  /** Ensures that a subscription has only one open store at a time. */
   #closing: Promise<void> = Promise.resolve();
 
   constructor(topic: AckedTopic, steps: SubscriptionSteps, provider: PendingAckStoreProvider) {
@@ -45,27 +45,27 @@ export class SubscriptionAcks {
     this.#acks = this.#opened();
   }
 
-  /** Nothing is sent before: what is pending is not known. */
+  /** Whether the pending acks are recovered. Nothing may be dispatched before then. */
   get isReady(): boolean {
     return this.#acks.state === 'ready';
   }
 
-  /** What could not be read is read again: somebody connects. */
+  /** Called when a consumer connects. Retries a failed recovery. */
   connecting(): void {
     if (this.#acks.state === 'error') this.reopen();
     else this.#acks.used();
   }
 
-  /** Starts with nothing but what is kept. */
+  /** Discards the in-memory state and recovers from the store. */
   reopen(): void {
     this.#close();
     this.#acks = this.#opened();
   }
 
-  /** The subscription is deleted. */
+  /** Called when the subscription is deleted. */
   remove(): void {
     const acks = this.#acks;
-    // What is left of it is aborted by whoever has a subscription of this name later, or goes with its log.
+    // Leftover records are aborted by a later subscription with this name, or deleted with the log.
     this.#closing = this.#closing.then(() => acks.remove()).catch(() => acks.close());
     const { topic, subscription } = this.#subscription;
     this.#provider.leave?.({ topic, subscription }, this.#closing);
@@ -75,7 +75,7 @@ export class SubscriptionAcks {
     this.#acks.used();
   }
 
-  /** Waits for what is being recorded. What is pending stays pending. */
+  /** Waits for writes in progress. Pending acks stay pending. */
   async close(): Promise<void> {
     this.#close();
     await this.#closing;
@@ -142,7 +142,7 @@ function pendingAckSubscription({ name: topic, log }: AckedTopic, steps: Subscri
   };
 }
 
-/** -1:-1 for one that was trimmed. */
+/** Returns -1:-1 for a trimmed entry. */
 function idOf(log: TopicLog, position: number): EntryId {
   const ledger = log.ledgerOf(position);
   return ledger === undefined

@@ -12,13 +12,13 @@ export interface Sweep {
 export interface SweepTimerParts {
   readonly clock: Clock;
   readonly sweeps: readonly Sweep[];
-  /** Whether there is anything that a later sweep may have to end or to repeat. */
+  /** Whether a later sweep may have work to do. */
   readonly isNeeded: () => Promise<boolean>;
-  /** A sweep failed; it is tried again at its next time. */
+  /** Called when a sweep fails. The sweep is retried at its next interval. */
   readonly onFailed: (error: Error) => void;
 }
 
-/** Participants need moments to apply an outcome: when the last transaction ended, so long until it is known that all did. */
+/** The delay before the final check after the last transaction ends. Participants need time to apply the outcome. */
 const LAST_LOOK_MS = seconds(1);
 
 interface DueSweep extends Sweep {
@@ -39,14 +39,14 @@ export class SweepTimer {
     this.#sweeps = parts.sweeps.map((sweep) => ({ ...sweep, dueMs: parts.clock.now() + sweep.intervalMs }));
   }
 
-  /** Something is open, or may be. */
+  /** Schedules sweeps because a transaction may be open. */
   arm(): void {
     this.#isWanted = true;
     if (this.#timer !== undefined || this.#running !== undefined) return;
     this.#set(this.#nextDueMs());
   }
 
-  /** Nothing is open as far as the caller knows: looks soon whether that is so. */
+  /** Brings the next check forward when the caller believes that no transaction is open. */
   lookSoon(): void {
     const soonMs = this.#parts.clock.now() + LAST_LOOK_MS;
     if (this.#timer === undefined || this.#timerDueMs <= soonMs) return;
@@ -54,13 +54,13 @@ export class SweepTimer {
     this.#set(soonMs);
   }
 
-  /** Everything now; also what is not due. @throws what a sweep throws. */
+  /** Runs all sweeps now, whether due or not. @throws Any error from a sweep. */
   async runAll(): Promise<void> {
     for (const sweep of this.#sweeps) await this.#run(sweep);
     if (await this.#parts.isNeeded()) this.arm();
   }
 
-  /** Waits for the sweep that runs; there will be no other. */
+  /** Stops scheduling and waits for the running sweep. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#timer?.cancel();
@@ -81,7 +81,7 @@ export class SweepTimer {
     this.#isWanted = false;
     try {
       for (const sweep of this.#sweeps) if (sweep.dueMs <= this.#parts.clock.now()) await this.#run(sweep);
-      // Not in one expression: `arm` may be called meanwhile.
+      // Do not assign the result directly, because `arm` may be called during the await.
       if (await this.#parts.isNeeded()) this.#isWanted = true;
     } catch (error) {
       this.#isWanted = true;
@@ -91,13 +91,13 @@ export class SweepTimer {
     if (this.#isWanted) this.#set(this.#nextDueMs());
   }
 
-  /** One that failed comes again at its next time, not at once. */
+  /** A failed sweep is retried at its next interval. */
   async #run(sweep: DueSweep): Promise<void> {
     sweep.dueMs = this.#parts.clock.now() + sweep.intervalMs;
     if (!this.#isClosed) await sweep.run();
   }
 
-  /** What was due while no timer was set is made up for at the next occasion, not at once. */
+  /** A sweep that became due while no timer was set does not make the timer fire immediately. */
   #nextDueMs(): number {
     const nowMs = this.#parts.clock.now();
     return Math.min(...this.#sweeps.map(({ dueMs, intervalMs }) => (dueMs > nowMs ? dueMs : nowMs + intervalMs)));

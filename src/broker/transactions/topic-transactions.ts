@@ -10,27 +10,27 @@ import { notOpenOnTopic } from './transaction-errors.js';
 export class TransactionBuffers {
   readonly mayHold: (topic: string) => boolean;
   readonly #places: BufferPlaces;
-  /** Of one topic one buffer at a time is open, and what was left by a deleted one of the same name goes before. */
+  /** Delays opening a buffer until the previous buffer for that topic name is closed or removed. */
   readonly #departures: Departures;
 
-  /** @param mayHold whether something of a transaction was left for a topic by an earlier broker. */
+  /** @param mayHold Whether an earlier broker left transaction records for a topic. */
   constructor(places: BufferPlaces, mayHold: (topic: string) => boolean) {
     this.#places = places;
     this.mayHold = mayHold;
     this.#departures = new Departures((error) => places.report(toError(error)));
   }
 
-  /** @param previous of the same topic, which is closed: what it could not record is known to it alone. */
+  /** @param previous The topic's closed buffer, which may hold outcomes that it could not record. */
   open(topic: BufferedTopic, previous?: TransactionBuffer): TransactionBuffer {
     return new TransactionBuffer(topic, this.#places, this.#departures.left(topic.name), previous);
   }
 
-  /** @param end closes it or removes what is kept. */
+  /** @param end Settles when the buffer is closed or its records are removed. */
   leave(topic: string, end: Promise<void>): void {
     this.#departures.leave(topic, end);
   }
 
-  /** Waits for those that were closed. */
+  /** Waits for the buffers that are closing. */
   closed(): Promise<void> {
     return this.#departures.allLeft();
   }
@@ -42,14 +42,14 @@ export class TopicTransactions {
   readonly #buffers: TransactionBuffers | undefined;
   #buffer: TransactionBuffer | undefined;
 
-  /** @param buffers undefined: the broker has no transactions. */
+  /** @param buffers Undefined if transactions are disabled. */
   constructor(topic: BufferedTopic, isVolatile: boolean, buffers: TransactionBuffers | undefined) {
     this.#topic = topic;
     this.#isVolatile = isVolatile;
     this.#buffers = buffers;
   }
 
-  /** Whether something is recorded for the topic by an earlier broker, its entries or not. */
+  /** Whether an earlier broker left records for the topic, even if their entries are gone. */
   get mayBeLeft(): boolean {
     return this.#buffers?.mayHold(this.#topic.name) === true;
   }
@@ -59,8 +59,9 @@ export class TopicTransactions {
   }
 
   /**
-   * Comes before the first message of a transaction.
-   * @throws TransportError TRANSACTION_ENDED; NOT_SUPPORTED where nothing is kept; NOT_ALLOWED where there are no transactions.
+   * Must be called before a transaction's first message.
+   * @throws TransportError TRANSACTION_ENDED; NOT_SUPPORTED on a non-persistent topic; NOT_ALLOWED if transactions are
+   * disabled.
    */
   async join(transaction: string): Promise<void> {
     const { name } = this.#topic;
@@ -80,7 +81,7 @@ export class TopicTransactions {
     this.#buffer?.appended(transaction, position, stored);
   }
 
-  /** From time to time a reason to look for transactions that have ended, if nobody told. */
+  /** Called on topic activity. Periodically checks for ended transactions whose events were lost. */
   used(): void {
     this.#buffer?.used();
   }
@@ -89,13 +90,13 @@ export class TopicTransactions {
     this.#buffer?.trimmed();
   }
 
-  /** The topic was unloaded and is loaded again: what is open, and what was aborted, the records say. */
+  /** Rebuilds the open and aborted transactions from the records after a topic unload. */
   unload(): void {
     const before = this.#buffer;
     if (before !== undefined) this.load(before);
   }
 
-  /** The topic came with entries of transactions, or something of one is recorded for it. */
+  /** Opens the buffer for a topic that has transactional entries or records. */
   load(before?: TransactionBuffer): void {
     if (this.#buffers === undefined || this.#isVolatile) return;
     if (before !== undefined) this.#buffers.leave(this.#topic.name, before.close());
@@ -103,7 +104,7 @@ export class TopicTransactions {
     this.#buffer.start();
   }
 
-  /** The topic is deleted. */
+  /** Called when the topic is deleted. */
   remove(): void {
     const buffer = this.#buffer;
     this.#buffer = undefined;

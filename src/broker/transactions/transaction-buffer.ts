@@ -17,21 +17,21 @@ export interface BufferedTopic {
   readonly name: string;
   readonly log: TopicLog;
   readonly clock: Clock;
-  /** Once what was trimmed so far is not stored any more either. */
+  /** Resolves when the entries trimmed so far are also deleted from storage. */
   written(): Stored;
-  /** More entries may be sent than before. */
+  /** Called when more entries become dispatchable. */
   readable(): void;
-  /** Of a transaction that was aborted: no entries any more, and acknowledged for everybody. */
+  /** Removes the entries of an aborted transaction and acknowledges them on all subscriptions. */
   dropped(positions: readonly number[]): void;
 }
 
 export interface BufferPlaces {
   readonly records: TxnMetadataStore;
-  /** What failed and will be tried again at the next occasion. */
+  /** Called with background errors. The failed operation is retried later. */
   readonly report: (error: Error) => void;
 }
 
-/** How often using a topic is a reason to look for ended transactions. */
+/** The minimum interval between checks for ended transactions that topic activity triggers. */
 const LOOK_INTERVAL_MS = 1_000;
 
 export class TransactionBuffer {
@@ -41,12 +41,12 @@ export class TransactionBuffer {
   readonly #open: OpenTransactions;
   readonly #report: (error: Error) => void;
   readonly #turns = new TransactionTurns();
-  /** Resolves when nobody else works on the entries and records of this topic. */
+  /** Resolves when the previous buffer has stopped using this topic's entries and records. */
   readonly #before: Promise<unknown>;
   /** Transactions whose operation is recorded: entries may follow (T-44). */
   readonly #joined = new Set<string>();
   readonly #joining = new Map<string, Promise<void>>();
-  /** Positions of the entries of each open transaction; the one whose first entry is first stands first. */
+  /** The entry positions of each open transaction, ordered by each transaction's first entry. */
   #entries: Map<string, number[]>;
   #watch: SequenceWatch | undefined;
   #opening: Promise<void> | undefined;
@@ -54,7 +54,7 @@ export class TransactionBuffer {
   #isReady = false;
   #lookedAtMs = -Infinity;
 
-  /** Until it is open, everything behind the first entry that was ever in a transaction is hidden. */
+  /** Hides the log from its first transactional entry onwards until recovery completes. */
   constructor(
     topic: BufferedTopic,
     { records, report }: BufferPlaces,
@@ -72,8 +72,8 @@ export class TransactionBuffer {
   }
 
   /**
-   * Rebuilds from the records what is open and what was aborted. More calls than one are allowed, also after one that
-   * failed. @throws what the store throws; TransportError BROKER_ERROR, retriable, after `close`.
+   * Recovers open and aborted transactions from the records. Safe to call again, including after a failure.
+   * @throws Any error from the store; TransportError BROKER_ERROR, retriable, after `close`.
    */
   open(): Promise<void> {
     this.#opening ??= this.#recover().catch((error: unknown) => {
@@ -83,7 +83,7 @@ export class TransactionBuffer {
     return this.#opening;
   }
 
-  /** The same, again and again until it is open or closed. */
+  /** Retries `open` in the background until it succeeds or the buffer is closed. */
   start(): void {
     this.open().catch((error: unknown) => {
       if (this.#open.isClosed) return;
@@ -98,8 +98,9 @@ export class TransactionBuffer {
   }
 
   /**
-   * Comes before the first entry: looks at the header, then leaves an operation by which the topic is told the end (T-44).
-   * @throws TransportError TRANSACTION_ENDED; what the store throws: then ask again.
+   * Must precede a transaction's first entry. Checks the header, then records an operation so that the topic is
+   * notified of the outcome (T-44).
+   * @throws TransportError TRANSACTION_ENDED, or a store error, after which the call can be retried.
    */
   join(transaction: string): Promise<void> {
     if (this.hasJoined(transaction)) return Promise.resolve();
@@ -110,14 +111,14 @@ export class TransactionBuffer {
     return joining;
   }
 
-  /** @throws TransportError TRANSACTION_ENDED unless it has joined, BROKER_ERROR once it is closed: nothing of it may be appended. */
+  /** @throws TransportError TRANSACTION_ENDED unless the transaction has joined; BROKER_ERROR after `close`. */
   checkJoined(transaction: string): void {
-    // Once it is closed nobody hides what comes.
+    // A closed buffer could not hide new entries.
     this.#checkOpen();
     if (!this.hasJoined(transaction)) throw notOpenOnTopic(transaction, this.#topic.name);
   }
 
-  /** An entry of a transaction that has joined. @param stored when it is in the log for certain: no end comes before */
+  /** Tracks an entry of a joined transaction. @param stored The entry's write. Applying the outcome waits for it. */
   appended(transaction: string, position: number, stored: Stored): void {
     const positions = this.#entries.get(transaction);
     if (positions !== undefined) positions.push(position);
@@ -128,7 +129,7 @@ export class TransactionBuffer {
     if (stored !== undefined) void this.#turns.record(transaction, stored).catch(() => undefined);
   }
 
-  /** The topic is used: from time to time a reason to see which transactions have ended, if nobody told. */
+  /** Called on topic activity. Periodically checks for ended transactions whose events were lost. */
   used(): void {
     const nowMs = this.#topic.clock.now();
     if (this.#open.size === 0 || nowMs - this.#lookedAtMs < LOOK_INTERVAL_MS) return;
@@ -136,12 +137,12 @@ export class TransactionBuffer {
     void this.#open.reconcile();
   }
 
-  /** What lies before the start of the log is not needed any more. */
+  /** Deletes the records of trimmed entries. */
   trimmed(): void {
     this.#records.trimmed();
   }
 
-  /** Waits for what is under way. What is open stays open. More calls than one are allowed. */
+  /** Waits for operations in progress. Open transactions stay open. Idempotent. */
   async close(): Promise<void> {
     this.#again?.cancel();
     this.#watch?.close();
@@ -151,14 +152,14 @@ export class TransactionBuffer {
     await this.#records.written();
   }
 
-  /** Its topic is deleted: nothing is kept of it, and it is closed. Rejects where something may be left. */
+  /** Closes the buffer of a deleted topic and removes its records. If it rejects, some records may remain. */
   async remove(): Promise<void> {
     await this.close();
     await this.#before;
     await this.#records.removeAll();
   }
 
-  /** The same order as for acknowledgements (T-41): watch, read records, take over what is open, apply what has ended. */
+  /** Uses the same order as pending acks (T-41): watch, read records, restore open transactions, apply ended ones. */
   async #recover(): Promise<void> {
     await this.#before;
     this.#checkOpen();
@@ -185,8 +186,8 @@ export class TransactionBuffer {
   }
 
   /**
-   * Of what is in the log. Where an operation is left the header decides. Where none is, the header may be gone too: what is
-   * not aborted is committed up to the watermark, and unknown behind it (T-45).
+   * Classifies the transactions in the log. If an operation remains, the header decides. Otherwise the header may be
+   * gone, and a transaction without an abort record is committed up to the watermark and unknown beyond it (T-45).
    */
   #takeOver(watermark: number, aborted: ReadonlySet<string>): void {
     for (const [transaction, positions] of this.#entries) {
@@ -200,14 +201,14 @@ export class TransactionBuffer {
     await this.open();
     if (this.hasJoined(transaction)) return;
     await this.#open.checkOpen(transaction);
-    // Before the operation: were it after, an end in between would find it missing, and its event would be lost.
+    // Track the transaction before recording the operation, or an end event in between would be lost.
     this.#open.add(transaction);
     await this.#records.appendOp(transaction, () => this.#open.checkOpen(transaction));
     this.#checkOpen();
     this.#joined.add(transaction);
   }
 
-  /** First for readers, then in the records: aborted, watermark, operations, in this order (T-45). */
+  /** Applies the outcome for readers, then updates the abort record, watermark and operations, in that order (T-45). */
   #apply(transaction: string, state: FinalState): Promise<void> {
     return this.#turns.end(transaction, async () => {
       this.#checkOpen();
@@ -226,7 +227,7 @@ export class TransactionBuffer {
     return first?.[0] ?? Infinity;
   }
 
-  /** Nothing behind the first entry of an open transaction may be sent (T-46). */
+  /** Blocks dispatch from the first entry of any open transaction onwards (T-46). */
   #hide(): void {
     if (this.#open.isClosed) return;
     this.#topic.log.hideFrom(this.#firstHidden);
@@ -238,7 +239,7 @@ export class TransactionBuffer {
   }
 }
 
-/** Positions by transaction, of all that are still in the log. */
+/** Returns the positions of the transactional entries in the log, by transaction. */
 function transactionalEntries(log: TopicLog): Map<string, number[]> {
   const entries = new Map<string, number[]>();
   for (let position = log.first; position < log.appendEnd; position++) {

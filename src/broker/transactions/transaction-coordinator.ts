@@ -30,21 +30,21 @@ export type TransactionAction = 'commit' | 'abort';
 export interface CoordinatorParts {
   readonly store: TxnMetadataStore;
   readonly clock: Clock;
-  /** Its number, a part of each id. @default 0 */
+  /** The coordinator id, which is part of each transaction id. @default 0 */
   readonly coordinator?: number | undefined;
   readonly options?: CoordinatorOptions | undefined;
-  /** A sweep failed; the next one does what it left. @default nothing is done */
+  /** Called when a sweep fails. The next sweep finishes its work. @default errors are ignored */
   readonly onSweepFailed?: ((error: Error) => void) | undefined;
 }
 
 export interface NewTransaction {
-  /** From now, milliseconds; the next sweep after it aborts what is still open. */
+  /** Milliseconds from now. The first sweep after the timeout aborts the transaction if it is still open. */
   readonly timeoutMs: number;
-  /** Who may end it. @default anyone (T-47) */
+  /** The client that may end the transaction. @default any client (T-47) */
   readonly owner?: string | undefined;
 }
 
-/** What each of them throws when its store fails: TransportError BROKER_ERROR, retriable; then the same call may be made again. */
+/** If the store fails, methods throw a retriable TransportError BROKER_ERROR and the same call can be retried. */
 export class TransactionCoordinator {
   readonly #store: TxnMetadataStore;
   readonly #clock: Clock;
@@ -75,7 +75,7 @@ export class TransactionCoordinator {
     });
   }
 
-  /** Looks after what earlier coordinators left. Without it what is left waits for the first sweep after a new transaction. */
+  /** Recovers the transactions of earlier coordinators. Otherwise they wait for the sweep after a new transaction. */
   start(): Promise<void> {
     return this.#ask(async () => {
       await this.#active.load();
@@ -84,8 +84,9 @@ export class TransactionCoordinator {
   }
 
   /**
-   * Ids are never given twice, whatever becomes of the process (T-35).
-   * @throws ConfigurationError; TransportError BROKER_ERROR, retriable, also when too many are open (T-06); ALREADY_CLOSED.
+   * Begins a transaction. Ids are never reused, even after a crash (T-35).
+   * @throws ConfigurationError; TransportError BROKER_ERROR (retriable), including when too many transactions are open
+   * (T-06); ALREADY_CLOSED.
    */
   newTransaction(wanted: NewTransaction): Promise<TransactionId> {
     return this.#ask(async () => {
@@ -97,19 +98,19 @@ export class TransactionCoordinator {
       try {
         return parseTransactionKey(await this.#active.begin(() => this.#create(Math.ceil(timeoutMs), owner)));
       } finally {
-        // Also for one whose answer is lost: nobody else will end it.
+        // Arm even after a failure. If only the response was lost, a sweep must abort the transaction.
         this.#timer.arm();
       }
     });
   }
 
   /**
-   * Resolves when the outcome is decided. Repeated, it succeeds again for as long as the coordinator remembers, and tells all
-   * participants once more (T-36). Until a sweep has aborted it, a transaction can be committed after its timeout (T-37).
-   * After BROKER_ERROR it may be decided as was asked, or not: ask again.
-   * @param who asks for it. @default nobody that has a name
-   * @throws TransportError TRANSACTION_ENDED when it is not known or ended otherwise, NOT_SUPPORTED for an unknown action,
-   *   NOT_ALLOWED for somebody else's (T-47), BROKER_ERROR, ALREADY_CLOSED.
+   * Resolves when the outcome is decided. While the header is retained, repeating the call succeeds and notifies all
+   * participants again (T-36). A timed-out transaction can still commit until a sweep aborts it (T-37). After
+   * BROKER_ERROR the outcome is unknown, so retry the call.
+   * @param who The requesting client. @default anonymous
+   * @throws TransportError TRANSACTION_ENDED if the transaction is unknown or has the opposite outcome; NOT_SUPPORTED
+   * for an unknown action; NOT_ALLOWED if another client owns it (T-47); BROKER_ERROR; ALREADY_CLOSED.
    */
   end(id: TransactionId, action: TransactionAction, who: string | null = null): Promise<void> {
     return this.#ask(async () => {
@@ -124,22 +125,22 @@ export class TransactionCoordinator {
     });
   }
 
-  /** Aborts everything that is open, whoever has it: before `start`, by whoever knows that nobody has it any more. */
+  /** Aborts all open transactions, regardless of owner. Call before `start`, and only if their clients are gone. */
   abortOpen(): Promise<void> {
     return this.#ask(() => abortOpen(this.#sweepParts));
   }
 
-  /** Aborts what is open past its deadline, now: what else a timer does. */
+  /** Aborts timed-out transactions without waiting for the timer. */
   abortOverdue(): Promise<void> {
     return this.#ask(() => this.#abortOverdue());
   }
 
-  /** Tells participants of what is not applied, and deletes what nobody needs, now: what else a timer does. */
+  /** Resends unapplied outcomes and deletes obsolete records without waiting for the timer. */
   collect(): Promise<void> {
     return this.#ask(() => this.#collect());
   }
 
-  /** Waits for what is under way. What is open stays open; its store stays open too. More calls than one are allowed. */
+  /** Waits for calls in progress. Open transactions and the store stay open. Idempotent. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#timer.close();
@@ -161,7 +162,7 @@ export class TransactionCoordinator {
         });
         return transaction;
       } catch (error) {
-        // The record of numbers is older than the headers: the number was given before.
+        // A conflict means that the counter is behind the headers and this id is already in use.
         if (!isVersionConflict(error)) throw error;
       }
     }
@@ -210,7 +211,7 @@ function outcomeOf(id: TransactionId, action: TransactionAction): FinalState {
   return outcome;
 }
 
-/** Whether `who` may do everything, like a superuser, is the caller's to know. */
+/** The caller is responsible for any superuser exemption. */
 function checkOwner(id: TransactionId, owner: TxnHeader['owner'], who: string | null): void {
   if (owner !== null && owner !== who) throw notTheOwner(id, who);
 }

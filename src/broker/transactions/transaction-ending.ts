@@ -12,7 +12,7 @@ export interface EndingParts {
   readonly clock: Clock;
 }
 
-/** What may follow a state; asked for what it is already, a transaction stays as it is (T-30, T-36). */
+/** The allowed state transitions. Repeating the current outcome changes nothing (T-30, T-36). */
 const FOLLOWED_BY: Readonly<Record<TransactionState, readonly FinalState[]>> = {
   OPEN: ['COMMITTED', 'ABORTED'],
   COMMITTED: ['COMMITTED'],
@@ -20,10 +20,10 @@ const FOLLOWED_BY: Readonly<Record<TransactionState, readonly FinalState[]>> = {
 };
 
 /**
- * Resolves when the outcome is decided and everybody was told; they apply it in their own time (T-30). Asked again, for
- * whatever end, it tells them again, which repairs what an earlier call did not come to (T-36).
- * @param check of the header, before anything is decided.
- * @throws TransportError TRANSACTION_ENDED; what the store throws: then ask again.
+ * Resolves when the outcome is decided and the participants are notified. They apply it asynchronously (T-30). A
+ * repeated call with either outcome notifies them again, which completes an interrupted call (T-36).
+ * @param check Validates the header before the decision.
+ * @throws TransportError TRANSACTION_ENDED, or a store error, after which the call can be retried.
  */
 export async function endTransaction(
   parts: EndingParts,
@@ -39,7 +39,7 @@ export async function endTransaction(
     const { state } = found.header;
     if (!FOLLOWED_BY[state].includes(to)) {
       const ended = state as FinalState;
-      // Whoever asks for another end may have got no answer to the first one, which told nobody.
+      // The first request may have failed after deciding the outcome but before notifying the participants.
       await tellParticipants(parts, transaction, ended);
       throw invalidTransition(id, ended, to);
     }
@@ -48,7 +48,7 @@ export async function endTransaction(
   await tellParticipants(parts, transaction, to);
 }
 
-/** False when somebody else was quicker: what they decided is to be read. */
+/** Returns false if a concurrent call decided first. The header must then be read again. */
 async function isDecided({ store, clock }: EndingParts, open: StoredHeader, to: FinalState): Promise<boolean> {
   try {
     await store.finalizeHeader(open, to, clock.now());
@@ -59,7 +59,7 @@ async function isDecided({ store, clock }: EndingParts, open: StoredHeader, to: 
   }
 }
 
-/** One event for each segment that is written to and one for each subscription that something is acknowledged on (T-36). */
+/** Publishes one event for each segment and each subscription in the transaction (T-36). */
 export async function tellParticipants(
   { store, clock }: EndingParts,
   transaction: string,
@@ -79,7 +79,7 @@ export async function tellParticipants(
   );
 }
 
-/** Waits for all, also when some fail; then the first failure is thrown. */
+/** Waits for all promises to settle, then throws the first failure, if any. */
 export async function allDone(work: readonly Promise<unknown>[]): Promise<void> {
   const outcomes = await Promise.allSettled(work);
   for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;

@@ -10,7 +10,7 @@ export function transactionNotFound(id: TransactionId): TransportError {
   return final('TRANSACTION_ENDED', `Transaction not found: ${transactionText(id)}`);
 }
 
-/** Asked to end otherwise than it ended; whoever asked learns how it did. */
+/** The transaction already ended with the opposite outcome, which `state` holds. */
 export class EndedOtherwise extends TransportError {
   readonly state: FinalState;
 
@@ -31,13 +31,13 @@ export function unsupportedAction(id: TransactionId, action: unknown): Transport
   return final('NOT_SUPPORTED', text);
 }
 
-/** Somebody else's (T-47). */
+/** Another client owns the transaction (T-47). */
 export function notTheOwner(id: TransactionId, who: string | null): TransportError {
   const name = who === null ? 'an unnamed client' : `client "${who}"`;
   return final('NOT_ALLOWED', `${name} is not the owner of transaction ${transactionText(id)}`);
 }
 
-/** Pulsar's ReachMaxActiveTxn (T-06). When others have ended, it can be had. */
+/** Pulsar's ReachMaxActiveTxn (T-06). A retry can succeed once other transactions end. */
 export function tooManyActive(coordinator: number, max: number): TransportError {
   const text = `transaction coordinator ${coordinator} has ${max} open transactions, as many as "maxActiveTransactions"`;
   return new TransportError('BROKER_ERROR', `${text} allows; commit or abort some first`, { retriable: true });
@@ -61,8 +61,8 @@ export function coordinatorClosed(coordinator: number): TransportError {
 }
 
 /**
- * What a call throws whose store failed: Pulsar's MetadataError. Whether anything was written is unknown; the same call can be
- * made again. Everything else, such as a record that cannot be read, is as it was.
+ * Converts a transient store failure to the equivalent of Pulsar's MetadataError. The write may or may not have
+ * happened, and the call can be retried. Other errors, such as an unreadable record, are returned unchanged.
  */
 export function storeFailed(error: unknown): unknown {
   if (!(error instanceof PulseworkError) || !PASSING.includes(error.code)) return error;
@@ -71,7 +71,7 @@ export function storeFailed(error: unknown): unknown {
 
 const PASSING: readonly string[] = ['STORE_FAILED', 'STORE_FULL', 'STORE_NOT_WRITABLE', 'STORE_LOCKED'];
 
-/** Nothing to be ended any more, or otherwise than asked for. */
+/** Whether the error means that the transaction is unknown or has already ended. */
 export function isEnded(error: unknown): boolean {
   return error instanceof TransportError && error.code === 'TRANSACTION_ENDED';
 }

@@ -3,14 +3,14 @@
 import { isVersionConflict } from './transaction-errors.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 
-/** One write for so many transactions. */
+/** The number of transaction ids reserved per write. */
 const BLOCK = 64n;
 
 export class TransactionNumbers {
   readonly #store: TxnMetadataStore;
   readonly #coordinator: number;
   #next = 0n;
-  /** The first that is not ours. */
+  /** The exclusive end of the reserved block. */
   #end = 0n;
   #taking: Promise<void> | undefined;
 
@@ -27,7 +27,7 @@ export class TransactionNumbers {
     return this.#next++;
   }
 
-  /** A write whose answer was lost costs a block, never a number given twice: what follows is read again. */
+  /** Rereads the counter on each attempt, so a lost write response wastes a block but never duplicates an id. */
   async #take(): Promise<void> {
     for (;;) {
       const { last, version } = await this.#store.readCounter(this.#coordinator);

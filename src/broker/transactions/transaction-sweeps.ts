@@ -8,14 +8,14 @@ import type { StoredHeader } from './txn-metadata-store.js';
 import type { FinalState } from './txn-paths.js';
 
 export interface SweepParts extends EndingParts {
-  /** True: stop at the next occasion; what is left is left to a later sweep. */
+  /** When true, the sweep stops early and leaves the remaining work to a later sweep. */
   readonly isClosed: () => boolean;
 }
 
-/** Records that are worked on at once. */
+/** The number of records processed at a time. */
 const PAGE = 500;
 
-/** Open transactions whose deadline has come. Somebody who commits one at the same moment may win. */
+/** Aborts open transactions that are past their deadline. A concurrent commit may win. */
 export async function abortOverdue(parts: SweepParts): Promise<void> {
   const nowMs = parts.clock.now();
   for (;;) {
@@ -25,7 +25,7 @@ export async function abortOverdue(parts: SweepParts): Promise<void> {
   }
 }
 
-/** All that is open: for a coordinator that knows that nobody is there who could end it. */
+/** Aborts all open transactions. Use only when their clients are known to be gone. */
 export async function abortOpen(parts: SweepParts): Promise<void> {
   for (;;) {
     const open = await parts.store.open(PAGE);
@@ -43,8 +43,8 @@ async function abort(parts: SweepParts, transaction: string): Promise<void> {
 }
 
 /**
- * In this order, so that no record goes while somebody may need it: participants of ended transactions are told again, then
- * headers go that are older than the retention and have no operations left, then events older than it.
+ * Notifies the participants of ended transactions again, then deletes expired headers that have no operations, then
+ * deletes expired events. This order never deletes a record that is still needed.
  */
 export async function collectEnded(parts: SweepParts, retentionMs: number): Promise<void> {
   const untilMs = parts.clock.now() - retentionMs;
@@ -57,8 +57,8 @@ export async function collectEnded(parts: SweepParts, retentionMs: number): Prom
 }
 
 /**
- * An operation of a transaction that is not open is one that its participant has not dealt with: the event was lost, or
- * applying the outcome failed, or it was appended too late. Without a header the outcome is ABORTED (T-38).
+ * Notifies participants that still have operations of an ended transaction. This happens if the event was lost,
+ * applying the outcome failed, or the operation was appended late. A missing header means ABORTED (T-38).
  */
 async function tellAgain(parts: SweepParts): Promise<void> {
   const { store } = parts;
@@ -70,7 +70,7 @@ async function tellAgain(parts: SweepParts): Promise<void> {
   }
 }
 
-/** With operations left a header stays, for as long as it takes: their participants are told with each collection. */
+/** Keeps a header as long as it has operations. Each collection notifies their participants again. */
 async function deleteHeaders(parts: SweepParts, state: FinalState, untilMs: number): Promise<void> {
   let after: StoredHeader | undefined;
   do {

@@ -9,7 +9,7 @@ export class TransactionTurns {
     return this.#ends.has(transaction);
   }
 
-  /** @param recorded under way, of a transaction that is not being ended. */
+  /** @param recorded A write in progress. The transaction must not be ending. */
   async record(transaction: string, recorded: Promise<void>): Promise<void> {
     const all = this.#recording.get(transaction) ?? new Set<Promise<void>>();
     this.#recording.set(transaction, all.add(recorded));
@@ -34,7 +34,7 @@ export class TransactionTurns {
     return end;
   }
 
-  /** Resolves when all that is being recorded now is recorded, or failed. */
+  /** Resolves when all current writes have settled. */
   async allRecorded(): Promise<void> {
     await Promise.allSettled([...this.#recording.values()].flatMap((all) => [...all]));
   }

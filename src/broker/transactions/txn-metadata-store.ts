@@ -14,14 +14,14 @@ import type { AbortedRecord, AckOp, EntryPlace, TxnEvent, TxnHeader, TxnOp, Writ
 
 const { TXN_INDEXES } = paths;
 
-/** A header as it was read; `version` is for the change that follows from it. */
+/** A header with the version to use for a conditional update. */
 export interface StoredHeader {
   readonly transaction: string;
   readonly header: TxnHeader;
   readonly version: number;
 }
 
-/** An operation with its place. Those of one transaction are in the order in which they were appended. */
+/** An operation and its path. A transaction's operations sort in append order. */
 export interface StoredOp<T extends TxnOp = TxnOp> {
   readonly path: string;
   readonly transaction: string;
@@ -32,41 +32,42 @@ export interface EndedRange {
   readonly state: FinalState;
   /** Ended at or before this, epoch milliseconds. */
   readonly untilMs: number;
-  /** At most so many, the longest ended first. */
+  /** The maximum number of results, oldest first. */
   readonly limit: number;
-  /** The last one of an earlier answer, to go on behind it. */
+  /** The last result of the previous page. */
   readonly after?: StoredHeader | undefined;
 }
 
 export class TxnMetadataStore {
   readonly #store: MetadataStore;
 
-  /** @param store open. It stays the caller's, who closes it. */
+  /** @param store Must be open. The caller is responsible for closing it. */
   constructor(store: MetadataStore) {
     this.#store = store;
   }
 
-  /** Undefined: there is none, or none any more. For a pending acknowledgement that means ABORTED (T-38). */
+  /** Returns undefined if the header does not exist. For a pending ack, that means ABORTED (T-38). */
   async readHeader(transaction: string): Promise<StoredHeader | undefined> {
     const entry = await this.#store.get(paths.headerPath(transaction));
     return entry && headerOf(entry);
   }
 
-  /** @returns its version. @throws PulseworkError STORE_VERSION_CONFLICT when there is one. */
+  /** @returns The header's version. @throws PulseworkError STORE_VERSION_CONFLICT if the header already exists. */
   createHeader(transaction: string, header: TxnHeader): Promise<number> {
     return this.#putHeader(transaction, header, NO_ENTRY);
   }
 
   /**
-   * The decision: one write that sets state and time and moves the header to its other index, so that it stands in exactly
-   * one (T-30, T-33, T-34). @returns the new version.
-   * @throws PulseworkError STORE_VERSION_CONFLICT when somebody else decided meanwhile: read again.
+   * Decides the outcome. A single write sets the state and time and moves the header between indexes, so that it is
+   * always in exactly one (T-30, T-33, T-34).
+   * @returns The new version.
+   * @throws PulseworkError STORE_VERSION_CONFLICT if a concurrent call decided first. Read the header again.
    */
   finalizeHeader(open: StoredHeader, state: FinalState, finalizedAtMs: number): Promise<number> {
     return this.#putHeader(open.transaction, { ...open.header, state, finalizedAtMs }, open.version);
   }
 
-  /** False when it is gone already or has changed since it was read. */
+  /** Returns false if the header was deleted or changed since it was read. */
   async deleteHeader({ transaction, version }: StoredHeader): Promise<boolean> {
     try {
       return await this.#store.delete(paths.headerPath(transaction), { expectedVersion: version });
@@ -76,18 +77,18 @@ export class TxnMetadataStore {
     }
   }
 
-  /** Open ones whose deadline is `nowMs` or earlier, the earliest first. */
+  /** Lists open transactions whose deadline is `nowMs` or earlier, earliest first. */
   async openPastDeadline(nowMs: number, limit: number): Promise<readonly StoredHeader[]> {
     const range = { index: TXN_INDEXES.openByDeadline, to: paths.numberKey(nowMs + 1), limit };
     return (await this.#store.scanIndex(range)).map(headerOf);
   }
 
-  /** Open ones, the earliest deadline first. @param limit at most so many. @default all */
+  /** Lists open transactions, earliest deadline first. @param limit The maximum number of results. @default all */
   async open(limit?: number): Promise<readonly StoredHeader[]> {
     return (await this.#store.scanIndex({ index: TXN_INDEXES.openByDeadline, limit })).map(headerOf);
   }
 
-  /** Those that ended in `state`. */
+  /** Lists transactions that ended in `state`. */
   async ended({ state, untilMs, limit, after }: EndedRange): Promise<readonly StoredHeader[]> {
     const found = await this.#store.scanIndex({
       index: TXN_INDEXES.ended,
@@ -103,9 +104,9 @@ export class TxnMetadataStore {
   }
 
   /**
-   * Notes what the transaction does at a participant. Whether it is still open is the caller's to look at, before and
-   * after: one that ended in between has an operation that its end did not see.
-   * @returns the path of the record.
+   * Records an operation on a participant. The caller must check that the transaction is open both before and after,
+   * because a concurrent commit or abort can miss the new operation.
+   * @returns The path of the record.
    */
   async appendOp(transaction: string, op: TxnOp): Promise<string> {
     const indexes = [{ index: TXN_INDEXES.opsByTransaction, key: transaction }, participantIndex(op)];
@@ -122,19 +123,19 @@ export class TxnMetadataStore {
     return (await this.#store.scanIndex(range)).length > 0;
   }
 
-  /** Of all transactions. */
+  /** Lists the segment's write operations across all transactions. */
   async writesTo(segment: string): Promise<readonly StoredOp<WriteOp>[]> {
     const range = { index: TXN_INDEXES.writesBySegment, key: paths.segmentKey(segment) };
     return (await this.#store.scanIndex(range)).map((entry) => opOf<WriteOp>(entry));
   }
 
-  /** Of all transactions. */
+  /** Lists the subscription's ack operations across all transactions. */
   async acksOf(segment: string, subscription: string): Promise<readonly StoredOp<AckOp>[]> {
     const range = { index: TXN_INDEXES.acksBySubscription, key: paths.subscriptionKey(segment, subscription) };
     return (await this.#store.scanIndex(range)).map((entry) => opOf<AckOp>(entry));
   }
 
-  /** Keys, as `segmentKey` gives them, of segments that are written to, or were: then something says how that ended. */
+  /** Lists the `segmentKey` of each segment that has write operations or recorded outcomes. */
   async writtenSegments(): Promise<readonly string[]> {
     const aborted = await this.#store.children(paths.ABORTED);
     return [
@@ -144,22 +145,22 @@ export class TxnMetadataStore {
     ];
   }
 
-  /** Keys, as `subscriptionKey` gives them, of subscriptions that something is acknowledged on. */
+  /** Lists the `subscriptionKey` of each subscription that has ack operations. */
   acknowledgingSubscriptions(): Promise<readonly string[]> {
     return this.#keysIn(TXN_INDEXES.acksBySubscription);
   }
 
-  /** The next transaction with operations behind `after`, in the order of keys; undefined: there is none. */
+  /** Returns the next transaction in key order that has operations, if any. */
   nextWithOps(after?: string): Promise<string | undefined> {
     return this.#nextKey(TXN_INDEXES.opsByTransaction, after);
   }
 
-  /** What a participant does last, once it has applied the outcome (T-40). False when it was gone. */
+  /** A participant's last step after applying the outcome (T-40). Returns false if the record did not exist. */
   deleteOp(path: string): Promise<boolean> {
     return this.#store.delete(path);
   }
 
-  /** @param nowMs from which `events` counts. */
+  /** @param nowMs The publish time, used by `eventsUntil`. */
   async publishSegmentEvent(segment: string, event: TxnEvent, nowMs: number): Promise<void> {
     await this.#publish(paths.segmentEventsPrefix(segment), event, nowMs);
   }
@@ -169,30 +170,31 @@ export class TxnMetadataStore {
   }
 
   /**
-   * Calls `onEvent` after events of the segment, once or more, perhaps once for many and perhaps for none. It says only: read
-   * the headers of what you believe open (T-38). Watch before the first scan; what was published earlier is not told.
+   * Calls `onEvent` after events on the segment. Calls may be repeated, coalesced or spurious, and only mean that the
+   * headers of open transactions should be read again (T-38). Earlier events are not reported, so start watching before
+   * the first scan.
    */
   watchSegment(segment: string, onEvent: () => void): Promise<SequenceWatch> {
     return this.#store.watch(paths.segmentEventsPrefix(segment), onEvent);
   }
 
-  /** The same of a subscription on the segment. */
+  /** Like `watchSegment`, for a subscription on the segment. */
   watchSubscription(segment: string, subscription: string, onEvent: () => void): Promise<SequenceWatch> {
     return this.#store.watch(paths.subscriptionEventsPrefix(segment, subscription), onEvent);
   }
 
-  /** Paths of events published at or before `untilMs`, the oldest first: nobody waits for these. */
+  /** Lists the paths of obsolete events, published at or before `untilMs`, oldest first. */
   async eventsUntil(untilMs: number, limit: number): Promise<readonly string[]> {
     const range = { index: TXN_INDEXES.eventsByTime, to: paths.numberKey(untilMs + 1), limit };
     return (await this.#store.scanIndex(range)).map(({ path }) => path);
   }
 
-  /** False when it was gone. */
+  /** Returns false if the event did not exist. */
   deleteEvent(path: string): Promise<boolean> {
     return this.#store.delete(path);
   }
 
-  /** Up to which entry of the segment all outcomes are in effect (T-46); undefined before the first. */
+  /** Returns the entry up to which all outcomes are applied (T-46), or undefined if no watermark is stored. */
   async readWatermark(segment: string): Promise<EntryPlace | undefined> {
     const entry = await this.#store.get(paths.watermarkPath(segment));
     return entry && (decodeRecord(entry.path, entry.value) as EntryPlace);
@@ -206,14 +208,14 @@ export class TxnMetadataStore {
     await this.#store.delete(paths.watermarkPath(segment));
   }
 
-  /** For as long as entries of it are kept: its header may go earlier. */
+  /** Writes an abort record. It lasts as long as the transaction's entries, which may outlive the header. */
   async writeAborted(segment: string, { transaction, ledgerId, entryId }: AbortedRecord): Promise<void> {
     const indexes = [{ index: TXN_INDEXES.abortedByPosition, key: paths.abortedKey(segment, ledgerId, entryId) }];
     const record = { transaction, ledgerId, entryId };
     await this.#store.put(paths.abortedPath(segment, transaction), encodeRecord(record), { indexes });
   }
 
-  /** In the order of places. */
+  /** Lists the segment's abort records in entry order. */
   async abortedOn(segment: string): Promise<readonly AbortedRecord[]> {
     const range = { index: TXN_INDEXES.abortedByPosition, ...paths.abortedKeysOf(segment) };
     return (await this.#store.scanIndex(range)).map(({ path, value }) => decodeRecord(path, value) as AbortedRecord);
@@ -223,7 +225,7 @@ export class TxnMetadataStore {
     await this.#store.delete(paths.abortedPath(segment, transaction));
   }
 
-  /** The last number that the coordinator gave; -1n before the first. */
+  /** Returns the last transaction number that the coordinator allocated, or -1n if there is none. */
   async readCounter(coordinator: number): Promise<{ readonly last: bigint; readonly version: number }> {
     const path = paths.counterPath(coordinator);
     const entry = await this.#store.get(path);
@@ -234,12 +236,12 @@ export class TxnMetadataStore {
     };
   }
 
-  /** @throws PulseworkError STORE_VERSION_CONFLICT when somebody else took a number meanwhile: read again. */
+  /** @throws PulseworkError STORE_VERSION_CONFLICT after a concurrent allocation. Read the counter again. */
   async writeCounter(coordinator: number, last: bigint, expectedVersion: number): Promise<void> {
     await this.#store.put(paths.counterPath(coordinator), encodeRecord({ last: String(last) }), { expectedVersion });
   }
 
-  /** Each once, however many entries it has. */
+  /** Lists the distinct keys of an index. */
   async #keysIn(index: string): Promise<readonly string[]> {
     const keys: string[] = [];
     for (let key = await this.#nextKey(index); key !== undefined; key = await this.#nextKey(index, key)) keys.push(key);
@@ -247,7 +249,7 @@ export class TxnMetadataStore {
   }
 
   async #nextKey(index: string, after?: string): Promise<string | undefined> {
-    // Paths of all records come before it.
+    // This path sorts after the paths of all records.
     const behind = after === undefined ? undefined : { key: after, path: '/~' };
     return (await this.#store.scanIndex({ index, after: behind, limit: 1 }))[0]?.key;
   }

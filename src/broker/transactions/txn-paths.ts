@@ -36,7 +36,7 @@ export const TXN_INDEXES = {
 const NUMBER_DIGITS = 20;
 const MAX_BITS = 2n ** 64n - 1n;
 
-/** Reads what `transactionKey` wrote. @throws PulseworkError STORE_FORMAT_UNKNOWN for anything else. */
+/** The inverse of `transactionKey`. @throws PulseworkError STORE_FORMAT_UNKNOWN for a malformed key. */
 export function parseTransactionKey(key: string): TransactionId {
   const match = /^(0|[1-9]\d*)_(0|[1-9]\d*)$/.exec(key);
   const [mostBits, leastBits] = [BigInt(match?.[1] ?? -1), BigInt(match?.[2] ?? -1)];
@@ -53,29 +53,29 @@ export function headerPath(transaction: string): string {
   return `/txn/id/${transaction}`;
 }
 
-/** Operations are appended to it: `<prefix>-<number>`. */
+/** Operations are stored at `<prefix>-<number>`. */
 export function opPrefix(transaction: string): string {
   return `/txn/op/${transaction}`;
 }
 
-/** Events for whoever has the segment. */
+/** The path prefix of events for the segment's owner. */
 export function segmentEventsPrefix(segment: string): string {
   return `/txn/segment-events/${segmentKey(segment)}`;
 }
 
-/** Events for whoever has the subscription on the segment. */
+/** The path prefix of events for the subscription's owner. */
 export function subscriptionEventsPrefix(segment: string, subscription: string): string {
   return `/txn/subscription-events/${subscriptionKey(segment, subscription)}`;
 }
 
-/** What lies directly below has the names of segments' keys. */
+/** The children of this path are named by segment key. */
 export const WATERMARKS = '/txn/segment-state/watermark';
 
 export function watermarkPath(segment: string): string {
   return `${WATERMARKS}/${segmentKey(segment)}`;
 }
 
-/** What lies directly below begins with the key of a segment and `:`. */
+/** The names of this path's children start with a segment key and `:`. */
 export const ABORTED = '/txn/segment-state/aborted';
 
 export function abortedPath(segment: string, transaction: string): string {
@@ -86,7 +86,7 @@ export function counterPath(coordinator: number): string {
   return `/txn/tc-seq/${coordinator}`;
 }
 
-/** The transaction in the path of a header or, before the last `-`, of an operation (T-32). */
+/** Extracts the transaction key from the path of a header or an operation (T-32). */
 export function transactionOfPath(path: string): string {
   const name = path.slice(path.lastIndexOf('/') + 1);
   const dash = name.lastIndexOf('-');
@@ -97,17 +97,17 @@ export function segmentKey(segment: string): string {
   return urlEncoded('a segment', segment);
 }
 
-/** `<segment>:<subscription>`: encoded, neither has a `:` of its own. */
+/** Returns `<segment>:<subscription>`. Both parts are encoded, so neither contains `:`. */
 export function subscriptionKey(segment: string, subscription: string): string {
   return `${segmentKey(segment)}:${urlEncoded('a subscription', subscription)}`;
 }
 
-/** Reads what `segmentKey` wrote. */
+/** The inverse of `segmentKey`. */
 export function parseSegmentKey(key: string): string {
   return decodeURIComponent(key.replaceAll('+', '%20'));
 }
 
-/** Reads what `subscriptionKey` wrote; undefined for the key of a segment. */
+/** The inverse of `subscriptionKey`. Returns undefined for a segment key. */
 export function parseSubscriptionKey(
   key: string,
 ): { readonly topic: string; readonly subscription: string } | undefined {
@@ -116,7 +116,7 @@ export function parseSubscriptionKey(
   return { topic: parseSegmentKey(topic), subscription: parseSegmentKey(subscription) };
 }
 
-/** A whole number from 0 as 20 digits: as texts they stand in their own order. */
+/** Pads a non-negative integer to 20 digits, so that string order matches numeric order. */
 export function numberKey(value: number): string {
   return String(value).padStart(NUMBER_DIGITS, '0');
 }
@@ -126,19 +126,19 @@ export function finalStateKey(state: FinalState, finalizedAtMs: number): string 
   return `${state}:${numberKey(finalizedAtMs)}`;
 }
 
-/** `<segment>:<ledger>:<entry>`: the entries of one segment stand in the order of positions. */
+/** Returns `<segment>:<ledger>:<entry>`, which sorts a segment's entries by position. */
 export function abortedKey(segment: string, ledgerId: number, entryId: number): string {
   return `${segmentKey(segment)}:${numberKey(ledgerId)}:${numberKey(entryId)}`;
 }
 
-/** Bounds of the keys that `abortedKey` gives the entries of one segment. */
+/** Returns the range of `abortedKey` values for one segment. */
 export function abortedKeysOf(segment: string): { readonly from: string; readonly to: string } {
   const key = segmentKey(segment);
-  // `;` is what comes after `:`.
+  // `;` follows `:` in ASCII.
   return { from: `${key}:`, to: `${key};` };
 }
 
-/** As Java's URLEncoder, so that records of both have the same paths. @throws ConfigurationError for what is no name. */
+/** Encodes like Java's URLEncoder, so that paths match Pulsar's. @throws ConfigurationError for an invalid name. */
 function urlEncoded(what: string, name: string): string {
   checkMetadataName(what, name);
   return encodeURIComponent(name)

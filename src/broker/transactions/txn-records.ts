@@ -2,10 +2,10 @@
 import { PulseworkError, describeValue } from '../../core/base/errors.js';
 import type { FinalState } from './txn-paths.js';
 
-/** A transaction has one of them; it leaves OPEN once and never changes again (T-30). */
+/** A transaction leaves OPEN once, and its state never changes again (T-30). */
 export type TransactionState = 'OPEN' | FinalState;
 
-/** The one record that decides what became of a transaction (T-34). */
+/** The authoritative record of a transaction's state (T-34). */
 export interface TxnHeader {
   readonly state: TransactionState;
   /** Counted from `createdAtMs`. */
@@ -14,11 +14,11 @@ export interface TxnHeader {
   readonly createdAtMs: number;
   /** Epoch milliseconds; null while OPEN. */
   readonly finalizedAtMs: number | null;
-  /** Who may end it; null: anyone (T-47). */
+  /** The client that may end the transaction, or null for any client (T-47). */
   readonly owner: string | null;
 }
 
-/** Messages of the transaction are written to a segment. */
+/** Records that the transaction writes to a segment. */
 export interface WriteOp {
   readonly kind: 'WRITE';
   readonly segment: string;
@@ -27,7 +27,7 @@ export interface WriteOp {
   readonly entryId: number;
 }
 
-/** A position is acknowledged in the transaction, or with `cumulative` all up to it. */
+/** Records an individual or cumulative ack in the transaction. */
 export interface AckOp {
   readonly kind: 'ACK';
   readonly segment: string;
@@ -43,27 +43,27 @@ export interface AckOp {
 export interface AckedOfBatch {
   /** How many messages the entry holds. */
   readonly size: number;
-  /** Places of those that are acknowledged: with `cumulative` all of the entry up to the position, too. */
+  /** The acknowledged batch indexes. A cumulative ack also lists all earlier indexes of the entry. */
   readonly indexes: readonly number[];
 }
 
-/** What a transaction did at one participant (T-34). */
+/** A transaction's operation on one participant (T-34). */
 export type TxnOp = WriteOp | AckOp;
 
-/** Wakes participants; what counts is in the header (T-38). */
+/** Notifies participants. The header remains authoritative (T-38). */
 export interface TxnEvent {
   /** The key of the transaction. */
   readonly transaction: string;
   readonly decision: FinalState;
 }
 
-/** Where an entry is. */
+/** The ledger id and entry id of an entry. */
 export interface EntryPlace {
   readonly ledgerId: number;
   readonly entryId: number;
 }
 
-/** None of the messages that the transaction wrote to a segment is one; the place is that of the last (T-45). */
+/** Marks a transaction's messages on a segment as aborted. The ids identify its last entry (T-45). */
 export interface AbortedRecord extends EntryPlace {
   readonly transaction: string;
 }
@@ -82,7 +82,7 @@ export function encodeRecord(
   return new TextEncoder().encode(JSON.stringify({ formatVersion: FORMAT_VERSION, ...record }));
 }
 
-/** What `encodeRecord` was given: the caller knows what lies at such paths. @throws PulseworkError STORE_FORMAT_UNKNOWN */
+/** The inverse of `encodeRecord`. The caller knows the record's type. @throws PulseworkError STORE_FORMAT_UNKNOWN */
 export function decodeRecord(path: string, value: Uint8Array): object {
   const { formatVersion, ...fields } = parsed(path, value);
   if (formatVersion === FORMAT_VERSION) return fields;
