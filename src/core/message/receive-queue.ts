@@ -3,7 +3,7 @@ import { PulseworkError, describeValue } from '../base/errors.js';
 import type { ReceivedMessage } from './message.js';
 
 export class ReceiveQueue {
-  #items: ReceivedMessage[] = [];
+  #items: (ReceivedMessage | undefined)[] = [];
   /** Index of the next item. Earlier items are removed in bulk to keep `take` O(1). */
   #head = 0;
   #waiter: ((message: ReceivedMessage | undefined) => void) | undefined;
@@ -23,6 +23,8 @@ export class ReceiveQueue {
   take(): ReceivedMessage | undefined {
     const message = this.#items[this.#head];
     if (message === undefined) return undefined;
+    // Release the payload now, not at the next bulk removal.
+    this.#items[this.#head] = undefined;
     this.#head += 1;
     if (this.#head > 1024 || this.#head === this.#items.length) {
       this.#items = this.#items.slice(this.#head);
@@ -58,7 +60,7 @@ export class ReceiveQueue {
 
   /** Returns the matching messages in order, without removing them. */
   pick(wanted: (message: ReceivedMessage) => boolean): ReceivedMessage[] {
-    return this.#items.filter((message, at) => at >= this.#head && wanted(message));
+    return this.#items.filter((message): message is ReceivedMessage => message !== undefined && wanted(message));
   }
 
   /** Removes and returns the matching messages. */

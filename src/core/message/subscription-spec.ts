@@ -38,6 +38,11 @@ export interface SubscriptionSpec {
   readonly initialPosition: InitialPosition;
   /** Messages buffered in the client, in addition to those being handled. */
   readonly prefetch: number;
+  /**
+   * Allows the transport to buffer more than `prefetch` while messages are consumed quickly, within its own limits. The
+   * runtime sets this for a handler without a `prefetch` option. A transport may ignore it. @default false
+   */
+  readonly adaptivePrefetch?: boolean | undefined;
   /** Shown by the broker; unique per process. */
   readonly consumerName: string;
   /** Key_Shared only. @default 'disabled' */
@@ -57,6 +62,7 @@ export const SUBSCRIPTION_FIELDS: readonly (keyof SubscriptionSpec)[] = [
   'type',
   'initialPosition',
   'prefetch',
+  'adaptivePrefetch',
   'consumerName',
   'orderedNegativeAck',
   'deliverUnreadable',
@@ -95,6 +101,7 @@ export function checkSubscriptionFields(
   }
   check.nonEmptyString('subscription', spec.subscription);
   check.nonEmptyString('consumerName', spec.consumerName);
+  check.boolean('adaptivePrefetch', spec.adaptivePrefetch);
   check.boolean('deliverUnreadable', spec.deliverUnreadable);
   check.oneOf('type', spec.type, SUBSCRIPTION_TYPES);
   check.oneOf('initialPosition', spec.initialPosition, ['earliest', 'latest']);

@@ -28,6 +28,7 @@ export class PendingAcks {
   readonly #clock: Clock;
   #open: Group | undefined;
   readonly #sent = new Set<Group>();
+  #roundTripMs: number | undefined;
 
   constructor(
     clock: Clock,
@@ -37,6 +38,16 @@ export class PendingAcks {
     this.#clock = clock;
     this.#send = send;
     this.#confirmed = confirmed;
+  }
+
+  /** The shortest time that a receipt has taken. */
+  get roundTripMs(): number | undefined {
+    return this.#roundTripMs;
+  }
+
+  /** Whether every acknowledgement has been answered. */
+  get isIdle(): boolean {
+    return this.#open === undefined && this.#sent.size === 0;
   }
 
   /**
@@ -86,8 +97,12 @@ export class PendingAcks {
 
   #dispatch(group: Group, type: AckType): void {
     this.#sent.add(group);
+    const sentMs = this.#clock.elapsedMs();
     void this.#send(type, idDataOfAll(group.items))
-      .then(() => this.#confirmed(group.items))
+      .then(() => {
+        this.#roundTripMs = Math.min(this.#roundTripMs ?? Infinity, this.#clock.elapsedMs() - sentMs);
+        this.#confirmed(group.items);
+      })
       .then(group.resolve, group.reject)
       .finally(() => this.#sent.delete(group));
   }

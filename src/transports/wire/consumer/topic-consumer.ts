@@ -57,7 +57,8 @@ export class TopicConsumer implements ConsumerSide {
   readonly #context: WireContext;
   readonly #spec: ConsumerSpec;
   readonly #owner: ConsumerOwner;
-  readonly #id: number;
+  /** Changes in `returnQueued`. */
+  #id: number;
   readonly #partition: number;
   readonly #attachment: Attachment;
   readonly #permits = new Permits();
@@ -79,6 +80,8 @@ export class TopicConsumer implements ConsumerSide {
   readonly #seeks = new SeekQueue();
   readonly #nextRegistration: NextOccurrence;
   readonly #place: TopicLocation;
+  /** How many messages have left the receive queue. */
+  #dequeued = 0;
   #endReached = false;
   #closed = false;
 
@@ -105,7 +108,7 @@ export class TopicConsumer implements ConsumerSide {
       (type, ids) => this.#sendAcks(type, ids),
       (items) => this.#entryAcks.confirmed(items),
     );
-    const settling = { spec, consumerId: this.#id, entryAcks: this.#entryAcks, acks: this.#acks };
+    const settling = { spec, consumerId: () => this.#id, entryAcks: this.#entryAcks, acks: this.#acks };
     this.#inTransactions = new TransactionalAcks(this, settling);
     const parts = {
       subject: `subscription "${spec.subscription}" on ${topic}`,
@@ -129,6 +132,42 @@ export class TopicConsumer implements ConsumerSide {
     return this.#attachment.open();
   }
 
+  /** This topic's messages in the receive queue. */
+  get queued(): number {
+    return this.#permits.queued;
+  }
+
+  get roundTripMs(): number | undefined {
+    return this.#acks.roundTripMs;
+  }
+
+  /**
+   * Returns the queued messages and unused permits to the broker, unless the application holds a message of this topic.
+   * Shared only. A redelivery request would count as a failed attempt, so this replaces the broker's consumer instead. The
+   * new one registers first, because a broker forgets all redelivery counts when its last consumer leaves.
+   * @returns whether the messages were returned. Never rejects.
+   */
+  async returnQueued(): Promise<boolean> {
+    const { topic, queued } = this;
+    const connection = this.#connection;
+    if (connection === undefined || !topic.startsWith('persistent:')) return false;
+    const dequeued = this.#dequeued;
+    const isUndisturbed = (): boolean =>
+      this.#connection === connection && this.#dequeued === dequeued && this.#acks.isIdle && !this.#seeks.isAsked;
+
+    const stats = await connection.request('CONSUMER_STATS', { consumerId: this.#id }, topic).catch(() => undefined);
+    const holdsOnlyQueued = stats?.name === 'CONSUMER_STATS_RESPONSE' && stats.body.unackedMessages === queued;
+    if (!holdsOnlyQueued || !isUndisturbed()) return false;
+
+    const consumerId = this.#context.nextId();
+    const body = subscribeBody(this.#spec, { topic, consumerId, consumerEpoch: this.#epoch });
+    const accepted = await connection.request('SUBSCRIBE', body, topic).catch(() => undefined);
+    const replaces = accepted !== undefined && isUndisturbed();
+    if (replaces) this.#switchTo(connection, consumerId);
+    else this.#leave(connection, consumerId);
+    return replaces;
+  }
+
   /** Grants permits so that `target` messages are queued or in flight. */
   grantUpTo(target: number): void {
     this.#target = target;
@@ -142,6 +181,7 @@ export class TopicConsumer implements ConsumerSide {
 
   /** Records messages that left the receive queue, whether delivered or dropped. */
   handedOn(messages: number): void {
+    this.#dequeued += messages;
     this.#permits.left(messages);
     if (this.#permits.queued <= 0) this.#arrivals.queueEmptied();
   }
@@ -157,13 +197,20 @@ export class TopicConsumer implements ConsumerSide {
   }
 
   /** Not async: calls in one event loop turn share a promise, which avoids a costly allocation per message. */
-  acknowledge(id: MessageId): Promise<void> {
+  acknowledge(ids: readonly MessageId[]): Promise<void> {
     try {
       this.checkSettles();
     } catch (error) {
       return Promise.reject(toError(error));
     }
-    return this.#acks.add(this.#entryAcks.acknowledge(id));
+    let last: Promise<void> | undefined;
+    let all: Promise<void> | undefined;
+    for (const id of ids) {
+      const receipt = this.#acks.add(this.#entryAcks.acknowledge(id));
+      if (receipt !== last) all = all === undefined ? receipt : Promise.all([all, receipt]).then(() => undefined);
+      last = receipt;
+    }
+    return all ?? Promise.resolve();
   }
 
   /** Resolves once the acknowledgements are part of `transaction`. @throws TransportError, see `TransactionalAcks`. */
@@ -388,8 +435,22 @@ export class TopicConsumer implements ConsumerSide {
     this.#checkOpen();
   }
 
-  #leave(connection: Connection): void {
-    connection.request('CLOSE_CONSUMER', { consumerId: this.#id }, this.topic).catch(() => undefined);
+  /** The generation stays the same, because the application holds no message from the old consumer. */
+  #switchTo(connection: Connection, consumerId: number): void {
+    connection.consumers.delete(this.#id);
+    this.#leave(connection);
+    this.#id = consumerId;
+    connection.consumers.set(consumerId, this);
+    this.#arrivals.reset();
+    this.#drop(() => true);
+    this.#permits.reset();
+    this.#entryAcks.gaveBackAll();
+    this.#unackedWatch?.close();
+    this.#watchUnacked(connection);
+  }
+
+  #leave(connection: Connection, consumerId: number = this.#id): void {
+    connection.request('CLOSE_CONSUMER', { consumerId }, this.topic).catch(() => undefined);
   }
 
   #applyVerdict(verdict: Verdict, charged: number): void {

@@ -20,7 +20,7 @@ export interface SettlingConsumer {
 }
 
 export interface TransactionalAcksParts {
-  readonly consumerId: number;
+  readonly consumerId: () => number;
   readonly spec: ConsumerSpec;
   readonly entryAcks: EntryAcks;
   readonly acks: PendingAcks;
@@ -52,7 +52,13 @@ export class TransactionalAcks {
     transaction.join({ committed: () => this.#committed(ids), aborted: () => undefined });
     const { mostBits: txnidMostBits, leastBits: txnidLeastBits } = transaction.id;
     const messageId = this.#exactIds(ids);
-    const body = { consumerId: this.#parts.consumerId, ackType: INDIVIDUAL, messageId, txnidLeastBits, txnidMostBits };
+    const body = {
+      consumerId: this.#parts.consumerId(),
+      ackType: INDIVIDUAL,
+      messageId,
+      txnidLeastBits,
+      txnidMostBits,
+    };
     sending();
     await this.#unlessDetached(connection.requestAck(body, topic));
   }

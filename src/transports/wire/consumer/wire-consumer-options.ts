@@ -91,6 +91,8 @@ export interface WireSubscribeOptions {
   readonly initialPosition?: InitialPosition | undefined;
   /** How many messages to buffer ahead of the application. @default 1000, as in the Java client */
   readonly prefetch?: number | undefined;
+  /** Treats `prefetch` as a minimum, and raises it up to 1,000 per partition while consumption is fast. @default false */
+  readonly adaptivePrefetch?: boolean | undefined;
   /**
    * Must be unique on the subscription, because Failover and Key_Shared assign messages by name.
    * @default pulsework-<random>
@@ -235,6 +237,7 @@ function resolve(options: WireSubscribeOptions, random: () => number, own: Furth
   return {
     spec: {
       ...{ topics, subscription, type, initialPosition, prefetch, consumerName, properties, createTopics },
+      adaptivePrefetch: options.adaptivePrefetch,
       deliverUnreadable: options.deliverUnreadable,
       chunkLimits: chunkLimitsOf(options),
       schema: schemaData(options.schema),

@@ -1,5 +1,4 @@
-// Implements the Subscription port with one consumer per topic or partition and a shared receive queue. Permits limit
-// the queue to `prefetch` messages.
+// Implements the Subscription port with one consumer per topic or partition and a shared receive queue.
 import { PulseworkError, TransportError, toError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { MessageId } from '../../../core/message/message-id.js';
@@ -9,6 +8,7 @@ import { StateListener } from '../../../core/message/state-listener.js';
 import { redeliversSingly } from '../../../core/message/subscription-spec.js';
 import type { Subscription, SubscriptionState } from '../../../ports/transport.js';
 import { MAX_BATCH_SIZE } from '../../../core/message/ack-set.js';
+import { FlowControl } from './flow-control.js';
 import type { LastMessage } from './last-message.js';
 import type { SeekTarget } from '../../../core/message/topic-parts.js';
 import { groupedByPart, notOfSubscription, partOf, seeksMessage } from '../../../core/message/topic-parts.js';
@@ -53,7 +53,7 @@ export class WireSubscription implements Subscription {
   readonly #listener = new StateListener<SubscriptionState>();
   readonly #suspensions: SuspensionLog;
   #watch: MessageWatch | undefined;
-  #paused: boolean;
+  readonly #flow: FlowControl;
   #isOpen = false;
   #closed = false;
   /** Identifies the client whose transactions this subscription accepts. */
@@ -63,7 +63,6 @@ export class WireSubscription implements Subscription {
     this.#context = context;
     this.#spec = spec;
     this.#parts = parts;
-    this.#paused = parts.paused === true;
     this.#suspensions = new SuspensionLog(context.options.logger, context.options.clock);
     const owner: ConsumerOwner = {
       arrived: (_consumer, messages) => this.#arrived(messages),
@@ -78,10 +77,12 @@ export class WireSubscription implements Subscription {
       stall: new StallSlot(context.reports, { kind: 'connection', subscription: spec.subscription }),
       make: (topic, isNewPartition) => new TopicConsumer(context, topic, isNewPartition ? grown : spec, owner),
       skipsMissing: spec.createTopics === false,
-      joined: (consumer) => consumer.grantUpTo(this.#target),
+      joined: (consumer) => this.#flow.grant(consumer),
       left: (consumer) => this.#left(consumer),
     };
     this.#consumers = new TopicConsumers(consumers, context.options);
+    this.#flow = new FlowControl(spec, this.#consumers, this.#queue, context.options.clock);
+    this.#flow.setPaused(parts.paused === true);
   }
 
   /** Subscribes to all current topics or to none. Later topics are added as they appear. @throws TransportError */
@@ -104,7 +105,7 @@ export class WireSubscription implements Subscription {
     });
     await this.#consumers.open(topics);
     this.#isOpen = true;
-    this.#grantAll();
+    this.#flow.grantAll();
     if (latest !== undefined) this.#consumers.follow(latest);
   }
 
@@ -126,11 +127,10 @@ export class WireSubscription implements Subscription {
       this.#checkOpen();
       checkMessageIdList(ids);
       // Validate all ids before acknowledging any (G-04).
-      const taken = ids.map((id) => ({ id, consumer: this.#checkedConsumerOf(id) }));
-      const answers = taken.map(({ id, consumer }) => consumer.acknowledge(id));
-      // Fast path: ids acknowledged in one event loop turn usually share a promise.
-      const [first] = answers;
-      if (first !== undefined && answers.every((answer) => answer === first)) return first;
+      const only = this.#onlyConsumerOf(ids);
+      if (only !== undefined) return only.acknowledge(ids);
+      const byConsumer = groupedByPart(ids, (id) => this.#checkedConsumerOf(id));
+      const answers = [...byConsumer].map(([consumer, own]) => consumer.acknowledge(own));
       return Promise.all(answers).then(() => undefined);
     } catch (error) {
       return Promise.reject(toError(error));
@@ -200,13 +200,11 @@ export class WireSubscription implements Subscription {
   }
 
   pause(): void {
-    this.#paused = true;
-    for (const consumer of this.#consumers.all()) consumer.grantUpTo(0);
+    this.#flow.setPaused(true);
   }
 
   resume(): void {
-    this.#paused = false;
-    this.#grantAll();
+    this.#flow.setPaused(false);
   }
 
   async seek(to: SeekTarget): Promise<void> {
@@ -267,6 +265,7 @@ export class WireSubscription implements Subscription {
     this.#closed = true;
     this.#queue.remove(() => true);
     this.#queue.answer(undefined);
+    this.#flow.close();
     this.#parts.forget(this);
     this.#parts.source.close();
     this.#suspensions.close();
@@ -275,13 +274,23 @@ export class WireSubscription implements Subscription {
 
   async #next(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
     const next = this.#queue.wait(signal);
-    // With prefetch, permits are granted as messages are taken. Skip the loop over what may be thousands of topics.
-    if (this.#share > 0) return next;
-    this.#grantAll();
+    this.#flow.starved();
+    if (this.#spec.prefetch > 0) return next;
     const message = await next;
     // Reset the target, so that a reconnecting topic requests nothing. Permits already granted remain.
-    this.#grantAll();
+    this.#flow.grantAll();
     return message;
+  }
+
+  /** Validates ids that all belong to one consumer, and returns it. Otherwise returns undefined. */
+  #onlyConsumerOf(ids: readonly MessageId[]): TopicConsumer | undefined {
+    let only: TopicConsumer | undefined;
+    for (const id of ids) {
+      const consumer = this.#checkedConsumerOf(id);
+      only ??= consumer;
+      if (consumer !== only) return undefined;
+    }
+    return only;
   }
 
   #checkedConsumerOf(id: MessageId): TopicConsumer {
@@ -293,6 +302,7 @@ export class WireSubscription implements Subscription {
   #arrived(messages: readonly ReceivedMessage[]): void {
     this.#watch?.arrived(messages);
     for (const message of messages) this.#queue.push(message);
+    this.#flow.arrived(messages);
     if (!this.#queue.hasWaiter) return;
     const first = this.#queue.take();
     if (first === undefined) return;
@@ -302,8 +312,9 @@ export class WireSubscription implements Subscription {
 
   #handedOn(message: ReceivedMessage): void {
     const consumer = this.#consumers.get(message.id.topic);
-    consumer?.handedOn(1);
-    consumer?.grantUpTo(this.#target);
+    if (consumer === undefined) return;
+    consumer.handedOn(1);
+    this.#flow.taken(consumer);
   }
 
   #dropQueued({ topic }: TopicConsumer, drop: (message: ReceivedMessage) => boolean): number {
@@ -320,25 +331,7 @@ export class WireSubscription implements Subscription {
   #left(consumer: TopicConsumer): void {
     this.#dropQueued(consumer, () => true);
     this.#listener.tell({ ...consumer.state, state: 'lost' });
-    if (!this.#closed) this.#grantAll();
-  }
-
-  /** The prefetch quota per topic; at least 1 unless `prefetch` is 0. */
-  get #share(): number {
-    const { prefetch } = this.#spec;
-    return prefetch === 0 ? 0 : Math.max(1, Math.floor(prefetch / Math.max(1, this.#consumers.size)));
-  }
-
-  /** With `prefetch` 0 one message per topic is asked for while a `receive` waits, and none otherwise. */
-  get #target(): number {
-    if (this.#paused) return 0;
-    const share = this.#share;
-    return share === 0 && this.#queue.hasWaiter ? 1 : share;
-  }
-
-  #grantAll(): void {
-    const target = this.#target;
-    for (const consumer of this.#consumers.all()) consumer.grantUpTo(target);
+    if (!this.#closed) this.#flow.grantAll();
   }
 
   #redeliverAll(): void {

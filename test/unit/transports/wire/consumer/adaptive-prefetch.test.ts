@@ -1,0 +1,81 @@
+// The size of the adaptive prefetch, on virtual time.
+import { expect, it } from 'vitest';
+import { FakeClock } from '../../../../../src/testing.js';
+import { AdaptivePrefetch } from '../../../../../src/transports/wire/consumer/adaptive-prefetch.js';
+
+const MIB = 1024 * 1024;
+
+function setUp({ topics = 1, roundTripMs = 2 } = {}) {
+  const clock = new FakeClock();
+  const prefetch = new AdaptivePrefetch(clock);
+  const first = { roundTripMs };
+  /** Takes messages at one instant, and returns the resulting prefetch. */
+  const take = (count: number, { bytes = 200, topic = first } = {}): number => {
+    let size = 0;
+    for (let n = 0; n < count; n++) {
+      prefetch.arrived(bytes);
+      size = prefetch.taken(topic, topics);
+    }
+    return size;
+  };
+  return { clock, take };
+}
+
+it.each([2, 10, 200])('reaches 1,000 within 15 round trips of %i ms for an instant handler', async (roundTripMs) => {
+  const { clock, take } = setUp({ roundTripMs });
+  let size = 1;
+  for (let trip = 0; trip < 15; trip++) {
+    size = take(size);
+    await clock.advanceBy(roundTripMs);
+  }
+  expect(size).toBe(1_000);
+});
+
+it.each([
+  [10, 160],
+  [100, 16],
+  [5_000, 16],
+])('gives 16 concurrent handlers of %i ms a prefetch of %i', async (handlerMs, expected) => {
+  const { clock, take } = setUp();
+  const sizes: number[] = [];
+  for (let round = 0; round < 50; round++) {
+    sizes.push(take(16));
+    await clock.advanceBy(handlerMs);
+  }
+  expect(Math.max(...sizes)).toBe(expected);
+});
+
+it('shrinks within 200 ms when the handler turns slow', async () => {
+  const { clock, take } = setUp();
+  expect(take(5_000)).toBe(1_000);
+  await clock.advanceBy(100);
+  take(4);
+  await clock.advanceBy(100);
+  expect(take(4)).toBe(4);
+});
+
+it('starts small again after a pause', async () => {
+  const { clock, take } = setUp();
+  take(5_000);
+  await clock.advanceBy(200);
+  expect(take(1)).toBe(1);
+});
+
+it('limits large messages to 32 MiB at once, and recovers when they are small again', () => {
+  const { take } = setUp();
+  take(5_000);
+  expect(take(1, { bytes: MIB })).toBe(32);
+  expect(take(500)).toBe(1_000);
+});
+
+it('divides the limits among partitions', () => {
+  const { take } = setUp({ topics: 100 });
+  expect(take(5_000)).toBe(100);
+  expect(take(1, { bytes: MIB / 16 })).toBe(5);
+});
+
+it('gives a busy partition its own rate, and a newly active one an even share', () => {
+  const { take } = setUp({ topics: 8 });
+  expect(take(799)).toBe(799);
+  expect(take(1, { topic: { roundTripMs: 2 } })).toBe(100);
+});
