@@ -381,6 +381,7 @@ export class TopicConsumer implements ConsumerSide {
     this.#watchUnacked(connection);
     this.#changeState(missesOrder(this.#spec, connection) ? 'suspended' : 'connected');
     if (this.#active !== undefined) this.#changeState(this.#active ? 'active' : 'standby');
+    this.#inTransactions.repeatCommitted();
     this.grantUpTo(this.#target);
     this.#nextRegistration.happened();
   }

@@ -1,5 +1,6 @@
 // A consumer's transactional acknowledgements. They cover only the given ids, because repeating an earlier
 // acknowledgement from the same batch causes a conflict (T-10).
+import { containRejection } from '../../../core/base/errors.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import { AckSet } from '../../../core/message/ack-set.js';
 import { BatchEntry } from './batch-acks.js';
@@ -17,6 +18,7 @@ export interface SettlingConsumer {
   readonly topic: string;
   /** @throws TransportError while nothing can be settled. */
   checkSettles(): Connection;
+  acknowledge(ids: readonly MessageId[]): Promise<void>;
 }
 
 export interface TransactionalAcksParts {
@@ -31,6 +33,9 @@ export class TransactionalAcks {
   readonly #parts: TransactionalAcksParts;
   /** Reject callbacks of the pending requests. */
   readonly #waiting = new Set<(error: Error) => void>();
+  /** Messages whose transaction was open during a disconnect and then committed. */
+  readonly #toRepeat = new Set<MessageId>();
+  #disconnects = 0;
 
   constructor(consumer: SettlingConsumer, parts: TransactionalAcksParts) {
     this.#consumer = consumer;
@@ -48,8 +53,11 @@ export class TransactionalAcks {
     await transaction.addSubscription(topic, this.#parts.spec.subscription);
     transaction.checkMayChange();
     const connection = this.#consumer.checkSettles();
+    const disconnects = this.#disconnects;
+    const committed = (): void =>
+      disconnects === this.#disconnects ? this.#committed(ids) : this.repeatCommitted(ids);
     // If the broker does not redeliver after an abort, the port requires the caller to request it (T-17).
-    transaction.join({ committed: () => this.#committed(ids), aborted: () => undefined });
+    transaction.join({ committed, aborted: () => undefined });
     const { mostBits: txnidMostBits, leastBits: txnidLeastBits } = transaction.id;
     const messageId = this.#exactIds(ids);
     const body = {
@@ -65,7 +73,22 @@ export class TransactionalAcks {
 
   /** Call on disconnect, after which no responses arrive. */
   failAll(error: Error): void {
+    this.#disconnects += 1;
     for (const fail of this.#waiting) fail(error);
+  }
+
+  /**
+   * Acknowledges committed messages again, outside a transaction. If a topic moves during a commit, Pulsar can confirm the
+   * commit but later abort its acknowledgement and redeliver the message. Call after each reconnect to retry the failed ones.
+   */
+  repeatCommitted(ids: Iterable<MessageId> = this.#toRepeat): void {
+    for (const id of ids) containRejection(this.#repeat(id));
+  }
+
+  async #repeat(id: MessageId): Promise<void> {
+    this.#toRepeat.add(id);
+    await this.#consumer.acknowledge([id]);
+    this.#toRepeat.delete(id);
   }
 
   async #unlessDetached(answer: Promise<unknown>): Promise<void> {
