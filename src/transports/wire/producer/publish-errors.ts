@@ -7,9 +7,13 @@ export function endedUnsent(topic: string): TransportError {
   return new TransportError('TRANSACTION_ENDED', text, { retriable: false });
 }
 
+/** Pulsar 4.0.7 may disconnect the producer without sending the error. */
+const IF_REPEATED = 'if this keeps happening and the broker logs "take first snapshot failed", unload the topic';
+
 /** Resending could commit the message twice. */
 export function receiptLostInTransaction(topic: string, cause: Error | undefined): TransportError {
-  const reason = cause?.message ?? `SEND to ${topic}: the producer reconnected before the receipt arrived`;
+  const reason =
+    cause?.message ?? `SEND to ${topic}: the producer reconnected before the receipt arrived (${IF_REPEATED})`;
   return new TransportError('CONNECTION_LOST', `${reason}; abort the transaction and start a new one`, {
     retriable: true,
     cause,
