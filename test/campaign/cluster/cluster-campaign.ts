@@ -21,8 +21,8 @@ const LOG_FOLDER = join(tmpdir(), 'pulsework-cluster-campaign');
 class ClusterCampaign implements Campaign {
   readonly name = 'cluster';
   readonly says =
-    'three workers survive five broker faults per run: no loss, no transactional duplicate, no unreported stall';
-  readonly defaultRuns = 8;
+    'three workers survive ten broker faults per run: no loss, no transactional duplicate, no unreported stall';
+  readonly defaultRuns = 4;
   readonly runLimitMs = 3_600_000;
   readonly choices = { pulsar: PULSAR_VERSIONS, fault: ['all', ...FAULT_KINDS] };
   readonly #runs: Evidence[] = [];
@@ -39,7 +39,9 @@ class ClusterCampaign implements Campaign {
 
   async run(seed: number, _minutes: number, choices: Choices): Promise<readonly string[]> {
     const folder = mkdtempSync(join(LOG_FOLDER, `${versionOf(choices)}-seed-${seed}-`));
-    const faults = planFaults(seed).filter(({ kind }) => choices['fault'] === 'all' || choices['fault'] === kind);
+    const faults = [2 * seed, 2 * seed + 1]
+      .flatMap(planFaults)
+      .filter(({ kind }) => choices['fault'] === 'all' || choices['fault'] === kind);
     const cluster = await PulsarCluster.start(versionOf(choices));
     try {
       const { evidence, violations } = await runFaults({ cluster, worker: this.#worker, faults, folder });

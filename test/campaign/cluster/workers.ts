@@ -59,6 +59,8 @@ export class Workers {
     this.#children = Array.from({ length: WORKERS }, (_, worker) => {
       const log = openSync(join(logFolder, `worker-${worker}.log`), 'w');
       const child = spawn(process.execPath, [...program, String(worker), serviceUrl, postgresUrl], {
+        // Ctrl-C is for the campaign. Its exit closes the workers' standard input.
+        detached: true,
         stdio: ['pipe', 'pipe', log],
       });
       closeSync(log);
