@@ -104,7 +104,7 @@ export function helpText(
 ): string {
   const width = Math.max(...campaigns.map(({ name }) => name.length));
   const often = (runs: number, minutes?: number): string =>
-    minutes === undefined ? `${runs} runs` : `${runs} of ${minutes} minutes, or --minutes M`;
+    minutes === undefined ? `${runs} runs` : `${runs} x ${minutes} minutes, --minutes M`;
   return [
     `usage: ${USAGE}`,
     '',
@@ -113,7 +113,7 @@ export function helpText(
         `  ${name.padEnd(width)}  ${says} (${[often(defaultRuns, defaultMinutes), ...choiceTexts(choices)].join(', ')})`,
     ),
     '',
-    `Runs have the seeds S, S + 1 and so on; S is ${DEFAULT_SEED} unless given. Each violation is shown with the command that does`,
-    'its run again, and the exit code is 1 then, 2 where the campaign could not run.',
+    `Runs use the seeds S, S + 1 and so on; S defaults to ${DEFAULT_SEED}. A failed run prints the command that repeats it.`,
+    'Exit codes: 0 if all runs passed, 1 if a run failed, 2 if the campaign could not start.',
   ].join('\n');
 }

@@ -1,5 +1,5 @@
 // Messages in chunks between this client and others, both ways: joined, and acknowledged at once with all of their
-// entries. docs/interop.md lists what each test here shows.
+// entries. See docs/reference/interop.md.
 import { describe, expect } from 'vitest';
 import {
   SIX_MB,

@@ -1,5 +1,5 @@
 // Dead letters between this runtime and other clients, both ways: the copy, where it came from and why, and that the
-// first origin stays when a dead letter dies again. docs/interop.md lists what each test here shows.
+// first origin stays when a dead letter dies again. See docs/reference/interop.md.
 import { afterEach, expect } from 'vitest';
 import { Runtime, bytesCodec, consoleLogger, defineHandler, poison, success, topic } from 'pulsework';
 import type { Delivery, Outcome } from 'pulsework';

@@ -1,5 +1,5 @@
 // Messages between this client and others, both ways: every part of a message, batches, codecs, delays, partitions, schemas.
-// docs/interop.md lists what each test here shows.
+// See docs/reference/interop.md.
 import { describe, expect } from 'vitest';
 import type { EncodedMessage, ReceivedMessage } from '../../src/core/message/message.js';
 import type { Subscription } from '../../src/ports/transport.js';
@@ -315,7 +315,7 @@ describe('partitions', () => {
     const routed = await python.produce(pulsar.serviceUrl, other, messages, { routing: 'java' });
     expect(here).toEqual(routed.map(({ partition }) => partition));
     const unrouted = await python.produce(pulsar.serviceUrl, other, messages);
-    expect(here, 'Python has come to hash as Java does: docs/interop.md says otherwise').not.toEqual(
+    expect(here, 'Python now hashes like Java; update docs/reference/interop.md').not.toEqual(
       unrouted.map(({ partition }) => partition),
     );
   });

@@ -1,5 +1,5 @@
 // Subscriptions that this client shares with others: what one acknowledges the others do not get, and Key_Shared keeps the
-// order of each key over all of them. docs/interop.md lists what each test here shows.
+// order of each key over all of them. See docs/reference/interop.md.
 import { expect } from 'vitest';
 import type { Subscription } from '../../src/ports/transport.js';
 import { WireClient } from '../../src/wire.js';

@@ -1,5 +1,5 @@
 // Topics that this client shares with Java: partitions that are added, a reader's start, and access to a topic for oneself.
-// docs/interop.md lists what each test here shows.
+// See docs/reference/interop.md.
 import { expect } from 'vitest';
 import { parseMessageId } from '../../src/core/message/message-id.js';
 import type { MessageId } from '../../src/core/message/message-id.js';

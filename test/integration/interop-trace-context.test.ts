@@ -1,5 +1,5 @@
 // Traces across languages: the context that others put on messages is joined here, and the one put on here reaches them
-// as it left. docs/interop.md lists what each test here shows.
+// as it left. See docs/reference/interop.md.
 import { afterEach, describe, expect } from 'vitest';
 import { Runtime, bytesCodec, consoleLogger, defineHandler, success, topic } from 'pulsework';
 import type { HandlerDefinition } from 'pulsework';

@@ -40,8 +40,8 @@ interface Recorded {
  * Creates an idempotency store for one process. Its keys are lost when the process exits.
  * @throws ConfigurationError if an option is unknown or invalid
  * @example
- * const once = idempotent(orders, { key: ({ payload }) => payload.id, store: memoryIdempotencyStore(), ttlMs: days(1)
- * });
+ * const store = memoryIdempotencyStore();
+ * const once = idempotent(orders, { key: ({ payload }) => payload.id, store, ttlMs: days(1) });
  */
 export function memoryIdempotencyStore(options: MemoryIdempotencyStoreOptions = {}): MemoryIdempotencyStore {
   const check = new OptionChecker('memoryIdempotencyStore');

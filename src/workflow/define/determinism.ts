@@ -32,5 +32,5 @@ export function methodWatch(
 
 function describeUse({ what, instead, place }: GlobalUse): string {
   const where = place === undefined ? '' : ` (${place})`;
-  return `the method called ${what}${where}, which is not deterministic on replay; use ${instead}`;
+  return `the workflow code called ${what}${where}, which is not deterministic on replay; use ${instead}`;
 }

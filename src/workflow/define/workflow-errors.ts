@@ -69,6 +69,6 @@ export function isProgrammingError(error: unknown): error is Error {
 }
 
 export function methodProblem(error: Error): WorkflowError {
-  const message = `the method threw ${error.name}: ${error.message}`;
+  const message = `the workflow code threw ${error.name}: ${error.message}`;
   return new WorkflowError('WORKFLOW_DIVERGED', message, { cause: error });
 }

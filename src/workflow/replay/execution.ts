@@ -334,7 +334,8 @@ export class Execution {
 
   #missing(entry: CommandEntry): Error {
     const was = commandText({ kind: entry.command, name: entry.name });
-    const now = this.ending === undefined ? 'the method waits for something else' : 'the method has ended';
+    const now =
+      this.ending === undefined ? 'the workflow code waits for something else' : 'the workflow code has ended';
     return diverged(`the history has ${was}, but ${now} (command ${entry.at})`);
   }
 

@@ -10,7 +10,7 @@ const BYTES_PER_MESSAGE = 300;
 class BrokerScaleCampaign implements Campaign {
   readonly name = 'broker-scale';
   readonly says =
-    'with a million messages no operation of the embedded broker takes more than log n steps, or 300 bytes per message';
+    'checks that the embedded broker needs O(log n) steps per operation and at most 300 bytes per message, up to a million messages';
   readonly defaultRuns = 1;
   readonly runLimitMs = 3_600_000;
   #report: string[] = [];

@@ -16,7 +16,7 @@ const CASES = conformanceCases.filter(({ realTime }) => typeof realTime === 'obj
 
 class ConformanceCampaign implements Campaign {
   readonly name = 'conformance';
-  readonly says = `the ${CASES.length} cases of the conformance suite that take too long for the gate, over the wire on a real broker`;
+  readonly says = `runs the ${CASES.length} slow conformance cases with the wire client on Pulsar`;
   readonly defaultRuns = 1;
   readonly runLimitMs = 600_000;
   readonly #seconds: string[] = [];

@@ -10,7 +10,7 @@ let calls = 0;
 
 export const crashCampaign: Campaign = {
   name: 'crash',
-  says: 'random programs on the embedded broker, cut at a random call: nothing lost, nothing acknowledged unhandled',
+  says: 'fails one random broker or store call; no message may be lost or acknowledged without being handled',
   defaultRuns: 100_000,
   async run(seed) {
     const program = crashProgram(seed);
@@ -21,5 +21,5 @@ export const crashCampaign: Campaign = {
     const { violations } = await runCrashProgram(program, cut);
     return violations.map((violation) => `cut ${cut.fault} at call ${cut.at}: ${violation}`);
   },
-  summary: () => `${calls} calls in the programs without a cut`,
+  summary: () => `${calls} calls in the fault-free runs`,
 };

@@ -20,7 +20,7 @@ const MAX_SHORTER_PROGRAMS = 40;
 class DifferentialCampaign implements Campaign {
   readonly name = 'differential';
   readonly says =
-    'random programs on the embedded broker and on a real one: the same arrives, with the same counts and backlogs';
+    'runs random operations on the embedded broker and Pulsar; deliveries, redelivery counts and backlogs must match';
   readonly defaultRuns = 200;
   /** They wait for the broker more than they work. */
   readonly atOnce = 6;

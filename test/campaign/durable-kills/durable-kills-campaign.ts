@@ -9,7 +9,7 @@ const totals: DurableKillTotals = { kills: 0, published: 0, acknowledged: 0 };
 
 export const durableKillsCampaign: Campaign = {
   name: 'durable-kills',
-  says: `a durable embedded broker is killed (kill -9) ${KILLS_PER_RUN} times a run: all receipts hold, no corrupt file`,
+  says: `kills a durable embedded broker ${KILLS_PER_RUN} times per run; confirmed writes must survive without corruption`,
   defaultRuns: 20,
   runLimitMs: 180_000,
   run: (seed) => runDurableKills(seed, KILLS_PER_RUN, totals),

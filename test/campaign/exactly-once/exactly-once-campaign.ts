@@ -18,7 +18,7 @@ const OPTIONS: readonly ExactlyOncePlan['options'][] = [
 class ExactlyOnceCampaign implements Campaign {
   readonly name = 'exactly-once';
   readonly says =
-    'transactional handlers on a real broker, killed 50 times, the broker twice: each result is there once, read by Java';
+    'kills transactional workers 50 times and Pulsar twice; the Java client must read each result exactly once';
   readonly defaultRuns = 1;
   readonly runLimitMs = 1_800_000;
   readonly #totals: ExactlyOnceTotals = { jobs: 0, kills: 0, brokerKills: 0, told: 0 };

@@ -8,7 +8,7 @@ const totals = new Map<FaultName, number>();
 
 export const faultsCampaign: Campaign = {
   name: 'faults',
-  says: 'random faults of the embedded broker on every subscription type: each message handled or given up, order per key kept',
+  says: 'injects embedded broker faults on every subscription type; messages must be handled or dead-lettered in key order',
   defaultRuns: 1_000,
   async run(seed) {
     const shape = FAULT_SHAPES[seed % FAULT_SHAPES.length] ?? { type: 'shared' };

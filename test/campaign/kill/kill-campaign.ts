@@ -12,7 +12,7 @@ const KILLS_PER_RUN = 5;
 
 class KillCampaign implements Campaign {
   readonly name = 'kill';
-  readonly says = `a service on a real broker is killed (kill -9) ${KILLS_PER_RUN} times a run: every message is done or a dead letter`;
+  readonly says = `kills a worker on Pulsar ${KILLS_PER_RUN} times per run; every message must be handled or dead-lettered`;
   readonly defaultRuns = 20;
   readonly runLimitMs = 240_000;
   readonly #totals: KillTotals = { kills: 0, jobs: 0, underWay: 0, repeated: 0 };

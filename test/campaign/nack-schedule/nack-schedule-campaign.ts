@@ -10,8 +10,7 @@ import type { Campaign } from '../campaign.js';
 
 class NackScheduleCampaign implements Campaign {
   readonly name = 'nack-schedule';
-  readonly says =
-    'a message negatively acknowledged five times comes again after 1, 2, 4, 8 and 16 s, from a real broker';
+  readonly says = 'nacks a message five times on Pulsar; it must be redelivered after 1, 2, 4, 8 and 16 s';
   readonly defaultRuns = 3;
   readonly runLimitMs = 120_000;
   #broker: RealPulsar | undefined;

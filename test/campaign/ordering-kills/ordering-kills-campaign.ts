@@ -11,7 +11,7 @@ const MEMORY_MB = 512;
 
 class OrderingKillsCampaign implements Campaign {
   readonly name = 'ordering-kills';
-  readonly says = 'processes that keep order per key on a real broker are killed, drained and joined: the order holds';
+  readonly says = 'kills, stops and adds workers on Pulsar; each key must stay in order';
   readonly defaultRuns = 200;
   readonly runLimitMs = 240_000;
   /** Their processes wait more than they work. */

@@ -14,7 +14,7 @@ export function modeOf(seed: number): Mode {
 
 export const orderingModelCampaign: Campaign = {
   name: 'ordering-model',
-  says: 'random interleavings of failures, joins, leaves, crashes and unloads with `ordering: key`: order kept, nothing lost or stuck',
+  says: 'simulates failures, rebalances, crashes and unloads; no message may be lost, stuck or out of key order',
   defaultRuns: 100_000,
   // One that violates a rule is made smaller, in up to two thousand runs.
   runLimitMs: 600_000,

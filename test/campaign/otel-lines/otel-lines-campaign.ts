@@ -28,8 +28,7 @@ const SDK_PACKAGES = ['core', 'sdk-trace', 'sdk-metrics', 'context-async-hooks',
 
 class OtelLinesCampaign implements Campaign {
   readonly name = 'otel-lines';
-  readonly says =
-    'the packed project traces and measures with API 1.9, SDK 2.12 on Node 20 and API 1.10, SDK 3 on Node 24';
+  readonly says = 'checks traces and metrics with OpenTelemetry SDK 2.12 on Node 20 and SDK 3 on Node 24';
   readonly defaultRuns = 1;
   readonly runLimitMs = 2 * LIMIT_MS;
   #folder = '';

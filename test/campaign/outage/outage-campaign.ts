@@ -8,7 +8,7 @@ import { runOutage } from './outage-run.js';
 
 class OutageCampaign implements Campaign {
   readonly name = 'outage';
-  readonly says = 'a real broker is frozen or killed for 30 s in the middle of settlements: nothing is left unsettled';
+  readonly says = 'freezes or kills Pulsar for 30 s; the worker must finish every message afterwards';
   readonly defaultRuns = 4;
   readonly runLimitMs = 420_000;
   #broker: RealPulsar | undefined;

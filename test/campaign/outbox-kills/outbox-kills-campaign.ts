@@ -10,7 +10,7 @@ const KILLS = 10;
 
 class OutboxKillsCampaign implements Campaign {
   readonly name = 'outbox-kills';
-  readonly says = 'two processes that relay an outbox in PostgreSQL are killed: nothing is lost, keys keep their order';
+  readonly says = 'kills two workers that publish a PostgreSQL outbox; no message may be lost or out of key order';
   readonly defaultRuns = 30;
   readonly runLimitMs = 120_000;
   readonly #totals: OutboxKillsTotals = { committed: 0, rolledBack: 0, kills: 0, repeats: 0 };

@@ -14,7 +14,7 @@ const LATE_MS = 50;
 
 class RedeliveryDelayCampaign implements Campaign {
   readonly name = 'redelivery-delay';
-  readonly says = `requests for redelivery leave at most ${LATE_MS} ms after they are due (p95), never early`;
+  readonly says = `checks that redelivery requests are sent at most ${LATE_MS} ms after they are due (p95), never early`;
   readonly defaultRuns = 5;
   #broker: RealPulsar | undefined;
   readonly #figures: string[] = [];

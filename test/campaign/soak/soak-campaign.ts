@@ -11,7 +11,7 @@ const MAX_HEAP_GROWTH = 0.05;
 
 class SoakCampaign implements Campaign {
   readonly name = 'soak';
-  readonly says = 'full load with traces, metrics and logs on, restarts each minute: flat memory, nothing lost or left';
+  readonly says = 'runs at full load with telemetry and a restart every minute; checks for leaks and lost messages';
   readonly defaultRuns = 1;
   readonly defaultMinutes = DEFAULT_MINUTES;
   readonly runLimitMs = 180_000;

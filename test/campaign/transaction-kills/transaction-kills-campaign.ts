@@ -8,7 +8,7 @@ const totals: TransactionKillTotals = { kills: 0, committed: 0, aborted: 0, cut:
 
 export const transactionKillsCampaign: Campaign = {
   name: 'transaction-kills',
-  says: 'random programs with transactions on a durable embedded broker (SQLite) are killed (kill -9): all or nothing, durable, isolated, nothing left',
+  says: 'kills a durable embedded broker during transactions; they must be atomic, durable, isolated and cleaned up',
   defaultRuns: 500,
   runLimitMs: 300_000,
   // Processes that start wait for the disk more than they work.

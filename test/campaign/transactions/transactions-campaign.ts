@@ -8,7 +8,7 @@ const seen = { transactions: 0, committed: 0, deaths: 0 };
 
 export const transactionsCampaign: Campaign = {
   name: 'transactions',
-  says: 'random programs of transactions on the embedded broker, which dies at any store call: all or nothing, durable, isolated, nothing left',
+  says: 'simulates embedded broker crashes at store calls; transactions must be atomic, durable, isolated and cleaned up',
   defaultRuns: 50_000,
   // One that violates a rule is made smaller, in up to 1,500 runs.
   runLimitMs: 600_000,
@@ -20,5 +20,5 @@ export const transactionsCampaign: Campaign = {
     seen.deaths += deaths;
     return explained(program, violations);
   },
-  summary: () => `${seen.transactions} transactions, ${seen.committed} of them committed, ${seen.deaths} deaths`,
+  summary: () => `${seen.transactions} transactions, ${seen.committed} of them committed, ${seen.deaths} crashes`,
 };

@@ -11,7 +11,7 @@ const MEMORY_MB = 512;
 
 class WireCutsCampaign implements Campaign {
   readonly name = 'wire-cuts';
-  readonly says = 'connections to a real broker are cut at random bytes, both ways: no message is lost, order is kept';
+  readonly says = 'drops connections to Pulsar at random byte offsets; no message may be lost or reordered';
   readonly defaultRuns = 200;
   #broker: RealPulsar | undefined;
   #place: CutsPlace | undefined;

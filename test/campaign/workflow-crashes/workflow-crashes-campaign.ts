@@ -11,7 +11,7 @@ const seen = { workflows: 0, processes: 0, effects: 0 };
 
 export const workflowCrashesCampaign: Campaign = {
   name: 'workflow-crashes',
-  says: 'three workflows, each call cut in each way, and several things gone wrong by chance: all end right, no recorded step runs again, all is undone',
+  says: 'injects faults at every call of three workflows; results and compensations must be correct, and completed steps must not rerun',
   defaultRuns: 100_000,
   // One that violates something is made smaller, in up to 300 runs.
   runLimitMs: 600_000,
@@ -26,5 +26,5 @@ export const workflowCrashesCampaign: Campaign = {
     return explained(program, run.violations);
   },
   summary: () =>
-    `${seen.workflows} workflows, ${seen.effects} effects, ${seen.processes} processes; seeds 1 to ${allCuts} cut each call in each way`,
+    `${seen.workflows} workflows, ${seen.effects} effects, ${seen.processes} processes; seeds 1 to ${allCuts} cover every fault at every call`,
 };

@@ -17,7 +17,7 @@ const MEMORY_MB = 512;
 
 class WorkflowKillsCampaign implements Campaign {
   readonly name = 'workflow-kills';
-  readonly says = `processes that run workflows are killed (kill -9) ${KILLS_PER_RUN} times a run: each workflow ends right, and nothing runs again`;
+  readonly says = `kills workflow workers ${KILLS_PER_RUN} times per run; results must be correct, and completed steps must not rerun`;
   readonly defaultRuns = 20;
   readonly runLimitMs = 300_000;
   /** `mistake`: what goes wrong on purpose, which the checks then find. */

@@ -14,7 +14,7 @@ const START = { id: '1', input: null };
 const originalNow = Date.now;
 
 const USES: readonly [string, (flow: Flow) => unknown, string][] = [
-  ['the time', () => Date.now(), 'the method called Date.now() (determinism-guard.test.ts:'],
+  ['the time', () => Date.now(), 'the workflow code called Date.now() (determinism-guard.test.ts:'],
   ['a new Date', () => new Date().toISOString(), 'use new Date(flow.now())'],
   ['a random number', () => Math.random(), 'which is not deterministic on replay; use flow.random()'],
   ['a random id', () => randomUUID(), 'use flow.random() or flow.uuid()'],
@@ -72,7 +72,7 @@ it('the replay of a history finds it where it changes nothing that is recorded',
   await test.start(right, START);
   const history = await test.history(right, '1');
 
-  await expect(replayHistory(wrong, history)).rejects.toThrow(/the method called Date\.now\(\)/);
+  await expect(replayHistory(wrong, history)).rejects.toThrow(/the workflow code called Date\.now\(\)/);
 });
 
 it('a test may do without, and afterwards everything is as it was, however the process ends', async () => {
@@ -110,7 +110,7 @@ it('outside tests it is off; asked for, it warns once of each place, and goes on
 
   expect(await ended(run, undefined)).toEqual([]);
   expect(await ended(run, 'warn')).toEqual([
-    expect.stringContaining('the method called Date.now() (determinism-guard.test.ts:') as string,
+    expect.stringContaining('the workflow code called Date.now() (determinism-guard.test.ts:') as string,
   ]);
   expect(Date.now).toBe(originalNow);
 });

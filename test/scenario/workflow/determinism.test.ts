@@ -35,7 +35,7 @@ const CHANGES: readonly [string, (flow: Flow) => Promise<unknown>, string][] = [
   [
     'less',
     async (flow) => flow.step('charge', () => 1),
-    'the history has sleep "nap", but the method has ended (command 1)',
+    'the history has sleep "nap", but the workflow code has ended (command 1)',
   ],
   [
     'another order',
@@ -58,7 +58,11 @@ const CHANGES: readonly [string, (flow: Flow) => Promise<unknown>, string][] = [
     },
     'or one that can never settle after step "charge"',
   ],
-  ['a mistake', (flow) => (flow as unknown as { stepp: () => Promise<void> }).stepp(), 'the method threw TypeError'],
+  [
+    'a mistake',
+    (flow) => (flow as unknown as { stepp: () => Promise<void> }).stepp(),
+    'the workflow code threw TypeError',
+  ],
   ['a wrong call', (flow) => flow.step('charge', () => 1, { timeout: 5 } as never), 'unknown option "timeout"'],
 ];
 

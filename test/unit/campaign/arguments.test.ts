@@ -78,7 +78,7 @@ describe('--minutes', () => {
   it('is in the help of those campaigns', () => {
     const campaign = { name: 'kills', says: 'kills', defaultRuns: 1, defaultMinutes: 30 };
 
-    expect(helpText([campaign])).toContain('  kills  kills (1 of 30 minutes, or --minutes M)\n');
+    expect(helpText([campaign])).toContain('  kills  kills (1 x 30 minutes, --minutes M)\n');
   });
 });
 
