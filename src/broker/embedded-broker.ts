@@ -54,7 +54,10 @@ export interface EmbeddedBrokerOptions extends BrokerOptions {
    * disabled
    */
   readonly transactions?: BrokerTransactionOptions | undefined;
-  /** Only for acknowledgements in transactions that somebody else coordinates. @default those of `transactions` */
+  /**
+   * Storage for transactional acknowledgements, needed only with an external coordinator.
+   * @default provided by `transactions`
+   */
   readonly pendingAcks?: PendingAckStoreProvider | undefined;
 }
 
@@ -219,8 +222,8 @@ export class EmbeddedBroker {
   }
 
   /**
-   * Stores a producer batch: one entry, routed and hashed by its first message (K-01). Delayed messages are refused (Y-01).
-   * Its messages have consecutive sequence ids from that of `origin` on.
+   * Stores a producer batch as one entry, routed and hashed by its first message (K-01). Delayed messages are rejected
+   * (Y-01). Sequence ids are consecutive, starting from the id in `origin`.
    */
   async publishBatch(
     topic: string,
@@ -262,10 +265,10 @@ export class EmbeddedBroker {
   }
 
   /**
-   * Connects a producer to one topic or partition. With `wait-for-exclusive` it may have to wait: see
-   * `ProducerHandle.admitted`. @param disconnected called when the broker closed it and it may connect again.
-   * @throws TransportError PRODUCER_BUSY when the name is taken or somebody has the topic for itself, PRODUCER_FENCED when
-   *   `exclusive` finds others, TOPIC_TERMINATED, TOPIC_NOT_FOUND; ConfigurationError.
+   * Connects a producer to one topic or partition. For `wait-for-exclusive`, see `ProducerHandle.admitted`.
+   * @param disconnected called when the broker closes the producer and allows it to reconnect.
+   * @throws TransportError PRODUCER_BUSY if the name is in use or an exclusive producer is connected, PRODUCER_FENCED
+   * if `exclusive` finds other producers, TOPIC_TERMINATED, TOPIC_NOT_FOUND; ConfigurationError.
    */
   producer(request: ProducerRequest, disconnected: () => void = () => undefined): ProducerHandle {
     checkProducerRequest(request, disconnected);

@@ -4,7 +4,7 @@ import { withoutPartition } from '../../core/message/topic-name.js';
 import type { FaultName, FaultOptions, ResolvedFault, ResolvedFaults } from './fault-options.js';
 import { FAULT_NAMES, resolveFaults } from './fault-options.js';
 
-/** What `EmbeddedBroker.inject` returns. */
+/** The handle returned by `EmbeddedBroker.inject`. */
 export interface InjectedFaults {
   /** How often each fault has happened. */
   readonly counts: Readonly<Record<FaultName, number>>;
@@ -12,9 +12,9 @@ export interface InjectedFaults {
   end(): void;
 }
 
-/** What becomes of one delivery. */
+/** The faults chosen for one delivery. */
 export interface DeliveryFaults {
-  /** Milliseconds until its connection is given up; undefined: it is not lost. */
+  /** How long the connection stays silent before it closes, or undefined if it is not dropped. */
   readonly silentMs: number | undefined;
   readonly delayMs: number;
   /** Milliseconds until the copy of each duplicate. */

@@ -51,8 +51,8 @@ export class ConsumerConnection implements ConsumerSink {
   }
 
   /**
-   * The client gave them back in the order of their key: the broker sends them in their place, and no copy before that (K-46
-   * takes one that comes again for the sign that nothing earlier waits).
+   * Records entries that the client returned to keep key order. No duplicate may arrive before the broker redelivers
+   * them, because the client would conclude that the key is unblocked (K-46).
    */
   gaveBack(ids: readonly EntryPosition[]): void {
     if (!this.#parts.faults.none || this.#timers.size > 0) for (const id of ids) this.#givenBack.add(keyOf(id));
@@ -183,7 +183,7 @@ function keyOf({ ledgerId, entryId }: Pick<EntryPosition, 'ledgerId' | 'entryId'
   return `${ledgerId}:${entryId}`;
 }
 
-/** What the broker hands over is valid during the call only. */
+/** Copies a delivered entry, because the broker's object is valid only during the call. */
 function lasting(delivered: DeliveredEntry): DeliveredEntry {
   const { unacked, entry } = delivered;
   if (unacked === undefined) return { ...delivered };

@@ -8,7 +8,7 @@ import type { Cursor } from '../log/cursor.js';
 import type { TopicLog } from '../log/topic-log.js';
 import type { EntryPart } from './pending-positions.js';
 
-/** What dispatchers get from their subscription. */
+/** The subscription state and callbacks available to a dispatcher. */
 export interface DispatchContext {
   /** Full topic name. */
   readonly topic: string;
@@ -22,7 +22,7 @@ export interface DispatchContext {
   schedule(): void;
   /** Runs `report` in the next turn: clients are never called inside a call that they make. */
   later(report: () => void): void;
-  /** The store refused the entry at this position: it counts as acknowledged. */
+  /** Treats a position as acknowledged because the store rejected its entry. */
   skip(position: number): void;
   /** No message of the entry may be sent: acknowledged in a transaction that is open (T-15). It comes by `freed`, or never. */
   withholds(position: number): boolean;
@@ -64,9 +64,9 @@ export interface Dispatcher {
   /** Ids that are not pending at this consumer are ignored (S-22). Exclusive and Failover send everything again. */
   redeliver(consumer: BrokerConsumer, positions: Iterable<number>): void;
   /**
-   * Of `nacked` it learns that they failed: on ordered Key_Shared nothing later of their keys is sent until they are
-   * acknowledged (K-24). `returned` come again uncounted (K-27), where single entries can. What is not pending at this
-   * consumer is ignored.
+   * Marks `nacked` as failed. Ordered Key_Shared withholds later entries with their keys until they are acknowledged
+   * (K-24). If the subscription type allows it, `returned` entries are redelivered without raising their counts (K-27).
+   * Entries that this consumer does not hold are ignored.
    */
   negativeAcknowledgeOrdered(consumer: BrokerConsumer, nacked: Iterable<number>, returned: Iterable<number>): void;
   /** The whole entry was acknowledged by `consumer`, by someone else on its behalf (A-14) or, undefined, by a commit. */

@@ -18,7 +18,7 @@ export class HashRing<Owner extends { readonly name: string }> implements KeySel
   readonly #points = new Map<number, Owner[]>();
   /** Made when it is asked for: consumers often come and go together. */
   #sorted: readonly number[] | undefined;
-  /** Who uses which index of a name: the same name twice makes different points. */
+  /** The owners of each name, by index. The index gives consumers with the same name different points. */
   readonly #names = new Map<string, (Owner | undefined)[]>();
 
   slotOf(keyHash: number): number {

@@ -34,7 +34,7 @@ export class KeyReplay<Taker> {
     return this.#slotOf.size;
   }
 
-  /** @param taker who may get what waits in this slot now; undefined for nobody. */
+  /** @param taker the consumer that may currently receive this slot's entries, if any. */
   add(position: number, slot: number, taker: Taker | undefined): void {
     this.#slotOf.set(position, slot);
     const waiting = this.#waiting.get(slot) ?? this.#newSlot(slot);
@@ -65,7 +65,7 @@ export class KeyReplay<Taker> {
     if (isFirst) this.#putHead(slot, waiting);
   }
 
-  /** What lies in `from` to `to`, both included. */
+  /** Deletes the positions from `from` to `to`, inclusive. */
   deleteRange(from: number, to: number): void {
     for (const position of passedPositions(this.#slotOf, from, to)) this.delete(position);
   }
@@ -79,7 +79,7 @@ export class KeyReplay<Taker> {
     this.#putHead(slot, waiting);
   }
 
-  /** What may be taken of this slot changed. */
+  /** Call when the set of dispatchable entries in this slot changes. */
   allowedChanged(slot: number): void {
     const waiting = this.#waiting.get(slot);
     if (waiting === undefined) return;

@@ -5,7 +5,7 @@ import { SplitRanges } from './split-ranges.js';
 import { StickyRanges } from './sticky-ranges.js';
 import type { KeySelector, SlotRange } from './slots.js';
 
-/** What a Key_Shared consumer asks for; all consumers of a subscription ask for the same mode and order (K-07). */
+/** A consumer's Key_Shared policy. All consumers of a subscription must use the same mode and ordering (K-07). */
 export interface KeySharedSettings {
   /** The hash slots it takes; undefined leaves the choice to the broker (AUTO_SPLIT). */
   readonly stickyRanges: readonly SlotRange[] | undefined;

@@ -8,7 +8,7 @@ import type { KeySelector } from './slots.js';
 import { MultiDispatcher } from './multi-dispatcher.js';
 import { RetryingHashes } from './retrying-hashes.js';
 
-/** Who holds unacknowledged entries of a hash, and how many. */
+/** The consumer that holds a hash's unacknowledged entries, and their count. */
 interface Held {
   readonly holder: BrokerConsumer;
   entries: number;
@@ -75,7 +75,7 @@ export class KeySharedDispatcher extends MultiDispatcher {
     return this.#draining;
   }
 
-  /** @throws TransportError NOT_ALLOWED when the selector refuses it; then nothing has changed. */
+  /** @throws TransportError NOT_ALLOWED if the selector rejects the consumer. The state is then unchanged. */
   protected consumerAdded(consumer: BrokerConsumer): void {
     this.#selector.add(consumer);
     this.#ownersChanged();

@@ -35,7 +35,7 @@ export abstract class MultiDispatcher implements Dispatcher {
   /** From and to included. */
   protected abstract forgetReplayRange(from: number, to: number): void;
   protected abstract clearReplay(): void;
-  /** A whole entry left what `consumer` holds: acknowledged or asked back. */
+  /** Called when `consumer` no longer holds an entry, because it was acknowledged or nacked. */
   protected abstract released(consumer: BrokerConsumer, position: number): void;
   protected abstract get drainingHashes(): number;
 
@@ -114,7 +114,7 @@ export abstract class MultiDispatcher implements Dispatcher {
   acknowledgedOne(consumer: BrokerConsumer | undefined, position: number): void {
     // A partial acknowledgement resets the count too (A-19).
     this.#forgetCount(position);
-    // What a commit acknowledges has left its consumer before (T-19), and was sent to no other since.
+    // An entry acknowledged by a commit was already released from its consumer (T-19) and has not been resent.
     if (consumer === undefined) return;
     const owner = this.#ownerOf(consumer, position);
     if (owner !== undefined) this.#changeUnacked(-owner.forgetOne(position));
@@ -134,7 +134,9 @@ export abstract class MultiDispatcher implements Dispatcher {
     this.context.schedule();
   }
 
-  /** Messages expired (S-29); clients cannot acknowledge cumulatively here (A-13). What was passed is gone everywhere (S-26). */
+  /**
+   * Drops expired entries from all dispatch state (S-26, S-29). Clients cannot acknowledge cumulatively here (A-13).
+   */
   acknowledgedUpTo(from: number, to: number): void {
     for (const consumer of this.#consumers) {
       for (const position of passedPositions(consumer.pending, from, to)) {

@@ -2,7 +2,7 @@
 // transaction, or each of its messages by one of its own.
 import { passedPositions } from '../base/passed-positions.js';
 
-/** What of an entry. */
+/** A whole entry, or some messages of its batch. */
 export interface EntryPart {
   readonly position: number;
   /** Single messages of a batch, ascending; undefined: the whole entry. */
@@ -58,7 +58,9 @@ export class PendingPositions {
     else positions.add(position);
   }
 
-  /** Whoever has it. Single messages of an entry that one transaction has as a whole stay: it has the others as well. */
+  /**
+   * Removes the part from any transaction. Single messages are not removed from an entry that is pending as a whole.
+   */
   remove({ position, indexes }: EntryPart): void {
     const holders = this.#holders.get(position);
     if (holders === undefined) return;

@@ -78,7 +78,7 @@ export class SingleActiveDispatcher implements Dispatcher {
   }
 
   acknowledgedOne(consumer: BrokerConsumer | undefined, position: number): void {
-    // What a commit acknowledges has left its consumer before (T-19), and was not sent since.
+    // An entry acknowledged by a commit was already released from its consumer (T-19) and has not been resent.
     if (consumer !== undefined) this.#active?.forgetOne(position);
   }
 

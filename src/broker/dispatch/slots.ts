@@ -12,7 +12,7 @@ export interface KeySelector<Owner> {
   /** @throws TransportError NOT_ALLOWED when there is nothing for it; then nothing has changed. */
   add(owner: Owner): void;
   remove(owner: Owner): void;
-  /** Undefined while nobody has the slot. */
+  /** Returns undefined if the slot is unassigned. */
   select(slot: number): Owner | undefined;
 }
 

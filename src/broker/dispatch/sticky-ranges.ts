@@ -1,4 +1,4 @@
-// The Key_Shared selector of the STICKY mode (G-09): consumers name the slots they take. Slots that nobody took wait.
+// The selector for sticky Key_Shared (G-09). Consumers choose their slots, and messages in unassigned slots wait.
 import { TransportError, describeValue } from '../../core/base/errors.js';
 import type { KeySelector, SlotRange } from './slots.js';
 import { RANGE_SLOTS, ceilingIndex, rangeSlotOf } from './slots.js';

@@ -10,7 +10,7 @@ export interface MessagePlace {
   readonly batchIndex: number;
 }
 
-/** What a producer says about an entry. */
+/** The producer's metadata for an entry. */
 export interface EntryOrigin {
   readonly producerName: string;
   readonly sequenceId: number;

@@ -13,7 +13,7 @@ export interface Ledger {
   readonly id: number;
   /** Position of entry 0. */
   readonly first: number;
-  /** Undefined where the store refused the entry, or its transaction was aborted. */
+  /** An element is undefined if the store rejected the entry or its transaction was aborted. */
   readonly entries: (Entry | undefined)[];
   bytes: number;
   /** When its first entry was published, epoch milliseconds; Infinity before there is one. */
@@ -88,7 +88,7 @@ export class TopicLog {
     return this.#end++;
   }
 
-  /** What is appended from now on goes to a new ledger. */
+  /** Closes the current ledger, so that the next entry starts a new one. */
   seal(): void {
     this.#sealed = true;
   }
@@ -205,7 +205,7 @@ export class TopicLog {
   }
 }
 
-/** Where the store refused the entry that of the one before: times must not fall. */
+/** A rejected entry uses the previous entry's time, so that times never decrease. */
 function publishTimeMs({ entries, startMs }: Ledger, index: number): number {
   for (let at = index; at > 0; at--) {
     const entry = entries[at];

@@ -5,7 +5,7 @@ export interface ProducerFacts {
   /** Unique among the live producers of the topic (S-45). */
   readonly name: string;
   readonly accessMode: AccessMode;
-  /** The broker closed it and it may come again. Called by the broker's own turn, never inside a call that a client makes. */
+  /** Called when the broker closes the producer and allows it to reconnect. Never called inside a client's call. */
   readonly disconnected: () => void;
 }
 
@@ -37,13 +37,15 @@ export class BrokerProducer {
     this.#admitted = new Promise((resolve) => (this.#admit = resolve));
   }
 
-  /** Its wait is over, or its time on the topic. Who is disconnected is told by `tellDisconnected`. */
+  /** Changes the state. Use `tellDisconnected` to notify a disconnected producer. */
   become(state: ProducerState): void {
     this.state = state;
     if (state !== 'disconnected') this.#admit();
   }
 
-  /** In the broker's turn, in the order in which they had the topic or waited for it: so they come again. */
+  /**
+   * Notifies the client from the broker's own task. Call it in queue order, so that producers reconnect in that order.
+   */
   tellDisconnected(): void {
     this.#admit();
     this.#disconnected();

@@ -174,7 +174,7 @@ export class BrokerTopic {
 
   detach(producer: BrokerProducer): void {
     this.producers.detach(producer);
-    // One that only waited may have the name of one that is still there.
+    // A queued producer can have the same name as a producer that is still connected.
     if (!this.producers.has(producer.name)) this.#deduplication?.producerLeft(producer.name);
   }
 
@@ -188,8 +188,8 @@ export class BrokerTopic {
   }
 
   /**
-   * What was published before `timeMs` counts as acknowledged, in all subscriptions or in one (S-29).
-   * @throws TransportError TOPIC_NOT_FOUND for a subscription that is not there.
+   * Acknowledges messages published before `timeMs`, in one subscription or in all (S-29).
+   * @throws TransportError TOPIC_NOT_FOUND if the subscription does not exist.
    */
   expire(timeMs: number, only?: string): void {
     if (only !== undefined && !this.#subscriptions.has(only)) throw subscriptionNotFound(only, this.name);
@@ -237,7 +237,7 @@ export class BrokerTopic {
     for (const producer of producers) this.#facts.turn.later(() => producer.tellDisconnected());
   }
 
-  /** Where the store refused an entry there is none. */
+  /** Ignores entries that the store rejected. */
   #lastMessage(): MessageId | undefined {
     for (let position = this.log.end - 1; position >= this.log.first; position--) {
       const entry = this.log.entryAt(position);

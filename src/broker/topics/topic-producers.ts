@@ -36,8 +36,8 @@ export class TopicProducers {
   }
 
   /**
-   * Lets it in, puts it in line (its state is `waiting` then), or refuses it.
-   * @returns those that it shuts out; shared ones of them may come again once it has left.
+   * Admits, queues (state `waiting`) or rejects a producer.
+   * @returns the producers that it fences. Shared producers may reconnect after it leaves.
    * @throws TransportError PRODUCER_BUSY, PRODUCER_FENCED.
    */
   attach(producer: BrokerProducer): readonly BrokerProducer[] {
@@ -74,7 +74,7 @@ export class TopicProducers {
     if (next !== undefined) this.#admitAlone(next);
   }
 
-  /** All are closed and may come again. @returns them, those in line too. */
+  /** Disconnects and returns all producers, including queued ones. They may reconnect. */
   disconnectAll(): readonly BrokerProducer[] {
     const all = [...this.#live.values(), ...this.#waiting];
     this.#empty();

@@ -147,7 +147,7 @@ export class TopicRegistry {
     return topic;
   }
 
-  /** @throws TransportError TOPIC_NOT_FOUND; NOT_ALLOWED, unless `force`, while somebody is connected. */
+  /** @throws TransportError TOPIC_NOT_FOUND; NOT_ALLOWED if clients are connected and `force` is false. */
   delete(full: string, force: boolean): void {
     const topics = this.loaded(full);
     const connected = topics.reduce((sum, topic) => sum + topic.clients, 0);

@@ -53,7 +53,7 @@ export class TopicSubscription {
   readonly cursor: Cursor;
   readonly #topic: TopicFacts;
   #dispatcher: Dispatcher | undefined;
-  /** What is acknowledged in transactions that are open; undefined for as long as there was nothing. */
+  /** Acknowledgements in open transactions. Created on first use. */
   #inTransactions: SubscriptionAcks | undefined;
   /** Of a topic that keeps nothing: runs behind the dispatcher, in each turn of the broker in which that runs. */
   readonly #dropper = { dispatch: () => this.#dropAll() };
@@ -132,7 +132,7 @@ export class TopicSubscription {
     this.#tellEnd();
   }
 
-  /** Everything up to `position` counts as acknowledged, whoever holds it (S-29). */
+  /** Acknowledges every entry up to `position`, even if a consumer holds it (S-29). */
   expireUpTo(position: number): void {
     void this.#acknowledgeEntriesUpTo(position);
   }
@@ -300,7 +300,7 @@ export class TopicSubscription {
   #record(position: number, batchIndex: number, cumulative: boolean): Stored {
     const { store, name: topic, log } = this.#topic;
     const ledger = log.ledgerOf(position);
-    // What is trimmed was acknowledged, and that may be on its way to the disk.
+    // A trimmed entry was acknowledged, but that write may not have reached the disk yet.
     if (ledger === undefined) return isDurable(store) ? store.written() : undefined;
     const { id: ledgerId } = ledger;
     const entryId = position - ledger.first;

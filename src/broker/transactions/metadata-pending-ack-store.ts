@@ -1,5 +1,5 @@
-// Pending acknowledgements of a segment's subscription as operations of their transactions in a metadata store (PIP-473,
-// T-38 to T-42). Nobody tells it how a transaction ended: see `OpenTransactions`.
+// Stores a segment subscription's pending acknowledgements as operations in a metadata store (PIP-473, T-38 to T-42).
+// The store discovers transaction results itself; see `OpenTransactions`.
 import type { SequenceWatch } from '../../ports/metadata-store.js';
 import { OpenTransactions } from './open-transactions.js';
 import { pendingAckStoreClosed } from './pending-ack-errors.js';

@@ -29,9 +29,9 @@ export interface PendingAckSubscription extends PendingFacts {
   /** The cumulative form of `acknowledge`. */
   acknowledgeUpTo(place: MessagePlace): Stored;
   /**
-   * Aborted: whoever holds the rest of such an entry does so no more, and it is sent again with its count raised on Shared
-   * and Key_Shared. On Exclusive and Failover the subscription rewinds (T-17). What was withheld from a consumer that
-   * it was never sent to is sent everywhere, so it is called without positions too.
+   * Redelivers entries after an abort. Shared and Key_Shared take each entry from its consumer and raise its count;
+   * Exclusive and Failover rewind (T-17). Also called without positions, to dispatch withheld entries that were never
+   * sent.
    */
   redeliver(positions: readonly number[]): void;
 }

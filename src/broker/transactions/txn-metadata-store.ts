@@ -1,9 +1,9 @@
-// The records of transactions in a metadata store, by what they mean: headers, operations, events and the counters of
-// coordinators. It keeps nothing itself, so any number of them may work on one store, in any number of processes.
+// Typed access to transaction headers, operations, events and coordinator counters in a metadata store. The class is
+// stateless, so any number of instances and processes can share a store.
 //
-// Transactions are named by their keys, see `transactionKey`. Segments and subscriptions are plain names, encoded here.
-// What the store throws passes through; a record of an unknown form is STORE_FORMAT_UNKNOWN. After STORE_FAILED a write may
-// have happened: read before it is repeated. Appended twice, an operation or an event is there twice.
+// Transactions are identified by `transactionKey`. Segment and subscription names are encoded here. Store errors
+// propagate, and an unknown record format throws STORE_FORMAT_UNKNOWN. After STORE_FAILED a write may have succeeded,
+// so read before retrying. Appending an operation or event is not idempotent.
 import { NO_ENTRY } from '../../core/records/metadata-rules.js';
 import type { IndexKey, MetadataEntry, MetadataStore, SequenceWatch } from '../../ports/metadata-store.js';
 import { isVersionConflict } from './transaction-errors.js';

@@ -95,7 +95,7 @@ export class ChunkedMessages {
     return ids.map((id) => this.#acks.get(id)).filter((message) => message !== undefined);
   }
 
-  /** What acknowledges `ids`. */
+  /** Returns the entry ids to acknowledge for `ids`, including all chunks. */
   entriesOf(ids: readonly MessageId[]): readonly MessageId[] {
     return ids.flatMap((id) => {
       const message = this.#acks.get(id);
@@ -131,13 +131,13 @@ export class ChunkedMessages {
     return first === undefined ? to : this.#idOf(first);
   }
 
-  /** Messages of which a part is here: all of it comes again, or goes to another consumer. */
+  /** Discards partly received messages. The broker redelivers them in full, possibly to another consumer. */
   forgetIncomplete(): void {
     this.#joiner.reset();
     this.#unreadable.rewound();
   }
 
-  /** A new connection: everything comes again. */
+  /** Resets the state, because the broker redelivers everything on a new connection. */
   connected(): void {
     this.#acks.registered();
   }

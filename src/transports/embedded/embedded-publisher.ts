@@ -191,7 +191,7 @@ export class EmbeddedPublisher implements Publisher {
     });
   }
 
-  /** The producer once it may publish: one that the broker closed comes again, unless it was shut out. @throws TransportError */
+  /** Returns the producer once it may publish, reconnecting it unless it was fenced. @throws TransportError */
   async #admitted(index: number): Promise<ProducerHandle> {
     for (;;) {
       const producer = this.#producers[index] as ProducerHandle;

@@ -149,7 +149,7 @@ export class TopicAttachment implements LinkOwner {
 
   activeChanged(link: TopicLink): void {
     if (link !== this.#link) return;
-    // What is still to come goes to the consumer that is active now.
+    // The remaining chunks go to the newly active consumer.
     if (link.active !== true) this.chunks.forgetIncomplete();
     this.#change(link.active === true ? 'active' : 'standby');
   }
@@ -174,7 +174,7 @@ export class TopicAttachment implements LinkOwner {
       try {
         call(link);
       } catch {
-        // The broker closed it meanwhile: everything comes again.
+        // The broker has closed the consumer and will redeliver its messages.
       }
     });
   }

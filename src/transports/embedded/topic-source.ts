@@ -60,8 +60,8 @@ export class NamedTopics implements TopicSource {
   }
 
   /**
-   * Pulsar's clients look every 60 s. Here the broker says that there is something new, and the next of those looks is the
-   * only timer: a program that waits for nothing else may end, and virtual time may stand still.
+   * Imitates the 60 s poll of Pulsar clients. The timer is set only after the broker reports a change, so an idle
+   * process can exit.
    */
   #lookLater(): void {
     if (this.#timer !== undefined || ![...this.#counts.keys()].some((name) => this.#hasGrown(name))) return;

@@ -23,7 +23,7 @@ export interface ConformanceHarness {
   readonly clock: Clock;
   /** Describes the broker. Called once, before the case runs. */
   readonly brokerBehaviour?: (() => Promise<Partial<BrokerBehaviour>>) | undefined;
-  /** A topic that nobody else uses, by its full name. @param partitions 0 for a topic without partitions. */
+  /** Creates an unused topic and returns its full name. @param partitions 0 for a non-partitioned topic. */
   newTopic(partitions: number): Promise<string>;
   /** Lets `ms` milliseconds pass, and everything that can happen in them happen. */
   elapse(ms: number): Promise<void>;
