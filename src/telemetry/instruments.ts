@@ -22,7 +22,7 @@ export const COUNTERS = {
   settlementFailures: described(
     'pulsework.settlement.failures',
     '{failure}',
-    'Calls that failed while settling a message and will be retried.',
+    'Broker calls that failed after a handler returned and will be retried.',
   ),
   transactionCalls: described(
     'pulsework.transaction.calls',
@@ -58,7 +58,11 @@ export const GAUGES = {
     '{message}',
     'Unacknowledged messages, if the transport reports them.',
   ),
-  paused: described('pulsework.subscription.paused', '{subscription}', '1 while paused, by reason.'),
+  paused: described(
+    'pulsework.subscription.paused',
+    '{subscription}',
+    '1 while the subscription is paused, labelled with the reason for the pause.',
+  ),
   degraded: described(
     'pulsework.subscription.degraded',
     '{subscription}',
@@ -94,7 +98,7 @@ export const GAUGES = {
 } as const;
 
 export const HISTOGRAMS = {
-  process: described('messaging.process.duration', 's', 'Time to handle and settle a message.'),
+  process: described('messaging.process.duration', 's', 'Time to process a message, including its acknowledgement.'),
   operation: described(
     'messaging.client.operation.duration',
     's',
