@@ -1,6 +1,7 @@
 // Storage for the transactional outbox. Messages are written in the user's transaction and relayed after it commits.
 //
-// A row is waiting, claimed (it has a number) or refused, and is deleted once published. Ids follow append order, not
+// A row is waiting, claimed (it has a number) or refused (permanently rejected by the broker).
+// It is deleted once published. Ids follow append order, not
 // commit order, so a lower id can appear after a higher one was published. The relay therefore keeps no cursor and
 // claims any waiting row.
 //

@@ -102,7 +102,7 @@ export class OutgoingRows {
     try {
       return this.#options.fullName(name);
     } catch (error) {
-      const text = `topic ${JSON.stringify(name)} cannot be published to`;
+      const text = `cannot publish to topic ${JSON.stringify(name)}: ${toError(error).message}`;
       throw new PulseworkError('PUBLISH_REFUSED', text, { cause: error });
     }
   }
