@@ -238,6 +238,7 @@ export function dueAfter(fromMs: number, delayMs: unknown): number {
   const dueMs = typeof delayMs === 'number' && delayMs >= 0 ? fromMs + delayMs : NaN;
   if (dueMs <= Number.MAX_SAFE_INTEGER) return dueMs;
   containRejection(delayMs);
-  const rule = 'a backoff must return a delay of 0 ms or more that keeps the due time within 2^53-1';
+  const rule =
+    'a backoff must return a delay of 0 ms or more, and the current time plus that delay must not exceed 2^53-1';
   throw new PulseworkError('POLICY_FAILED', `${rule}, got ${describeValue(delayMs)}`);
 }
