@@ -151,6 +151,8 @@ export class TopicConsumer implements ConsumerSide {
     const { topic, queued } = this;
     const connection = this.#connection;
     if (connection === undefined || !topic.startsWith('persistent:')) return false;
+    // An aborted transaction gives its messages back to the consumer that held them.
+    if (!this.#inTransactions.isIdle) return false;
     const dequeued = this.#dequeued;
     const isUndisturbed = (): boolean =>
       this.#connection === connection && this.#dequeued === dequeued && this.#acks.isIdle && !this.#seeks.isAsked;

@@ -36,10 +36,16 @@ export class TransactionalAcks {
   /** Messages whose transaction was open during a disconnect and then committed. */
   readonly #toRepeat = new Set<MessageId>();
   #disconnects = 0;
+  #undecided = 0;
 
   constructor(consumer: SettlingConsumer, parts: TransactionalAcksParts) {
     this.#consumer = consumer;
     this.#parts = parts;
+  }
+
+  /** Whether every acknowledgement's transaction is known to have ended. */
+  get isIdle(): boolean {
+    return this.#undecided === 0;
   }
 
   /**
@@ -54,10 +60,14 @@ export class TransactionalAcks {
     transaction.checkMayChange();
     const connection = this.#consumer.checkSettles();
     const disconnects = this.#disconnects;
-    const committed = (): void =>
-      disconnects === this.#disconnects ? this.#committed(ids) : this.repeatCommitted(ids);
+    this.#undecided += 1;
+    const committed = (): void => {
+      this.#undecided -= 1;
+      if (disconnects === this.#disconnects) this.#committed(ids);
+      else this.repeatCommitted(ids);
+    };
     // If the broker does not redeliver after an abort, the port requires the caller to request it (T-17).
-    transaction.join({ committed, aborted: () => undefined });
+    transaction.join({ committed, aborted: () => void (this.#undecided -= 1) });
     const { mostBits: txnidMostBits, leastBits: txnidLeastBits } = transaction.id;
     const messageId = this.#exactIds(ids);
     const body = {
