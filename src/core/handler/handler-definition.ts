@@ -92,7 +92,7 @@ export interface HandlerOptions {
   readonly ordering?: Ordering | undefined;
   /**
    * Messages buffered in the client, in addition to those being handled.
-   * @default `concurrency`, × `maxMessages` with `batch`
+   * @default `concurrency`, × `maxMessages` with `batch`; `wire()` raises it while the handler is fast
    */
   readonly prefetch?: number | undefined;
   readonly redelivery?: RedeliveryPolicyOptions | undefined;
