@@ -33,7 +33,7 @@ export function workflowTimeline({ record, journal }: WorkflowHistory): string {
 function title({ name, id, version, status, createdMs, runStartedMs, endedMs }: WorkflowRecord): string {
   const end = endedMs === undefined ? '' : ` after ${durationText(endedMs - createdMs)}`;
   const began = new Date(runStartedMs).toISOString();
-  return `${name} ${JSON.stringify(id)}, version ${version}, ${status}${end}; times since ${began}`;
+  return `${name} ${JSON.stringify(id)}, version ${version}, ${status}${end}; times are relative to ${began}`;
 }
 
 /**

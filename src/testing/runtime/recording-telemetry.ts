@@ -178,7 +178,7 @@ class Run implements RunObserver {
   #end(how: 'settled' | 'dropped'): void {
     const { start, end } = this.record;
     if (end !== 'running')
-      this.#problems.push(`run ${start.attempt} of ${formatMessageId(start.id)}: ${end}, then ${how}`);
+      this.#problems.push(`run ${start.attempt} of ${formatMessageId(start.id)} ended twice: ${end}, then ${how}`);
     this.record.end = how;
   }
 }

@@ -54,7 +54,7 @@ export function stepAddress(text: string): StepAddress {
       fullTopicName(replyTo);
       return address as unknown as StepAddress;
     }
-    throw new TypeError(`it has version ${describeValue(v)}, or fields are missing`);
+    throw new TypeError(`expected "v": 1 and all required fields; "v" is ${describeValue(v)}`);
   } catch (error) {
     const rule = `the property ${STEP_PROPERTY} is not a valid workflow step address: ${toError(error).message}`;
     throw new PulseworkError('WORKFLOW_VALUE_INVALID', rule);

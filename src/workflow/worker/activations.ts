@@ -103,7 +103,7 @@ export class Activations {
       const { logger } = this.#options.parts;
       const about = { workflow: key.name, id: key.id, error: toError(error) };
       if (isLost) logger.info('workflow lease lost; another worker may take over', about);
-      else logger.warn('workflow activation failed and will be retried', about);
+      else logger.warn('the worker could not run a workflow and will try again', about);
       hasFailed = true;
       // A failed acquire may still have taken the lease, so wait for it to expire.
       wakeMs = this.#options.parts.clock.now() + this.#options.parts.leaseMs;

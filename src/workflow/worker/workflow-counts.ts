@@ -45,7 +45,7 @@ export class WorkflowCounts {
       const none = missing.map((name) => ({ name, status: 'running', count: 0 }) as const);
       if (this.#isOpen) telemetry.count([...counts, ...none]);
     } catch (error) {
-      logger.warn('workflows could not be counted', { error: toError(error) });
+      logger.warn('could not count unfinished workflows for metrics', { error: toError(error) });
     }
     const tookMs = clock.now() - startedMs;
     this.#nextMs = Math.max(this.#nextMs, startedMs + tookMs * INTERVAL_PER_DURATION);
