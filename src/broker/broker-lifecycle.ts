@@ -4,11 +4,11 @@ import type { BrokerChange, BrokerStore, DurableBrokerStore, Stored, StoredBroke
 import { isDurable } from './log/broker-store.js';
 
 export interface BrokerLifeSteps {
-  /** Behind the store and before `restore`. */
+  /** Called after the store is opened and before `restore`. */
   readonly open: (stored: StoredBroker) => Promise<void>;
   /** Called once, before anything else is done to the broker. */
   readonly restore: (stored: StoredBroker) => void;
-  /** Before the store is closed, also where there is none. */
+  /** Called before the store is closed, even if the broker has no store. */
   readonly close: () => Promise<void>;
 }
 
@@ -31,7 +31,7 @@ export class BrokerLifecycle {
     return this.#isOpen;
   }
 
-  /** More calls than one are allowed, also after one that failed. */
+  /** Safe to call again, including after a failure. */
   async open(): Promise<void> {
     if (this.#closing !== undefined) throw closed();
     this.#opening ??= this.#open();

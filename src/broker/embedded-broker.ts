@@ -54,10 +54,7 @@ export interface EmbeddedBrokerOptions extends BrokerOptions {
    * disabled
    */
   readonly transactions?: BrokerTransactionOptions | undefined;
-  /**
-   * Storage for transactional acknowledgements, needed only with an external coordinator.
-   * @default provided by `transactions`
-   */
+  /** Stores pending acks for externally coordinated transactions. @default the provider of `transactions` */
   readonly pendingAcks?: PendingAckStoreProvider | undefined;
 }
 
@@ -94,7 +91,7 @@ export class EmbeddedBroker {
     this.#entries = new EntryFactory(this.options, this.clock);
     const later = (report: () => void): void => this.#turn.later(report);
     this.#life = new BrokerLifecycle(this.#store, {
-      // Which topics something of a transaction was left on is to be known before these come.
+      // Find the topics that have transaction records before restoring the topics.
       open: async ({ topics }) => this.transactions?.open(this.#isAlone ? topics : undefined),
       restore: (stored) => this.#restore(stored),
       close: () => this.#closeTransactions(),
@@ -150,17 +147,17 @@ export class EmbeddedBroker {
     this.#topics.grow(this.fullName(name), partitions);
   }
 
-  /** The full name that a short one stands for. @throws PulseworkError TOPIC_NAME_INVALID. */
+  /** Resolves a topic name to its full form. @throws PulseworkError TOPIC_NAME_INVALID. */
   fullName(name: string): string {
     return this.#registry.fullName(name);
   }
 
-  /** Full names of all topics; partitions one by one. */
+  /** Returns the full names of all topics, listing each partition separately. */
   topics(): readonly string[] {
     return this.#topics.names();
   }
 
-  /** Whether a topic, or a partition, exists; a partitioned topic itself does not count. */
+  /** Whether a topic or partition exists. False for the base name of a partitioned topic. */
   hasTopic(name: string): boolean {
     return this.#topics.has(this.fullName(name));
   }
@@ -173,14 +170,14 @@ export class EmbeddedBroker {
     return this.#topics.watch(changed);
   }
 
-  /** The partitions of a topic, or the topic itself when it has none; created when it does not exist. */
+  /** Returns a topic's partition names, or its own name if it is not partitioned. Creates a missing topic. */
   partitionsOf(name: string): readonly string[] {
     const full = this.fullName(name);
     if (this.#topics.partitions(full) === 0) this.#topics.open(full);
     return this.#topics.parts(full);
   }
 
-  /** How many partitions a topic has; 0 for one without, and for one that does not exist. */
+  /** Returns the number of partitions, or 0 if the topic is not partitioned or does not exist. */
   partitionCount(name: string): number {
     return this.#topics.partitions(this.fullName(name));
   }
@@ -222,8 +219,8 @@ export class EmbeddedBroker {
   }
 
   /**
-   * Stores a producer batch as one entry, routed and hashed by its first message (K-01). Delayed messages are rejected
-   * (Y-01). Sequence ids are consecutive, starting from the id in `origin`.
+   * Stores a producer batch as one entry, routed and hashed by its first message (K-01). Rejects delayed messages
+   * (Y-01). The messages get consecutive sequence ids, starting at `origin.sequenceId`.
    */
   async publishBatch(
     topic: string,
@@ -265,10 +262,11 @@ export class EmbeddedBroker {
   }
 
   /**
-   * Connects a producer to one topic or partition. For `wait-for-exclusive`, see `ProducerHandle.admitted`.
-   * @param disconnected called when the broker closes the producer and allows it to reconnect.
-   * @throws TransportError PRODUCER_BUSY if the name is in use or an exclusive producer is connected, PRODUCER_FENCED
-   * if `exclusive` finds other producers, TOPIC_TERMINATED, TOPIC_NOT_FOUND; ConfigurationError.
+   * Connects a producer to one topic or partition. With `wait-for-exclusive`, await `ProducerHandle.admitted`.
+   * @param disconnected Called when the broker closes the producer and it may reconnect.
+   * @throws TransportError PRODUCER_BUSY if the name is in use or the topic has an exclusive producer; PRODUCER_FENCED
+   * if `exclusive` is requested while other producers are connected; TOPIC_TERMINATED; TOPIC_NOT_FOUND.
+   * @throws ConfigurationError
    */
   producer(request: ProducerRequest, disconnected: () => void = () => undefined): ProducerHandle {
     checkProducerRequest(request, disconnected);
@@ -346,7 +344,7 @@ export class EmbeddedBroker {
     return topicStats(full, this.#topics.partitions(full), this.#topics.loaded(full), this.clock.now());
   }
 
-  /** A producer name that no other producer of this broker has. */
+  /** Generates a producer name that is unique on this broker. */
   newProducerName(): string {
     this.#lastProducerId += 1;
     return `embedded-${this.#lastProducerId}`;

@@ -1,6 +1,6 @@
 // Binary search.
 
-/** The first index of `length` items from which on `holds` is true; `length` when it is for none. */
+/** Binary search for the first index at which `holds` is true. Returns `length` if there is none. */
 export function firstIndex(length: number, holds: (index: number) => boolean): number {
   let low = 0;
   let high = length;

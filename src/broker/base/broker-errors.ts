@@ -9,7 +9,7 @@ export function topicNotFound(topic: string): TransportError {
   return new TransportError('TOPIC_NOT_FOUND', `topic "${topic}" does not exist`, { retriable: false });
 }
 
-/** Over the wire Pulsar's SubscriptionNotFound has this code too. */
+/** Uses the same code as the wire transport does for Pulsar's SubscriptionNotFound. */
 export function subscriptionNotFound(subscription: string, topic: string): TransportError {
   const text = `Subscription ${subscription} not found for topic ${topic}`;
   return new TransportError('TOPIC_NOT_FOUND', text, { retriable: false });
@@ -23,7 +23,7 @@ export function topicTerminated(topic: string): TransportError {
   return new TransportError('TOPIC_TERMINATED', `topic "${topic}" was already terminated`, { retriable: false });
 }
 
-/** In Pulsar's words (T-19). */
+/** Uses Pulsar's error text (T-19). */
 export function noTransactions(): TransportError {
   return new TransportError('NOT_ALLOWED', "Server don't support transaction ack!", { retriable: false });
 }

@@ -11,7 +11,10 @@ export interface BrokerOptions {
   readonly maxLedgerEntries?: number | undefined;
   /** Maximum ledger size in bytes. @default 16 MiB */
   readonly maxLedgerBytes?: number | undefined;
-  /** Largest message, or producer batch: payload, properties and keys. @default 5 MiB, as Pulsar's maxMessageSize */
+  /**
+   * The maximum size of a message or producer batch, including properties and keys.
+   * @default 5 MiB, like Pulsar's maxMessageSize
+   */
   readonly maxMessageBytes?: number | undefined;
   /** Delay before a newly active Failover consumer receives messages, in milliseconds (S-03). @default 1 second */
   readonly activeConsumerFailoverDelayMs?: number | undefined;
@@ -32,11 +35,12 @@ export interface BrokerOptions {
   readonly keySharedLookAheadPerConsumer?: number | undefined;
   /** Key_Shared look-ahead limit per subscription. @default 20,000 */
   readonly keySharedLookAheadPerSubscription?: number | undefined;
-  /** Messages that a Shared consumer gets before it is the next one's turn (S-04). @default 20 */
+  /** The number of messages sent to a Shared consumer before moving to the next consumer (S-04). @default 20 */
   readonly roundRobinChunk?: number | undefined;
   /**
-   * Whether Key_Shared places consumers on a ring (K-05); false: each new one takes half of the largest range (K-06).
-   * @default true, as subscriptionKeySharedUseConsistentHashing
+   * Whether Key_Shared uses consistent hashing (K-05). If false, each new consumer takes half of the largest hash range
+   * (K-06).
+   * @default true, like Pulsar's subscriptionKeySharedUseConsistentHashing
    */
   readonly keySharedConsistentHashing?: boolean | undefined;
   /**
@@ -137,7 +141,7 @@ export function checkParts({ clock, store, pendingAcks }: Parts, check: OptionCh
 }
 
 /**
- * @param checkMore checks what is no number or switch, see `checkParts`.
+ * @param checkMore Validates the options that are not numbers or booleans. See `checkParts`.
  * @throws ConfigurationError listing every problem.
  */
 export function resolveBrokerOptions(

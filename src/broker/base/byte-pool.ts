@@ -2,10 +2,10 @@
 // are the size of Node's buffer pool, so a long-lived copy retains at most 8 KiB.
 
 const BLOCK_BYTES = 8 * 1024;
-/** Larger ones would waste too much of a block. */
+/** Pooling larger arrays would waste too much of a block. */
 const MAX_POOLED_BYTES = BLOCK_BYTES / 4;
 
-/** Where a copy lies: in the block, from the offset on. */
+/** The location of a copy in the pool. */
 export interface PooledBytes {
   readonly block: Uint8Array;
   readonly offset: number;
@@ -15,7 +15,7 @@ export class BytePool {
   #block = new Uint8Array(0);
   #used = 0;
 
-  /** Shares nothing with `bytes`, and no byte with any other copy. */
+  /** Returns a copy that does not overlap `bytes` or any other copy. */
   copy(bytes: Uint8Array): Uint8Array {
     const { block, offset } = this.place(bytes);
     return new Uint8Array(block.buffer, block.byteOffset + offset, bytes.length);

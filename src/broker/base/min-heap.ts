@@ -29,7 +29,6 @@ export class MinHeap {
     this.#set(at, key, value);
   }
 
-  /** Removes the first item. */
   removeFirst(): void {
     const key = this.#keys.pop();
     const value = this.#values.pop();

@@ -1,7 +1,7 @@
 // Finds tracked positions in a range by scanning the range or the tracked set, whichever is smaller. This bounds the
 // cost of a cumulative acknowledgement by the number of entries it covers.
 
-/** @param from, to both included. */
+/** Returns the keys of `kept` in the inclusive range. */
 export function passedPositions(kept: ReadonlyMap<number, unknown>, from: number, to: number): number[] {
   if (kept.size < to - from) return [...kept.keys()].filter((position) => position >= from && position <= to);
   const positions: number[] = [];

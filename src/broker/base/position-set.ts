@@ -6,9 +6,9 @@ const ALL = -1;
 
 export class PositionSet {
   readonly #words = new Map<number, number>();
-  /** Indexes of the words after the first that have a bit. */
+  /** Indexes of the words with at least one bit set, excluding the first word. */
   #some: PositionSet | undefined;
-  /** Indexes of the words after the first that have all. */
+  /** Indexes of the words with all bits set, excluding the first word. */
   #full: PositionSet | undefined;
   #size = 0;
 
@@ -24,7 +24,7 @@ export class PositionSet {
     return this.#size > 0 && (this.#word(indexOf(position)) & bitOf(position)) !== 0;
   }
 
-  /** False when it was there before. */
+  /** Returns false if the position was already in the set. */
   add(position: number): boolean {
     const index = indexOf(position);
     const word = this.#word(index);
@@ -38,7 +38,7 @@ export class PositionSet {
     return true;
   }
 
-  /** False when it was not there. */
+  /** Returns false if the position was not in the set. */
   delete(position: number): boolean {
     if (!this.has(position)) return false;
     this.#remove(indexOf(position), bitOf(position));
@@ -52,7 +52,7 @@ export class PositionSet {
     return first;
   }
 
-  /** The first position at or after `from` that is here. */
+  /** Returns the first position at or after `from` that is in the set. */
   next(from: number): number | undefined {
     const index = indexOf(from);
     const here = this.#word(index) & bitsFrom(from);
@@ -61,7 +61,7 @@ export class PositionSet {
     return later === undefined ? undefined : later * BITS + lowestBit(this.#word(later));
   }
 
-  /** The first position at or after `from` that is not here. */
+  /** Returns the first position at or after `from` that is not in the set. */
   nextMissing(from: number): number {
     if (this.#size === 0) return from;
     const index = indexOf(from);
@@ -71,7 +71,7 @@ export class PositionSet {
     return later * BITS + lowestBit(~this.#word(later));
   }
 
-  /** Removes what lies in `from` to `to`, both included. */
+  /** Removes the inclusive range. */
   removeRange(from: number, to: number): void {
     for (let at = this.next(from); at !== undefined && at <= to; at = this.next(at)) {
       const index = indexOf(at);
@@ -121,7 +121,7 @@ function bitsFrom(position: number): number {
   return ALL << (position % BITS);
 }
 
-/** Counted from the right; `word` is not 0. */
+/** Returns the index of the lowest set bit. `word` must not be 0. */
 function lowestBit(word: number): number {
   return 31 - Math.clz32(word & -word);
 }

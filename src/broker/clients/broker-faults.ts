@@ -12,12 +12,12 @@ export interface InjectedFaults {
   end(): void;
 }
 
-/** The faults chosen for one delivery. */
+/** The faults to apply to one delivery. */
 export interface DeliveryFaults {
-  /** How long the connection stays silent before it closes, or undefined if it is not dropped. */
+  /** Milliseconds until the connection times out, or undefined if the delivery is not lost. */
   readonly silentMs: number | undefined;
   readonly delayMs: number;
-  /** Milliseconds until the copy of each duplicate. */
+  /** The delay of each duplicate, in milliseconds. */
   readonly copiesAfterMs: readonly number[];
   readonly disconnects: boolean;
 }
@@ -31,12 +31,12 @@ export interface ConnectionPlace {
 export class BrokerFaults {
   #injections: readonly Injection[] = [];
 
-  /** Whether nothing goes wrong at present. */
+  /** Whether no fault injection is active. */
   get none(): boolean {
     return this.#injections.length === 0;
   }
 
-  /** @param fullName of a topic. @throws ConfigurationError */
+  /** @param fullName Resolves a topic name to its full form. @throws ConfigurationError */
   inject(options: FaultOptions, fullName: (name: string) => string): InjectedFaults {
     const resolved = resolveFaults(options);
     const injection = new Injection({ ...resolved, topics: resolved.topics?.map(fullName) });
@@ -49,7 +49,7 @@ export class BrokerFaults {
     };
   }
 
-  /** Undefined where nothing is to happen. */
+  /** Returns undefined if no fault applies. */
   ofDelivery({ topic, subscription }: ConnectionPlace): DeliveryFaults | undefined {
     let delayMs = 0;
     let disconnects = false;
@@ -67,7 +67,7 @@ export class BrokerFaults {
     return { silentMs: undefined, delayMs, copiesAfterMs, disconnects };
   }
 
-  /** Milliseconds that the receipt of an acknowledgement is late. */
+  /** Returns the delay of an ack receipt, in milliseconds. */
   ofReceipt({ topic, subscription }: ConnectionPlace): number {
     let lateMs = 0;
     for (const injection of this.#injections)
@@ -75,7 +75,10 @@ export class BrokerFaults {
     return lateMs;
   }
 
-  /** When a publish fails: before the message is stored or after. @param topic full name, with its partition or without */
+  /**
+   * Decides whether a publish fails, and whether before or after the message is stored.
+   * @param topic The full name, with or without a partition suffix.
+   */
   ofPublish(topic: string): 'before' | 'after' | undefined {
     for (const injection of this.#injections) {
       const when = injection.concerns(topic) ? injection.drawPublish() : undefined;
@@ -85,7 +88,7 @@ export class BrokerFaults {
   }
 }
 
-/** The error of everything that is lost on purpose. */
+/** Creates the error for a simulated connection loss. */
 export function lostOnPurpose(what: string): TransportError {
   return new TransportError('CONNECTION_LOST', `${what}: simulated connection loss`, { retriable: true });
 }
@@ -108,7 +111,7 @@ class Injection {
     return subscription === undefined || subscriptions === undefined || subscriptions.includes(subscription);
   }
 
-  /** The milliseconds of the fault where it happens now; 0 for one without a time. */
+  /** Returns the fault's duration in milliseconds (0 if it has none), or undefined if it does not occur this time. */
   draw(name: FaultName): number | undefined {
     const fault = this.#options.faults.get(name);
     if (fault === undefined || !this.#happens(name, fault)) return undefined;
@@ -130,7 +133,7 @@ class Injection {
   }
 }
 
-/** Mulberry32: small, and the same everywhere. */
+/** Mulberry32, a small generator that gives the same sequence on every platform. */
 function seeded(seed: number): () => number {
   let state = seed >>> 0;
   return () => {

@@ -11,7 +11,7 @@ export interface ConnectionParts {
   readonly place: ConnectionPlace;
   readonly faults: BrokerFaults;
   readonly clock: Clock;
-  /** Runs in the broker's next turn: a dispatch that is going on must not lose its consumer. */
+  /** Defers `run` to the broker's next turn, so that a running dispatch does not lose its consumer. */
   readonly later: (run: () => void) => void;
 }
 
@@ -24,19 +24,19 @@ interface Late {
 export class ConsumerConnection implements ConsumerSink {
   readonly #sink: ConsumerSink;
   readonly #parts: ConnectionParts;
-  /** Of its subscription: the consumer and how it is disconnected. */
+  /** The broker-side consumer and its disconnect callback, set by `opened`. */
   #consumer: BrokerConsumer | undefined;
   #disconnect: () => void = () => undefined;
-  /** In the order in which they left the broker; due times never fall. */
+  /** Delayed deliveries in dispatch order. Due times never decrease. */
   readonly #late: Late[] = [];
   #timer: Timer | undefined;
   /** All other timers. They are cancelled when the connection closes. */
   readonly #timers = new Set<Timer>();
-  /** Whether what is sent is lost, and when that is found out. */
+  /** Whether the connection silently drops deliveries. */
   #silent = false;
-  /** Entries that the client gave back in the order of their key, by `ledger:entry`, while copies are under way. */
+  /** Entries, by `ledger:entry`, that the client returned with an ordered nack while duplicates are in flight. */
   readonly #givenBack = new Set<string>();
-  /** Receipts under way: they fail when the connection does. */
+  /** Pending receipts, which fail if the connection is lost. */
   readonly #receipts = new Set<() => void>();
 
   constructor(sink: ConsumerSink, parts: ConnectionParts) {
@@ -44,15 +44,15 @@ export class ConsumerConnection implements ConsumerSink {
     this.#parts = parts;
   }
 
-  /** @param disconnect takes the consumer off its subscription; what it holds goes back, uncounted */
+  /** @param disconnect Removes the consumer and requeues its messages without raising their redelivery counts. */
   opened(consumer: BrokerConsumer, disconnect: () => void): void {
     this.#consumer = consumer;
     this.#disconnect = disconnect;
   }
 
   /**
-   * Records entries that the client returned to keep key order. No duplicate may arrive before the broker redelivers
-   * them, because the client would conclude that the key is unblocked (K-46).
+   * Suppresses duplicates of entries returned with an ordered nack until the broker redelivers them in order. The
+   * client treats a redelivery as proof that no earlier message is waiting (K-46).
    */
   gaveBack(ids: readonly EntryPosition[]): void {
     if (!this.#parts.faults.none || this.#timers.size > 0) for (const id of ids) this.#givenBack.add(keyOf(id));
@@ -89,7 +89,7 @@ export class ConsumerConnection implements ConsumerSink {
     this.#sink.disconnected();
   }
 
-  /** Its consumer left: nothing comes any more, and no timer keeps the process for it. */
+  /** Stops deliveries and cancels timers, so that they do not keep the process alive. */
   closed(): void {
     this.#silent = true;
     this.#late.length = 0;
@@ -100,7 +100,7 @@ export class ConsumerConnection implements ConsumerSink {
     this.#receipts.clear();
   }
 
-  /** The receipt of an acknowledgement as the client gets it. */
+  /** Applies injected faults to an ack receipt. */
   receipt(stored: Stored): Stored {
     const { faults, place } = this.#parts;
     const lateMs = faults.none ? 0 : faults.ofReceipt(place);
@@ -120,7 +120,7 @@ export class ConsumerConnection implements ConsumerSink {
     this.#sink.deliver(delivered);
   }
 
-  /** Hands on now, or behind what is late. */
+  /** Delivers after `delayMs`, without overtaking earlier delayed deliveries. */
   #pass(delayMs: number, arrive: () => void): void {
     if (delayMs === 0 && this.#late.length === 0) return arrive();
     const dueMs = Math.max(this.#parts.clock.now() + delayMs, this.#late.at(-1)?.dueMs ?? 0);
@@ -170,7 +170,7 @@ export class ConsumerConnection implements ConsumerSink {
   #copyAfter(ms: number, delivered: DeliveredEntry): void {
     const arrive = (): void => {
       if (this.#silent || this.#consumer?.connected !== true || this.#givenBack.has(keyOf(delivered))) return;
-      // A copy uses up permits as every delivery does: the client counts it.
+      // A duplicate consumes permits, because the client counts it like any other delivery.
       this.#consumer.grant(-(delivered.unacked?.count ?? delivered.entry.messageCount));
       this.#sink.deliver(delivered);
     };
@@ -183,7 +183,7 @@ function keyOf({ ledgerId, entryId }: Pick<EntryPosition, 'ledgerId' | 'entryId'
   return `${ledgerId}:${entryId}`;
 }
 
-/** Copies a delivered entry, because the broker's object is valid only during the call. */
+/** Copies a delivery, because the broker's object is valid only during the call. */
 function lasting(delivered: DeliveredEntry): DeliveredEntry {
   const { unacked, entry } = delivered;
   if (unacked === undefined) return { ...delivered };

@@ -47,7 +47,7 @@ export class ConsumerHandle {
       throw new PulseworkError('CONFIGURATION_INVALID', rule);
     }
     this.#checkOpen();
-    // Permits for a consumer that the broker closed are void, as on a connection that just broke.
+    // Ignore permits for a consumer that the broker closed, as a broken connection would.
     if (!this.#consumer.connected) return;
     this.#consumer.grant(permits);
     this.#subscription.used();
@@ -99,7 +99,7 @@ export class ConsumerHandle {
     return this.#connection.receipt(this.#subscription.acknowledgeUpTo(this.#consumer, place));
   }
 
-  /** Whole entries; ids not pending here are ignored (S-22). On Exclusive and Failover everything is sent again. */
+  /** Redelivers whole entries, ignoring ids not pending here (S-22). Exclusive and Failover redeliver everything. */
   redeliver(ids: readonly MessageId[]): void {
     this.#checkConnected();
     const positions = new Set(this.#placesOf(ids).map(({ position }) => position));
@@ -140,14 +140,14 @@ export class ConsumerHandle {
   seek(to: MessageId | Date | 'earliest' | 'latest'): void {
     this.#checkConnected();
     seeksMessage(to);
-    // There is nothing to go back to.
+    // A non-persistent topic has no history to seek in.
     if (this.#broker.isVolatile) return;
     this.#subscription.seek(this.#seekPlace(to));
   }
 
   /**
-   * Deletes the subscription, with all that it has not acknowledged, and closes this consumer.
-   * @throws TransportError BROKER_ERROR, retriable, unless it is the only one that is connected (S-30).
+   * Deletes the subscription and its backlog, and closes this consumer.
+   * @throws TransportError BROKER_ERROR, retriable, unless this is the only connected consumer (S-30).
    */
   unsubscribe(): void {
     this.#checkConnected();

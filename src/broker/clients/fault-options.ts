@@ -17,7 +17,10 @@ export interface FaultRule {
 export interface FaultOptions {
   /** The random seed. The same seed and calls produce the same faults. @default 1 */
   readonly seed?: number | undefined;
-  /** Short or full names; a partitioned topic stands for its partitions. @default all, letter topics included */
+  /**
+   * The affected topics, by short or full name. A partitioned topic includes its partitions.
+   * @default all topics, including retry and dead letter topics
+   */
   readonly topics?: readonly string[] | undefined;
   /** The subscriptions whose consumers are affected. Does not apply to publishes. @default all */
   readonly subscriptions?: readonly string[] | undefined;
@@ -41,7 +44,10 @@ export interface FaultOptions {
    * `broker.publish`. @default stored is chosen at random
    */
   readonly failPublish?: number | (FaultRule & { readonly stored?: boolean | undefined }) | undefined;
-  /** The receipt of an acknowledgement comes `ms` late; CONNECTION_LOST if its connection ends before. @default ms 1 to 1,000 */
+  /**
+   * Delays an ack receipt by `ms`. The ack fails with CONNECTION_LOST if the connection closes first.
+   * @default ms 1 to 1,000
+   */
   readonly slowAcknowledge?: number | (FaultRule & { readonly ms?: FaultTime | undefined }) | undefined;
 }
 
@@ -51,9 +57,9 @@ export type FaultName = (typeof FAULT_NAMES)[number];
 export interface ResolvedFault {
   readonly probability: number;
   readonly times: number;
-  /** The silence, the delay, or the time until the copy. */
+  /** The range of the fault's duration: the silence, the delay or the time until the duplicate. */
   readonly ms: readonly [number, number];
-  /** Of `failPublish`; undefined: either. */
+  /** For `failPublish`, whether the message is stored despite the failure. Undefined allows both. */
   readonly stored: boolean | undefined;
 }
 

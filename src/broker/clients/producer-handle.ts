@@ -25,7 +25,7 @@ export class ProducerHandle {
   /** Full name of the topic, with its partition. */
   readonly topic: string;
   readonly producerName: string;
-  /** The highest sequence id that a deduplicating broker has of a producer of this name; -1 for none (S-44). */
+  /** The highest sequence id that deduplication has recorded for this producer name, or -1 (S-44). */
   readonly lastSequenceId: number;
   readonly #parts: ProducerHandleParts;
   readonly #producer: BrokerProducer;
@@ -39,7 +39,7 @@ export class ProducerHandle {
     this.#producer = producer;
   }
 
-  /** Whether it may publish now. */
+  /** Whether the producer may publish now. */
   get isAttached(): boolean {
     return this.#producer.state === 'attached';
   }
@@ -50,8 +50,8 @@ export class ProducerHandle {
   }
 
   /**
-   * With `wait-for-exclusive` resolves once the producer has the topic for itself.
-   * @throws TransportError PRODUCER_FENCED, ALREADY_CLOSED; CONNECTION_LOST, after which it may get in line again.
+   * With `wait-for-exclusive`, resolves when the producer has exclusive access.
+   * @throws TransportError PRODUCER_FENCED; ALREADY_CLOSED; CONNECTION_LOST, after which the producer may reconnect.
    */
   async admitted(): Promise<void> {
     if (this.#producer.waited !== undefined) await this.#producer.waited;
@@ -126,9 +126,9 @@ export class ProducerHandle {
   }
 
   /**
-   * Makes the topic a part of the transaction: what is published in it afterwards keeps its place among all that is published.
-   * @throws TransportError TRANSACTION_ENDED; NOT_SUPPORTED on a topic that is not persistent; NOT_ALLOWED where the broker has
-   *   no transactions; BROKER_ERROR, retriable.
+   * Adds the topic to the transaction. Later transactional messages keep their order relative to other messages.
+   * @throws TransportError TRANSACTION_ENDED; NOT_SUPPORTED on a non-persistent topic; NOT_ALLOWED if transactions are
+   * disabled; BROKER_ERROR, retriable.
    */
   join(transaction: string): Promise<void> {
     return this.#parts.topic.transactions.join(transaction);
@@ -141,7 +141,7 @@ export class ProducerHandle {
     else this.#producer.become('closed');
   }
 
-  /** @throws ConfigurationError; TransportError NOT_SUPPORTED where entries have no place of their own. */
+  /** @throws ConfigurationError; TransportError NOT_SUPPORTED on a non-persistent topic. */
   #checkChunk(chunk: ChunkOrigin, { payload }: StoredMessage): void {
     checkChunk(chunk, payload?.length ?? 0);
     const { name, isVolatile } = this.#parts.topic;
@@ -157,7 +157,7 @@ export class ProducerHandle {
     if (!this.isAttached) throw this.#refusal();
   }
 
-  /** @returns whether it is to fail on purpose once the message is stored. */
+  /** @returns 'after' if an injected fault must fail the publish after the message is stored. */
   #faults(): 'after' | undefined {
     const { faults } = this.#parts;
     const fails = faults.none ? undefined : faults.ofPublish(this.topic);

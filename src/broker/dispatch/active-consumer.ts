@@ -5,7 +5,10 @@ import { murmur3 } from '../../core/message/key-hash.js';
 
 const POINTS_PER_CONSUMER = 100;
 
-/** @param consumers in any order; only those of the lowest priority number count. @returns undefined for no consumers. */
+/**
+ * @param consumers In any order. Only those with the lowest priority level are candidates.
+ * @returns Undefined if there are no consumers.
+ */
 export function chooseActive<C extends Pick<BrokerConsumer, 'name' | 'priority'>>(
   topic: string,
   consumers: readonly C[],
@@ -26,7 +29,7 @@ function ownerOnRing<C extends { readonly name: string }>(hash: number, consumer
   return ceiling === undefined ? undefined : points.get(ceiling);
 }
 
-/** By UTF-16 unit, as Java compares names. */
+/** Compares by UTF-16 code unit, like Java. */
 function compareText(a: string, b: string): number {
   if (a === b) return 0;
   return a < b ? -1 : 1;

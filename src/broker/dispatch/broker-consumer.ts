@@ -15,14 +15,14 @@ export interface DeliveredEntry {
   readonly redeliveryCount: number;
 }
 
-/** The client's end. Called by the broker's own turn, never inside a call that the client makes. */
+/** The client's callbacks. The broker calls them asynchronously, never during a call from the client. */
 export interface ConsumerSink {
   deliver(delivered: DeliveredEntry): void;
   /** Failover only: whether this is the active consumer now. */
   activeChanged(active: boolean): void;
-  /** The broker closed this consumer, without counting anything (seek, unload); the client may subscribe again. */
+  /** The broker closed this consumer (seek, unload) without raising redelivery counts. The client may resubscribe. */
   disconnected(): void;
-  /** The topic was terminated and this subscription has acknowledged all of it (G-13). May be told more than once. */
+  /** The topic is terminated and the subscription has no backlog (G-13). May be called more than once. */
   endOfTopic?(): void;
   /** A limit on unacknowledged messages was reached or left. Unlike the others, may be called inside a client call. */
   unackedLimit?(scope: 'consumer' | 'subscription', reached: boolean): void;
@@ -32,11 +32,11 @@ export interface ConsumerFacts {
   readonly name: string;
   /** Lower is served first. */
   readonly priority: number;
-  /** Unacknowledged messages at which the broker sends no more (S-12); Infinity for none. */
+  /** The unacked message count at which dispatch stops (S-12), or Infinity for no limit. */
   readonly maxUnacked: number;
-  /** Of its connecting. */
+  /** The time at which the consumer connects. */
   readonly nowMs: number;
-  /** Undefined on other types than Key_Shared. */
+  /** Set only for Key_Shared. */
   readonly keyShared?: KeySharedSettings | undefined;
 }
 
@@ -49,11 +49,11 @@ export class BrokerConsumer {
   readonly redeliveries: RedeliveryRate;
   /** Position of each unacknowledged entry and how many of its messages are unacknowledged. */
   readonly pending = new Map<number, number>();
-  /** False once it left its subscription, by itself or because the broker closed it. */
+  /** False once the client or the broker has closed the consumer. */
   connected = true;
   readonly #maxUnacked: number;
   #permits = 0;
-  /** Permits that came while blocked: handed over when unblocked (S-12). */
+  /** Permits received while the consumer is blocked. They take effect when it is unblocked (S-12). */
   #parkedPermits = 0;
   #unacked = 0;
   #blocked = false;
@@ -104,7 +104,7 @@ export class BrokerConsumer {
     return messages;
   }
 
-  /** Takes the whole entry out of what is pending. Returns how many messages that were, 0 when it was not pending. */
+  /** Removes a pending entry and returns its number of unacked messages, or 0 if it was not pending. */
   forget(position: number): number {
     const messages = this.pending.get(position);
     if (messages === undefined) return 0;

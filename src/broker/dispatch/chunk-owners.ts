@@ -5,13 +5,13 @@ import type { ChunkOrigin, Entry } from '../log/entry.js';
 import { PositionSet } from '../base/position-set.js';
 
 export class ChunkOwners {
-  /** By message: of which the first chunk was sent and the last one not. */
+  /** The consumer of each message whose first chunk was sent and whose last chunk was not. */
   readonly #takers = new Map<string, BrokerConsumer>();
   /** Queues of consumers that cannot receive yet. No queue is empty. */
   readonly #waiting = new Map<BrokerConsumer, PositionSet>();
   #size = 0;
 
-  /** How many chunks wait. */
+  /** The number of waiting chunks. */
   get size(): number {
     return this.#size;
   }
@@ -55,7 +55,7 @@ export class ChunkOwners {
     }
   }
 
-  /** From and to included. */
+  /** Deletes the inclusive range. */
   deleteRange(from: number, to: number): void {
     for (const [consumer, waiting] of this.#waiting) {
       const before = waiting.size;

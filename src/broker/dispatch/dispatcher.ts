@@ -8,7 +8,7 @@ import type { Cursor } from '../log/cursor.js';
 import type { TopicLog } from '../log/topic-log.js';
 import type { EntryPart } from './pending-positions.js';
 
-/** The subscription state and callbacks available to a dispatcher. */
+/** The subscription state and callbacks that a dispatcher uses. */
 export interface DispatchContext {
   /** Full topic name. */
   readonly topic: string;
@@ -16,22 +16,22 @@ export interface DispatchContext {
   readonly cursor: Cursor;
   readonly clock: Clock;
   readonly options: ResolvedBrokerOptions;
-  /** Whether delivery times are honoured at all: on topics that keep nothing they are not. */
+  /** Whether delayed delivery applies. False on non-persistent topics. */
   readonly honoursDelays: boolean;
-  /** Asks for a call of `dispatch` in the broker's next turn. */
+  /** Schedules `dispatch` for the broker's next turn. */
   schedule(): void;
-  /** Runs `report` in the next turn: clients are never called inside a call that they make. */
+  /** Defers `report` to the next turn, so that clients are never called reentrantly. */
   later(report: () => void): void;
-  /** Treats a position as acknowledged because the store rejected its entry. */
+  /** Treats an entry that the store rejected as acknowledged. */
   skip(position: number): void;
-  /** No message of the entry may be sent: acknowledged in a transaction that is open (T-15). It comes by `freed`, or never. */
+  /** Whether an open transaction acknowledged the entry (T-15). Only `freed` makes it dispatchable again. */
   withholds(position: number): boolean;
   /** The messages of a batch that may be sent; undefined for all. */
   unackedOf(position: number): AckSet | undefined;
 }
 
 export interface DispatcherStats {
-  /** Entries that wait to be delivered again. */
+  /** The number of entries awaiting redelivery. */
   readonly replay: number;
   /** Entries parked until their delivery time. */
   readonly delayed: number;
@@ -56,7 +56,7 @@ export const NOTHING_WAITS: DispatcherStats = {
 export interface Dispatcher {
   readonly type: SubscriptionType;
   readonly consumers: readonly BrokerConsumer[];
-  /** @throws TransportError NOT_ALLOWED when Key_Shared has no hashes for it; then nothing has changed (G-09). */
+  /** @throws TransportError NOT_ALLOWED, without changing state, if Key_Shared cannot assign a hash range (G-09). */
   add(consumer: BrokerConsumer): void;
   /** Returns the consumer's pending entries without increasing redelivery counts (S-24, A-18). */
   remove(consumer: BrokerConsumer): void;
@@ -64,12 +64,12 @@ export interface Dispatcher {
   /** Ids that are not pending at this consumer are ignored (S-22). Exclusive and Failover send everything again. */
   redeliver(consumer: BrokerConsumer, positions: Iterable<number>): void;
   /**
-   * Marks `nacked` as failed. Ordered Key_Shared withholds later entries with their keys until they are acknowledged
-   * (K-24). If the subscription type allows it, `returned` entries are redelivered without raising their counts (K-27).
-   * Entries that this consumer does not hold are ignored.
+   * On ordered Key_Shared, blocks later messages with the keys of `nacked` until those entries are acknowledged (K-24).
+   * Redelivers `returned` without raising redelivery counts (K-27), if the subscription type can redeliver single
+   * entries. Ignores entries that are not pending at this consumer.
    */
   negativeAcknowledgeOrdered(consumer: BrokerConsumer, nacked: Iterable<number>, returned: Iterable<number>): void;
-  /** The whole entry was acknowledged by `consumer`, by someone else on its behalf (A-14) or, undefined, by a commit. */
+  /** The whole entry was acknowledged. `consumer` need not be its holder (A-14), and is undefined for a commit. */
   acknowledged(consumer: BrokerConsumer | undefined, position: number): void;
   /** One message of a batch was acknowledged. Without a `consumer`, only the redelivery count is reset. */
   acknowledgedOne(consumer: BrokerConsumer | undefined, position: number): void;
@@ -80,15 +80,15 @@ export interface Dispatcher {
    * every unacknowledged message is sent again. `positions` is empty for a cumulative acknowledgement.
    */
   freed(positions: readonly number[]): void;
-  /** Everything in `from` to `to`, both included, was acknowledged; what lies before was already. */
+  /** The inclusive range was acknowledged. Earlier entries were already acknowledged. */
   acknowledgedUpTo(from: number, to: number): void;
-  /** Takes out all consumers: what they hold is forgotten in one step. @returns them */
+  /** Removes all consumers and their pending entries at once. @returns The removed consumers. */
   removeAll(): readonly BrokerConsumer[];
-  /** Takes out the consumers that a seek disconnects (S-28). @returns them */
+  /** Removes the consumers that a seek disconnects (S-28). @returns The removed consumers. */
   removeForSeek(): readonly BrokerConsumer[];
-  /** The cursor was set anew. */
+  /** Called after the cursor is reset. */
   reset(): void;
-  /** Sends what can be sent. */
+  /** Sends available entries to consumers with permits. */
   dispatch(): void;
   stats(): DispatcherStats;
 }

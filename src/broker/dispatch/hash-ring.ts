@@ -14,11 +14,11 @@ export function slotOf(keyHash: number): number {
 }
 
 export class HashRing<Owner extends { readonly name: string }> implements KeySelector<Owner> {
-  /** Several owners where points collide: the first one added has the point, the others wait behind it. */
+  /** The owners of each point. On a collision, the first owner holds the point and the others queue for it. */
   readonly #points = new Map<number, Owner[]>();
-  /** Made when it is asked for: consumers often come and go together. */
+  /** Computed lazily, because consumers often join and leave in groups. */
   #sorted: readonly number[] | undefined;
-  /** The owners of each name, by index. The index gives consumers with the same name different points. */
+  /** Owners by name and index. The index gives consumers with the same name different points. */
   readonly #names = new Map<string, (Owner | undefined)[]>();
 
   slotOf(keyHash: number): number {
@@ -54,7 +54,7 @@ export class HashRing<Owner extends { readonly name: string }> implements KeySel
     this.#sorted = undefined;
   }
 
-  /** The owner of a slot: that of the next point at or after it, round the end. */
+  /** Returns the owner of the first point at or after `slot`, wrapping around the ring. */
   select(slot: number): Owner | undefined {
     const sorted = (this.#sorted ??= [...this.#points.keys()].sort((a, b) => a - b));
     const point = sorted[firstIndex(sorted.length, (i) => (sorted[i] ?? Infinity) >= slot)] ?? sorted[0];

@@ -6,13 +6,13 @@ import { PositionSet } from '../base/position-set.js';
 import { passedPositions } from '../base/passed-positions.js';
 
 interface WaitingSlot<Taker> {
-  /** Some may have been deleted meanwhile; the first one never is. */
+  /** May contain deleted positions, but never at the top of the heap. */
   readonly positions: MinHeap;
   /** The consumer that may receive these entries, if any. */
   taker: Taker | undefined;
 }
 
-/** The first position of each slot that one taker may get. */
+/** The first position of each slot that a consumer may receive. */
 interface Heads {
   readonly ofFreeSlots: PositionSet;
   readonly ofRetryingSlots: PositionSet;
@@ -25,7 +25,7 @@ export class KeyReplay<Taker> {
   readonly #waiting = new Map<number, WaitingSlot<Taker>>();
   readonly #heads = new Map<Taker, Heads>();
 
-  /** @param lastAllowed of a slot that retries: nothing later may be taken; undefined for a free slot. */
+  /** @param lastAllowed Returns the last dispatchable position of a retrying slot, or undefined for other slots. */
   constructor(lastAllowed: (slot: number) => number | undefined) {
     this.#lastAllowed = lastAllowed;
   }
@@ -34,7 +34,7 @@ export class KeyReplay<Taker> {
     return this.#slotOf.size;
   }
 
-  /** @param taker the consumer that may currently receive this slot's entries, if any. */
+  /** @param taker The consumer that may currently receive this slot's entries, if any. */
   add(position: number, slot: number, taker: Taker | undefined): void {
     this.#slotOf.set(position, slot);
     const waiting = this.#waiting.get(slot) ?? this.#newSlot(slot);
@@ -44,7 +44,7 @@ export class KeyReplay<Taker> {
     this.#putHead(slot, waiting);
   }
 
-  /** Takes out the smallest position that `taker` may get. @param retryingOnly passes over the free slots. */
+  /** Removes and returns the first position available to `taker`. @param retryingOnly Skips non-retrying slots. */
   next(taker: Taker, retryingOnly = false): number | undefined {
     const heads = this.#heads.get(taker);
     if (heads === undefined) return undefined;
@@ -65,7 +65,7 @@ export class KeyReplay<Taker> {
     if (isFirst) this.#putHead(slot, waiting);
   }
 
-  /** Deletes the positions from `from` to `to`, inclusive. */
+  /** Deletes the inclusive range. */
   deleteRange(from: number, to: number): void {
     for (const position of passedPositions(this.#slotOf, from, to)) this.delete(position);
   }
@@ -79,7 +79,7 @@ export class KeyReplay<Taker> {
     this.#putHead(slot, waiting);
   }
 
-  /** Call when the set of dispatchable entries in this slot changes. */
+  /** Call when the result of `lastAllowed` changes for this slot. */
   allowedChanged(slot: number): void {
     const waiting = this.#waiting.get(slot);
     if (waiting === undefined) return;
@@ -87,12 +87,12 @@ export class KeyReplay<Taker> {
     this.#putHead(slot, waiting);
   }
 
-  /** The takers changed. */
+  /** Reassigns all waiting slots after the consumers change. */
   reassign(takerOf: (slot: number) => Taker | undefined): void {
     for (const slot of this.#waiting.keys()) this.assign(slot, takerOf(slot));
   }
 
-  /** It takes nothing more; afterwards slots are assigned anew. */
+  /** Removes a consumer. The caller must then reassign the slots. */
   forgetTaker(taker: Taker): void {
     this.#heads.delete(taker);
   }

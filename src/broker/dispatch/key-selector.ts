@@ -5,9 +5,9 @@ import { SplitRanges } from './split-ranges.js';
 import { StickyRanges } from './sticky-ranges.js';
 import type { KeySelector, SlotRange } from './slots.js';
 
-/** A consumer's Key_Shared policy. All consumers of a subscription must use the same mode and ordering (K-07). */
+/** A Key_Shared consumer's policy. All consumers of a subscription must use the same mode and ordering (K-07). */
 export interface KeySharedSettings {
-  /** The hash slots it takes; undefined leaves the choice to the broker (AUTO_SPLIT). */
+  /** The consumer's hash ranges. If undefined, the broker assigns them (AUTO_SPLIT). */
   readonly stickyRanges: readonly SlotRange[] | undefined;
   /** A key that moves to another consumer is not drained first (K-15). */
   readonly allowOutOfOrder: boolean;
@@ -20,7 +20,7 @@ export function keySelectorFor<
   return consistentHashing ? new HashRing() : new SplitRanges();
 }
 
-/** Why a consumer cannot join those that are connected (K-07), in the words of Pulsar; undefined when it can. */
+/** Returns Pulsar's error text if the joining consumer's policy conflicts with the active policy (K-07). */
 export function keySharedConflict(
   active: KeySharedSettings | undefined,
   joining: KeySharedSettings | undefined,

@@ -19,13 +19,13 @@ export class KeySharedDispatcher extends MultiDispatcher {
   readonly #selector: KeySelector<BrokerConsumer>;
   readonly #ordered: boolean;
   /**
-   * By slot, one holder at a time (K-08). A slot drains while its holder is not the one that the selector names (K-09), so
-   * consumers that come and go change nothing here. Stays empty where order is not asked for.
+   * The single holder of each slot (K-08). A slot is draining while its holder differs from the selector's choice
+   * (K-09), so ownership changes need no update here. Empty if out-of-order delivery is allowed.
    */
   readonly #held = new Map<number, Held>();
-  /** How many slots drain. */
+  /** The number of draining slots. */
   #draining = 0;
-  /** Stays empty where order is not asked for, and where the broker's switch is off. */
+  /** Empty if out-of-order delivery is allowed or `keySharedNegativeAckOrdering` is off. */
   readonly #retrying = new RetryingHashes();
   readonly #replay = new KeyReplay<BrokerConsumer>((slot) => this.#retrying.earliest(slot));
 
@@ -75,7 +75,7 @@ export class KeySharedDispatcher extends MultiDispatcher {
     return this.#draining;
   }
 
-  /** @throws TransportError NOT_ALLOWED if the selector rejects the consumer. The state is then unchanged. */
+  /** @throws TransportError NOT_ALLOWED, without changing state, if the selector rejects the consumer. */
   protected consumerAdded(consumer: BrokerConsumer): void {
     this.#selector.add(consumer);
     this.#ownersChanged();
@@ -128,7 +128,7 @@ export class KeySharedDispatcher extends MultiDispatcher {
     this.#replay.allowedChanged(slot);
   }
 
-  /** Where a transaction is committed its acknowledgements come this way too, and not before (K-28). */
+  /** Transactional acks also reach this method, but only on commit (K-28). */
   #heldBackChanged(slot: number): void {
     this.#replay.allowedChanged(slot);
     this.context.schedule();
@@ -142,7 +142,7 @@ export class KeySharedDispatcher extends MultiDispatcher {
     return this.#retrying.positions >= this.context.options.keySharedMaxRetryingPositions;
   }
 
-  /** Costs a step per hash slot that is held or waits, however many entries that are. */
+  /** Linear in the number of held or waiting slots, regardless of the number of entries. */
   #ownersChanged(): void {
     this.#draining = 0;
     for (const [slot, { holder }] of this.#held) if (this.#selector.select(slot) !== holder) this.#draining += 1;
@@ -183,7 +183,7 @@ export class KeySharedDispatcher extends MultiDispatcher {
     else held.entries += 1;
   }
 
-  /** The consumer that may get entries of this hash now; undefined while another one's are drained (K-10), or for no owner. */
+  /** Returns the consumer for this slot, or undefined if the slot is draining (K-10) or has no owner. */
   #takerOf(slot: number): BrokerConsumer | undefined {
     const owner = this.#selector.select(slot);
     const holder = this.#held.get(slot)?.holder;

@@ -9,11 +9,11 @@ import type { EntryPart } from './pending-positions.js';
 export abstract class MultiDispatcher implements Dispatcher {
   abstract readonly type: 'shared' | 'key-shared';
   protected readonly context: DispatchContext;
-  /** Sorted by priority, within one priority as they came. */
+  /** Sorted by priority, then by connection order. */
   readonly #consumers: BrokerConsumer[] = [];
   /** Redelivery requests per unacknowledged entry, in memory only (A-16). */
   readonly #counts = new Map<number, number>();
-  /** The sum of them. */
+  /** The sum of `#counts`. */
   #redeliveries = 0;
   readonly #delayed: DelayedPositions;
   #readPosition = 0;
@@ -26,16 +26,16 @@ export abstract class MultiDispatcher implements Dispatcher {
   }
 
   abstract dispatch(): void;
-  /** How many entries wait to be delivered again. */
+  /** The number of entries awaiting redelivery. */
   protected abstract get replaySize(): number;
   protected abstract consumerAdded(consumer: BrokerConsumer): void;
   protected abstract consumerRemoved(consumer: BrokerConsumer): void;
   protected abstract replay(position: number): void;
   protected abstract forgetReplay(position: number): void;
-  /** From and to included. */
+  /** The range is inclusive. */
   protected abstract forgetReplayRange(from: number, to: number): void;
   protected abstract clearReplay(): void;
-  /** Called when `consumer` no longer holds an entry, because it was acknowledged or nacked. */
+  /** Called when `consumer` no longer holds an entry, after an ack or a redelivery request. */
   protected abstract released(consumer: BrokerConsumer, position: number): void;
   protected abstract get drainingHashes(): number;
 
@@ -71,7 +71,7 @@ export abstract class MultiDispatcher implements Dispatcher {
 
   removeAll(): readonly BrokerConsumer[] {
     const all = this.#consumers.splice(0);
-    // First of all, so that nothing is handed from one that leaves to the next.
+    // Reset first, so that entries are not passed between departing consumers.
     this.reset();
     for (const consumer of all) {
       this.#changeUnacked(-consumer.unacked);
@@ -114,7 +114,7 @@ export abstract class MultiDispatcher implements Dispatcher {
   acknowledgedOne(consumer: BrokerConsumer | undefined, position: number): void {
     // A partial acknowledgement resets the count too (A-19).
     this.#forgetCount(position);
-    // An entry acknowledged by a commit was already released from its consumer (T-19) and has not been resent.
+    // A committed message was already removed from its consumer (T-19) and has not been dispatched since.
     if (consumer === undefined) return;
     const owner = this.#ownerOf(consumer, position);
     if (owner !== undefined) this.#changeUnacked(-owner.forgetOne(position));
@@ -124,7 +124,7 @@ export abstract class MultiDispatcher implements Dispatcher {
     const owner = this.#ownerOf(undefined, position);
     if (owner === undefined) return;
     indexes?.forEach(() => this.#changeUnacked(-owner.forgetOne(position)));
-    // Nothing of it is left to be acknowledged there.
+    // Release the entry if the consumer has none of its messages left to acknowledge.
     if (indexes === undefined || owner.pending.get(position) === 0) this.#letGo(owner, position);
     this.context.schedule();
   }
@@ -135,7 +135,8 @@ export abstract class MultiDispatcher implements Dispatcher {
   }
 
   /**
-   * Drops expired entries from all dispatch state (S-26, S-29). Clients cannot acknowledge cumulatively here (A-13).
+   * Removes expired messages (S-29) from all dispatcher state (S-26). Clients cannot acknowledge cumulatively on these
+   * subscription types (A-13).
    */
   acknowledgedUpTo(from: number, to: number): void {
     for (const consumer of this.#consumers) {
@@ -149,7 +150,7 @@ export abstract class MultiDispatcher implements Dispatcher {
     this.context.schedule();
   }
 
-  /** Everything in flight and waiting is forgotten, parked entries too (G-07); reading starts at the first unacknowledged entry. */
+  /** Clears in-flight, replay and delayed entries (G-07), and rewinds to the first unacknowledged entry. */
   reset(): void {
     this.#counts.clear();
     this.#redeliveries = 0;
@@ -170,7 +171,7 @@ export abstract class MultiDispatcher implements Dispatcher {
     };
   }
 
-  /** The next entry that was not read yet; undefined when there is none, or none may be read now (S-12). */
+  /** Returns the next unread position, or undefined if there is none or the subscription is blocked (S-12). */
   protected nextNew(): number | undefined {
     const { cursor, log, honoursDelays } = this.context;
     while (!this.#blocked) {
@@ -211,7 +212,7 @@ export abstract class MultiDispatcher implements Dispatcher {
     return true;
   }
 
-  /** False when `consumer` does not hold it. */
+  /** Returns false if `consumer` does not hold the entry. */
   #askedBack(consumer: BrokerConsumer, position: number): boolean {
     const messages = this.#letGo(consumer, position);
     if (messages === 0) return false;
@@ -220,7 +221,7 @@ export abstract class MultiDispatcher implements Dispatcher {
     return true;
   }
 
-  /** @returns how many messages of it the consumer held. */
+  /** @returns The number of the entry's messages that the consumer held. */
   #letGo(consumer: BrokerConsumer, position: number): number {
     if (!consumer.pending.has(position)) return 0;
     const messages = consumer.forget(position);
@@ -249,7 +250,7 @@ export abstract class MultiDispatcher implements Dispatcher {
     this.#counts.delete(position);
   }
 
-  /** Any consumer may acknowledge what another one holds (A-14). */
+  /** A consumer may acknowledge an entry that another consumer holds (A-14). */
   #ownerOf(consumer: BrokerConsumer | undefined, position: number): BrokerConsumer | undefined {
     if (consumer?.pending.has(position) === true) return consumer;
     return this.#consumers.find((other) => other.pending.has(position));

@@ -2,21 +2,21 @@
 // transaction, or each of its messages by one of its own.
 import { passedPositions } from '../base/passed-positions.js';
 
-/** A whole entry, or some messages of its batch. */
+/** A whole entry, or some messages of a batch. */
 export interface EntryPart {
   readonly position: number;
   /** Single messages of a batch, ascending; undefined: the whole entry. */
   readonly indexes: readonly number[] | undefined;
 }
 
-/** The transaction that has the whole entry, or by index those that have single messages. */
+/** The transaction that holds the whole entry, or the transaction for each batch index. */
 type Holders = string | Map<number, string>;
 
 export class PendingPositions {
   readonly #holders = new Map<number, Holders>();
   readonly #positions = new Map<string, Set<number>>();
 
-  /** How many entries something is pending of. */
+  /** The number of entries with pending acks. */
   get size(): number {
     return this.#holders.size;
   }
@@ -29,13 +29,13 @@ export class PendingPositions {
     return this.#positions.has(transaction);
   }
 
-  /** `whole`, the messages of the batch, or undefined for nothing. */
+  /** Returns `whole`, the pending batch indexes, or undefined if the entry has no pending ack. */
   at(position: number): 'whole' | ReadonlyMap<number, string> | undefined {
     const holders = this.#holders.get(position);
     return typeof holders === 'string' ? 'whole' : holders;
   }
 
-  /** Whether some of it is pending, in whichever transaction. */
+  /** Whether any of these messages is pending in any transaction. */
   overlaps({ position, indexes }: EntryPart): boolean {
     const holders = this.#holders.get(position);
     if (holders === undefined) return false;
@@ -43,7 +43,7 @@ export class PendingPositions {
     return indexes.some((index) => holders.has(index));
   }
 
-  /** Of what overlaps with something here, nothing may be added. */
+  /** The part must not overlap a pending ack. */
   add(transaction: string, { position, indexes }: EntryPart): void {
     if (indexes === undefined) {
       this.#holders.set(position, transaction);
@@ -58,9 +58,7 @@ export class PendingPositions {
     else positions.add(position);
   }
 
-  /**
-   * Removes the part from any transaction. Single messages are not removed from an entry that is pending as a whole.
-   */
+  /** Removes the part from any transaction. Single messages cannot be removed from an entry held as a whole. */
   remove({ position, indexes }: EntryPart): void {
     const holders = this.#holders.get(position);
     if (holders === undefined) return;
@@ -68,12 +66,12 @@ export class PendingPositions {
     else if (holders instanceof Map) this.#removeIndexes(position, holders, indexes);
   }
 
-  /** Everything in `from` to `to`, both included. */
+  /** Removes the inclusive range. */
   removeRange(from: number, to: number): void {
     for (const position of passedPositions(this.#holders, from, to)) this.remove({ position, indexes: undefined });
   }
 
-  /** In ascending order. */
+  /** Returns the transaction's pending acks in ascending order. */
   of(transaction: string): readonly EntryPart[] {
     const positions = [...(this.#positions.get(transaction) ?? [])].sort((a, b) => a - b);
     return positions.map((position) => {
@@ -83,7 +81,7 @@ export class PendingPositions {
     });
   }
 
-  /** Removes and returns what the transaction has, in ascending order. */
+  /** Removes and returns the transaction's pending acks in ascending order. */
   take(transaction: string): readonly EntryPart[] {
     const parts = this.of(transaction);
     for (const part of parts) this.remove(part);

@@ -1,6 +1,6 @@
 // Counts redeliveries and their rate in the last full minute, like Pulsar's msgRateRedeliver. Updated lazily.
 
-/** As Pulsar's statsUpdateFrequencyInSecs. */
+/** Matches Pulsar's statsUpdateFrequencyInSecs. */
 const PERIOD_SECONDS = 60;
 
 export class RedeliveryRate {
@@ -23,7 +23,7 @@ export class RedeliveryRate {
     this.#inPeriod += messages;
   }
 
-  /** In the last full minute. */
+  /** Returns the rate over the last full minute. */
   perSecond(nowMs: number): number {
     this.#endPeriod(nowMs);
     return this.#lastPeriod / PERIOD_SECONDS;

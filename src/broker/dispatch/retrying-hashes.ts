@@ -6,10 +6,10 @@ import { passedPositions } from '../base/passed-positions.js';
 export class RetryingHashes {
   /** The slot of each position. */
   readonly #slotOf = new Map<number, number>();
-  /** By slot, for those that have any. Some may have been released meanwhile; the first one never is. */
+  /** Failed positions by slot. A heap may contain released positions, but never at the top. */
   readonly #positions = new Map<number, MinHeap>();
 
-  /** How many slots hold something back. */
+  /** The number of blocked slots. */
   get hashes(): number {
     return this.#positions.size;
   }
@@ -28,7 +28,7 @@ export class RetryingHashes {
     positions.push(position, position);
   }
 
-  /** Undefined where nothing is held back. */
+  /** Returns the slot's first failed position, or undefined if the slot is not blocked. */
   earliest(slot: number): number | undefined {
     return this.#positions.get(slot)?.firstKey;
   }
@@ -41,7 +41,7 @@ export class RetryingHashes {
     return position > (this.earliest(slot) ?? Infinity);
   }
 
-  /** The entry was acknowledged as a whole. @returns the slot that it held back; undefined when it had not failed. */
+  /** Call when a whole entry is acknowledged. @returns The slot that it blocked, if any. */
   release(position: number): number | undefined {
     const slot = this.#slotOf.get(position);
     if (slot === undefined) return undefined;
@@ -50,7 +50,7 @@ export class RetryingHashes {
     return slot;
   }
 
-  /** Everything in `from` to `to`, both included, was acknowledged. @returns the slots that it held back */
+  /** Call when an inclusive range is acknowledged. @returns The slots that its entries blocked. */
   releaseRange(from: number, to: number): ReadonlySet<number> {
     const slots = new Set<number>();
     for (const position of passedPositions(this.#slotOf, from, to)) {

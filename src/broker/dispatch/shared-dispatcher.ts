@@ -30,7 +30,7 @@ export class SharedDispatcher extends MultiDispatcher {
   }
 
   protected consumerAdded(): void {
-    // Nothing is bound to one that comes.
+    // A new consumer needs no state here.
   }
 
   protected consumerRemoved(consumer: BrokerConsumer): void {
@@ -38,7 +38,7 @@ export class SharedDispatcher extends MultiDispatcher {
   }
 
   protected released(): void {
-    // The same.
+    // A released entry needs no bookkeeping here.
   }
 
   protected replay(position: number): void {
@@ -71,12 +71,12 @@ export class SharedDispatcher extends MultiDispatcher {
     return sent;
   }
 
-  /** Nothing while a chunk waits for its consumer: what was read before goes first (S-20), as on Pulsar 4.0.7. */
+  /** Reads no new entry while a chunk waits for its consumer. Earlier reads go first (S-20), as on Pulsar 4.0.7. */
   #nextNew(): number | undefined {
     return this.#chunks.size > 0 ? undefined : this.nextNew();
   }
 
-  /** Smallest position first, also of what anyone may get. */
+  /** Sends the consumer's waiting chunks and the shared replay entries in position order. */
   #sendWaiting(consumer: BrokerConsumer): void {
     for (let own = this.#chunks.first(consumer); own !== undefined; own = this.#chunks.first(consumer)) {
       if (!consumer.canTake()) return;
@@ -87,7 +87,7 @@ export class SharedDispatcher extends MultiDispatcher {
     }
   }
 
-  /** To `consumer`, unless it is a chunk that another one is to get. False when it waits, is acknowledged or gone. */
+  /** Sends the entry unless it is another consumer's chunk. Returns false if it is queued, acknowledged or gone. */
   #sendOrWait(consumer: BrokerConsumer, position: number): boolean {
     const entry = this.context.log.entryAt(position);
     const chunk = entry?.chunk;
@@ -102,7 +102,7 @@ export class SharedDispatcher extends MultiDispatcher {
     return isSent;
   }
 
-  /** Of the most preferred priority that has an available consumer, the one whose turn it is; -1 when none can take. */
+  /** Returns the index of the next available consumer at the highest priority, round-robin, or -1. */
   #nextAvailable(): number {
     const { consumers } = this;
     const first = consumers.findIndex((consumer) => consumer.canTake());

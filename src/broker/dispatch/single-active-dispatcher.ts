@@ -18,8 +18,8 @@ export class SingleActiveDispatcher implements Dispatcher {
   #takeover: Timer | undefined;
   #readPosition = 0;
   /**
-   * Passed over while reading, all of them or some messages of a batch, since they are acknowledged in a transaction: the active
-   * consumer was never sent these. With what was sent; undefined: nothing.
+   * Entries that were fully or partly skipped because a transaction acknowledged them. The value is the set of batch
+   * messages that the active consumer was sent, or undefined if it was sent none.
    */
   readonly #withheld = new Map<number, AckSet | undefined>();
 
@@ -55,7 +55,7 @@ export class SingleActiveDispatcher implements Dispatcher {
     return all;
   }
 
-  /** The active one only; those that stand by keep their connection (S-28). */
+  /** Removes only the active consumer. Standby consumers stay connected (S-28). */
   removeForSeek(): readonly BrokerConsumer[] {
     const active = this.#active;
     if (active === undefined) return [];
@@ -70,7 +70,7 @@ export class SingleActiveDispatcher implements Dispatcher {
   }
 
   negativeAcknowledgeOrdered(): void {
-    // No single entry can be sent again here, and a nack has no effect on the order (K-20, K-27).
+    // These subscription types cannot redeliver single entries, and a nack does not affect order (K-20, K-27).
   }
 
   acknowledged(_consumer: BrokerConsumer | undefined, position: number): void {
@@ -78,14 +78,14 @@ export class SingleActiveDispatcher implements Dispatcher {
   }
 
   acknowledgedOne(consumer: BrokerConsumer | undefined, position: number): void {
-    // An entry acknowledged by a commit was already released from its consumer (T-19) and has not been resent.
+    // A committed message was already removed from its consumer (T-19) and has not been dispatched since.
     if (consumer !== undefined) this.#active?.forgetOne(position);
   }
 
   left({ position, indexes }: EntryPart): void {
     const consumer = this.#active;
     indexes?.forEach(() => consumer?.forgetOne(position));
-    // Nothing of it is left to be acknowledged there.
+    // Release the entry if the consumer has none of its messages left to acknowledge.
     if (indexes === undefined || consumer?.pending.get(position) === 0) consumer?.forget(position);
   }
 
@@ -96,7 +96,7 @@ export class SingleActiveDispatcher implements Dispatcher {
     for (const [position, sent] of this.#withheld) {
       if (this.#context.withholds(position)) continue;
       if (cursor.isAcked(position)) this.#withheld.delete(position);
-      // In order, which means all of it again.
+      // Preserving order requires a full rewind.
       else if (this.#hasMore(position, sent)) return this.reset();
     }
   }
@@ -145,7 +145,7 @@ export class SingleActiveDispatcher implements Dispatcher {
     }
   }
 
-  /** Whether more of a batch may be sent than was. */
+  /** Whether the entry has dispatchable messages that are not in `sent`. */
   #hasMore(position: number, sent: AckSet | undefined): boolean {
     if (sent === undefined) return true;
     const now = this.#context.unackedOf(position);
@@ -173,7 +173,7 @@ export class SingleActiveDispatcher implements Dispatcher {
     return true;
   }
 
-  /** Exclusive begins at once. Failover waits, so that acknowledgements of the one before can still arrive. */
+  /** Exclusive starts immediately. Failover waits for late acks from the previous active consumer. */
   #startTakeover(): void {
     const delayMs = this.type === 'failover' ? this.#context.options.activeConsumerFailoverDelayMs : 0;
     if (delayMs === 0) this.#finishTakeover();

@@ -4,7 +4,7 @@ import { TransportError } from '../../core/base/errors.js';
 import type { KeySelector } from './slots.js';
 import { RANGE_SLOTS, ceilingIndex, rangeSlotOf } from './slots.js';
 
-/** From after the end of the one before to `end`, included. */
+/** Starts after the previous range and ends at `end`, inclusive. */
 interface Range<Owner> {
   readonly end: number;
   readonly owner: Owner;
@@ -29,7 +29,7 @@ export class SplitRanges<Owner> implements KeySelector<Owner> {
     this.#ranges = this.#ranges.toSpliced(index, 0, lower);
   }
 
-  /** Its range goes to the next one above; that of the last one to the one below. */
+  /** Merges the owner's range into the next range, or into the previous range if it is the last. */
   remove(owner: Owner): void {
     const index = this.#ranges.findIndex((range) => range.owner === owner);
     if (index < 0) return;
@@ -45,7 +45,7 @@ export class SplitRanges<Owner> implements KeySelector<Owner> {
     return this.#ranges[ceilingIndex(this.#ranges, slot)]?.owner;
   }
 
-  /** Of equal ones the lowest. */
+  /** The lowest range wins a tie. */
   #largest(): { readonly index: number; readonly size: number } {
     let largest = { index: 0, size: 0 };
     let start = 0;

@@ -9,7 +9,7 @@ export type {
   Stored,
 } from '../../ports/broker-store.js';
 
-/** All is stored at once. */
+/** Completes all writes synchronously. */
 export const memoryStore: BrokerStore = {
   append: () => undefined,
   acknowledge: () => undefined,

@@ -4,12 +4,12 @@ import { AckSet } from '../../core/message/ack-set.js';
 import { passedPositions } from '../base/passed-positions.js';
 import { PositionSet } from '../base/position-set.js';
 
-/** `again`: it was acknowledged before. `partial`: other messages of the entry are not yet. `whole`: the entry is done. */
+/** `again`: a duplicate ack. `partial`: the entry still has unacked messages. `whole`: the entry is fully acked. */
 export type AckEffect = 'again' | 'partial' | 'whole';
 
 export class Cursor {
   #markDelete: number;
-  /** Where the last seek went; -1 for nowhere. */
+  /** The target of the last seek, or -1. */
   #target = -1;
   readonly #beyond = new PositionSet();
   readonly #batches = new Map<number, AckSet>();
@@ -29,7 +29,7 @@ export class Cursor {
     return this.#beyond.size;
   }
 
-  /** The position whose ledger it is in: after a seek that of the target, which is not acknowledged. */
+  /** The position that determines the cursor's ledger. After a seek, this is the unacknowledged target. */
   get place(): number {
     return Math.max(this.#markDelete, this.#target);
   }
@@ -63,7 +63,7 @@ export class Cursor {
     return unacked.count === 0 ? this.acknowledge(position) : 'partial';
   }
 
-  /** Everything up to and including `position`. False when it was acknowledged before. */
+  /** Acknowledges cumulatively. Returns false if the mark-delete position is already at or past `position`. */
   acknowledgeUpTo(position: number): boolean {
     if (position <= this.#markDelete) return false;
     this.#moveTo(this.#beyond.nextMissing(position + 1) - 1);
@@ -78,7 +78,7 @@ export class Cursor {
     this.#batches.clear();
   }
 
-  /** Of batches that are done in part, every message counts as unacknowledged again. */
+  /** Discards the batch index acks of partly acknowledged batches. */
   forgetParts(): void {
     this.#batches.clear();
   }

@@ -20,7 +20,7 @@ export class EntryFactory {
     this.#clock = clock;
   }
 
-  /** @throws ConfigurationError with all that is wrong with it. */
+  /** @throws ConfigurationError listing every problem with the message. */
   message(message: EncodedMessage): StoredMessage {
     const wrong = messageProblem(message);
     if (wrong !== undefined) throw wrong;
@@ -35,7 +35,10 @@ export class EntryFactory {
     return new StoredMessage(message, this.#pool);
   }
 
-  /** The messages of a producer batch. @throws ConfigurationError; TransportError PUBLISH_REFUSED: none, or delayed ones (Y-01). */
+  /**
+   * Validates and copies the messages of a producer batch.
+   * @throws ConfigurationError; TransportError PUBLISH_REFUSED if the batch is empty or has delayed messages (Y-01).
+   */
   batch(messages: readonly EncodedMessage[]): readonly StoredMessage[] {
     if (!isList(messages)) throw publishRefused(`a batch must be an array of messages, got ${describeValue(messages)}`);
     if (messages.length === 0) throw publishRefused('a batch must hold at least one message');
@@ -47,7 +50,8 @@ export class EntryFactory {
   }
 
   /**
-   * @param topic full name, for errors. @param chunk the message is this part of a larger one.
+   * @param topic The full name, for error messages.
+   * @param chunk Set if the message is a chunk of a larger message.
    * @throws TransportError MESSAGE_TOO_LARGE, NOT_ALLOWED.
    */
   single(message: StoredMessage, topic: string, origin: EntryOrigin, chunk?: ChunkOrigin): Entry {
@@ -84,7 +88,7 @@ function isInTransaction(origin: EntryOrigin): origin is EntryOrigin & { readonl
   return origin.transaction !== undefined;
 }
 
-/** Unlike Array.isArray it leaves the type of the items alone. */
+/** Like Array.isArray, but does not narrow the item type to `any`. */
 function isList(value: unknown): boolean {
   return Array.isArray(value);
 }

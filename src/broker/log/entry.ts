@@ -10,11 +10,11 @@ export interface MessagePlace {
   readonly batchIndex: number;
 }
 
-/** The producer's metadata for an entry. */
+/** The producer metadata of an entry. */
 export interface EntryOrigin {
   readonly producerName: string;
   readonly sequenceId: number;
-  /** The key of the transaction that it is a part of. @default none */
+  /** The key of the entry's transaction. @default none */
   readonly transaction?: string | undefined;
 }
 
@@ -24,13 +24,13 @@ export class Entry {
   readonly publishTimeMs: number;
   readonly producerName: string;
   readonly sequenceId: number;
-  /** Payload, properties and keys. */
+  /** The total size of the payload, properties and keys. */
   readonly bytes: number;
-  /** The message itself unless it is a batch: an array for each would be a sixth of what an entry takes. */
+  /** An array only for batches. An array for a single message would take a sixth of the entry's memory. */
   readonly #content: EncodedMessage | readonly EncodedMessage[];
   #keyHash = -1;
 
-  /** @param content an array for a producer batch, also one of a single message. */
+  /** @param content An array for a producer batch, even if it has only one message. */
   constructor(
     content: EncodedMessage | readonly EncodedMessage[],
     facts: { readonly publishTimeMs: number; readonly bytes: number },
@@ -43,12 +43,12 @@ export class Entry {
     this.sequenceId = origin.sequenceId;
   }
 
-  /** Undefined for an entry that is no part of a message: only those that are one have room for it, see `ChunkEntry`. */
+  /** Undefined unless the entry is a chunk. To save memory, only subclasses such as `ChunkEntry` store it. */
   get chunk(): ChunkOrigin | undefined {
     return undefined;
   }
 
-  /** The key of its transaction, however that ended; undefined for an entry that is in none, see `TransactionEntry`. */
+  /** The key of the entry's transaction, if any, regardless of its outcome. See `TransactionEntry`. */
   get transaction(): string | undefined {
     return undefined;
   }
@@ -74,14 +74,14 @@ export class Entry {
     return message;
   }
 
-  /** Epoch milliseconds before which Shared and Key_Shared do not deliver it; 0 for at once. Batches are never delayed (Y-01). */
+  /** The delivery time on Shared and Key_Shared in epoch milliseconds, or 0. Batches are never delayed (Y-01). */
   get deliverAtMs(): number {
     return isBatch(this.#content) ? 0 : (this.#content.deliverAtMs ?? 0);
   }
 
   /**
-   * The hash that Key_Shared goes by, of the first message's ordering key, else key, else producer and sequence id
-   * (K-01: one key per entry; presence decides, not length).
+   * The entry's Key_Shared hash (K-01). Uses the first message's ordering key, then its key, then the producer name and
+   * sequence id. An empty key counts as present.
    */
   get keyHash(): number {
     if (this.#keyHash < 0) {
@@ -92,7 +92,7 @@ export class Entry {
   }
 }
 
-/** A part of a message that was larger than an entry may be. Brokers deliver, count and acknowledge it as any other entry. */
+/** One chunk of a large message. Brokers deliver, count and acknowledge it like any other entry. */
 export class ChunkEntry extends Entry {
   readonly #chunk: ChunkOrigin;
 
@@ -111,7 +111,7 @@ export class ChunkEntry extends Entry {
   }
 }
 
-/** Published in a transaction, perhaps as a part of a larger message: it is no message for anybody before that is committed (T-07). */
+/** An entry, possibly a chunk, published in a transaction. It is invisible to consumers until commit (T-07). */
 export class TransactionEntry extends Entry {
   readonly #transaction: string;
   readonly #chunk: ChunkOrigin | undefined;

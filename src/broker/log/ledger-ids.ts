@@ -2,7 +2,7 @@
 
 /** 2026-01-01T00:00:00Z, from which ledgers are numbered. */
 const LEDGERS_SINCE_MS = Date.UTC(2026, 0, 1);
-/** More than any process makes for as long as it lives: tests make the most, some hundred a second. */
+/** Exceeds the sustained rate of any process. Tests have the highest rate, a few hundred ledgers per second. */
 const LEDGERS_PER_SECOND = 1_000;
 
 /**
@@ -16,7 +16,7 @@ export class LedgerIds {
     this.#last = Math.max(0, Math.floor(((nowMs - LEDGERS_SINCE_MS) / 1_000) * LEDGERS_PER_SECOND));
   }
 
-  /** Up to this one they were given by an earlier broker, whatever the clock says. */
+  /** Skips the ids up to `last`, which an earlier broker used, regardless of the clock. */
   begunUpTo(last: number): void {
     this.#last = Math.max(this.#last, last);
   }

@@ -4,7 +4,7 @@ import type { MessageProperties } from '../../core/message/properties.js';
 import { NO_PROPERTIES, copyProperties } from '../../core/message/properties.js';
 import type { BytePool } from '../base/byte-pool.js';
 
-/** The payload is kept as a place in the pool's blocks: an array for each would be a third of what a backlog takes. */
+/** Keeps the payload as an offset into a pool block. An array per message would take a third of a backlog's memory. */
 export class StoredMessage implements EncodedMessage {
   readonly key: MessageKey | undefined;
   readonly orderingKey: Uint8Array | undefined;
@@ -31,7 +31,7 @@ export class StoredMessage implements EncodedMessage {
     return this.#block?.subarray(this.#offset, this.#offset + this.#length) ?? null;
   }
 
-  /** Payload, properties and keys: what counts against the broker's limit. */
+  /** The size that counts against the broker's limit: payload, properties and keys. */
   get bytes(): number {
     const bytes = this.#length + keyBytes(this.key) + (this.orderingKey?.length ?? 0);
     return this.properties === NO_PROPERTIES ? bytes : bytes + propertyBytes(this.properties);
@@ -47,7 +47,7 @@ function propertyBytes(properties: MessageProperties): number {
 }
 
 function storedProperties(properties: MessageProperties | undefined): MessageProperties {
-  // Most messages have none, and a copy without a prototype is slow to make.
+  // Most messages have no properties, and creating a null-prototype copy is slow.
   if (properties === undefined || Object.keys(properties).length === 0) return NO_PROPERTIES;
   return Object.freeze(copyProperties(properties));
 }

@@ -16,7 +16,7 @@ export interface Ledger {
   /** An element is undefined if the store rejected the entry or its transaction was aborted. */
   readonly entries: (Entry | undefined)[];
   bytes: number;
-  /** When its first entry was published, epoch milliseconds; Infinity before there is one. */
+  /** The publish time of the first entry in epoch milliseconds, or Infinity if the ledger is empty. */
   startMs: number;
 }
 
@@ -24,13 +24,13 @@ export class TopicLog {
   readonly #limits: LedgerLimits;
   readonly #nextLedgerId: () => number;
   #ledgers: Ledger[] = [];
-  /** Reads are mostly sequential: the ledger of the last one is tried first. */
+  /** Caches the last ledger read, because reads are mostly sequential. */
   #lastRead: Ledger | undefined;
   #end = 0;
   #confirmedEnd = 0;
   /** The first entry of an open transaction; Infinity for none. */
   #hiddenFrom = Infinity;
-  /** Nothing more is added to the last ledger. */
+  /** Whether the last ledger is closed for appends. */
   #sealed = false;
 
   constructor(limits: LedgerLimits, nextLedgerId: () => number) {
@@ -43,17 +43,17 @@ export class TopicLog {
     return this.#ledgers[0]?.first ?? 0;
   }
 
-  /** The position after the last one whose append completed. */
+  /** The exclusive end of the completed appends. */
   get end(): number {
     return this.#confirmedEnd;
   }
 
-  /** The position after the last one that may be sent: neither entries of open transactions nor what is behind them (T-07). */
+  /** The exclusive end of the dispatchable entries. Stops at the first entry of an open transaction (T-07). */
   get readEnd(): number {
     return Math.min(this.#confirmedEnd, this.#hiddenFrom);
   }
 
-  /** The position after the last one that was given to an entry. */
+  /** The position of the next append. */
   get appendEnd(): number {
     return this.#end;
   }
@@ -88,23 +88,23 @@ export class TopicLog {
     return this.#end++;
   }
 
-  /** Closes the current ledger, so that the next entry starts a new one. */
+  /** Closes the current ledger, so that the next append opens a new one. */
   seal(): void {
     this.#sealed = true;
   }
 
-  /** The append of `position` completed, or failed: then the entry is left out and the position stays empty. */
+  /** Completes the append at `position`. If it failed, the position stays empty. */
   confirm(position: number, stored: boolean): void {
     if (!stored) this.remove(position);
     this.#confirmedEnd = Math.max(this.#confirmedEnd, position + 1);
   }
 
-  /** Nothing at or behind this position may be sent. @param position Infinity: all may */
+  /** Blocks dispatch from this position onwards. @param position Infinity unblocks all entries. */
   hideFrom(position: number): void {
     this.#hiddenFrom = position;
   }
 
-  /** The entry is none any more: its transaction was aborted. Its position stays empty. */
+  /** Removes an entry, for example after its transaction aborts. The position stays empty. */
   remove(position: number): void {
     const ledger = this.ledgerOf(position);
     if (ledger !== undefined) ledger.entries[position - ledger.first] = undefined;
@@ -125,36 +125,36 @@ export class TopicLog {
     return found;
   }
 
-  /** Undefined when the id names no entry that is kept here. */
+  /** Returns undefined if the log does not contain this entry. */
   positionOf(ledgerId: number, entryId: number): number | undefined {
     const ledger = this.#ledgerWithId(ledgerId);
     if (ledger === undefined || entryId < 0 || entryId >= ledger.entries.length) return undefined;
     return ledger.first + entryId;
   }
 
-  /** Of the entry before `position`; entry -1 stands before the first one of its ledger, and -1:-1 before all. */
+  /** Returns the id before `position`. Entry -1 precedes a ledger's first entry, and -1:-1 precedes all ledgers. */
   placeBefore(position: number): { readonly ledgerId: number; readonly entryId: number } {
     const ledger = this.ledgerOf(position - 1);
     if (ledger === undefined) return { ledgerId: this.firstLedgerId, entryId: -1 };
     return { ledgerId: ledger.id, entryId: position - 1 - ledger.first };
   }
 
-  /** The last position up to such a place, whether its entry is still kept or not. */
+  /** Returns the last position at or before this id, even if the entry was trimmed. */
   lastPositionUpTo(ledgerId: number, entryId: number): number {
     return this.positionOf(ledgerId, entryId) ?? this.nearestPositionOf(ledgerId, entryId) - 1;
   }
 
-  /** Where a seek to an id lands: an id before the first entry or after the last one means those ends (S-28). */
+  /** Returns the seek position for an id, clamped to the ends of the log (S-28). */
   nearestPositionOf(ledgerId: number, entryId: number): number {
     const ledger = this.#ledgerWithId(ledgerId);
     if (ledger !== undefined) return ledger.first + Math.min(Math.max(entryId, 0), ledger.entries.length);
-    // Ledger ids are unique in the broker, so this topic's have gaps: an id in a gap lies before the next ledger.
+    // Ledger ids are broker-wide, so a topic's ids have gaps. An id in a gap maps to the start of the next ledger.
     const at = this.#lastLedgerUpTo('id', ledgerId);
     const later = (this.#ledgers[at]?.id ?? Infinity) > ledgerId ? this.#ledgers[at] : this.#ledgers[at + 1];
     return later?.first ?? this.#end;
   }
 
-  /** The position after the oldest ledger; Infinity while it is the only one, which always stays. */
+  /** The exclusive end of the oldest ledger, or Infinity if it is the only ledger, which is never trimmed. */
   get oldestLedgerEnd(): number {
     const [oldest] = this.#ledgers;
     return oldest === undefined || this.#ledgers.length === 1 ? Infinity : oldest.first + oldest.entries.length;
@@ -170,7 +170,7 @@ export class TopicLog {
     this.#lastRead = undefined;
   }
 
-  /** The first position published at or after `timeMs`; the one after the last entry when there is none. */
+  /** Returns the first position published at or after `timeMs`, or the end of the log. */
   positionAt(timeMs: number): number {
     const ledger = this.#ledgers[firstIndex(this.#ledgers.length, (i) => this.#startMs(i) >= timeMs) - 1];
     if (ledger === undefined) return this.first;
@@ -199,13 +199,13 @@ export class TopicLog {
     return found?.id === id ? found : undefined;
   }
 
-  /** The index of the last ledger whose number is up to `limit`; 0 when there is none. Both numbers rise. */
+  /** Returns the index of the last ledger whose field is at most `limit`, or 0. Both fields are ascending. */
   #lastLedgerUpTo(number: 'id' | 'first', limit: number): number {
     return Math.max(0, firstIndex(this.#ledgers.length, (i) => (this.#ledgers[i]?.[number] ?? Infinity) > limit) - 1);
   }
 }
 
-/** A rejected entry uses the previous entry's time, so that times never decrease. */
+/** Uses the previous entry's time for a missing entry, so that times never decrease. */
 function publishTimeMs({ entries, startMs }: Ledger, index: number): number {
   for (let at = index; at > 0; at--) {
     const entry = entries[at];

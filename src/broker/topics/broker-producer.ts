@@ -5,7 +5,7 @@ export interface ProducerFacts {
   /** Unique among the live producers of the topic (S-45). */
   readonly name: string;
   readonly accessMode: AccessMode;
-  /** Called when the broker closes the producer and allows it to reconnect. Never called inside a client's call. */
+  /** Called when the broker closes the producer and it may reconnect. Never called during a call from the client. */
   readonly disconnected: () => void;
 }
 
@@ -26,26 +26,24 @@ export class BrokerProducer {
     this.#disconnected = disconnected;
   }
 
-  /** Settles when the wait is over, whatever its end: `state` tells. Undefined for one that never waited. */
+  /** Settles when the wait for exclusive access ends. Check `state` for the result. Undefined if there was no wait. */
   get waited(): Promise<void> | undefined {
     return this.#admitted;
   }
 
-  /** It goes in line. */
+  /** Starts waiting for exclusive access. */
   wait(): void {
     this.state = 'waiting';
     this.#admitted = new Promise((resolve) => (this.#admit = resolve));
   }
 
-  /** Changes the state. Use `tellDisconnected` to notify a disconnected producer. */
+  /** Changes the state and ends any wait. A disconnected producer is notified later by `tellDisconnected`. */
   become(state: ProducerState): void {
     this.state = state;
     if (state !== 'disconnected') this.#admit();
   }
 
-  /**
-   * Notifies the client from the broker's own task. Call it in queue order, so that producers reconnect in that order.
-   */
+  /** Called in the broker's turn, in admission order, so that producers reconnect in the same order. */
   tellDisconnected(): void {
     this.#admit();
     this.#disconnected();

@@ -18,7 +18,7 @@ import { TopicTransactions } from '../transactions/topic-transactions.js';
 import { VOLATILE_OPTIONS, VOLATILE_PLACE, isVolatileName, volatileStore } from './non-persistent-topic.js';
 
 export interface Appended {
-  /** -1:-1 for a repetition, of which nothing is stored (S-44). */
+  /** -1:-1 for a duplicate, which is not stored (S-44). */
   readonly id: MessageId;
   readonly stored: Stored;
 }
@@ -83,7 +83,7 @@ export class BrokerTopic {
     return this.#subscriptions;
   }
 
-  /** Messages stored since the topic exists. */
+  /** The number of messages stored since the topic was created. */
   get messagesIn(): number {
     return this.#messagesIn;
   }
@@ -92,7 +92,7 @@ export class BrokerTopic {
     return this.#terminated;
   }
 
-  /** Consumers and producers that are connected; as on Pulsar those in line do not count. */
+  /** The number of connected consumers and producers. As on Pulsar, waiting producers do not count. */
   get clients(): number {
     let clients = this.producers.live.length;
     for (const { consumers } of this.#subscriptions.values()) clients += consumers.length;
@@ -100,9 +100,9 @@ export class BrokerTopic {
   }
 
   /**
-   * Appends an entry. It is readable, and its receipt given, once the store has it.
-   * @throws TransportError TOPIC_TERMINATED; BROKER_ERROR while it cannot be told whether it is a repetition; TRANSACTION_ENDED
-   *   where its transaction has not joined, see `transactions`.
+   * Appends an entry. The entry becomes readable and the receipt is sent once it is stored.
+   * @throws TransportError TOPIC_TERMINATED; BROKER_ERROR if it is not yet known whether the entry is a duplicate;
+   * TRANSACTION_ENDED if its transaction has not joined (see `transactions`).
    */
   append(entry: Entry): Appended {
     if (this.#terminated) throw topicTerminated(this.name);
@@ -160,7 +160,8 @@ export class BrokerTopic {
   }
 
   /**
-   * Takes a producer, or puts it in line for the topic. @returns the highest sequence id that is known of its name, or -1.
+   * Admits a producer or queues it for exclusive access.
+   * @returns The highest known sequence id for the producer's name, or -1.
    * @throws TransportError PRODUCER_BUSY, PRODUCER_FENCED, TOPIC_TERMINATED.
    */
   attach(producer: BrokerProducer): number {
@@ -174,11 +175,11 @@ export class BrokerTopic {
 
   detach(producer: BrokerProducer): void {
     this.producers.detach(producer);
-    // A queued producer can have the same name as a producer that is still connected.
+    // A waiting producer may have the same name as a connected producer.
     if (!this.producers.has(producer.name)) this.#deduplication?.producerLeft(producer.name);
   }
 
-  /** Takes no more messages (G-13). Doing it again changes nothing. @returns the last message; undefined when it has none. */
+  /** Stops accepting messages (G-13). Idempotent. @returns The id of the last message, if any. */
   terminate(): MessageId | undefined {
     if (this.isVolatile) throw notSupported(`cannot terminate non-persistent topic "${this.name}"`);
     this.#terminated = true;
@@ -188,7 +189,7 @@ export class BrokerTopic {
   }
 
   /**
-   * Acknowledges messages published before `timeMs`, in one subscription or in all (S-29).
+   * Acknowledges messages published before `timeMs`, on all subscriptions or on `only` (S-29).
    * @throws TransportError TOPIC_NOT_FOUND if the subscription does not exist.
    */
   expire(timeMs: number, only?: string): void {
@@ -202,8 +203,8 @@ export class BrokerTopic {
   }
 
   /**
-   * All consumers are disconnected, what is published from now on goes to a new ledger. Ledgers that everyone has passed go,
-   * the newest as well; nothing else that is stored is lost.
+   * Disconnects all consumers and starts a new ledger. Trims the ledgers that all subscriptions have consumed,
+   * including the newest. No other stored data is lost.
    */
   unload(): void {
     for (const subscription of this.#subscriptions.values()) subscription.unload();
@@ -237,7 +238,7 @@ export class BrokerTopic {
     for (const producer of producers) this.#facts.turn.later(() => producer.tellDisconnected());
   }
 
-  /** Ignores entries that the store rejected. */
+  /** Skips entries that the store rejected. */
   #lastMessage(): MessageId | undefined {
     for (let position = this.log.end - 1; position >= this.log.first; position--) {
       const entry = this.log.entryAt(position);
@@ -263,13 +264,13 @@ export class BrokerTopic {
     for (const subscription of this.#subscriptions.values()) subscription.wake();
   }
 
-  /** Their transaction was aborted (T-07). */
+  /** Removes the entries of an aborted transaction (T-07). */
   #dropped(positions: readonly number[]): void {
     for (const position of positions) this.log.remove(position);
     for (const subscription of this.#subscriptions.values()) subscription.skip(positions);
   }
 
-  /** Brokers look for ledgers to remove when the slowest cursor comes into another ledger, not before (S-25). */
+  /** Like Pulsar, trims only when the slowest cursor enters another ledger (S-25). */
   #passed(): void {
     for (const { cursor } of this.#subscriptions.values()) if (cursor.place < this.log.oldestLedgerEnd) return;
     this.#trim();

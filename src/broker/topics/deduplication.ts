@@ -4,13 +4,13 @@ import { hours } from '../../core/base/options.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Entry } from '../log/entry.js';
 
-/** As Pulsar's brokerDeduplicationProducerInactivityTimeoutMinutes. */
+/** Matches Pulsar's brokerDeduplicationProducerInactivityTimeoutMinutes. */
 const FORGOTTEN_AFTER_MS = hours(6);
 
 interface Sequence {
-  /** The highest that was handed to the store. */
+  /** The highest sequence id passed to the store. */
   pushed: number;
-  /** The highest that the store has. */
+  /** The highest sequence id that the store confirmed. */
   stored: number;
 }
 
@@ -19,12 +19,12 @@ export class Deduplication {
   readonly #forgotten: (name: string) => void;
   /** By producer name. */
   readonly #sequences = new Map<string, Sequence>();
-  /** Names of producers that are connected, or in line. */
+  /** The names of connected and waiting producers. */
   readonly #live = new Set<string>();
   /** The last activity of each disconnected producer, oldest first. */
   readonly #inactiveSince = new Map<string, number>();
 
-  /** @param forgotten told the name of a producer that is not known any more. */
+  /** @param forgotten Called with the name of a producer whose state has expired. */
   constructor(clock: Clock, forgotten: (name: string) => void = () => undefined) {
     this.#clock = clock;
     this.#forgotten = forgotten;
@@ -38,7 +38,7 @@ export class Deduplication {
     }
   }
 
-  /** The highest sequence id that was taken of producers of this name; -1 for none. */
+  /** Returns the highest accepted sequence id for this producer name, or -1. */
   lastSequenceId(name: string): number {
     return this.#sequences.get(name)?.pushed ?? -1;
   }
@@ -88,7 +88,7 @@ export class Deduplication {
     this.#live.add(name);
   }
 
-  /** By itself, or because it was shut out or cut off. */
+  /** Call when a producer is closed, fenced or disconnected. */
   producerLeft(name: string): void {
     this.#live.delete(name);
     this.#inactive(name);
@@ -100,7 +100,7 @@ export class Deduplication {
     this.#inactiveSince.set(name, this.#clock.now());
   }
 
-  /** When producers come and go, or others publish, is often enough, and needs no timer. */
+  /** Runs on connects, disconnects and publishes, which is frequent enough and needs no timer. */
   #forgetInactive(): void {
     const before = this.#clock.now() - FORGOTTEN_AFTER_MS;
     for (const [name, sinceMs] of this.#inactiveSince) {

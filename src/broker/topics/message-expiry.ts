@@ -3,7 +3,7 @@ import { minutes } from '../../core/base/options.js';
 import type { Clock } from '../../ports/clock.js';
 import type { BrokerTopic } from './broker-topic.js';
 
-/** As Pulsar's messageExpiryCheckIntervalInMinutes. */
+/** Matches Pulsar's messageExpiryCheckIntervalInMinutes. */
 const CHECK_EVERY_MS = minutes(5);
 
 /** @param ttlMs 0: messages never expire. */

@@ -6,19 +6,19 @@ import type { BrokerStore } from '../log/broker-store.js';
 /** The id of every non-persistent message, as on Pulsar. */
 export const VOLATILE_PLACE = { ledgerId: 0, entryId: 0 } as const;
 
-/** Nothing is kept beyond the turn in which it is sent, known again, or waited with. */
+/** Non-persistent topics do not retain, deduplicate or delay messages. */
 export const VOLATILE_OPTIONS = {
   maxLedgerEntries: 1,
   deduplication: false,
   activeConsumerFailoverDelayMs: 0,
 } as const;
 
-/** @param name full. */
+/** @param name The full topic name. */
 export function isVolatileName(name: string): boolean {
   return name.startsWith('non-persistent://');
 }
 
-/** Nothing is stored; a store that wants to know of what passes is told. */
+/** Stores nothing, but reports each entry to the store's optional `passed` hook. */
 export function volatileStore(store: BrokerStore): BrokerStore {
   return {
     append: ({ topic }, entry) => {
@@ -29,7 +29,7 @@ export function volatileStore(store: BrokerStore): BrokerStore {
   };
 }
 
-/** Tells a client the place that such messages have. */
+/** Wraps a sink so that deliveries carry the fixed id of non-persistent messages. */
 export function placeless(sink: ConsumerSink): ConsumerSink {
   return {
     deliver: (delivered) => sink.deliver({ ...delivered, ...VOLATILE_PLACE }),

@@ -6,9 +6,9 @@ export class TopicProducers {
   readonly #topic: string;
   /** By name. */
   readonly #live = new Map<string, BrokerProducer>();
-  /** The one that has the topic for itself. */
+  /** The producer with exclusive access. */
   #exclusive: BrokerProducer | undefined;
-  /** First come, first served; without a limit of time. */
+  /** Producers waiting for exclusive access, in arrival order. There is no timeout. */
   #waiting: BrokerProducer[] = [];
 
   /** @param topic full name, for errors. */
@@ -25,7 +25,7 @@ export class TopicProducers {
     return this.#live.has(name);
   }
 
-  /** How many are in line for the topic. */
+  /** The number of producers waiting for exclusive access. */
   get waiting(): number {
     return this.#waiting.length;
   }
@@ -36,8 +36,8 @@ export class TopicProducers {
   }
 
   /**
-   * Admits, queues (state `waiting`) or rejects a producer.
-   * @returns the producers that it fences. Shared producers may reconnect after it leaves.
+   * Admits the producer, queues it in the `waiting` state, or rejects it.
+   * @returns The producers that it fences. Shared producers may reconnect after it leaves.
    * @throws TransportError PRODUCER_BUSY, PRODUCER_FENCED.
    */
   attach(producer: BrokerProducer): readonly BrokerProducer[] {
@@ -74,7 +74,7 @@ export class TopicProducers {
     if (next !== undefined) this.#admitAlone(next);
   }
 
-  /** Disconnects and returns all producers, including queued ones. They may reconnect. */
+  /** Disconnects all producers, which may then reconnect. @returns The producers, including waiting ones. */
   disconnectAll(): readonly BrokerProducer[] {
     const all = [...this.#live.values(), ...this.#waiting];
     this.#empty();

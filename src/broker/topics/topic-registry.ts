@@ -10,7 +10,7 @@ import { formatSegmentTopicName, isSegmentTopic, parseSegmentTopicName } from '.
 
 interface PartitionedTopic {
   partitions: number;
-  /** Counts messages without a key: they go to the partitions in turn. */
+  /** The round-robin counter for messages without a key. */
   turn: number;
 }
 
@@ -19,9 +19,9 @@ export type TopicsChanged = (names: readonly string[]) => void;
 
 export interface TopicRegistryParts {
   readonly make: (name: string) => BrokerTopic;
-  /** Runs it in the broker's next turn. */
+  /** Defers `report` to the broker's next turn. */
   readonly later: (report: () => void) => void;
-  /** For the store. */
+  /** Reports a change to the store. */
   readonly changed: (change: BrokerChange) => void;
 }
 
@@ -30,12 +30,12 @@ export class TopicRegistry {
   readonly #topics = new Map<string, BrokerTopic>();
   readonly #partitioned = new Map<string, PartitionedTopic>();
   /**
-   * Of topics that are there, by the names that messages are published under: parsing one for each message takes 0.3 to
-   * 0.9 µs, up to half of what storing it takes. All are forgotten when a topic goes.
+   * Caches the full names of existing topics, by the name used to publish. Parsing takes 0.3 to 0.9 µs, up to half the
+   * cost of storing a message. Cleared when a topic is deleted.
    */
   readonly #fullNames = new Map<string, string>();
   readonly #watchers = new Set<TopicsChanged>();
-  /** Came or went since the watchers were told. */
+  /** Topics created or deleted since the watchers were last notified. */
   #changed: string[] = [];
 
   constructor(parts: TopicRegistryParts) {
@@ -50,7 +50,7 @@ export class TopicRegistry {
       topic.restore(stored);
       this.#topics.set(stored.name, topic);
     }
-    // Those that keep nothing.
+    // Recreate the partitions that have no stored state.
     for (const full of partitions.keys()) for (const name of this.parts(full)) this.open(name);
   }
 
@@ -58,11 +58,11 @@ export class TopicRegistry {
   fullName(name: string): string {
     const known = this.#fullNames.get(name);
     if (known !== undefined) return known;
-    // A segment has one name, however its hashes were written (T-48).
+    // Normalize the hashes, so that each segment has one canonical name (T-48).
     return isSegmentTopic(name) ? formatSegmentTopicName(parseSegmentTopicName(name)) : fullTopicName(name);
   }
 
-  /** Full names, partitions one by one. */
+  /** Returns the full names of all topics, listing each partition separately. */
   names(): readonly string[] {
     return [...this.#topics.keys()];
   }
@@ -75,7 +75,7 @@ export class TopicRegistry {
     return this.#topics.values();
   }
 
-  /** The number of partitions; 0 for a topic without, and for one that does not exist. */
+  /** Returns the number of partitions, or 0 if the topic is not partitioned or does not exist. */
   partitions(full: string): number {
     return this.#partitioned.get(full)?.partitions ?? 0;
   }
@@ -100,7 +100,7 @@ export class TopicRegistry {
     for (const name of this.parts(full)) this.open(name);
   }
 
-  /** New partitions have the subscriptions of the first one. @throws TransportError NOT_SUPPORTED. */
+  /** New partitions inherit the first partition's subscriptions. @throws TransportError NOT_SUPPORTED. */
   grow(full: string, partitions: number): void {
     const known = this.#partitioned.get(full);
     if (known === undefined)
@@ -118,7 +118,7 @@ export class TopicRegistry {
     }
   }
 
-  /** Made when it does not exist. @throws TransportError TOPIC_NOT_FOUND for a partition beyond those there are. */
+  /** Returns the topic, creating it if needed. @throws TransportError TOPIC_NOT_FOUND for a partition out of range. */
   open(full: string): BrokerTopic {
     const known = this.#topics.get(full);
     if (known !== undefined) return known;
@@ -139,7 +139,7 @@ export class TopicRegistry {
     return found;
   }
 
-  /** Where a message, or a batch by its first message, goes. */
+  /** Returns the topic or partition for a message. A batch is routed by its first message. */
   route(name: string, message: EncodedMessage): BrokerTopic {
     const full = this.fullName(name);
     const topic = this.open(this.#partFor(full, message));
@@ -169,7 +169,7 @@ export class TopicRegistry {
     }
   }
 
-  /** @returns ends it. */
+  /** @returns A function that stops watching. */
   watch(changed: TopicsChanged): () => void {
     checkWatcher(changed);
     this.#watchers.add(changed);

@@ -9,13 +9,13 @@ export interface ConsumerStats {
   readonly name: string;
   /** Available permits. Can be negative after a batch. */
   readonly permits: number;
-  /** Messages it holds unacknowledged. */
+  /** The number of unacknowledged messages that the consumer holds. */
   readonly unacked: number;
   /** Whether the consumer is blocked by its unacknowledged message limit. */
   readonly blocked: boolean;
-  /** False for a Failover consumer that stands by. */
+  /** False for a standby Failover consumer. */
   readonly active: boolean;
-  /** Messages sent to it since it connected. */
+  /** The number of messages sent to the consumer since it connected. */
   readonly delivered: number;
   /** Redeliveries requested since the consumer connected, including repeats. */
   readonly redelivered: number;
@@ -25,13 +25,13 @@ export interface ConsumerStats {
 
 export interface SubscriptionStats {
   readonly name: string;
-  /** Undefined before its first consumer. */
+  /** Undefined until the first consumer connects. */
   readonly type: SubscriptionType | undefined;
   /** Entries not acknowledged; a producer batch counts as one. */
   readonly backlog: number;
   /** Messages that consumers hold unacknowledged. */
   readonly unacked: number;
-  /** Entries that wait to be delivered again. */
+  /** The number of entries awaiting redelivery. */
   readonly replay: number;
   /** Entries parked until their delivery time. */
   readonly delayed: number;
@@ -39,13 +39,13 @@ export interface SubscriptionStats {
   readonly redeliveries: number;
   /** Redeliveries requested per second by all consumers in the last full minute, like Pulsar's msgRateRedeliver. */
   readonly redeliveryRate: number;
-  /** True when too much is unacknowledged and no new entries are read. */
+  /** Whether the subscription has reached its unacked message limit and reads no new entries. */
   readonly blocked: boolean;
   /** Key hashes whose old owner still holds entries (Key_Shared). */
   readonly drainingHashes: number;
   /** Key hashes blocked by a failed entry, like Pulsar's retryingHashesCount (K-31). */
   readonly retryingHashes: number;
-  /** Failed entries that they wait for, as Pulsar's retryingPositionsCount (K-31). */
+  /** The number of failed entries that block their keys, like Pulsar's retryingPositionsCount (K-31). */
   readonly retryingPositions: number;
   readonly consumers: readonly ConsumerStats[];
 }
@@ -58,18 +58,18 @@ export interface ProducerStats {
 export interface TopicStats {
   /** Full name. */
   readonly topic: string;
-  /** 0 for a topic without partitions. The figures of a partitioned topic are sums over its partitions. */
+  /** 0 for a non-partitioned topic. The statistics of a partitioned topic are summed over its partitions. */
   readonly partitions: number;
   readonly messagesIn: number;
   readonly ledgers: number;
-  /** Entries that are kept, acknowledged or not. */
+  /** The number of retained entries, whether acknowledged or not. */
   readonly entries: number;
   readonly subscriptions: ReadonlyMap<string, SubscriptionStats>;
   /** The active producers of every partition. */
   readonly producers: readonly ProducerStats[];
-  /** Producers in line for exclusive access. */
+  /** The number of producers waiting for exclusive access. */
   readonly waitingProducers: number;
-  /** Whether it, or each of its partitions, takes no more messages. */
+  /** Whether the topic, or every one of its partitions, is terminated. */
   readonly terminated: boolean;
 }
 

@@ -22,7 +22,7 @@ import type { TransactionBuffers } from '../transactions/topic-transactions.js';
 import type { Turn } from '../dispatch/dispatch-turn.js';
 import type { MessagePlace } from '../log/entry.js';
 
-/** Pulsar's names of the types, as its messages have them. */
+/** Subscription type names as they appear in Pulsar's error messages. */
 const TYPE_NAMES: Readonly<Record<SubscriptionType, string>> = {
   exclusive: 'Exclusive',
   failover: 'Failover',
@@ -40,7 +40,7 @@ export interface TopicFacts {
   readonly turn: Turn;
   /** Whether the topic is non-persistent. It drops messages that cannot be delivered immediately. */
   readonly isVolatile: boolean;
-  /** Where acknowledgements in transactions are kept; undefined: there are none. */
+  /** Stores transactional acks. Undefined if transactions are disabled. */
   readonly pendingAcks: PendingAckStoreProvider | undefined;
   /** Hides uncommitted messages from consumers. Undefined without transactions. */
   readonly transactionBuffers?: TransactionBuffers | undefined;
@@ -53,11 +53,11 @@ export class TopicSubscription {
   readonly cursor: Cursor;
   readonly #topic: TopicFacts;
   #dispatcher: Dispatcher | undefined;
-  /** Acknowledgements in open transactions. Created on first use. */
+  /** The acks of open transactions. Created on first use. */
   #inTransactions: SubscriptionAcks | undefined;
-  /** Of a topic that keeps nothing: runs behind the dispatcher, in each turn of the broker in which that runs. */
+  /** On a non-persistent topic, drops undelivered entries after each dispatch. */
   readonly #dropper = { dispatch: () => this.#dropAll() };
-  /** Its topic takes no more messages. */
+  /** Whether the topic is terminated. */
   #terminated = false;
 
   constructor(name: string, topic: TopicFacts, markDelete: number) {
@@ -95,7 +95,7 @@ export class TopicSubscription {
   /** @throws TransportError CONSUMER_BUSY when the type or an exclusive consumer forbids it. */
   connect(type: SubscriptionType, consumer: BrokerConsumer): void {
     this.#checkCompatible(type, consumer);
-    // A type, and on Key_Shared a mode, is that of the consumers: without any the next one decides (S-05).
+    // The first consumer to connect determines the subscription type and the Key_Shared mode (S-05).
     const known = this.consumers.length === 0 && type === 'key-shared' ? undefined : this.#dispatcher;
     const dispatcher = known?.type === type ? known : this.#newDispatcher(type, consumer.keyShared);
     dispatcher.add(consumer);
@@ -110,40 +110,40 @@ export class TopicSubscription {
   }
 
   /**
-   * Its topic leaves memory and comes back: everyone is disconnected, and only the cursor is still known (A-19). Of batches
-   * not even that is: Pulsar 4.0.7 does not read back single indexes that it kept with the cursor's metadata (A-11).
+   * Disconnects all consumers and keeps only the cursor (A-19). Without a durable store, batch index acks are also
+   * lost, because Pulsar 4.0.7 does not restore them from cursor metadata (A-11).
    */
   unload(): void {
     this.#disconnectAll();
-    // Where a receipt says that it is kept, it is.
+    // A durable store keeps every ack that it confirmed.
     if (!isDurable(this.#topic.store)) this.cursor.forgetParts();
     this.#inTransactions?.reopen();
   }
 
-  /** It is deleted: everyone is disconnected, and nothing stays pending. */
+  /** Disconnects all consumers of the deleted subscription and discards its pending acks. */
   remove(): void {
     this.#disconnectAll();
     this.#inTransactions?.remove();
   }
 
-  /** Its topic takes no more messages: consumers hear of the end once all is acknowledged (G-13). */
+  /** Consumers are notified of the end of the topic once the backlog is empty (G-13). */
   topicTerminated(): void {
     this.#terminated = true;
     this.#tellEnd();
   }
 
-  /** Acknowledges every entry up to `position`, even if a consumer holds it (S-29). */
+  /** Acknowledges all entries up to `position`, including those that consumers hold (S-29). */
   expireUpTo(position: number): void {
     void this.#acknowledgeEntriesUpTo(position);
   }
 
-  /** There are no entries here, and never will be. */
+  /** Acknowledges positions that are permanently empty. */
   skip(positions: readonly number[]): void {
     for (const position of positions) this.cursor.acknowledge(position);
     this.#trim();
   }
 
-  /** New entries came, or permits. */
+  /** Call when new entries or permits arrive. */
   wake(): void {
     if (this.consumers.length > 0 && this.#dispatcher !== undefined) this.#schedule(this.#dispatcher);
     else if (this.#topic.isVolatile) this.#dropAll();
@@ -153,14 +153,15 @@ export class TopicSubscription {
     this.#dispatcher?.redeliver(consumer, positions);
   }
 
-  /** In one step: no entry is sent between what `nacked` holds back and what `returned` gives back (K-26). */
+  /** Atomic: nothing is dispatched between blocking the keys of `nacked` and requeuing `returned` (K-26). */
   negativeAcknowledgeOrdered(consumer: BrokerConsumer, nacked: Iterable<number>, returned: Iterable<number>): void {
     this.#dispatcher?.negativeAcknowledgeOrdered(consumer, nacked, returned);
   }
 
   /**
-   * Acknowledging again is a silent no-op (A-15), but recorded again: that it was recorded before may have failed. An index of an
-   * entry that is no batch means the entry. @param consumer undefined: a commit does.
+   * A duplicate ack has no effect (A-15) but is stored again, because the earlier write may have failed. An index into
+   * a non-batched entry means the whole entry.
+   * @param consumer Undefined for a transaction commit.
    */
   acknowledge(consumer: BrokerConsumer | undefined, place: MessagePlace): Stored {
     const { position } = place;
@@ -179,7 +180,7 @@ export class TopicSubscription {
     return stored;
   }
 
-  /** Everything up to and including this message; inside a batch, its indexes up to this one. */
+  /** Acknowledges cumulatively up to and including this message, which may be inside a batch. */
   acknowledgeUpTo(consumer: BrokerConsumer | undefined, place: MessagePlace): Stored {
     const { position, batchIndex } = place;
     const batchSize = this.#topic.log.entryAt(position)?.batchSize ?? 0;
@@ -193,14 +194,14 @@ export class TopicSubscription {
   }
 
   /**
-   * In a transaction, which is named by its key: all of them or none, and they count once it is committed (T-10 to T-19).
-   * @throws TransportError TRANSACTION_CONFLICT, TRANSACTION_ENDED; NOT_ALLOWED where there are no transactions.
+   * Acknowledges the messages atomically in the transaction with this key. The acks apply on commit (T-10 to T-19).
+   * @throws TransportError TRANSACTION_CONFLICT, TRANSACTION_ENDED; NOT_ALLOWED if transactions are disabled.
    */
   async acknowledgeIn(transaction: string, places: readonly MessagePlace[]): Promise<void> {
     await this.#transactional().acknowledge(transaction, places);
   }
 
-  /** The same of everything up to and including this message. @throws TransportError as `acknowledgeIn`. */
+  /** The cumulative form of `acknowledgeIn`. @throws TransportError as for `acknowledgeIn`. */
   async acknowledgeUpToIn(transaction: string, place: MessagePlace): Promise<void> {
     await this.#transactional().acknowledgeUpTo(transaction, place);
   }
@@ -223,7 +224,7 @@ export class TopicSubscription {
     const place = { topic: this.#topic.name, ...log.placeBefore(this.cursor.markDelete + 1) };
     this.#topic.store.changed?.({ kind: 'cursor', subscription: this.name, ...place });
     const batchSize = log.entryAt(position)?.batchSize ?? 0;
-    // The messages of the batch before it count as acknowledged.
+    // Earlier messages in the batch count as acknowledged.
     if (this.batchIndexAck && batchIndex < batchSize) {
       for (let index = 0; index < batchIndex; index++) {
         this.cursor.acknowledgeIndex(position, index, batchSize);
@@ -300,7 +301,7 @@ export class TopicSubscription {
   #record(position: number, batchIndex: number, cumulative: boolean): Stored {
     const { store, name: topic, log } = this.#topic;
     const ledger = log.ledgerOf(position);
-    // A trimmed entry was acknowledged, but that write may not have reached the disk yet.
+    // A trimmed entry was already acknowledged, but that write may still be in progress.
     if (ledger === undefined) return isDurable(store) ? store.written() : undefined;
     const { id: ledgerId } = ledger;
     const entryId = position - ledger.first;
@@ -363,7 +364,7 @@ export class TopicSubscription {
   }
 }
 
-/** Undefined when all are stored already. */
+/** Returns undefined if all writes are already complete. */
 export function allStored(all: readonly Stored[]): Stored {
   if (all.length === 0) return undefined;
   const open = all.filter((stored) => stored !== undefined);

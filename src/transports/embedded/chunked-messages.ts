@@ -25,7 +25,7 @@ export interface ChunkedMessagesParts {
   readonly askBack: (ids: readonly MessageId[]) => void;
   /** Delivers an unreadable message; undefined if such messages stay at the broker. */
   readonly deliver: ((message: ReceivedMessage) => void) | undefined;
-  /** Gives entries back uncounted, where keys move between consumers; undefined elsewhere. */
+  /** Requeues entries without raising redelivery counts. Defined only if keys can move between consumers. */
   readonly giveBack: ((ids: readonly MessageId[]) => void) | undefined;
 }
 
@@ -53,7 +53,7 @@ export class ChunkedMessages {
     });
   }
 
-  /** One part came. @returns the message once all of it is here. */
+  /** Adds a chunk. @returns The reassembled message once all of its chunks have arrived. */
   arrived(part: ReceivedMessage, of: ChunkOrigin): ReceivedMessage | undefined {
     const { id, producerName = '', publishTimeMs, payload } = part;
     this.#unreadable.arrived(id);
@@ -89,13 +89,13 @@ export class ChunkedMessages {
     this.#unreadable.checkCumulative(id);
   }
 
-  /** Those of `ids` whose messages came in chunks: their acknowledgement is on its way once `entriesOf` was asked. */
+  /** Returns the chunked messages among `ids`. Their acks count as in flight once `entriesOf` is called. */
   among(ids: readonly MessageId[]): readonly ChunkedMessage[] {
     if (!ids.some((id) => this.#acks.get(id) !== undefined)) return NONE;
     return ids.map((id) => this.#acks.get(id)).filter((message) => message !== undefined);
   }
 
-  /** Returns the entry ids to acknowledge for `ids`, including all chunks. */
+  /** Returns the entry ids to acknowledge, expanding chunked messages. */
   entriesOf(ids: readonly MessageId[]): readonly MessageId[] {
     return ids.flatMap((id) => {
       const message = this.#acks.get(id);
@@ -103,12 +103,12 @@ export class ChunkedMessages {
     });
   }
 
-  /** As ids of this topic. */
+  /** Converts entry positions to message ids on this topic. */
   idsOf(entries: readonly EntryPosition[]): readonly MessageId[] {
     return entries.map((entry) => this.#idOf(entry));
   }
 
-  /** The broker has it: these are acknowledged. */
+  /** Call when the broker confirms the acks of these messages. */
   confirmed(messages: readonly ChunkedMessage[]): void {
     for (const message of messages) this.#acks.confirmed(message);
   }
@@ -118,26 +118,26 @@ export class ChunkedMessages {
     this.#acks.acknowledgedThrough(id);
   }
 
-  /** These go back to the broker. @returns their entries. */
+  /** Marks the messages as returned to the broker. @returns Their entry ids. */
   gaveBack(ids: readonly MessageId[]): readonly MessageId[] {
     if (this.among(ids).length === 0) return ids;
     return this.#acks.gaveBack(ids).map((entry) => this.#idOf(entry));
   }
 
-  /** A message in chunks begins at its first one. */
+  /** A seek to a chunked message targets its first chunk. */
   seekTarget(to: SeekTarget): SeekTarget {
     if (typeof to !== 'object' || to instanceof Date) return to;
     const first = to.firstChunk ?? this.#acks.get(to)?.first;
     return first === undefined ? to : this.#idOf(first);
   }
 
-  /** Discards partly received messages. The broker redelivers them in full, possibly to another consumer. */
+  /** Discards incomplete messages. All of their chunks will be redelivered, possibly to another consumer. */
   forgetIncomplete(): void {
     this.#joiner.reset();
     this.#unreadable.rewound();
   }
 
-  /** Resets the state, because the broker redelivers everything on a new connection. */
+  /** Call on a new connection, after which all unacknowledged messages are redelivered. */
   connected(): void {
     this.#acks.registered();
   }

@@ -11,7 +11,7 @@ export interface ChunkSizes {
   readonly maxChunkBytes: number;
 }
 
-/** The receipt comes when all chunks are stored, and is that of the last one; in one entry when it fits. */
+/** Resolves with the last chunk's id once all chunks are stored. A message that fits in one entry is not split. */
 export async function publishInChunks(
   producer: ProducerHandle,
   message: EncodedMessage,
@@ -26,7 +26,7 @@ export async function publishInChunks(
   const { length: totalBytes } = payload;
   const count = Math.ceil(totalBytes / room);
   const uuid = chunkUuid(producer.producerName, sequenceId);
-  // All of them in this turn: nothing else of this producer comes between.
+  // Publish all chunks synchronously, so that this producer's other messages cannot interleave.
   const publishing = Array.from({ length: count }, (_, index) => {
     const piece = payload.subarray(index * room, (index + 1) * room);
     const part = { payload: piece, key, orderingKey, properties, eventTimeMs, deliverAtMs };
@@ -36,7 +36,7 @@ export async function publishInChunks(
   return chunkedPlace(ids[count - 1] as MessageId, ids[0] as MessageId);
 }
 
-/** For payload in one entry; all of it when it is not to be cut: each chunk has all properties, so these must leave room. */
+/** Returns the payload bytes per entry, or the full size if not splitting. Every chunk repeats the properties. */
 function roomFor(bytes: number, headBytes: number, { maxEntryBytes, maxChunkBytes }: ChunkSizes): number {
   const room = Math.min(maxChunkBytes, maxEntryBytes - headBytes);
   return room < Math.min(headBytes, maxChunkBytes) || bytes / room > MAX_CHUNKS ? Infinity : room;

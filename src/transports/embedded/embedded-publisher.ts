@@ -27,7 +27,7 @@ export interface EmbeddedPublisherParts {
   readonly topic: string;
   readonly producerName: string | undefined;
   readonly accessMode: AccessMode;
-  /** `Infinity` for as much as fits; undefined to cut nothing. */
+  /** `Infinity` uses the largest chunks that fit. Undefined disables chunking. */
   readonly maxChunkBytes: number | undefined;
   readonly reports: StallReporter;
   /** Called once at close. */
@@ -39,17 +39,17 @@ export class EmbeddedPublisher implements Publisher {
   readonly #parts: EmbeddedPublisherParts;
   readonly #storage: StorageStall;
   readonly #source: NamedTopics;
-  /** By number of the partition; grows with the topic. */
+  /** Indexed by partition. Grows when partitions are added. */
   readonly #producers: ProducerHandle[] = [];
   #lastSequenceId = -1;
-  /** Counts messages without a key: they go to the partitions in turn. */
+  /** The round-robin counter for messages without a key. */
   #turn = 0;
   /** Connecting to a new partition, possibly waiting for exclusive access. */
   #joining: ProducerHandle | undefined;
   #growAgain: Timer | undefined;
   /** Serializes partition updates, so that no partition is requested twice. */
   #growing: Promise<void> = Promise.resolve();
-  /** Resolves when what was published before has been sent; undefined while nothing waits. */
+  /** Resolves when earlier publishes have been sent. Undefined if none is waiting. */
   #waiting: Promise<void> | undefined;
   #closed = false;
 
@@ -90,7 +90,7 @@ export class EmbeddedPublisher implements Publisher {
     return this.#lastSequenceId;
   }
 
-  /** Not an async function: a promise around the producer's would cost as much as publishing. */
+  /** Not async, because an extra promise would cost as much as the publish itself. */
   publish(message: EncodedMessage, sequenceId: number, options?: InTransaction): Promise<MessageId> {
     if (this.#closed) return Promise.reject(this.#alreadyClosed());
     if (options !== undefined) return this.#publishIn(options, message, sequenceId);
@@ -121,7 +121,7 @@ export class EmbeddedPublisher implements Publisher {
   }
 
   async #publishRouted(message: EncodedMessage, sequenceId: number, transaction?: OpenTransaction): Promise<MessageId> {
-    // Before anything is waited for: it is stored as it was at the call.
+    // Copy before any await, so that later changes by the caller are not stored.
     const copy = (this.#producers[0] as ProducerHandle).copyOf(message, sequenceId);
     const index = this.#producers.length > 1 ? partitionFor(copy, this.#producers.length, this.#turn) : 0;
     if (copy.key === undefined) this.#turn += 1;
@@ -182,16 +182,16 @@ export class EmbeddedPublisher implements Publisher {
     return broker.producer({ topic, producerName, accessMode }, () => this.#comeAgain(topic));
   }
 
-  /** At once, as Pulsar's clients do: the topic, and the place on it, are not left to others. */
+  /** Reconnects immediately, like Pulsar's clients, to keep exclusive access or the place in the queue for it. */
   #comeAgain(topic: string): void {
     const index = this.#producers.findIndex((producer) => producer.topic === topic);
     if (this.#closed || this.#producers[index]?.isDisconnected !== true) return;
     this.#admitted(index).catch(() => {
-      // Its next publish tries again, and tells.
+      // The next publish retries and reports the error.
     });
   }
 
-  /** Returns the producer once it may publish, reconnecting it unless it was fenced. @throws TransportError */
+  /** Resolves when the producer may publish. Reconnects it if needed, unless it was fenced. @throws TransportError */
   async #admitted(index: number): Promise<ProducerHandle> {
     for (;;) {
       const producer = this.#producers[index] as ProducerHandle;
@@ -222,7 +222,7 @@ export class EmbeddedPublisher implements Publisher {
     this.#growing = this.#growing.then(() => this.#grow());
   }
 
-  /** Until new partitions can be had, keys go by those that there are. */
+  /** Keys are routed to the existing partitions until the new partitions are available. */
   async #grow(): Promise<void> {
     try {
       for (const topic of this.#source.topics().slice(this.#producers.length)) {

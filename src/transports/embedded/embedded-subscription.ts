@@ -32,7 +32,7 @@ export class EmbeddedSubscription implements Subscription {
   readonly #parts: EmbeddedSubscriptionParts;
   readonly #spec: SubscriptionSpec;
   readonly #queue = new ReceiveQueue();
-  /** By full topic name, partitions one by one. */
+  /** By full topic name, with one entry per partition. */
   readonly #attachments = new Map<string, TopicAttachment>();
   readonly #listener = new StateListener<SubscriptionState>();
   #paused = false;
@@ -78,7 +78,7 @@ export class EmbeddedSubscription implements Subscription {
       if (stored !== undefined) await stored;
       return;
     }
-    // Sorted by topic first: a foreign id fails the call before anything is acknowledged (G-04).
+    // Group by topic first, so that an id from another topic fails the call before any ack is sent (G-04).
     const links = [...this.#byAttachment(ids)].map(([one, own]) => [one.connectedLink(), own] as const);
     for (const [link, own] of links) {
       const stored = link.acknowledge(own);
@@ -161,12 +161,12 @@ export class EmbeddedSubscription implements Subscription {
     if (written !== undefined) await written;
   }
 
-  /** Full names of the topics that are read now, partitions one by one. */
+  /** Returns the full names of the subscribed topics, listing each partition separately. */
   topics(): readonly string[] {
     return [...this.#attachments.keys()];
   }
 
-  /** Whether all topics were terminated and everything on them is acknowledged: no message will come any more. */
+  /** Whether all topics are terminated and fully acknowledged, so that no more messages will arrive. */
   hasReachedEnd(): boolean {
     return this.#attachments.size > 0 && [...this.#attachments.values()].every(({ hasReachedEnd }) => hasReachedEnd);
   }
@@ -210,7 +210,7 @@ export class EmbeddedSubscription implements Subscription {
     return attachment;
   }
 
-  /** Topics came or went. */
+  /** Updates the attachments after topics are added or removed. */
   #follow(): void {
     const topics = new Set(this.#parts.source.topics());
     const read = new Set([...this.#attachments.keys()].map(withoutPartition));
@@ -254,7 +254,7 @@ export class EmbeddedSubscription implements Subscription {
     return prefetch === 0 ? 0 : Math.max(1, Math.floor(prefetch / this.#attachments.size));
   }
 
-  /** With `prefetch` 0 one message per topic is asked for while a `receive` waits, and none otherwise. */
+  /** With `prefetch` 0, grants one permit per topic, and only while a `receive` is waiting. */
   #grant(attachment: TopicAttachment): void {
     if (this.#paused) return;
     const share = this.#share;

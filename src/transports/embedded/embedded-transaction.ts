@@ -9,14 +9,14 @@ import type { CoordinatorCalls } from '../../transactions/open-transaction.js';
 export interface BeginParts {
   readonly clock: Clock;
   readonly timeoutMs: number;
-  /** Called once at its end. */
+  /** Called once when the transaction ends. */
   readonly forget: (ended: OpenTransaction) => void;
 }
 
 /** @throws TransportError BROKER_ERROR (retriable), ALREADY_CLOSED. */
 export async function beginOn(transactions: BrokerTransactions, parts: BeginParts): Promise<OpenTransaction> {
   const { clock, timeoutMs } = parts;
-  // The broker counts from later: here it is over first.
+  // Set the deadline first, so that the transaction times out on the client before it does on the broker.
   const deadlineMs = clock.now() + timeoutMs;
   const id = await transactions.begin({ timeoutMs });
   return new OpenTransaction({

@@ -12,12 +12,12 @@ import { ChunkedMessages } from './chunked-messages.js';
 import { TopicLink } from './topic-link.js';
 import type { LinkOwner } from './topic-link.js';
 
-/** Between two attempts to connect again after the broker closed the consumer and someone else came first. */
+/** The delay between reconnect attempts when another consumer took over the subscription after a disconnect. */
 const RECONNECT_DELAY_MS = 1_000;
 
 export interface AttachmentOwner {
   arrived(attachment: TopicAttachment, messages: readonly ReceivedMessage[]): void;
-  /** These entries are needed again, uncounted, or on Exclusive and Failover everything. */
+  /** Requests redelivery without raising redelivery counts. Exclusive and Failover redeliver everything. */
   askBack(attachment: TopicAttachment, ids: readonly MessageId[]): void;
   /** Drops queued messages, because they will not be settled on the next connection. */
   lost(attachment: TopicAttachment): void;
@@ -29,7 +29,7 @@ export interface AttachmentOwner {
 
 export interface AttachmentFacts {
   readonly request: ConsumerRequest;
-  /** Whether the broker keeps the order of a key that failed, and is asked to. */
+  /** Whether ordered nacks are both requested and supported by the broker. */
   readonly orderedNegativeAck: boolean;
   readonly deliverUnreadable: boolean;
   readonly reports: TransportObserver;
@@ -109,13 +109,13 @@ export class TopicAttachment implements LinkOwner {
     this.#connection += 1;
   }
 
-  /** Tells of a connection that `connect` made. */
+  /** Reports the connection that `connect` established. */
   report(): void {
     this.#change('connected');
     this.#owner.connected(this);
   }
 
-  /** Leaves and comes back, because the broker closed the consumer or is about to. */
+  /** Reconnects because the broker closed the consumer or is about to. */
   connectAgain(): void {
     if (this.#closed) return;
     this.#leave();
@@ -125,7 +125,7 @@ export class TopicAttachment implements LinkOwner {
     try {
       this.connect();
     } catch {
-      // Someone else came first; the state stays `lost` and says so.
+      // Another consumer connected first. The state stays `lost`.
       this.#reconnect = this.#broker.clock.setTimer(RECONNECT_DELAY_MS, () => this.connectAgain());
       return;
     }
@@ -149,7 +149,7 @@ export class TopicAttachment implements LinkOwner {
 
   activeChanged(link: TopicLink): void {
     if (link !== this.#link) return;
-    // The remaining chunks go to the newly active consumer.
+    // The remaining chunks go to the new active consumer.
     if (link.active !== true) this.chunks.forgetIncomplete();
     this.#change(link.active === true ? 'active' : 'standby');
   }
@@ -174,7 +174,7 @@ export class TopicAttachment implements LinkOwner {
       try {
         call(link);
       } catch {
-        // The broker has closed the consumer and will redeliver its messages.
+        // The broker closed the consumer in the meantime and will redeliver its messages.
       }
     });
   }

@@ -32,7 +32,7 @@ export interface LinkOwner {
 export class TopicLink implements ConsumerSink {
   /** Full name, with its partition. */
   readonly topic: string;
-  /** Undefined until the broker told (Failover only). */
+  /** Failover only. Undefined until the broker reports whether this consumer is active. */
   active: boolean | undefined;
   /** Whether the topic was terminated and the subscription has acknowledged all of it. */
   hasReachedEnd = false;
@@ -43,9 +43,9 @@ export class TopicLink implements ConsumerSink {
   #handle: ConsumerHandle | undefined;
   /** Undefined if the broker tracks batches itself. */
   #batches: BatchProgress | undefined;
-  /** Messages that arrived and were not handed on yet. */
+  /** The number of messages in the receive queue. */
   #queued = 0;
-  /** Permits granted less messages arrived: below zero after a batch (S-11). */
+  /** Permits granted minus messages received. A batch can make this negative (S-11). */
   #permits = 0;
   readonly #limitsReached = new Set<UnackedScope>();
 
@@ -74,7 +74,7 @@ export class TopicLink implements ConsumerSink {
     return this.#permits > 0 && this.#limitsReached.size === 0;
   }
 
-  /** Undefined when it is stored already. Of a message in chunks all entries, as in all that follows. */
+  /** Returns undefined if the ack is already stored. Like the methods below, covers all chunks of a message. */
   acknowledge(given: readonly MessageId[]): Stored {
     const ids = this.#batches === undefined ? given : [...given, ...this.#batches.acknowledge(given)];
     const { chunks } = this.#owner;
@@ -87,8 +87,9 @@ export class TopicLink implements ConsumerSink {
   }
 
   /**
-   * As parts of `transaction`, all or none: those of chunks with all of their entries.
-   * @param sending called just before the broker is asked. @throws TransportError TRANSACTION_CONFLICT, TRANSACTION_ENDED, BROKER_ERROR.
+   * Acknowledges the messages atomically in `transaction`, including all of their chunks.
+   * @param sending Called just before the request to the broker.
+   * @throws TransportError TRANSACTION_CONFLICT, TRANSACTION_ENDED, BROKER_ERROR.
    */
   async acknowledgeIn(transaction: OpenTransaction, ids: readonly MessageId[], sending: () => void): Promise<void> {
     transaction.checkMayChange();
@@ -123,7 +124,7 @@ export class TopicLink implements ConsumerSink {
     this.handle.redeliverAll();
   }
 
-  /** Messages in chunks have no part in the order of their key (K-43): those that failed are asked for when they are due. */
+  /** Chunked messages do not block their key (K-43). Their redelivery is requested when the retry is due. */
   negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
     const { chunks } = this.#owner;
     const whole = nacked.filter((id) => chunks.among([id]).length === 0);
@@ -135,7 +136,7 @@ export class TopicLink implements ConsumerSink {
     this.#owner.sought(to);
   }
 
-  /** `messages` of this link left the queue. */
+  /** Call when this many of the link's messages leave the receive queue. */
   handedOn(messages: number): void {
     this.#queued -= messages;
     if (this.#limitsReached.size > 0) this.#reportLimit();
@@ -204,7 +205,7 @@ export class TopicLink implements ConsumerSink {
     if (completed.length > 0) await this.handle.acknowledge(completed);
   }
 
-  /** Only the last one takes a place here. */
+  /** Only the last chunk takes up space in the receive queue. */
   #deliverChunk(delivered: DeliveredEntry, chunk: ChunkOrigin): void {
     const whole = this.#owner.chunks.arrived(this.#received(delivered, 0), chunk);
     this.#permits -= 1;
@@ -226,7 +227,7 @@ export class TopicLink implements ConsumerSink {
         batchSize,
         topic: this.topic,
       },
-      // A copy: a handler that changes its bytes must not change what is delivered again.
+      // Copy the bytes, so that a handler that modifies them does not affect redeliveries.
       payload: payload === null ? null : this.#pool.copy(payload),
       key: message.key instanceof Uint8Array ? this.#pool.copy(message.key) : message.key,
       orderingKey: message.orderingKey && this.#pool.copy(message.orderingKey),

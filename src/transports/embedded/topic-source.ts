@@ -5,15 +5,15 @@ import type { TopicPattern } from '../../core/message/topic-pattern.js';
 import type { Timer } from '../../ports/clock.js';
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 
-/** As Pulsar's clients: autoUpdatePartitionsInterval (S-43). */
+/** Matches autoUpdatePartitionsInterval in Pulsar's clients (S-43). */
 const PARTITIONS_UPDATE_MS = minutes(1);
 
 export interface TopicSource {
-  /** Full names now, partitions one by one. */
+  /** Returns the current full topic names, listing each partition separately. */
   topics(): readonly string[];
   /** Whether to reconnect. A pattern subscription must not recreate a deleted topic. */
   wants(topic: string): boolean;
-  /** Calls `changed`, never inside a call that a client makes, when there are others. */
+  /** Calls `changed` when the set of topics changes, but never during a call from the client. */
   follow(changed: () => void): void;
   close(): void;
 }
@@ -22,7 +22,7 @@ export interface TopicSource {
 export class NamedTopics implements TopicSource {
   readonly #broker: EmbeddedBroker;
   readonly #sinceMs: number;
-  /** By full name, without a partition unless one was named: how many partitions are known; 0 for none. */
+  /** Known partition counts, by the full form of each requested name. 0 for a non-partitioned topic. */
   readonly #counts = new Map<string, number>();
   #changed: () => void = () => undefined;
   #unwatch: (() => void) | undefined;
@@ -60,8 +60,8 @@ export class NamedTopics implements TopicSource {
   }
 
   /**
-   * Imitates the 60 s poll of Pulsar clients. The timer is set only after the broker reports a change, so an idle
-   * process can exit.
+   * Simulates the 60 s poll of Pulsar's clients, but sets the timer only after the broker reports new partitions. An
+   * idle program can therefore exit, and virtual time has no recurring timer.
    */
   #lookLater(): void {
     if (this.#timer !== undefined || ![...this.#counts.keys()].some((name) => this.#hasGrown(name))) return;
@@ -84,7 +84,7 @@ export class NamedTopics implements TopicSource {
   }
 }
 
-/** Told by the broker, as Pulsar's watcher does: within its next turn, new ones and deleted ones (S-42). */
+/** Like Pulsar's topic watcher, learns of created and deleted topics from the broker, in its next turn (S-42). */
 export class PatternTopics implements TopicSource {
   readonly #broker: EmbeddedBroker;
   readonly #pattern: TopicPattern;
