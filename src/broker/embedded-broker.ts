@@ -66,12 +66,12 @@ export class EmbeddedBroker {
   readonly transactions: BrokerTransactions | undefined;
   readonly #pendingAcks: PendingAckStoreProvider | undefined;
   /** Only one broker uses a store at a time, so transactions from earlier brokers have no owner. */
-  readonly #isAlone: boolean;
+  readonly #hasExclusiveStore: boolean;
   readonly #turn = new Turn();
   readonly #faults = new BrokerFaults();
   readonly #entries: EntryFactory;
   readonly #registry: TopicRegistry;
-  readonly #life: BrokerLifecycle;
+  readonly #lifecycle: BrokerLifecycle;
   readonly #ledgerIds: LedgerIds;
   #lastProducerId = 0;
   #ownProducerName = 'embedded-broker';
@@ -85,28 +85,28 @@ export class EmbeddedBroker {
     this.#store = options.store ?? memoryStore;
     const metadata = isDurable(this.#store) ? this.#store.metadata : undefined;
     const transactions = options.transactions ?? (metadata && { store: metadata });
-    this.#isAlone = transactions?.store === metadata;
+    this.#hasExclusiveStore = transactions?.store === metadata;
     this.transactions = transactions && new BrokerTransactions(transactions, this.clock);
     this.#pendingAcks = options.pendingAcks ?? this.transactions?.pendingAcks;
     this.#entries = new EntryFactory(this.options, this.clock);
     const later = (report: () => void): void => this.#turn.later(report);
-    this.#life = new BrokerLifecycle(this.#store, {
+    this.#lifecycle = new BrokerLifecycle(this.#store, {
       // Find the topics that have transaction records before restoring the topics.
-      open: async ({ topics }) => this.transactions?.open(this.#isAlone ? topics : undefined),
+      open: async ({ topics }) => this.transactions?.open(this.#hasExclusiveStore ? topics : undefined),
       restore: (stored) => this.#restore(stored),
       close: () => this.#closeTransactions(),
     });
     this.#registry = new TopicRegistry({
       make: (name) => this.#makeTopic(name),
       later,
-      changed: (change) => this.#life.changed(change),
+      changed: (change) => this.#lifecycle.changed(change),
     });
     startMessageExpiry(this.clock, this.options.messageTtlMs, () => this.#registry.all());
   }
 
   /** False until the durable store is loaded, and after close. Other operations fail while it is false. */
   get isOpen(): boolean {
-    return this.#life.isOpen;
+    return this.#lifecycle.isOpen;
   }
 
   /**
@@ -114,17 +114,17 @@ export class EmbeddedBroker {
    * @throws Errors from the store's `open`, such as PulseworkError STORE_LOCKED; TransportError ALREADY_CLOSED.
    */
   open(): Promise<void> {
-    return this.#life.open();
+    return this.#lifecycle.open();
   }
 
   /** Resolves when all changes so far, including synchronous calls, are durable. Undefined if they already are. */
   written(): Stored {
-    return this.#life.written();
+    return this.#lifecycle.written();
   }
 
   /** Waits for pending writes and releases the durable store. Idempotent. */
   close(): Promise<void> {
-    return this.#life.close();
+    return this.#lifecycle.close();
   }
 
   /**
@@ -244,7 +244,7 @@ export class EmbeddedBroker {
    */
   subscribe(request: ConsumerRequest, sink: ConsumerSink): ConsumerHandle {
     checkConsumerRequest(request, sink);
-    const topic = this.#single(request.topic, 'subscribe');
+    const topic = this.#nonPartitionedTopic(request.topic, 'subscribe');
     const subscription = topic.subscription(request.subscription, request.initialPosition);
     const single = request.type === 'exclusive' || request.type === 'failover';
     const maxUnacked = single ? Infinity : this.options.maxUnackedPerConsumer;
@@ -270,7 +270,7 @@ export class EmbeddedBroker {
    */
   producer(request: ProducerRequest, disconnected: () => void = () => undefined): ProducerHandle {
     checkProducerRequest(request, disconnected);
-    const topic = this.#single(request.topic, 'publish');
+    const topic = this.#nonPartitionedTopic(request.topic, 'publish');
     const { producerName: name = this.newProducerName(), accessMode = 'shared' } = request;
     const producer = new BrokerProducer({ name, accessMode, disconnected });
     const lastSequenceId = topic.attach(producer);
@@ -351,7 +351,7 @@ export class EmbeddedBroker {
   }
 
   get #topics(): TopicRegistry {
-    if (!this.#life.isOpen) this.#life.check();
+    if (!this.#lifecycle.isOpen) this.#lifecycle.check();
     return this.#registry;
   }
 
@@ -376,7 +376,7 @@ export class EmbeddedBroker {
   }
 
   /** @throws TransportError NOT_SUPPORTED for a partitioned topic. */
-  #single(name: string, call: string): BrokerTopic {
+  #nonPartitionedTopic(name: string, call: string): BrokerTopic {
     const full = this.fullName(name);
     if (this.#topics.partitions(full) > 0) {
       throw notSupported(`topic "${full}" is partitioned: ${call} to one of its partitions instead`);

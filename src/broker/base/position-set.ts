@@ -7,7 +7,7 @@ const ALL = -1;
 export class PositionSet {
   readonly #words = new Map<number, number>();
   /** Indexes of the words with at least one bit set, excluding the first word. */
-  #some: PositionSet | undefined;
+  #nonEmpty: PositionSet | undefined;
   /** Indexes of the words with all bits set, excluding the first word. */
   #full: PositionSet | undefined;
   #size = 0;
@@ -33,7 +33,7 @@ export class PositionSet {
     this.#size += 1;
     this.#words.set(index, added);
     if (index === 0) return true;
-    if (word === 0) (this.#some ??= new PositionSet()).add(index);
+    if (word === 0) (this.#nonEmpty ??= new PositionSet()).add(index);
     if (added === ALL) (this.#full ??= new PositionSet()).add(index);
     return true;
   }
@@ -57,7 +57,7 @@ export class PositionSet {
     const index = indexOf(from);
     const here = this.#word(index) & bitsFrom(from);
     if (here !== 0) return index * BITS + lowestBit(here);
-    const later = this.#some?.next(index + 1);
+    const later = this.#nonEmpty?.next(index + 1);
     return later === undefined ? undefined : later * BITS + lowestBit(this.#word(later));
   }
 
@@ -82,7 +82,7 @@ export class PositionSet {
 
   clear(): void {
     this.#words.clear();
-    this.#some = undefined;
+    this.#nonEmpty = undefined;
     this.#full = undefined;
     this.#size = 0;
   }
@@ -104,7 +104,7 @@ export class PositionSet {
     else this.#words.set(index, left);
     if (index === 0) return;
     if (word === ALL) this.#full?.delete(index);
-    if (left === 0) this.#some?.delete(index);
+    if (left === 0) this.#nonEmpty?.delete(index);
   }
 }
 

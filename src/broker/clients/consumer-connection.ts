@@ -35,7 +35,7 @@ export class ConsumerConnection implements ConsumerSink {
   /** Whether the connection silently drops deliveries. */
   #silent = false;
   /** Entries, by `ledger:entry`, that the client returned with an ordered nack while duplicates are in flight. */
-  readonly #givenBack = new Set<string>();
+  readonly #returned = new Set<string>();
   /** Pending receipts, which fail if the connection is lost. */
   readonly #receipts = new Set<() => void>();
 
@@ -55,7 +55,7 @@ export class ConsumerConnection implements ConsumerSink {
    * client treats a redelivery as proof that no earlier message is waiting (K-46).
    */
   gaveBack(ids: readonly EntryPosition[]): void {
-    if (!this.#parts.faults.none || this.#timers.size > 0) for (const id of ids) this.#givenBack.add(keyOf(id));
+    if (!this.#parts.faults.none || this.#timers.size > 0) for (const id of ids) this.#returned.add(keyOf(id));
   }
 
   deliver(delivered: DeliveredEntry): void {
@@ -64,7 +64,7 @@ export class ConsumerConnection implements ConsumerSink {
     const fate = faults.none ? undefined : faults.ofDelivery(place);
     if (fate === undefined && this.#late.length === 0) return this.#handOver(delivered);
     if (fate?.silentMs !== undefined) return this.#loseFromNowOn(fate.silentMs);
-    const kept = lasting(delivered);
+    const kept = copyDelivery(delivered);
     this.#pass(fate?.delayMs ?? 0, () => {
       this.#handOver(kept);
       for (const ms of fate?.copiesAfterMs ?? []) this.#copyAfter(ms, kept);
@@ -116,7 +116,7 @@ export class ConsumerConnection implements ConsumerSink {
   }
 
   #handOver(delivered: DeliveredEntry): void {
-    if (this.#givenBack.size > 0) this.#givenBack.delete(keyOf(delivered));
+    if (this.#returned.size > 0) this.#returned.delete(keyOf(delivered));
     this.#sink.deliver(delivered);
   }
 
@@ -169,7 +169,7 @@ export class ConsumerConnection implements ConsumerSink {
 
   #copyAfter(ms: number, delivered: DeliveredEntry): void {
     const arrive = (): void => {
-      if (this.#silent || this.#consumer?.connected !== true || this.#givenBack.has(keyOf(delivered))) return;
+      if (this.#silent || this.#consumer?.connected !== true || this.#returned.has(keyOf(delivered))) return;
       // A duplicate consumes permits, because the client counts it like any other delivery.
       this.#consumer.grant(-(delivered.unacked?.count ?? delivered.entry.messageCount));
       this.#sink.deliver(delivered);
@@ -184,7 +184,7 @@ function keyOf({ ledgerId, entryId }: Pick<EntryPosition, 'ledgerId' | 'entryId'
 }
 
 /** Copies a delivery, because the broker's object is valid only during the call. */
-function lasting(delivered: DeliveredEntry): DeliveredEntry {
+function copyDelivery(delivered: DeliveredEntry): DeliveredEntry {
   const { unacked, entry } = delivered;
   if (unacked === undefined) return { ...delivered };
   const copy = new AckSet(entry.messageCount);

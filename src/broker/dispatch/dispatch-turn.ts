@@ -13,15 +13,15 @@ export class Turn {
     if (dispatcher === this.#last) return;
     this.#last = dispatcher;
     this.#dispatchers.add(dispatcher);
-    this.#ask();
+    this.#ensureScheduled();
   }
 
   later(report: () => void): void {
     this.#reports.push(report);
-    this.#ask();
+    this.#ensureScheduled();
   }
 
-  #ask(): void {
+  #ensureScheduled(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
     queueMicrotask(this.#run);

@@ -87,7 +87,7 @@ export abstract class MultiDispatcher implements Dispatcher {
 
   redeliver(consumer: BrokerConsumer, positions: Iterable<number>): void {
     for (const position of positions) {
-      if (!this.#askedBack(consumer, position)) continue;
+      if (!this.#requestRedelivery(consumer, position)) continue;
       this.#raiseCount(position);
     }
     this.context.schedule();
@@ -96,7 +96,7 @@ export abstract class MultiDispatcher implements Dispatcher {
   /** Failed entries do not block later ones here. */
   negativeAcknowledgeOrdered(consumer: BrokerConsumer, _nacked: Iterable<number>, returned: Iterable<number>): void {
     // These were never processed. Update the rate but not the count, which drives backoff and dead-lettering (K-27).
-    for (const position of returned) this.#askedBack(consumer, position);
+    for (const position of returned) this.#requestRedelivery(consumer, position);
     this.context.schedule();
   }
 
@@ -125,12 +125,12 @@ export abstract class MultiDispatcher implements Dispatcher {
     if (owner === undefined) return;
     indexes?.forEach(() => this.#changeUnacked(-owner.forgetOne(position)));
     // Release the entry if the consumer has none of its messages left to acknowledge.
-    if (indexes === undefined || owner.pending.get(position) === 0) this.#letGo(owner, position);
+    if (indexes === undefined || owner.pending.get(position) === 0) this.#removePending(owner, position);
     this.context.schedule();
   }
 
   freed(positions: readonly number[]): void {
-    for (const position of positions) this.#freed(position);
+    for (const position of positions) this.#queueForReplay(position);
     this.context.schedule();
   }
 
@@ -213,8 +213,8 @@ export abstract class MultiDispatcher implements Dispatcher {
   }
 
   /** Returns false if `consumer` does not hold the entry. */
-  #askedBack(consumer: BrokerConsumer, position: number): boolean {
-    const messages = this.#letGo(consumer, position);
+  #requestRedelivery(consumer: BrokerConsumer, position: number): boolean {
+    const messages = this.#removePending(consumer, position);
     if (messages === 0) return false;
     consumer.redeliveries.count(messages, this.context.clock.now());
     this.replay(position);
@@ -222,7 +222,7 @@ export abstract class MultiDispatcher implements Dispatcher {
   }
 
   /** @returns The number of the entry's messages that the consumer held. */
-  #letGo(consumer: BrokerConsumer, position: number): number {
+  #removePending(consumer: BrokerConsumer, position: number): number {
     if (!consumer.pending.has(position)) return 0;
     const messages = consumer.forget(position);
     this.#changeUnacked(-messages);
@@ -230,11 +230,11 @@ export abstract class MultiDispatcher implements Dispatcher {
     return messages;
   }
 
-  #freed(position: number): void {
+  #queueForReplay(position: number): void {
     // Entries not read since the last reset will be read anyway.
     if (this.#consumers.length === 0 || position >= this.#readPosition || this.context.cursor.isAcked(position)) return;
     const owner = this.#ownerOf(undefined, position);
-    if (owner !== undefined) this.#letGo(owner, position);
+    if (owner !== undefined) this.#removePending(owner, position);
     this.#raiseCount(position);
     this.replay(position);
   }

@@ -16,7 +16,7 @@ export class SharedDispatcher extends MultiDispatcher {
     for (const consumer of this.#chunks.awaited()) this.#sendWaiting(consumer);
     for (let index = this.#nextAvailable(); index >= 0; index = this.#nextAvailable()) {
       const consumer = this.consumers[index];
-      if (consumer === undefined || !this.#sendLot(consumer)) return;
+      if (consumer === undefined || !this.#sendRound(consumer)) return;
       this.#turn = index + 1;
     }
   }
@@ -60,7 +60,7 @@ export class SharedDispatcher extends MultiDispatcher {
   }
 
   /** False when there was nothing to send. */
-  #sendLot(consumer: BrokerConsumer): boolean {
+  #sendRound(consumer: BrokerConsumer): boolean {
     const limit = consumer.delivered + this.context.options.roundRobinChunk;
     let sent = false;
     while (consumer.canTake() && consumer.delivered < limit) {

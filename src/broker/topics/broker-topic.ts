@@ -52,7 +52,7 @@ export class BrokerTopic {
       : undefined;
     const store = this.isVolatile ? volatileStore(facts.store) : facts.store;
     const { isVolatile, log } = this;
-    this.#facts = { ...facts, options, store, isVolatile, log, passed: () => this.#passed() };
+    this.#facts = { ...facts, options, store, isVolatile, log, passed: () => this.#trimIfConsumed() };
     const readable = (): void => this.#wake();
     const dropped = (positions: readonly number[]): void => this.#dropped(positions);
     const written = (): Stored => (isDurable(store) ? store.written() : undefined);
@@ -108,7 +108,7 @@ export class BrokerTopic {
     if (this.#terminated) throw topicTerminated(this.name);
     const { transaction } = entry;
     if (transaction !== undefined) this.transactions.checkJoined(transaction);
-    if (this.#deduplication?.pushed(entry) === false) return this.#repetition(entry);
+    if (this.#deduplication?.pushed(entry) === false) return this.#duplicateReceipt(entry);
     const position = this.log.append(entry);
     const id = this.#idOf(position, entry.batchSize);
     const stored = this.#facts.store.append(id, entry, this.#deduplication?.highestSequenceId(entry));
@@ -247,7 +247,7 @@ export class BrokerTopic {
     return undefined;
   }
 
-  #repetition({ batchSize }: Entry): Appended {
+  #duplicateReceipt({ batchSize }: Entry): Appended {
     const { partition, name: topic } = this;
     return { id: { ledgerId: -1, entryId: -1, partition, batchIndex: -1, batchSize, topic }, stored: undefined };
   }
@@ -271,7 +271,7 @@ export class BrokerTopic {
   }
 
   /** Like Pulsar, trims only when the slowest cursor enters another ledger (S-25). */
-  #passed(): void {
+  #trimIfConsumed(): void {
     for (const { cursor } of this.#subscriptions.values()) if (cursor.place < this.log.oldestLedgerEnd) return;
     this.#trim();
   }

@@ -48,15 +48,15 @@ export class TopicProducers {
         return [];
       case 'exclusive':
         this.#checkFree();
-        this.#admitAlone(producer);
+        this.#admitExclusive(producer);
         return [];
       case 'wait-for-exclusive':
         if (this.#isHeld || this.#live.size > 0) this.#enqueue(producer);
-        else this.#admitAlone(producer);
+        else this.#admitExclusive(producer);
         return [];
       case 'exclusive-with-fencing': {
         const out = this.#fenceAll();
-        this.#admitAlone(producer);
+        this.#admitExclusive(producer);
         return out;
       }
     }
@@ -71,7 +71,7 @@ export class TopicProducers {
     if (this.#exclusive === producer) this.#exclusive = undefined;
     if (this.#live.size > 0) return;
     const next = this.#waiting.shift();
-    if (next !== undefined) this.#admitAlone(next);
+    if (next !== undefined) this.#admitExclusive(next);
   }
 
   /** Disconnects all producers, which may then reconnect. @returns The producers, including waiting ones. */
@@ -101,7 +101,7 @@ export class TopicProducers {
     producer.become('attached');
   }
 
-  #admitAlone(producer: BrokerProducer): void {
+  #admitExclusive(producer: BrokerProducer): void {
     this.#admit(producer);
     this.#exclusive = producer;
   }

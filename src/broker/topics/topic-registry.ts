@@ -127,7 +127,7 @@ export class TopicRegistry {
     const made = this.#parts.make(full);
     this.#topics.set(full, made);
     if (!made.isVolatile) this.#parts.changed({ kind: 'topic-created', topic: full });
-    this.#tell(full);
+    this.#notifyWatchers(full);
     return made;
   }
 
@@ -165,7 +165,7 @@ export class TopicRegistry {
     }
     for (const topic of topics) {
       topic.disconnectAll();
-      this.#tell(topic.name);
+      this.#notifyWatchers(topic.name);
     }
   }
 
@@ -184,7 +184,7 @@ export class TopicRegistry {
     return partitionName(full, index);
   }
 
-  #tell(name: string): void {
+  #notifyWatchers(name: string): void {
     if (this.#watchers.size === 0) return;
     if (this.#changed.push(name) > 1) return;
     this.#parts.later(() => {

@@ -101,7 +101,7 @@ export class TopicSubscription {
     dispatcher.add(consumer);
     this.#dispatcher = dispatcher;
     this.#inTransactions?.connecting();
-    if (this.#terminated) this.#tellEnd();
+    if (this.#terminated) this.#notifyEndOfTopic();
   }
 
   disconnect(consumer: BrokerConsumer): void {
@@ -129,7 +129,7 @@ export class TopicSubscription {
   /** Consumers are notified of the end of the topic once the backlog is empty (G-13). */
   topicTerminated(): void {
     this.#terminated = true;
-    this.#tellEnd();
+    this.#notifyEndOfTopic();
   }
 
   /** Acknowledges all entries up to `position`, including those that consumers hold (S-29). */
@@ -308,13 +308,13 @@ export class TopicSubscription {
     return store.acknowledge({ topic, subscription: this.name, ledgerId, entryId, batchIndex, cumulative });
   }
 
-  #tellEnd(): void {
+  #notifyEndOfTopic(): void {
     if (this.backlog > 0) return;
     for (const consumer of this.consumers) this.#topic.turn.later(() => consumer.sink.endOfTopic?.());
   }
 
   #trim(): void {
-    if (this.#terminated) this.#tellEnd();
+    if (this.#terminated) this.#notifyEndOfTopic();
     if (this.cursor.place >= this.#topic.log.oldestLedgerEnd) this.#topic.passed();
   }
 

@@ -39,7 +39,7 @@ export class BrokerTransactions {
   readonly #provider: PendingAckStoreProvider;
   readonly #report: (error: unknown) => void;
   /** Keys of the topics and subscriptions that have records from an earlier broker. */
-  readonly #left = new Set<string>();
+  readonly #leftoverKeys = new Set<string>();
   #opening: Promise<void> | undefined;
 
   /** @throws ConfigurationError */
@@ -53,7 +53,7 @@ export class BrokerTransactions {
       ...{ store: this.#records, clock, options: coordinator, onSweepFailed: report },
     });
     const places = { records: this.#records, report };
-    this.buffers = new TransactionBuffers(places, (topic) => this.#isLeft(() => segmentKey(topic)));
+    this.buffers = new TransactionBuffers(places, (topic) => this.#hasLeftovers(() => segmentKey(topic)));
     this.#departures = new Departures(report);
     this.#provider = new DispatchingPendingAckStoreProvider({ ...places, logs: metadataPendingAckLogs(store) });
     this.pendingAcks = this.#lazy(this.#provider);
@@ -103,26 +103,26 @@ export class BrokerTransactions {
   async #open(kept: readonly KeptTopic[] | undefined): Promise<void> {
     await this.#options.store.open();
     const left = [await this.#records.writtenSegments(), await this.#records.acknowledgingSubscriptions()];
-    for (const key of left.flat()) this.#left.add(key);
+    for (const key of left.flat()) this.#leftoverKeys.add(key);
     // A full disk must not prevent topics from loading. Timeouts or the next broker finish a failed cleanup.
-    if (kept !== undefined) await this.#clearUp(kept).catch(this.#report);
+    if (kept !== undefined) await this.#cleanUp(kept).catch(this.#report);
     await this.#coordinator.start();
   }
 
-  async #clearUp(kept: readonly KeptTopic[]): Promise<void> {
+  async #cleanUp(kept: readonly KeptTopic[]): Promise<void> {
     await this.#coordinator.abortOpen();
-    await removeLeftovers({ records: this.#records, provider: this.#provider, left: this.#left }, kept);
+    await removeLeftovers({ records: this.#records, provider: this.#provider, left: this.#leftoverKeys }, kept);
   }
 
-  #isLeft(keyOf: () => string): boolean {
-    return this.#left.size > 0 && this.#left.has(keyOf());
+  #hasLeftovers(keyOf: () => string): boolean {
+    return this.#leftoverKeys.size > 0 && this.#leftoverKeys.has(keyOf());
   }
 
   /** Avoids opening a store for subscriptions that never took part in a transaction. */
   #lazy(provider: PendingAckStoreProvider): PendingAckStoreProvider {
     const keyOf = ({ topic, subscription }: PendingAckOwner): string => subscriptionKey(topic, subscription);
     return {
-      mayHold: (owner) => this.#isLeft(() => keyOf(owner)),
+      mayHold: (owner) => this.#hasLeftovers(() => keyOf(owner)),
       open: async (owner) => {
         await this.open();
         await this.#departures.left(keyOf(owner));

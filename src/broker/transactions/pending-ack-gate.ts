@@ -65,7 +65,7 @@ export class PendingAckGate {
   /** Rejects further calls. @param underWay Waits for the calls in progress before the store is closed. */
   async close(underWay: () => Promise<unknown>): Promise<void> {
     this.#state = 'closed';
-    this.#refuseWaiting(errors.pendingAcksClosed());
+    this.#rejectWaiting(errors.pendingAcksClosed());
     await underWay();
     await this.#store?.close();
     // Wait for a running replay, so that it cannot modify the subscription after a new instance takes over.
@@ -99,12 +99,12 @@ export class PendingAckGate {
     this.#state = 'error';
     this.#failure = cause;
     const error = errors.notReplayed(cause);
-    this.#refuseWaiting(error);
+    this.#rejectWaiting(error);
     await this.#store?.close().catch(() => undefined);
     throw error;
   }
 
-  #refuseWaiting(error: Error): void {
+  #rejectWaiting(error: Error): void {
     for (const { refuse } of this.#waiting.splice(0)) refuse(error);
   }
 }

@@ -49,7 +49,7 @@ interface RecordSteps {
 }
 
 /** The minimum interval between checks for ended transactions that subscription activity triggers. */
-const LOOK_INTERVAL_MS = 1_000;
+const RECONCILE_INTERVAL_MS = 1_000;
 
 export class PendingAcks {
   readonly #subscription: PendingAckSubscription;
@@ -61,7 +61,7 @@ export class PendingAcks {
   readonly #recorded = new Map<string, EntryPart[]>();
   /** Acks that were applied to the cursor in memory but are not yet confirmed as stored. */
   readonly #unstored = new Map<string, PendingOfTransaction>();
-  #lookedAtMs = -Infinity;
+  #reconciledAtMs = -Infinity;
 
   constructor(subscription: PendingAckSubscription, provider: PendingAckStoreProvider, clock: Clock) {
     this.#subscription = subscription;
@@ -177,8 +177,8 @@ export class PendingAcks {
   used(): void {
     const { store } = this.#gate;
     const nowMs = this.#clock.now();
-    if (store === undefined || nowMs - this.#lookedAtMs < LOOK_INTERVAL_MS) return;
-    this.#lookedAtMs = nowMs;
+    if (store === undefined || nowMs - this.#reconciledAtMs < RECONCILE_INTERVAL_MS) return;
+    this.#reconciledAtMs = nowMs;
     void store.reconcile();
   }
 

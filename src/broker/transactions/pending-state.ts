@@ -118,7 +118,7 @@ export class PendingState {
     const current = this.#cumulative;
     if (current?.transaction !== transaction) return;
     current.recording -= 1;
-    if (current.pending === undefined || isBehind(place, current.pending)) current.pending = place;
+    if (current.pending === undefined || isAfter(place, current.pending)) current.pending = place;
   }
 
   releaseUpTo(transaction: string): void {
@@ -142,7 +142,7 @@ export class PendingState {
     const current = this.#cumulative;
     if (place.position <= this.#facts.cursor.markDelete) return;
     if (current === undefined) this.#cumulative = { transaction, pending: place, reserved: place, recording: 0 };
-    else if (current.transaction === transaction && (!current.pending || isBehind(place, current.pending)))
+    else if (current.transaction === transaction && (!current.pending || isAfter(place, current.pending)))
       current.pending = current.reserved = place;
   }
 
@@ -182,7 +182,7 @@ export class PendingState {
     if (place.position <= cursor.markDelete)
       throw errors.behindMarkDelete(subject, id, this.#facts.idOf(cursor.markDelete));
     const current = this.#cumulative;
-    if (current === undefined || (current.transaction === transaction && isBehind(place, current.reserved))) return;
+    if (current === undefined || (current.transaction === transaction && isAfter(place, current.reserved))) return;
     throw errors.behindCumulative(subject, id, this.#facts.idOf(current.reserved.position));
   }
 
@@ -204,14 +204,14 @@ export class PendingState {
 
   #isPendingAt(position: number, batchIndex: number): boolean {
     const upTo = this.#cumulative?.pending;
-    if (upTo !== undefined && !isBehind({ position, batchIndex }, upTo)) return true;
+    if (upTo !== undefined && !isAfter({ position, batchIndex }, upTo)) return true;
     const pending = this.#pending.at(position);
     return pending === 'whole' || pending?.has(batchIndex) === true;
   }
 }
 
 /** Whether `place` comes after `other`. Index -1, the whole entry, sorts after the entry's messages. */
-function isBehind(place: MessagePlace, other: MessagePlace): boolean {
+function isAfter(place: MessagePlace, other: MessagePlace): boolean {
   if (place.position !== other.position) return place.position > other.position;
   return endIndex(place) > endIndex(other);
 }

@@ -9,7 +9,7 @@ import type { FinalState } from './txn-paths.js';
 
 export class RegisteredPendingAckStore implements PendingAckStore {
   /** The underlying store, which holds the acknowledged positions. */
-  readonly #kept: PendingAckStore;
+  readonly #inner: PendingAckStore;
   readonly #records: TxnMetadataStore;
   readonly #owner: PendingAckOwner;
   readonly #open: OpenTransactions;
@@ -25,7 +25,7 @@ export class RegisteredPendingAckStore implements PendingAckStore {
     owner: PendingAckOwner,
     report: (error: Error) => void,
   ) {
-    this.#kept = kept;
+    this.#inner = kept;
     this.#records = records;
     this.#owner = owner;
     this.#open = new OpenTransactions({ records, apply: (...end) => this.#apply(...end), report });
@@ -41,7 +41,7 @@ export class RegisteredPendingAckStore implements PendingAckStore {
         this.#open.add(transaction);
         this.#registered.set(transaction, Promise.resolve(path));
       }
-      await this.#kept.replay(target);
+      await this.#inner.replay(target);
     } catch (error) {
       this.#watch.close();
       throw error;
@@ -53,24 +53,24 @@ export class RegisteredPendingAckStore implements PendingAckStore {
 
   async appendIndividual(transaction: string, entries: readonly AckedEntry[]): Promise<void> {
     await this.#register(transaction);
-    await this.#kept.appendIndividual(transaction, entries);
+    await this.#inner.appendIndividual(transaction, entries);
   }
 
   async appendCumulative(transaction: string, entry: AckedEntry): Promise<void> {
     await this.#register(transaction);
-    await this.#kept.appendCumulative(transaction, entry);
+    await this.#inner.appendCumulative(transaction, entry);
   }
 
   appendCommitMark(transaction: string): Promise<void> {
-    return this.#kept.appendCommitMark(transaction);
+    return this.#inner.appendCommitMark(transaction);
   }
 
   appendAbortMark(transaction: string): Promise<void> {
-    return this.#kept.appendAbortMark(transaction);
+    return this.#inner.appendAbortMark(transaction);
   }
 
   async applied(transaction: string): Promise<void> {
-    await this.#kept.applied(transaction);
+    await this.#inner.applied(transaction);
     await this.#deleteOps(transaction);
     this.#open.delete(transaction);
   }
@@ -81,7 +81,7 @@ export class RegisteredPendingAckStore implements PendingAckStore {
 
   async removeAll(): Promise<void> {
     this.#open.clear();
-    await this.#kept.removeAll();
+    await this.#inner.removeAll();
     const { topic, subscription } = this.#owner;
     const own = await this.#records.acksOf(topic, subscription);
     await allDone(own.map(({ path }) => this.#records.deleteOp(path)));
@@ -90,7 +90,7 @@ export class RegisteredPendingAckStore implements PendingAckStore {
   async close(): Promise<void> {
     this.#watch?.close();
     await this.#open.close();
-    await this.#kept.close();
+    await this.#inner.close();
   }
 
   /**
@@ -122,13 +122,13 @@ export class RegisteredPendingAckStore implements PendingAckStore {
     // An unregistered transaction has no records, and a mark written now would never be cleaned up.
     const isKept = this.#registered.has(transaction);
     if (state === 'COMMITTED') {
-      if (isKept) await this.#kept.appendCommitMark(transaction);
+      if (isKept) await this.#inner.appendCommitMark(transaction);
       await this.#target?.committed(transaction);
     } else {
-      if (isKept) await this.#kept.appendAbortMark(transaction);
+      if (isKept) await this.#inner.appendAbortMark(transaction);
       await this.#target?.aborted(transaction);
     }
-    if (isKept) await this.#kept.applied(transaction);
+    if (isKept) await this.#inner.applied(transaction);
     await this.#deleteOps(transaction);
   }
 

@@ -19,7 +19,7 @@ export interface SweepTimerParts {
 }
 
 /** The delay before the final check after the last transaction ends. Participants need time to apply the outcome. */
-const LAST_LOOK_MS = seconds(1);
+const FINAL_CHECK_DELAY_MS = seconds(1);
 
 interface DueSweep extends Sweep {
   dueMs: number;
@@ -48,7 +48,7 @@ export class SweepTimer {
 
   /** Brings the next check forward when the caller believes that no transaction is open. */
   lookSoon(): void {
-    const soonMs = this.#parts.clock.now() + LAST_LOOK_MS;
+    const soonMs = this.#parts.clock.now() + FINAL_CHECK_DELAY_MS;
     if (this.#timer === undefined || this.#timerDueMs <= soonMs) return;
     this.#timer.cancel();
     this.#set(soonMs);

@@ -32,7 +32,7 @@ export interface BufferPlaces {
 }
 
 /** The minimum interval between checks for ended transactions that topic activity triggers. */
-const LOOK_INTERVAL_MS = 1_000;
+const RECONCILE_INTERVAL_MS = 1_000;
 
 export class TransactionBuffer {
   readonly #topic: BufferedTopic;
@@ -42,7 +42,7 @@ export class TransactionBuffer {
   readonly #report: (error: Error) => void;
   readonly #turns = new TransactionTurns();
   /** Resolves when the previous buffer has stopped using this topic's entries and records. */
-  readonly #before: Promise<unknown>;
+  readonly #previousClosed: Promise<unknown>;
   /** Transactions whose operation is recorded: entries may follow (T-44). */
   readonly #joined = new Set<string>();
   readonly #joining = new Map<string, Promise<void>>();
@@ -50,9 +50,9 @@ export class TransactionBuffer {
   #entries: Map<string, number[]>;
   #watch: SequenceWatch | undefined;
   #opening: Promise<void> | undefined;
-  #again: Timer | undefined;
+  #retryTimer: Timer | undefined;
   #isReady = false;
-  #lookedAtMs = -Infinity;
+  #reconciledAtMs = -Infinity;
 
   /** Hides the log from its first transactional entry onwards until recovery completes. */
   constructor(
@@ -66,7 +66,7 @@ export class TransactionBuffer {
     this.#records = new BufferRecords(topic, records);
     this.#open = new OpenTransactions({ records, apply: (...end) => this.#apply(...end), report });
     this.#report = report;
-    this.#before = before.catch(() => undefined).then(() => this.#follow(previous));
+    this.#previousClosed = before.catch(() => undefined).then(() => this.#follow(previous));
     this.#entries = transactionalEntries(topic.log);
     this.#hide();
   }
@@ -88,7 +88,7 @@ export class TransactionBuffer {
     this.open().catch((error: unknown) => {
       if (this.#open.isClosed) return;
       this.#report(toError(error));
-      this.#again = this.#topic.clock.setTimer(LOOK_INTERVAL_MS, () => this.start());
+      this.#retryTimer = this.#topic.clock.setTimer(RECONCILE_INTERVAL_MS, () => this.start());
     });
   }
 
@@ -132,8 +132,8 @@ export class TransactionBuffer {
   /** Called on topic activity. Periodically checks for ended transactions whose events were lost. */
   used(): void {
     const nowMs = this.#topic.clock.now();
-    if (this.#open.size === 0 || nowMs - this.#lookedAtMs < LOOK_INTERVAL_MS) return;
-    this.#lookedAtMs = nowMs;
+    if (this.#open.size === 0 || nowMs - this.#reconciledAtMs < RECONCILE_INTERVAL_MS) return;
+    this.#reconciledAtMs = nowMs;
     void this.#open.reconcile();
   }
 
@@ -144,7 +144,7 @@ export class TransactionBuffer {
 
   /** Waits for operations in progress. Open transactions stay open. Idempotent. */
   async close(): Promise<void> {
-    this.#again?.cancel();
+    this.#retryTimer?.cancel();
     this.#watch?.close();
     await this.#open.close();
     await this.#opening?.catch(() => undefined);
@@ -155,13 +155,13 @@ export class TransactionBuffer {
   /** Closes the buffer of a deleted topic and removes its records. If it rejects, some records may remain. */
   async remove(): Promise<void> {
     await this.close();
-    await this.#before;
+    await this.#previousClosed;
     await this.#records.removeAll();
   }
 
   /** Uses the same order as pending acks (T-41): watch, read records, restore open transactions, apply ended ones. */
   async #recover(): Promise<void> {
-    await this.#before;
+    await this.#previousClosed;
     this.#checkOpen();
     const { name } = this.#topic;
     this.#watch ??= await this.#txns.watchSegment(name, () => void this.#open.reconcile());
@@ -181,7 +181,7 @@ export class TransactionBuffer {
 
   async #follow(previous: TransactionBuffer | undefined): Promise<void> {
     if (previous === undefined) return;
-    await previous.#before;
+    await previous.#previousClosed;
     this.#records.takeOver(previous.#records);
   }
 

@@ -53,7 +53,7 @@ export class TransactionCoordinator {
   readonly #numbers: TransactionNumbers;
   readonly #active: ActiveTransactions;
   readonly #timer: SweepTimer;
-  readonly #underWay = new Set<Promise<unknown>>();
+  readonly #inFlight = new Set<Promise<unknown>>();
   #isClosed = false;
 
   /** @throws ConfigurationError */
@@ -77,7 +77,7 @@ export class TransactionCoordinator {
 
   /** Recovers the transactions of earlier coordinators. Otherwise they wait for the sweep after a new transaction. */
   start(): Promise<void> {
-    return this.#ask(async () => {
+    return this.#runTracked(async () => {
       await this.#active.load();
       await this.#timer.runAll();
     });
@@ -89,7 +89,7 @@ export class TransactionCoordinator {
    * (T-06); ALREADY_CLOSED.
    */
   newTransaction(wanted: NewTransaction): Promise<TransactionId> {
-    return this.#ask(async () => {
+    return this.#runTracked(async () => {
       const { timeoutMs, owner = null } = wanted;
       const check = new OptionChecker('transaction');
       check.required({ timeoutMs }, { timeoutMs: 'a duration in milliseconds' });
@@ -113,7 +113,7 @@ export class TransactionCoordinator {
    * for an unknown action; NOT_ALLOWED if another client owns it (T-47); BROKER_ERROR; ALREADY_CLOSED.
    */
   end(id: TransactionId, action: TransactionAction, who: string | null = null): Promise<void> {
-    return this.#ask(async () => {
+    return this.#runTracked(async () => {
       const to = outcomeOf(id, action);
       try {
         await endTransaction(this.#sweepParts, id, to, ({ owner }) => checkOwner(id, owner, who));
@@ -127,24 +127,24 @@ export class TransactionCoordinator {
 
   /** Aborts all open transactions, regardless of owner. Call before `start`, and only if their clients are gone. */
   abortOpen(): Promise<void> {
-    return this.#ask(() => abortOpen(this.#sweepParts));
+    return this.#runTracked(() => abortOpen(this.#sweepParts));
   }
 
   /** Aborts timed-out transactions without waiting for the timer. */
   abortOverdue(): Promise<void> {
-    return this.#ask(() => this.#abortOverdue());
+    return this.#runTracked(() => this.#abortOverdue());
   }
 
   /** Resends unapplied outcomes and deletes obsolete records without waiting for the timer. */
   collect(): Promise<void> {
-    return this.#ask(() => this.#collect());
+    return this.#runTracked(() => this.#collect());
   }
 
   /** Waits for calls in progress. Open transactions and the store stay open. Idempotent. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#timer.close();
-    await Promise.allSettled(this.#underWay);
+    await Promise.allSettled(this.#inFlight);
   }
 
   async #create(timeoutMs: number, owner: string | null): Promise<string> {
@@ -186,16 +186,16 @@ export class TransactionCoordinator {
     return { store: this.#store, clock: this.#clock, isClosed: () => this.#isClosed };
   }
 
-  async #ask<T>(work: () => Promise<T>): Promise<T> {
+  async #runTracked<T>(work: () => Promise<T>): Promise<T> {
     if (this.#isClosed) throw coordinatorClosed(this.#coordinator);
     const working = work();
-    this.#underWay.add(working);
+    this.#inFlight.add(working);
     try {
       return await working;
     } catch (error) {
       throw storeFailed(error);
     } finally {
-      this.#underWay.delete(working);
+      this.#inFlight.delete(working);
     }
   }
 }

@@ -43,13 +43,13 @@ export async function endTransaction(
       await tellParticipants(parts, transaction, ended);
       throw invalidTransition(id, ended, to);
     }
-    if (state === to || (await isDecided(parts, found, to))) break;
+    if (state === to || (await tryDecide(parts, found, to))) break;
   }
   await tellParticipants(parts, transaction, to);
 }
 
 /** Returns false if a concurrent call decided first. The header must then be read again. */
-async function isDecided({ store, clock }: EndingParts, open: StoredHeader, to: FinalState): Promise<boolean> {
+async function tryDecide({ store, clock }: EndingParts, open: StoredHeader, to: FinalState): Promise<boolean> {
   try {
     await store.finalizeHeader(open, to, clock.now());
     return true;

@@ -65,11 +65,11 @@ export function coordinatorClosed(coordinator: number): TransportError {
  * happened, and the call can be retried. Other errors, such as an unreadable record, are returned unchanged.
  */
 export function storeFailed(error: unknown): unknown {
-  if (!(error instanceof PulseworkError) || !PASSING.includes(error.code)) return error;
+  if (!(error instanceof PulseworkError) || !TRANSIENT_CODES.includes(error.code)) return error;
   return new TransportError('BROKER_ERROR', `transactions: ${error.message}`, { retriable: true, cause: error });
 }
 
-const PASSING: readonly string[] = ['STORE_FAILED', 'STORE_FULL', 'STORE_NOT_WRITABLE', 'STORE_LOCKED'];
+const TRANSIENT_CODES: readonly string[] = ['STORE_FAILED', 'STORE_FULL', 'STORE_NOT_WRITABLE', 'STORE_LOCKED'];
 
 /** Whether the error means that the transaction is unknown or has already ended. */
 export function isEnded(error: unknown): boolean {

@@ -12,7 +12,7 @@ export class TransactionNumbers {
   #next = 0n;
   /** The exclusive end of the reserved block. */
   #end = 0n;
-  #taking: Promise<void> | undefined;
+  #reserving: Promise<void> | undefined;
 
   constructor(store: TxnMetadataStore, coordinator: number) {
     this.#store = store;
@@ -21,14 +21,14 @@ export class TransactionNumbers {
 
   async next(): Promise<bigint> {
     while (this.#next >= this.#end) {
-      this.#taking ??= this.#take().finally(() => (this.#taking = undefined));
-      await this.#taking;
+      this.#reserving ??= this.#reserveBlock().finally(() => (this.#reserving = undefined));
+      await this.#reserving;
     }
     return this.#next++;
   }
 
   /** Rereads the counter on each attempt, so a lost write response wastes a block but never duplicates an id. */
-  async #take(): Promise<void> {
+  async #reserveBlock(): Promise<void> {
     for (;;) {
       const { last, version } = await this.#store.readCounter(this.#coordinator);
       try {

@@ -48,7 +48,7 @@ async function abort(parts: SweepParts, transaction: string): Promise<void> {
  */
 export async function collectEnded(parts: SweepParts, retentionMs: number): Promise<void> {
   const untilMs = parts.clock.now() - retentionMs;
-  await tellAgain(parts);
+  await resendOutcomes(parts);
   // Nothing can have ended by then.
   if (untilMs < 0) return;
   await deleteHeaders(parts, 'COMMITTED', untilMs);
@@ -60,7 +60,7 @@ export async function collectEnded(parts: SweepParts, retentionMs: number): Prom
  * Notifies participants that still have operations of an ended transaction. This happens if the event was lost,
  * applying the outcome failed, or the operation was appended late. A missing header means ABORTED (T-38).
  */
-async function tellAgain(parts: SweepParts): Promise<void> {
+async function resendOutcomes(parts: SweepParts): Promise<void> {
   const { store } = parts;
   let transaction = await store.nextWithOps();
   while (transaction !== undefined && !parts.isClosed()) {

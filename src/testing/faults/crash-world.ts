@@ -37,7 +37,7 @@ export class CrashWorld {
   readonly #onGone: () => void;
   #faulty: FaultyTransport | undefined;
   #runtime: Runtime | undefined;
-  #gone = false;
+  #crashed = false;
   #restarted = false;
   #readers = 0;
 
@@ -60,7 +60,7 @@ export class CrashWorld {
 
   /** Whether the first process crashed. */
   get crashed(): boolean {
-    return this.#gone;
+    return this.#crashed;
   }
 
   /** Starts the first process. */
@@ -68,7 +68,7 @@ export class CrashWorld {
     const inner = embedded({ broker: this.broker });
     const clock = new CrashableClock(this.clock);
     const onGone = (): void => {
-      this.#gone = true;
+      this.#crashed = true;
       clock.end();
       this.#onGone();
       void inner.close();
@@ -81,7 +81,7 @@ export class CrashWorld {
   /** Advances time by `ms`. If the process crashed meanwhile, starts a new one and advances by `ms` again. */
   async pass(ms: number): Promise<void> {
     await this.clock.advanceBy(ms);
-    if (!this.#gone || this.#restarted) return;
+    if (!this.#crashed || this.#restarted) return;
     await this.restart();
     await this.clock.advanceBy(ms);
   }
@@ -99,7 +99,7 @@ export class CrashWorld {
     const draining = runtime.drain({ deadlineMs });
     await this.clock.advanceBy(DRAIN_MS);
     // A process that crashes during shutdown never returns a report.
-    return this.#gone && !this.#restarted ? undefined : draining;
+    return this.#crashed && !this.#restarted ? undefined : draining;
   }
 
   /** Returns the subscription's backlog, or 0 if the topic or subscription does not exist. */

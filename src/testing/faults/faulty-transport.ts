@@ -62,7 +62,7 @@ export class FaultyTransport implements Transport {
   readonly #plan: FaultPlan;
   #counted = 0;
   #hit: CountedCall | undefined;
-  #gone = false;
+  #crashed = false;
 
   constructor(inner: Transport, plan: FaultPlan) {
     this.#inner = inner;
@@ -101,7 +101,7 @@ export class FaultyTransport implements Transport {
       // This call has no response that could fail. It is dropped after a crash.
       ...(inner.negativeAcknowledgeOrdered !== undefined && {
         negativeAcknowledgeOrdered: (nacked, returned) => {
-          if (!this.#gone) inner.negativeAcknowledgeOrdered?.(nacked, returned);
+          if (!this.#crashed) inner.negativeAcknowledgeOrdered?.(nacked, returned);
         },
       }),
     });
@@ -155,7 +155,7 @@ export class FaultyTransport implements Transport {
   /** @param forget Cleans up a result that the caller never receives. */
   #call<T>(call: CountedCall, run: () => Promise<T>, forget?: (done: T) => void): Promise<T> {
     // Calls from a crashed process have no effect.
-    if (this.#gone) return new Promise(() => undefined);
+    if (this.#crashed) return new Promise(() => undefined);
     this.#counted += 1;
     this.#plan.onCall?.(call);
     if (this.#counted !== this.#plan.at) return run();
@@ -164,7 +164,7 @@ export class FaultyTransport implements Transport {
   }
 
   #end(): void {
-    this.#gone = true;
+    this.#crashed = true;
     this.#plan.onGone?.();
   }
 

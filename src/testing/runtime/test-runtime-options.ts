@@ -20,7 +20,7 @@ export interface TestRuntimeOptions extends Omit<RuntimeOptions, 'transport' | '
 }
 
 /** Options of `Runtime.start` that the test kit sets and a test must not pass. */
-const KIT_OWNS: readonly string[] = ['transport', 'clock'];
+const RESERVED_OPTIONS: readonly string[] = ['transport', 'clock'];
 
 export interface TestStart extends StartPlan {
   readonly runtimeOptions: RuntimeOptions;
@@ -35,9 +35,9 @@ export interface TestStart extends StartPlan {
 export function planTest(given: unknown, kit: Omit<RuntimeOptions, 'handlers' | 'plugins'>, plugin: object): TestStart {
   const check = new OptionChecker('testRuntime');
   const options = givenOptions(given, check);
-  const known = RUNTIME_OPTION_NAMES.filter((name) => !KIT_OWNS.includes(name));
-  check.unknownOptions(options, [...known, 'partitions', ...KIT_OWNS], '', [...known, 'partitions']);
-  for (const name of KIT_OWNS)
+  const known = RUNTIME_OPTION_NAMES.filter((name) => !RESERVED_OPTIONS.includes(name));
+  check.unknownOptions(options, [...known, 'partitions', ...RESERVED_OPTIONS], '', [...known, 'partitions']);
+  for (const name of RESERVED_OPTIONS)
     if (options[name] !== undefined) check.problem(`"${name}" is set by testRuntime; remove it`);
   const own = Object.fromEntries(known.map((name) => [name, options[name]]));
   const plugins = withPlugin(own['plugins'], plugin);

@@ -28,7 +28,7 @@ const QUIET_TURNS = 3;
 /** Closing advances time slowly enough that calls under 30 real milliseconds never time out. */
 const STEPS_PER_CALL = 30;
 /** An upper bound on the number of sequential calls that closing waits for. */
-const CALLS_OF_CLOSE = 30;
+const MAX_CLOSE_CALLS = 30;
 
 /**
  * Starts a runtime on an embedded broker and a `FakeClock`.
@@ -146,7 +146,7 @@ export class TestRuntime implements AsyncDisposable {
     const closing = this.runtime.close().finally(() => (closed = true));
     const { callTimeoutMs } = this.#parts;
     const stepMs = Math.max(seconds(1), callTimeoutMs / STEPS_PER_CALL);
-    const maxMs = Math.min(MAX_DURATION_MS, hours(1) + callTimeoutMs * CALLS_OF_CLOSE);
+    const maxMs = Math.min(MAX_DURATION_MS, hours(1) + callTimeoutMs * MAX_CLOSE_CALLS);
     await this.clock.advanceUntil(() => closed, { stepMs, maxMs });
     await closing;
   }

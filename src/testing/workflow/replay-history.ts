@@ -70,7 +70,7 @@ function endText(kind: string, value: unknown): string {
   return value === undefined ? kind : `${kind} ${JSON.stringify(value)}`;
 }
 
-/** A workflow goes on under the version that it began with. */
+/** A workflow keeps the version that it started with. */
 function otherVersion(recorded: number, given: number): string {
   return `the history has version ${recorded}, but the definition has version ${given}; replay it with the matching definition`;
 }

@@ -62,7 +62,7 @@ const SCAN_MS = hours(12);
 /** A virtual day of lease renewals. A step that has not finished by then is considered hung. */
 const MAX_LOOKS_FOR_NOTHING = 3_000;
 /** The maximum number of running workflows to check for a pending timer. */
-const MAX_LOOKED_AT = 1_000;
+const MAX_CHECKED_WORKFLOWS = 1_000;
 /** A workflow that waits longer than this is assumed to be waiting for a signal. */
 const MAX_SKIPPED_MS = days(3_660);
 
@@ -96,7 +96,7 @@ export class WorkflowTest implements AsyncDisposable {
   readonly #store: WorkflowStore = this.#ledger.watching(memoryWorkflowStore());
   #process: { readonly runtime: Runtime; readonly workflows: Workflows; readonly end: () => void } | undefined;
   readonly #random = seededRandom();
-  #isCut = false;
+  #isStoreDown = false;
   readonly #warning = new LastWarning();
   #definitions: readonly GivenDefinition[] = [];
   #options: TestWorkflowOptions = {};
@@ -130,7 +130,7 @@ export class WorkflowTest implements AsyncDisposable {
     workflow: W,
     options: StartOptions<WorkflowInput<W>>,
   ): Promise<WorkflowHandle<WorkflowResult<W>>> {
-    const handle = await this.#while(this.workflows.start(workflow, options));
+    const handle = await this.#advanceUntilSettled(this.workflows.start(workflow, options));
     await this.settled();
     return handle;
   }
@@ -142,12 +142,12 @@ export class WorkflowTest implements AsyncDisposable {
     payload?: unknown,
     options?: SignalSendOptions,
   ): Promise<void> {
-    await this.#while(this.workflows.signal(workflow, id, name, payload, options));
+    await this.#advanceUntilSettled(this.workflows.signal(workflow, id, name, payload, options));
     await this.settled();
   }
 
   async cancel(workflow: WorkflowReference, id: string): Promise<void> {
-    await this.#while(this.workflows.cancel(workflow, id));
+    await this.#advanceUntilSettled(this.workflows.cancel(workflow, id));
     await this.settled();
   }
 
@@ -163,7 +163,7 @@ export class WorkflowTest implements AsyncDisposable {
         this.runs.some((run) => run.workflow === name && run.id === id && run.step === step);
       throw new Error(noEndText({ name, id }, record, this.#warning.text, ranHere));
     }
-    return this.#while(this.workflows.handle(workflow, id).result());
+    return this.#advanceUntilSettled(this.workflows.handle(workflow, id).result());
   }
 
   /**
@@ -174,7 +174,7 @@ export class WorkflowTest implements AsyncDisposable {
     let known = this.#ledger.entries;
     for (let looks = 0; looks < MAX_LOOKS_FOR_NOTHING; looks++) {
       await this.settled();
-      if (this.#ledger.entries > known || (await this.#hasEnd())) looks = 0;
+      if (this.#ledger.entries > known || (await this.#hasPendingTimer())) looks = 0;
       known = this.#ledger.entries;
       const record = await this.describe(workflow, id);
       if (record !== undefined && hasEnded(record.status)) return record;
@@ -188,21 +188,21 @@ export class WorkflowTest implements AsyncDisposable {
   }
 
   /** Whether any running workflow has a pending timer or step timeout. */
-  async #hasEnd(): Promise<boolean> {
-    const records = await this.#store.list({ status: 'running', limit: MAX_LOOKED_AT });
+  async #hasPendingTimer(): Promise<boolean> {
+    const records = await this.#store.list({ status: 'running', limit: MAX_CHECKED_WORKFLOWS });
     return records.some(({ waits }) => waits.some(({ untilMs = 0 }) => untilMs > this.clock.now()));
   }
 
   describe(workflow: WorkflowReference, id: string): Promise<WorkflowRecord | undefined> {
-    return this.#while(this.workflows.describe(workflow, id));
+    return this.#advanceUntilSettled(this.workflows.describe(workflow, id));
   }
 
   query(workflow: WorkflowReference, id: string, name: string): Promise<unknown> {
-    return this.#while(this.workflows.query(workflow, id, name));
+    return this.#advanceUntilSettled(this.workflows.query(workflow, id, name));
   }
 
   history(workflow: WorkflowReference, id: string): Promise<WorkflowHistory> {
-    return this.#while(this.workflows.history(workflow, id));
+    return this.#advanceUntilSettled(this.workflows.history(workflow, id));
   }
 
   /** Payloads of all messages that a topic holds, read as JSON. */
@@ -258,18 +258,18 @@ export class WorkflowTest implements AsyncDisposable {
    * @returns A function that restores access.
    */
   isolateStore(): () => void {
-    this.#isCut = true;
-    return () => (this.#isCut = false);
+    this.#isStoreDown = true;
+    return () => (this.#isStoreDown = false);
   }
 
   /** Shuts down gracefully. */
   async close(): Promise<void> {
-    this.#warnOfSteps();
+    this.#warnOfUnusedStubs();
     await this.#endProcess();
   }
 
   /** Warns about unused stubs. With a misspelled stub name, the real step runs. */
-  #warnOfSteps(): void {
+  #warnOfUnusedStubs(): void {
     const { steps = {}, logger = consoleLogger({ level: 'warn' }) } = this.#options;
     const replacedNothing = Object.keys(steps).filter((step) => !this.steps.includes(step));
     const ranAsTheyAre = [...new Set(this.steps)].filter((step) => !Object.hasOwn(steps, step));
@@ -286,7 +286,7 @@ export class WorkflowTest implements AsyncDisposable {
   async #endProcess(): Promise<void> {
     const running = this.#process;
     this.#process = undefined;
-    if (running !== undefined) await this.#while(running.runtime.close());
+    if (running !== undefined) await this.#advanceUntilSettled(running.runtime.close());
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -308,14 +308,23 @@ export class WorkflowTest implements AsyncDisposable {
     });
     const { resolve, steps, handlers = [], telemetry } = options;
     const logger = this.#warning.of(options.logger ?? consoleLogger({ level: 'silent' }));
-    const runtime = await this.#while(Runtime.start({ transport, handlers, logger, telemetry, random: this.#random }));
+    const runtime = await this.#advanceUntilSettled(
+      Runtime.start({ transport, handlers, logger, telemetry, random: this.#random }),
+    );
     // A simulated crash skips cleanup, but the test process continues and needs its globals restored.
     let releaseGlobals = (): void => undefined;
     const guard = { ...systemGlobalGuard, install: () => (releaseGlobals = systemGlobalGuard.install()) };
     const { determinismGuard = 'block' } = options;
-    const shared = { runtime, store: this.#reachable(), definitions, resolve, determinismGuard, [GLOBAL_GUARD]: guard };
+    const shared = {
+      runtime,
+      store: this.#storeWithOutages(),
+      definitions,
+      resolve,
+      determinismGuard,
+      [GLOBAL_GUARD]: guard,
+    };
     const given = { ...shared, scanIntervalMs: SCAN_MS };
-    const workflows = await this.#while(Workflows.start(stubbedOptions(given, steps, this.#ledger)));
+    const workflows = await this.#advanceUntilSettled(Workflows.start(stubbedOptions(given, steps, this.#ledger)));
     const end = (): void => {
       clock.end();
       releaseGlobals();
@@ -325,13 +334,13 @@ export class WorkflowTest implements AsyncDisposable {
   }
 
   /** Wraps the store so that an outage can be simulated. */
-  #reachable(): WorkflowStore {
+  #storeWithOutages(): WorkflowStore {
     return new Proxy(this.#store, {
       get: (target, name) => {
         const value: unknown = Reflect.get(target, name);
         if (typeof value !== 'function') return value;
         return (...args: unknown[]): unknown => {
-          if (this.#isCut) return Promise.reject(new PulseworkError('STORE_FAILED', 'simulated store outage'));
+          if (this.#isStoreDown) return Promise.reject(new PulseworkError('STORE_FAILED', 'simulated store outage'));
           return (value as (...given: unknown[]) => unknown).apply(target, args);
         };
       },
@@ -349,7 +358,7 @@ export class WorkflowTest implements AsyncDisposable {
   }
 
   /** Advances time in small steps while waiting for work that depends on a timer. */
-  async #while<T>(work: Promise<T>): Promise<T> {
+  async #advanceUntilSettled<T>(work: Promise<T>): Promise<T> {
     const state = { isDone: false };
     const watched = work.finally(() => (state.isDone = true));
     watched.catch(() => undefined);

@@ -66,7 +66,7 @@ export class EmbeddedPublisher implements Publisher {
    */
   async open(): Promise<void> {
     try {
-      for (const topic of this.#source.topics()) await this.#take(topic);
+      for (const topic of this.#source.topics()) await this.#addProducer(topic);
       if (this.#closed) throw this.#alreadyClosed();
     } catch (error) {
       await this.close();
@@ -179,11 +179,11 @@ export class EmbeddedPublisher implements Publisher {
   #connect(topic: string, producerName: string | undefined): ProducerHandle {
     if (this.#closed) throw this.#alreadyClosed();
     const { broker, accessMode } = this.#parts;
-    return broker.producer({ topic, producerName, accessMode }, () => this.#comeAgain(topic));
+    return broker.producer({ topic, producerName, accessMode }, () => this.#reconnectNow(topic));
   }
 
   /** Reconnects immediately, like Pulsar's clients, to keep exclusive access or the place in the queue for it. */
-  #comeAgain(topic: string): void {
+  #reconnectNow(topic: string): void {
     const index = this.#producers.findIndex((producer) => producer.topic === topic);
     if (this.#closed || this.#producers[index]?.isDisconnected !== true) return;
     this.#admitted(index).catch(() => {
@@ -212,7 +212,7 @@ export class EmbeddedPublisher implements Publisher {
     return this.#producers[index] as ProducerHandle;
   }
 
-  async #take(topic: string): Promise<void> {
+  async #addProducer(topic: string): Promise<void> {
     const index = this.#producers.push(this.#connect(topic, this.#parts.producerName)) - 1;
     const { lastSequenceId } = await this.#admitted(index);
     this.#lastSequenceId = Math.max(this.#lastSequenceId, lastSequenceId);

@@ -49,7 +49,7 @@ export class EmbeddedSubscription implements Subscription {
       for (const attachment of this.#attachments.values()) attachment.close();
       throw error;
     }
-    source.follow(() => this.#follow());
+    source.follow(() => this.#syncTopics());
     for (const attachment of this.#attachments.values()) attachment.report();
   }
 
@@ -200,7 +200,7 @@ export class EmbeddedSubscription implements Subscription {
     };
     const attachment = new TopicAttachment(broker, facts, {
       arrived: (to, messages) => this.#arrived(to, messages),
-      askBack: (from, ids) => this.#askBack(from, ids),
+      askBack: (from, ids) => this.#requestRedelivery(from, ids),
       lost: ({ topic: lost }) => void this.#queue.remove(({ id }) => id.topic === lost),
       connected: (connected) => this.#grant(connected),
       stateChanged: (state) => this.#listener.tell(state),
@@ -211,7 +211,7 @@ export class EmbeddedSubscription implements Subscription {
   }
 
   /** Updates the attachments after topics are added or removed. */
-  #follow(): void {
+  #syncTopics(): void {
     const topics = new Set(this.#parts.source.topics());
     const read = new Set([...this.#attachments.keys()].map(withoutPartition));
     for (const [topic, attachment] of this.#attachments) if (!topics.has(topic)) this.#leave(attachment);
@@ -249,7 +249,7 @@ export class EmbeddedSubscription implements Subscription {
   }
 
   /** The prefetch limit per topic. At least 1 unless `prefetch` is 0. */
-  get #share(): number {
+  get #prefetchPerTopic(): number {
     const { prefetch } = this.#spec;
     return prefetch === 0 ? 0 : Math.max(1, Math.floor(prefetch / this.#attachments.size));
   }
@@ -257,7 +257,7 @@ export class EmbeddedSubscription implements Subscription {
   /** With `prefetch` 0, grants one permit per topic, and only while a `receive` is waiting. */
   #grant(attachment: TopicAttachment): void {
     if (this.#paused) return;
-    const share = this.#share;
+    const share = this.#prefetchPerTopic;
     const target = share === 0 && this.#queue.hasWaiter ? 1 : share;
     if (target > 0) attachment.link?.grantUpTo(target);
   }
@@ -266,7 +266,7 @@ export class EmbeddedSubscription implements Subscription {
     for (const attachment of this.#attachments.values()) this.#grant(attachment);
   }
 
-  #askBack(attachment: TopicAttachment, ids: readonly MessageId[]): void {
+  #requestRedelivery(attachment: TopicAttachment, ids: readonly MessageId[]): void {
     if (redeliversSingly(this.#spec.type)) this.#redeliverSingly(attachment, ids);
     else {
       this.#dropQueued(({ id }) => id.topic === attachment.topic);

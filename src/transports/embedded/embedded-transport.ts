@@ -132,7 +132,7 @@ export class EmbeddedTransport implements Transport {
   readonly #transactions = new Set<OpenTransaction>();
   #closed = false;
   /** Releases the process keep-alive. Embedded subscriptions have no socket to stop an idle worker from exiting. */
-  #letProcessEnd: (() => void) | undefined;
+  #releaseKeepAlive: (() => void) | undefined;
 
   /** @param closeBroker Closes the broker if this transport owns it. */
   constructor(broker: EmbeddedBroker, logger?: Logger, closeBroker: () => Promise<void> = () => Promise.resolve()) {
@@ -185,7 +185,7 @@ export class EmbeddedTransport implements Transport {
       },
     });
     this.#open.add(subscription);
-    if (this.broker.clock === systemClock) this.#letProcessEnd ??= keepAlive();
+    if (this.broker.clock === systemClock) this.#releaseKeepAlive ??= keepAlive();
     await this.#whenWritten(subscription);
     return subscription;
   }
@@ -220,13 +220,13 @@ export class EmbeddedTransport implements Transport {
     if (this.#transactions.size > 0)
       await Promise.all([...this.#transactions].map((transaction) => transaction.close()));
     await Promise.all([...this.#open].map((opened) => opened.close()));
-    this.#letProcessEnd?.();
-    this.#letProcessEnd = undefined;
+    this.#releaseKeepAlive?.();
+    this.#releaseKeepAlive = undefined;
     await this.#closeBroker();
   }
 
   destroy(): void {
-    this.#letProcessEnd?.();
+    this.#releaseKeepAlive?.();
     if (!this.#closed) this.close().catch(() => undefined);
   }
 

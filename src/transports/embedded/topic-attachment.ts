@@ -68,11 +68,11 @@ export class TopicAttachment implements LinkOwner {
       ...{ topic, clock: broker.clock, logger: reports.logger },
       deliver: deliverUnreadable ? (message) => this.#link?.deliverLate(message) : undefined,
       mayArrive: () => this.#link?.hasPermits === true,
-      discard: (ids) => this.#afterwards((link) => void link.acknowledge(ids)?.catch(() => undefined)),
-      askBack: (ids) => this.#afterwards(() => owner.askBack(this, ids)),
+      discard: (ids) => this.#defer((link) => void link.acknowledge(ids)?.catch(() => undefined)),
+      askBack: (ids) => this.#defer(() => owner.askBack(this, ids)),
       giveBack:
         request.type === 'key-shared'
-          ? (ids) => this.#afterwards((link) => link.negativeAcknowledgeOrdered([], ids))
+          ? (ids) => this.#defer((link) => link.negativeAcknowledgeOrdered([], ids))
           : undefined,
     });
   }
@@ -167,7 +167,7 @@ export class TopicAttachment implements LinkOwner {
   }
 
   /** Handling the delivery calls the broker, which is still dispatching. */
-  #afterwards(call: (link: TopicLink) => void): void {
+  #defer(call: (link: TopicLink) => void): void {
     const link = this.#link;
     queueMicrotask(() => {
       if (link === undefined || link !== this.#link) return;

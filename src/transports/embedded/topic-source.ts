@@ -51,7 +51,7 @@ export class NamedTopics implements TopicSource {
   follow(changed: () => void): void {
     this.#changed = changed;
     const isPartitioned = [...this.#counts.values()].some((count) => count > 0);
-    if (isPartitioned) this.#unwatch = this.#broker.watchTopics(() => this.#lookLater());
+    if (isPartitioned) this.#unwatch = this.#broker.watchTopics(() => this.#schedulePoll());
   }
 
   close(): void {
@@ -63,14 +63,14 @@ export class NamedTopics implements TopicSource {
    * Simulates the 60 s poll of Pulsar's clients, but sets the timer only after the broker reports new partitions. An
    * idle program can therefore exit, and virtual time has no recurring timer.
    */
-  #lookLater(): void {
+  #schedulePoll(): void {
     if (this.#timer !== undefined || ![...this.#counts.keys()].some((name) => this.#hasGrown(name))) return;
     const { clock } = this.#broker;
     const passedMs = (clock.now() - this.#sinceMs) % PARTITIONS_UPDATE_MS;
-    this.#timer = clock.setTimer(PARTITIONS_UPDATE_MS - passedMs, () => this.#look());
+    this.#timer = clock.setTimer(PARTITIONS_UPDATE_MS - passedMs, () => this.#poll());
   }
 
-  #look(): void {
+  #poll(): void {
     this.#timer = undefined;
     for (const name of this.#counts.keys()) {
       if (this.#hasGrown(name)) this.#counts.set(name, this.#broker.partitionCount(name));

@@ -35,7 +35,7 @@ export async function checkPlugin(
     if (!ended) return [...problems];
     plugin = undefined;
   }
-  for (const left of await leftBehind(newPlugin, options)) problems.add(left);
+  for (const left of await leakedResources(newPlugin, options)) problems.add(left);
   return [...problems];
 }
 
@@ -88,7 +88,7 @@ function madeBy(
 }
 
 /** Lists the sockets, timers and process listeners that leak each time a runtime uses the plugin. */
-async function leftBehind(newPlugin: () => Plugin, options: PluginCheckOptions): Promise<readonly string[]> {
+async function leakedResources(newPlugin: () => Plugin, options: PluginCheckOptions): Promise<readonly string[]> {
   const before = processActivity();
   for (let round = 0; round < LEAK_ROUNDS; round += 1) {
     const world = new PluginWorld(newPlugin(), options, () => undefined);

@@ -9,8 +9,8 @@ export class WatchedCall {
   readonly #hook: string;
   readonly #problem: (sentence: string) => void;
   #calls = 0;
-  #given: Ended | undefined;
-  #over = false;
+  #nextResult: Ended | undefined;
+  #hookEnded = false;
 
   constructor(hook: string, problem: (sentence: string) => void) {
     this.#hook = hook;
@@ -19,15 +19,15 @@ export class WatchedCall {
 
   /** The `next` function passed to the hook. */
   next<T>(call: () => T): T {
-    if (this.#over) this.#problem(`${this.#hook} calls next() after the hook has returned`);
+    if (this.#hookEnded) this.#problem(`${this.#hook} calls next() after the hook has returned`);
     else if (this.#calls > 0) this.#problem(`${this.#hook} calls next() more than once`);
     this.#calls += 1;
     try {
       const result = call();
-      if (!(result instanceof Promise)) this.#given = { value: result };
+      if (!(result instanceof Promise)) this.#nextResult = { value: result };
       return result instanceof Promise ? (this.#seen(result) as T) : result;
     } catch (error) {
-      this.#given = { error };
+      this.#nextResult = { error };
       throw error;
     }
   }
@@ -37,8 +37,8 @@ export class WatchedCall {
    * @param excused Whether the hook may skip `next`, because its signal was aborted or it replaces results by design.
    */
   ended(returned: Ended, excused: boolean): void {
-    this.#over = true;
-    const given = this.#given;
+    this.#hookEnded = true;
+    const given = this.#nextResult;
     if (this.#calls === 0 && excused) return;
     if (this.#calls === 0) {
       const how = 'error' in returned ? `, by throwing ${shown(returned.error)}` : '';
@@ -63,10 +63,10 @@ export class WatchedCall {
   async #watch(result: Promise<unknown>): Promise<unknown> {
     try {
       const value = await result;
-      this.#given = { value };
+      this.#nextResult = { value };
       return value;
     } catch (error) {
-      this.#given = { error };
+      this.#nextResult = { error };
       throw error;
     }
   }

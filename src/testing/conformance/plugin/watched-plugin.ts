@@ -41,14 +41,14 @@ export class WatchedPlugin {
       after,
       ...(plugin.aroundHandler && { aroundHandler: (delivery, next) => this.#aroundHandler(delivery, next) }),
       ...(plugin.aroundPublish && { aroundPublish: (request, next) => this.#aroundPublish(request, next) }),
-      ...(plugin.onStart && { onStart: (runtime) => this.#waited('onStart', () => plugin.onStart?.(runtime)) }),
+      ...(plugin.onStart && { onStart: (runtime) => this.#awaitHook('onStart', () => plugin.onStart?.(runtime)) }),
       ...(plugin.onSettled && { onSettled: (report) => this.#observed('onSettled', () => plugin.onSettled?.(report)) }),
       ...(plugin.onDeadLettered && {
         onDeadLettered: (report) => this.#observed('onDeadLettered', () => plugin.onDeadLettered?.(report)),
       }),
-      ...(plugin.onDrain && { onDrain: () => this.#waited('onDrain', () => plugin.onDrain?.()) }),
+      ...(plugin.onDrain && { onDrain: () => this.#awaitHook('onDrain', () => plugin.onDrain?.()) }),
       ...(plugin.onClose && {
-        onClose: (signal?: AbortSignal) => this.#waited('onClose', () => plugin.onClose?.(signal)),
+        onClose: (signal?: AbortSignal) => this.#awaitHook('onClose', () => plugin.onClose?.(signal)),
       }),
     };
   }
@@ -93,7 +93,7 @@ export class WatchedPlugin {
     }
   }
 
-  async #waited(hook: string, call: () => unknown): Promise<void> {
+  async #awaitHook(hook: string, call: () => unknown): Promise<void> {
     this.called.push(hook);
     const ended = await this.#within(hook, call);
     if (!('error' in ended)) return;

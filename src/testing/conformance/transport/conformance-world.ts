@@ -16,9 +16,9 @@ import { ConformanceFailure, expectTrue } from './expectations.js';
 import { TestSubscription } from './test-subscription.js';
 
 /** The timeout for an expected event: three times the duration measured on an overloaded machine. */
-const PATIENCE_MS = 20_000;
+const WAIT_TIMEOUT_MS = 20_000;
 /** The timeout for a broker restart. */
-const RESTART_PATIENCE_MS = 120_000;
+const RESTART_TIMEOUT_MS = 120_000;
 /** Polling intervals. The first polls are more frequent because most events happen immediately. */
 const FIRST_STEPS_MS = 1;
 const STEP_MS = 10;
@@ -37,7 +37,7 @@ export class ConformanceWorld {
   readonly #harness: ConformanceHarness;
   readonly #transports: Transport[] = [];
   readonly #publishers = new Map<string, Promise<Publisher>>();
-  #main: Promise<Transport> | undefined;
+  #defaultTransport: Promise<Transport> | undefined;
   #consumers = 0;
 
   constructor(harness: ConformanceHarness, broker: Partial<BrokerBehaviour> = {}) {
@@ -52,7 +52,7 @@ export class ConformanceWorld {
 
   /** Returns the default transport. */
   transport(): Promise<Transport> {
-    return (this.#main ??= this.newTransport());
+    return (this.#defaultTransport ??= this.newTransport());
   }
 
   async newTransport(): Promise<Transport> {
@@ -141,63 +141,63 @@ export class ConformanceWorld {
 
   /** Publishes the messages as one entry. Only for cases that need 'producer-batches'. */
   publishBatch(topic: string, ...messages: readonly TestMessage[]): Promise<readonly MessageId[]> {
-    return this.#able('publishBatch')(topic, messages.map(encoded));
+    return this.#requireMethod('publishBatch')(topic, messages.map(encoded));
   }
 
   /** Publishes the message in chunks. Only for cases that need 'producer-chunks'. */
   publishChunked(topic: string, message: TestMessage, maxChunkBytes: number): Promise<MessageId> {
-    const publishing = this.#able('publishChunked')(topic, encoded(message), maxChunkBytes);
+    const publishing = this.#requireMethod('publishChunked')(topic, encoded(message), maxChunkBytes);
     return this.until(publishing, 'the receipt of a chunked message');
   }
 
   /** Only for cases that need 'statistics'. */
   figures(topic: string, subscription = 's'): Promise<SubscriptionFigures> {
-    return this.#able('statistics')(topic, subscription);
+    return this.#requireMethod('statistics')(topic, subscription);
   }
 
   /** Only for cases that need 'unload'. */
   async unload(topic: string): Promise<void> {
-    await this.until(this.#able('unload')(topic), 'the unload of a topic');
+    await this.until(this.#requireMethod('unload')(topic), 'the unload of a topic');
   }
 
   /** Only for cases that need 'terminate'. */
   terminate(topic: string): Promise<MessageId> {
-    return this.until(this.#able('terminate')(topic), 'the termination of a topic');
+    return this.until(this.#requireMethod('terminate')(topic), 'the termination of a topic');
   }
 
   /** Only for cases that need 'grow'. */
   async grow(topic: string, partitions: number): Promise<void> {
-    await this.until(this.#able('grow')(topic, partitions), 'adding partitions');
+    await this.until(this.#requireMethod('grow')(topic, partitions), 'adding partitions');
   }
 
   /** Only for cases that need 'deduplicate'. */
   async deduplicate(topic: string): Promise<void> {
-    await this.until(this.#able('deduplicate')(topic), 'deduplication');
+    await this.until(this.#requireMethod('deduplicate')(topic), 'deduplication');
   }
 
   /** Only for cases that need 'expire'. */
   async expire(topic: string, olderThanMs: number, subscription = 's'): Promise<void> {
-    await this.until(this.#able('expire')(topic, subscription, olderThanMs), 'the expiry of messages');
+    await this.until(this.#requireMethod('expire')(topic, subscription, olderThanMs), 'the expiry of messages');
   }
 
   /** Returns false if the broker rejects the deletion. Only for cases that need 'delete-subscription'. */
   deleteSubscription(topic: string, subscription = 's'): Promise<boolean> {
-    return this.until(this.#able('deleteSubscription')(topic, subscription), 'the deletion of a subscription');
+    return this.until(this.#requireMethod('deleteSubscription')(topic, subscription), 'the deletion of a subscription');
   }
 
   /** Only for cases that need 'delete-topic'. */
   async deleteTopic(topic: string): Promise<void> {
-    await this.until(this.#able('deleteTopic')(topic), 'the deletion of a topic');
+    await this.until(this.#requireMethod('deleteTopic')(topic), 'the deletion of a topic');
   }
 
   /** Opens a publisher on `transport`, or on a new client by default. Only for cases that need 'access-modes'. */
   async publisherAs(topic: string, mode: AccessMode, transport?: Transport): Promise<Publisher> {
-    return this.#able('publisherAs')(transport ?? (await this.newTransport()), topic, mode);
+    return this.#requireMethod('publisherAs')(transport ?? (await this.newTransport()), topic, mode);
   }
 
   /** Only for cases that need 'restart'. */
   async restart(): Promise<void> {
-    await this.until(this.#able('restart')(), 'the restart of the broker', RESTART_PATIENCE_MS);
+    await this.until(this.#requireMethod('restart')(), 'the restart of the broker', RESTART_TIMEOUT_MS);
   }
 
   readDeadLetters(topic: string, subscription: string): Promise<readonly ReceivedMessage[]> {
@@ -224,7 +224,7 @@ export class ConformanceWorld {
   }
 
   /** Awaits `promise`. @throws ConformanceFailure naming `what` on timeout. */
-  async until<T>(promise: Promise<T>, what: string, withinMs = PATIENCE_MS): Promise<T> {
+  async until<T>(promise: Promise<T>, what: string, withinMs = WAIT_TIMEOUT_MS): Promise<T> {
     if (await this.comes(promise, withinMs)) return promise;
     throw new ConformanceFailure(`${what}: timed out after ${withinMs} ms`);
   }
@@ -248,14 +248,14 @@ export class ConformanceWorld {
   async eventually(look: () => boolean | Promise<boolean>, what: string): Promise<void> {
     const begunMs = this.clock.now();
     while (!(await look())) {
-      if (this.clock.now() - begunMs > PATIENCE_MS)
-        throw new ConformanceFailure(`${what}: condition not met within ${PATIENCE_MS} ms`);
+      if (this.clock.now() - begunMs > WAIT_TIMEOUT_MS)
+        throw new ConformanceFailure(`${what}: condition not met within ${WAIT_TIMEOUT_MS} ms`);
       await this.elapse(STEP_MS);
     }
   }
 
   /** Returns an optional harness method. The case must list the matching feature in `needs`. */
-  #able<K extends OptionalMember>(member: K): NonNullable<ConformanceHarness[K]> {
+  #requireMethod<K extends OptionalMember>(member: K): NonNullable<ConformanceHarness[K]> {
     const able = this.#harness[member];
     if (able === undefined)
       throw new ConformanceFailure(`a case that uses ${member} must list the matching ability in "needs"`);

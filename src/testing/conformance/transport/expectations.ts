@@ -15,7 +15,7 @@ export function expectTrue(condition: boolean, message: string): asserts conditi
 
 /** Asserts deep equality of numbers, strings, bytes, arrays and objects. @param what Names the value in the error. */
 export function expectEqual(actual: unknown, expected: unknown, what: string): void {
-  const [shown, wanted] = [shownValue(actual), shownValue(expected)];
+  const [shown, wanted] = [formatValue(actual), formatValue(expected)];
   if (shown !== wanted) throw new ConformanceFailure(`${what}: expected ${wanted}, got ${shown}`);
 }
 
@@ -47,11 +47,11 @@ export function countsOf(messages: readonly ReceivedMessage[]): number[] {
 }
 
 /** Formats a value with sorted keys, so that equal values produce equal strings. */
-function shownValue(value: unknown): string {
+function formatValue(value: unknown): string {
   if (value instanceof Uint8Array) return `bytes [${[...value].join(' ')}]`;
-  if (Array.isArray(value)) return `[${value.map(shownValue).join(', ')}]`;
+  if (Array.isArray(value)) return `[${value.map(formatValue).join(', ')}]`;
   if (typeof value === 'string') return JSON.stringify(value);
   if (typeof value !== 'object' || value === null) return String(value);
   const fields = Object.entries(value as Record<string, unknown>).sort(([a], [b]) => (a < b ? -1 : 1));
-  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}: ${shownValue(field)}`).join(', ')}}`;
+  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}: ${formatValue(field)}`).join(', ')}}`;
 }

@@ -13,7 +13,7 @@ interface Waiter {
 
 /** How long to wait before concluding that no message will arrive. */
 const QUIET_MS = 250;
-const PATIENCE_MS = 20_000;
+const WAIT_TIMEOUT_MS = 20_000;
 
 export class TestSubscription {
   /** The underlying subscription. */
@@ -133,14 +133,14 @@ export async function takeFromAny(
   let came = false;
   for (let before = -1; !came && total() > before;) {
     before = total();
-    came = await waiter.comes(taking, PATIENCE_MS);
+    came = await waiter.comes(taking, WAIT_TIMEOUT_MS);
   }
   end.abort();
   await taking;
   if (came && total() === count) return taken;
   const got = taken.map((messages) => `[${textsOf(messages).slice(0, 20).join(', ')}]`).join(' and ');
   throw new ConformanceFailure(
-    `expected ${count} messages, got ${total()} and then none for ${PATIENCE_MS} ms: ${got}`,
+    `expected ${count} messages, got ${total()} and then none for ${WAIT_TIMEOUT_MS} ms: ${got}`,
   );
 }
 

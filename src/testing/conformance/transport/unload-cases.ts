@@ -137,7 +137,7 @@ const others: readonly ConformanceCase[] = [
       await world.publishBatch(topic, json('a'), json('b'), json('c'));
       await handler.until('a1', 'b1', 'c1');
       await world.eventually(() => handler.waiting === 1, 'one message is waiting for its retry');
-      await unloadAndGoOn(world, topic, handler);
+      await unloadAndAwaitRecovery(world, topic, handler);
       await handler.until('b2');
       await expectNothingLeft(world, topic, handler, 'shared');
       handler.expectRuns('a1', 'b1', 'c1', 'after1', 'b2');
@@ -159,7 +159,7 @@ async function expectNothingLeft(
 }
 
 /** Unloads the topic, publishes a message and waits until it is handled. */
-async function unloadAndGoOn(world: ConformanceWorld, topic: string, handler: WatchedHandler): Promise<void> {
+async function unloadAndAwaitRecovery(world: ConformanceWorld, topic: string, handler: WatchedHandler): Promise<void> {
   await world.unload(topic);
   await world.publish(topic, json('after', { key: 'other' }));
   await handler.until('after1');
@@ -184,7 +184,7 @@ const registry: readonly ConformanceCase[] = forTypes(
       });
       await world.publish(topic, json('a', { key: 'a' }));
       await handler.until('a1');
-      await unloadAndGoOn(world, topic, handler);
+      await unloadAndAwaitRecovery(world, topic, handler);
       open();
       await expectNothingLeft(world, topic, handler, type);
       handler.expectRuns('a1', 'after1');
@@ -206,7 +206,7 @@ const registry: readonly ConformanceCase[] = forTypes(
       });
       await world.publish(topic, json('a', { key: 'a' }));
       await handler.until('a1');
-      await unloadAndGoOn(world, topic, handler);
+      await unloadAndAwaitRecovery(world, topic, handler);
       open();
       await handler.until('a2');
       await expectNothingLeft(world, topic, handler, type);
@@ -227,7 +227,7 @@ const registry: readonly ConformanceCase[] = forTypes(
       await world.publish(topic, json('a', { key: 'a' }));
       await handler.until('a1');
       await world.eventually(() => handler.waiting === 1, 'the message is waiting for its delay');
-      await unloadAndGoOn(world, topic, handler);
+      await unloadAndAwaitRecovery(world, topic, handler);
       await handler.until('a3');
       await expectNothingLeft(world, topic, handler, type);
       handler.expectRuns('a1', 'after1', 'a2', 'a3');
@@ -249,7 +249,7 @@ const registry: readonly ConformanceCase[] = forTypes(
       });
       await world.publish(topic, ...['a', 'b', 'c'].map((text) => json(text, { key: 'same' })));
       await handler.until('a1');
-      await unloadAndGoOn(world, topic, handler);
+      await unloadAndAwaitRecovery(world, topic, handler);
       open();
       await handler.until('b1', 'c1');
       await expectNothingLeft(world, topic, handler, type);
@@ -271,7 +271,7 @@ const registry: readonly ConformanceCase[] = forTypes(
       await world.publish(topic, json('a', { key: 'a' }));
       await world.eventually(() => watched.calls.includes('acknowledged'), 'the acknowledgement that gets lost');
       watched.losing = false;
-      await unloadAndGoOn(world, topic, handler);
+      await unloadAndAwaitRecovery(world, topic, handler);
       await expectNothingLeft(world, topic, handler, type);
       handler.expectRuns('a1', 'after1');
     },
