@@ -25,7 +25,7 @@ export class UnreadableEntries {
     if (this.#left.length < MAX_REMEMBERED) this.#left.push(position);
     this.#count += 1;
     if (!/^10*$/.test(String(this.#count))) return;
-    const count = `${this.#count} so far`;
+    const count = `unreadable entries: ${this.#count} so far`;
     this.#logger?.error(`${this.nameOf(position)} cannot be read and stays unacknowledged (${count}): ${reason}`);
   }
 

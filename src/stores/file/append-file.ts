@@ -29,7 +29,7 @@ export class AppendFile {
   /** Resolves once the OS has the data. A rejected append is discarded. Calls must not overlap. */
   async append(text: string): Promise<void> {
     const handle = this.#handle;
-    if (handle === undefined) throw new Error(`${this.#path} was not opened by replace()`);
+    if (handle === undefined) throw new Error(`internal error: ${this.#path} is not open for writing`);
     if (this.#torn) await handle.truncate(this.#length);
     this.#torn = true;
     const written = await writeAt(handle, text, this.#length);

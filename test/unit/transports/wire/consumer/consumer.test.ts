@@ -80,7 +80,7 @@ describe('entries that cannot be handed on', () => {
     for (let entry = 0; entry < 150; entry++) deliver(entry, section('x', { numChunksFromMsg: 2 }));
     await settled();
 
-    expect(lines.map(({ text }) => /\((.*) so far\)/.exec(text)?.[1])).toEqual(['1', '10', '100']);
+    expect(lines.map(({ text }) => /\(unreadable entries: (.*) so far\)/.exec(text)?.[1])).toEqual(['1', '10', '100']);
   });
 
   it('a marker of the broker is acknowledged and not delivered', async () => {
