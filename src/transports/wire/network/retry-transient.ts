@@ -32,15 +32,16 @@ export async function retryTransient<T>(
   givesUp: (error: unknown) => boolean = isFinal,
 ): Promise<T> {
   const { clock, operationTimeoutMs } = options;
-  const deadlineMs = clock.now() + operationTimeoutMs;
+  // Slightly before the timeout, so that a caller with the same timeout receives the real cause.
+  const lastAttemptMs = clock.now() + Math.floor(operationTimeoutMs * 0.95);
   const waits = reconnectWaits(options);
   for (let failures = 1; ; failures += 1) {
     try {
       return await attempt();
     } catch (error) {
-      const waitMs = waits(failures);
-      if (givesUp(error) || clock.now() + waitMs > deadlineMs) throw error;
-      await wait(waitMs, options);
+      const remainingMs = lastAttemptMs - clock.now();
+      if (givesUp(error) || remainingMs <= 0) throw error;
+      await wait(Math.min(waits(failures), remainingMs), options);
     }
   }
 }

@@ -1,0 +1,24 @@
+import { expect, it } from 'vitest';
+import { FakeClock } from '../../../../../src/testing.js';
+import { retryTransient } from '../../../../../src/transports/wire/network/retry-transient.js';
+import { connectionLost } from '../../../../../src/transports/wire/network/server-errors.js';
+import { resolveWireOptions } from '../../../../../src/transports/wire/network/wire-options.js';
+
+it.each([
+  [28_000, 'connected'],
+  [31_000, 'connection refused'],
+])('with a broker that starts after %i ms, ends within the timeout with "%s"', async (startsAfterMs, expected) => {
+  const clock = new FakeClock();
+  const upAtMs = clock.now() + startsAfterMs;
+  const connect = () =>
+    clock.now() < upAtMs ? Promise.reject(connectionLost('connection refused')) : Promise.resolve('connected');
+  let result: string | undefined;
+
+  retryTransient(connect, resolveWireOptions({ serviceUrl: 'pulsar://127.0.0.1:6650', clock, random: () => 0.5 })).then(
+    (value) => (result = value),
+    (error: unknown) => (result = (error as Error).message),
+  );
+  await clock.advanceBy(29_999);
+
+  expect(result).toBe(expected);
+});
