@@ -191,7 +191,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
     const subscriptions = this.#runtime?.health() ?? [];
     const stalls = this.#runtime?.stalls?.() ?? [];
     const otherCauses = new Set(stalls.map(({ reason }) => reason));
-    for (const { reason = '' } of subscriptions) otherCauses.delete(reason);
+    for (const { state, reason = '' } of subscriptions) if (state === 'degraded') otherCauses.delete(reason);
     // Either this plugin or the subscriptions may learn of the shutdown first.
     const drains = this.#draining || subscriptions.some(({ state }) => state === 'draining');
     const reasons = [

@@ -28,7 +28,7 @@ async function startBlocked(
   const blocked = { maxHeld: 1, retryTopic: true, redelivery, ...options };
   const handler = await WatchedHandler.start(world, topic, blocked, outcomeOf);
   await world.publish(topic, json('blocker', { key: 'blocker' }));
-  await world.eventually(() => handler.waiting === 1, 'the place is taken');
+  await world.eventually(() => handler.waiting === 1, 'the maxHeld limit is reached');
   return handler;
 }
 

@@ -133,7 +133,8 @@ export class Attachment {
     } catch (error) {
       if (this.#closed) return;
       const givesUp = this.#parts.givesUp(error);
-      this.#options.logger?.warn(`${this.#parts.subject}: reconnect failed`, { error, givesUp });
+      const next = givesUp ? '; this producer is closed, and a runtime opens a new one for its next publish' : '';
+      this.#options.logger?.warn(`${this.#parts.subject}: reconnect failed${next}`, { error, givesUp });
       if (givesUp) {
         this.#parts.stall?.clear();
         this.#parts.failed(error);

@@ -33,6 +33,7 @@ const CLIENT_CERTIFICATE_REJECTED =
 /** OpenSSL's codes for a first answer that is not a TLS record. */
 const NOT_TLS = /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/;
 const USE_PLAIN = "use pulsar:// or the broker's TLS port, usually 6651";
+const SET_CA = 'set "tls.ca" to the PEM text of the certificate authority, not to a file path';
 const TLS_ALERT = 0x15;
 const TLS_MAJOR_VERSION = 3;
 
@@ -66,7 +67,8 @@ export function socketError(what: string, error: Error): TransportError {
   const ofCertificate = Object.hasOwn(CERTIFICATE_CODES, code) ? CERTIFICATE_CODES[code] : undefined;
   const text = `${what}: ${textOf(error)}`;
   if (ofCertificate !== undefined) {
-    return new TransportError(ofCertificate, `${text} (${code})`, { retriable: false, cause: error });
+    const remedy = ofCertificate === 'CERTIFICATE_UNTRUSTED' ? `; ${SET_CA}` : '';
+    return new TransportError(ofCertificate, `${text} (${code})${remedy}`, { retriable: false, cause: error });
   }
   if (!CLIENT_CERTIFICATE_REJECTED.test(code)) return connectionLost(text, error);
   const refused = `${what}: the broker rejected the client certificate (${code})`;

@@ -6,10 +6,11 @@ interface Meaning {
   readonly name: string;
   readonly code: ErrorCode;
   readonly retriable: boolean;
+  readonly remedy?: string | undefined;
 }
 
 const retriable = (name: string, code: ErrorCode = 'BROKER_ERROR'): Meaning => ({ name, code, retriable: true });
-const final = (name: string, code: ErrorCode): Meaning => ({ name, code, retriable: false });
+const final = (name: string, code: ErrorCode, remedy?: string): Meaning => ({ name, code, retriable: false, remedy });
 
 /** Indexed by the protocol's ServerError value. */
 const MEANINGS: readonly Meaning[] = [
@@ -17,14 +18,14 @@ const MEANINGS: readonly Meaning[] = [
   retriable('MetadataError'),
   retriable('PersistenceError'),
   final('AuthenticationError', 'AUTHENTICATION_FAILED'),
-  final('AuthorizationError', 'NOT_ALLOWED'),
+  final('AuthorizationError', 'NOT_ALLOWED', 'grant this role the "consume" or "produce" permission'),
   retriable('ConsumerBusy', 'CONSUMER_BUSY'),
   retriable('ServiceNotReady'),
   retriable('ProducerBlockedQuotaExceededError'),
   retriable('ProducerBlockedQuotaExceededException'),
   retriable('ChecksumError'),
   final('UnsupportedVersionError', 'NOT_SUPPORTED'),
-  final('TopicNotFound', 'TOPIC_NOT_FOUND'),
+  final('TopicNotFound', 'TOPIC_NOT_FOUND', 'create the topic and its namespace, or correct the name'),
   final('SubscriptionNotFound', 'TOPIC_NOT_FOUND'),
   retriable('ConsumerNotFound'),
   retriable('TooManyRequests'),
@@ -52,7 +53,9 @@ export const SERVER_ERROR = {
 /** Unknown errors are retriable. @param subject the request, e.g. `SUBSCRIBE of "persistent://…"`. */
 export function serverError(subject: string, number: number, message: string | undefined): TransportError {
   const meaning = MEANINGS[number] ?? retriable(`error ${number}`);
-  const text = `${subject}: the broker answered ${meaning.name}${message === undefined ? '' : `, "${message}"`}`;
+  const detail = message === undefined || message === '' ? '' : `, "${message}"`;
+  const remedy = meaning.remedy === undefined ? '' : `; ${meaning.remedy}`;
+  const text = `${subject}: the broker answered ${meaning.name}${detail}${remedy}`;
   return new TransportError(meaning.code, text, { retriable: meaning.retriable });
 }
 
