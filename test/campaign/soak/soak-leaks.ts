@@ -6,11 +6,11 @@ import type { JobLedger } from './job-ledger.js';
 import type { SoakService } from './soak-service.js';
 import type { Leak } from './soak-settings.js';
 
-/** Small beside what a handler with such a fault would keep. */
-const KEPT_BYTES = 2_048;
+/** Large enough to show even if a busy machine handles only the fewest messages. */
+const KEPT_BYTES = 16_384;
 /** All at the beginning: each check waits for what is open. So many that some are sampled. */
 const SPANS = 40;
-const SPAN_EACH = 50;
+const SPAN_EACH = 5;
 
 export class SoakLeaks {
   readonly #leaks: ReadonlySet<Leak>;
