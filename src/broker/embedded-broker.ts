@@ -41,7 +41,7 @@ import { BrokerTransactions } from './transactions/broker-transactions.js';
 import type { BrokerTransactionOptions } from './transactions/broker-transactions.js';
 import type { PendingAckStoreProvider } from './transactions/pending-ack-store.js';
 import { Turn } from './dispatch/dispatch-turn.js';
-import { isVolatileName, placeless } from './topics/non-persistent-topic.js';
+import { isNonPersistentName, nonPersistentSink } from './topics/non-persistent-topic.js';
 
 export interface EmbeddedBrokerOptions extends BrokerOptions {
   readonly clock: Clock;
@@ -251,7 +251,7 @@ export class EmbeddedBroker {
     const { consumerName: name, priority = 0, type, stickyRanges, allowOutOfOrder = false } = request;
     const keyShared = type === 'key-shared' ? { stickyRanges, allowOutOfOrder } : undefined;
     const facts = { name, priority, maxUnacked, keyShared, nowMs: this.clock.now() };
-    const connection = this.#connection(topic.isVolatile ? placeless(sink) : sink, {
+    const connection = this.#connection(topic.isVolatile ? nonPersistentSink(sink) : sink, {
       topic: topic.name,
       subscription: request.subscription,
     });
@@ -284,7 +284,7 @@ export class EmbeddedBroker {
   createSubscription(name: string, subscription: string): void {
     checkSubscriptionName('createSubscription', subscription);
     const full = this.fullName(name);
-    if (isVolatileName(full))
+    if (isNonPersistentName(full))
       throw notSupported(`cannot create a durable subscription on non-persistent topic "${full}"`);
     for (const partition of this.partitionsOf(name))
       this.#topics.open(partition).subscription(subscription, 'earliest');

@@ -17,7 +17,7 @@ export interface AttemptCaseKit {
   readonly machine: AttemptMachine;
   readonly opened: (maxRecords?: number) => Promise<AttemptStore>;
   /** The store of the next process, open. */
-  readonly afterDeath: () => Promise<AttemptStore>;
+  readonly afterCrash: () => Promise<AttemptStore>;
 }
 
 export interface AttemptStoreCase {
@@ -36,12 +36,12 @@ export async function runAttemptStoreCase(newMachine: () => AttemptMachine, { ru
     await store.open();
     return store;
   };
-  const afterDeath = async (): Promise<AttemptStore> => {
+  const afterCrash = async (): Promise<AttemptStore> => {
     await machine.processDies();
     return opened();
   };
   try {
-    await run({ machine, opened, afterDeath });
+    await run({ machine, opened, afterCrash });
   } finally {
     await machine.end();
   }
@@ -64,24 +64,24 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
   },
   {
     title: 'keeps attempts and the time before which it must not run',
-    run: async ({ opened, afterDeath }) => {
+    run: async ({ opened, afterCrash }) => {
       const store = await opened();
       await store.begin(A, { attempt: 3, alone: false });
       await store.end(A, { attempts: 3, notBeforeMs: 1_700_000_000_000 });
 
       const known = { attempts: 3, notBeforeMs: 1_700_000_000_000, suspect: false, deaths: 0 };
       expect(await store.find(A)).toEqual(known);
-      expect(await (await afterDeath()).find(A)).toEqual(known);
+      expect(await (await afterCrash()).find(A)).toEqual(known);
     },
   },
   {
     title: 'keeps what was spent before a run that was not counted',
-    run: async ({ opened, afterDeath }) => {
+    run: async ({ opened, afterCrash }) => {
       const store = await opened();
       await store.begin(A, { attempt: 3, alone: false });
       await store.end(A, { attempts: 2 });
 
-      expect(await (await afterDeath()).find(A)).toEqual({
+      expect(await (await afterCrash()).find(A)).toEqual({
         attempts: 2,
         notBeforeMs: undefined,
         suspect: false,
@@ -111,13 +111,13 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
   },
   {
     title: 'forgets a message once it is acknowledged or a dead letter',
-    run: async ({ opened, afterDeath }) => {
+    run: async ({ opened, afterCrash }) => {
       const store = await opened();
       await store.begin(A, { attempt: 1, alone: false });
       await store.delete(A);
 
       expect(await store.find(A)).toBe(NOTHING_KNOWN);
-      expect(await (await afterDeath()).find(A)).toBe(NOTHING_KNOWN);
+      expect(await (await afterCrash()).find(A)).toBe(NOTHING_KNOWN);
     },
   },
   {
@@ -139,11 +139,11 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
   },
   {
     title: 'a death beside others makes suspects and spends nothing',
-    run: async ({ opened, afterDeath }) => {
+    run: async ({ opened, afterCrash }) => {
       const store = await opened();
       await store.begin(A, { attempt: 3, alone: false });
       await store.begin(B, { attempt: 1, alone: false });
-      const next = await afterDeath();
+      const next = await afterCrash();
 
       expect(await next.find(A)).toEqual({ attempts: 2, notBeforeMs: undefined, suspect: true, deaths: 0 });
       expect(await next.find(B)).toEqual({ attempts: 0, notBeforeMs: undefined, suspect: true, deaths: 0 });
@@ -151,33 +151,33 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
   },
   {
     title: 'a death alone spends that attempt, and each further one does',
-    run: async ({ opened, afterDeath }) => {
+    run: async ({ opened, afterCrash }) => {
       const store = await opened();
       await store.begin(A, { attempt: 3, alone: true });
-      const second = await afterDeath();
+      const second = await afterCrash();
       expect(await second.find(A)).toEqual({ attempts: 3, notBeforeMs: undefined, suspect: true, deaths: 1 });
 
       await second.begin(A, { attempt: 4, alone: true });
-      expect(await (await afterDeath()).find(A)).toMatchObject({ attempts: 4, suspect: true, deaths: 2 });
+      expect(await (await afterCrash()).find(A)).toMatchObject({ attempts: 4, suspect: true, deaths: 2 });
     },
   },
   {
     title: 'a suspect stays one through deaths while it does not run',
-    run: async ({ machine, opened, afterDeath }) => {
+    run: async ({ machine, opened, afterCrash }) => {
       const store = await opened();
       await store.begin(A, { attempt: 1, alone: true });
       await machine.processDies();
       await opened();
 
-      expect(await (await afterDeath()).find(A)).toMatchObject({ attempts: 1, suspect: true, deaths: 1 });
+      expect(await (await afterCrash()).find(A)).toMatchObject({ attempts: 1, suspect: true, deaths: 1 });
     },
   },
   {
     title: 'a suspect whose run ended by itself is none any more, its attempts stay',
-    run: async ({ opened, afterDeath }) => {
+    run: async ({ opened, afterCrash }) => {
       const store = await opened();
       await store.begin(A, { attempt: 1, alone: true });
-      const next = await afterDeath();
+      const next = await afterCrash();
       await next.begin(A, { attempt: 2, alone: true });
       await next.end(A, { attempts: 2 });
 
@@ -210,7 +210,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
   },
   {
     title: 'steps of one key take effect in their order without being awaited',
-    run: async ({ opened, afterDeath }) => {
+    run: async ({ opened, afterCrash }) => {
       const store = await opened();
       const steps = [
         store.begin(A, { attempt: 1, alone: false }),
@@ -222,16 +222,16 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
       ];
       await Promise.all(steps);
 
-      expect(await (await afterDeath()).find(A)).toMatchObject({ attempts: 7, suspect: false });
+      expect(await (await afterCrash()).find(A)).toMatchObject({ attempts: 7, suspect: false });
     },
   },
   {
     title: 'keeps keys apart that differ only in odd characters',
-    run: async ({ opened, afterDeath }) => {
+    run: async ({ opened, afterCrash }) => {
       const store = await opened();
       const keys = ['a b', 'a\nb', 'a"b', 'a\\nb', 'Ω', '\ud800', '', 'deleted "a b"', '__proto__'];
       await Promise.all(keys.map((key, at) => store.end(key, { attempts: at + 1 })));
-      const next = await afterDeath();
+      const next = await afterCrash();
 
       const found = await Promise.all(keys.map(async (key) => (await next.find(key))?.attempts));
       expect(found).toEqual(keys.map((_key, at) => at + 1));
@@ -253,7 +253,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
   },
   {
     title: 'forgets the longest untouched beyond its limit, never what runs',
-    run: async ({ opened, afterDeath }) => {
+    run: async ({ opened, afterCrash }) => {
       const store = await opened(3);
       await store.begin('runs', { attempt: 1, alone: false });
       for (const key of ['one', 'two', 'three', 'four']) await store.end(key, { attempts: 1 });
@@ -261,7 +261,7 @@ export const attemptStoreCases: readonly AttemptStoreCase[] = [
 
       expect(await known(store)).toEqual(['runs', 'three', 'four']);
       expect(store.forgotten).toBe(2);
-      const next = await afterDeath();
+      const next = await afterCrash();
       expect(await known(next)).toEqual(['runs', 'three', 'four']);
       expect(await next.find('three')).toMatchObject({ attempts: 2 });
     },

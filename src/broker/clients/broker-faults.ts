@@ -89,7 +89,7 @@ export class BrokerFaults {
 }
 
 /** Creates the error for a simulated connection loss. */
-export function lostOnPurpose(what: string): TransportError {
+export function injectedLoss(what: string): TransportError {
   return new TransportError('CONNECTION_LOST', `${what}: simulated connection loss`, { retriable: true });
 }
 

@@ -4,7 +4,7 @@ import type { Clock, Timer } from '../../ports/clock.js';
 import { AckSet } from '../../core/message/ack-set.js';
 import type { BrokerConsumer, ConsumerSink, DeliveredEntry } from '../dispatch/broker-consumer.js';
 import type { BrokerFaults, ConnectionPlace } from './broker-faults.js';
-import { lostOnPurpose } from './broker-faults.js';
+import { injectedLoss } from './broker-faults.js';
 import type { Stored } from '../log/broker-store.js';
 
 export interface ConnectionParts {
@@ -106,7 +106,7 @@ export class ConsumerConnection implements ConsumerSink {
     const lateMs = faults.none ? 0 : faults.ofReceipt(place);
     if (lateMs === 0) return stored;
     return new Promise<void>((resolve, reject) => {
-      const fail = (): void => reject(lostOnPurpose('acknowledging'));
+      const fail = (): void => reject(injectedLoss('acknowledging'));
       this.#receipts.add(fail);
       this.#after(lateMs, () => {
         this.#receipts.delete(fail);

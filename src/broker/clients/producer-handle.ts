@@ -5,7 +5,7 @@ import type { MessageId } from '../../core/message/message-id.js';
 import { checkSequenceId } from '../../core/message/sequence-id.js';
 import { notSupported, producerBusy, producerFenced } from '../base/broker-errors.js';
 import type { BrokerFaults } from './broker-faults.js';
-import { lostOnPurpose } from './broker-faults.js';
+import { injectedLoss } from './broker-faults.js';
 import type { BrokerProducer } from '../topics/broker-producer.js';
 import { checkChunk } from '../topics/broker-requests.js';
 import type { BrokerTopic } from '../topics/broker-topic.js';
@@ -85,7 +85,7 @@ export class ProducerHandle {
     const entry = entries.single(copy, this.topic, { producerName, sequenceId, transaction }, chunk);
     const { id, stored } = topic.append(entry);
     if (stored !== undefined) await stored;
-    if (fails === 'after') throw lostOnPurpose('publishing');
+    if (fails === 'after') throw injectedLoss('publishing');
     return id;
   }
 
@@ -116,7 +116,7 @@ export class ProducerHandle {
     const entry = entries.batched(copies, this.topic, { producerName, sequenceId, transaction });
     const { id, stored } = topic.append(entry);
     if (stored !== undefined) await stored;
-    if (fails === 'after') throw lostOnPurpose('publishing');
+    if (fails === 'after') throw injectedLoss('publishing');
     return messages.map((_, batchIndex) => ({ ...id, batchIndex }));
   }
 
@@ -161,7 +161,7 @@ export class ProducerHandle {
   #faults(): 'after' | undefined {
     const { faults } = this.#parts;
     const fails = faults.none ? undefined : faults.ofPublish(this.topic);
-    if (fails === 'before') throw lostOnPurpose('publishing');
+    if (fails === 'before') throw injectedLoss('publishing');
     return fails;
   }
 

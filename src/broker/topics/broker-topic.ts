@@ -15,7 +15,7 @@ import { TopicProducers } from './topic-producers.js';
 import type { TopicFacts } from './topic-subscription.js';
 import { TopicSubscription } from './topic-subscription.js';
 import { TopicTransactions } from '../transactions/topic-transactions.js';
-import { VOLATILE_OPTIONS, VOLATILE_PLACE, isVolatileName, volatileStore } from './non-persistent-topic.js';
+import { VOLATILE_OPTIONS, VOLATILE_PLACE, isNonPersistentName, nonPersistentStore } from './non-persistent-topic.js';
 
 export interface Appended {
   /** -1:-1 for a duplicate, which is not stored (S-44). */
@@ -41,7 +41,7 @@ export class BrokerTopic {
     const { name, clock } = facts;
     this.name = name;
     this.partition = partitionOf(name);
-    this.isVolatile = isVolatileName(name);
+    this.isVolatile = isNonPersistentName(name);
     const options = this.isVolatile ? { ...facts.options, ...VOLATILE_OPTIONS } : facts.options;
     this.log = new TopicLog({ entries: options.maxLedgerEntries, bytes: options.maxLedgerBytes }, nextLedgerId);
     this.producers = new TopicProducers(name);
@@ -50,7 +50,7 @@ export class BrokerTopic {
           this.#facts.store.changed?.({ kind: 'producer-forgotten', topic: name, producerName }),
         )
       : undefined;
-    const store = this.isVolatile ? volatileStore(facts.store) : facts.store;
+    const store = this.isVolatile ? nonPersistentStore(facts.store) : facts.store;
     const { isVolatile, log } = this;
     this.#facts = { ...facts, options, store, isVolatile, log, passed: () => this.#trimIfConsumed() };
     const readable = (): void => this.#wake();

@@ -14,12 +14,12 @@ export const VOLATILE_OPTIONS = {
 } as const;
 
 /** @param name The full topic name. */
-export function isVolatileName(name: string): boolean {
+export function isNonPersistentName(name: string): boolean {
   return name.startsWith('non-persistent://');
 }
 
 /** Stores nothing, but reports each entry to the store's optional `passed` hook. */
-export function volatileStore(store: BrokerStore): BrokerStore {
+export function nonPersistentStore(store: BrokerStore): BrokerStore {
   return {
     append: ({ topic }, entry) => {
       store.passed?.(topic, entry);
@@ -30,7 +30,7 @@ export function volatileStore(store: BrokerStore): BrokerStore {
 }
 
 /** Wraps a sink so that deliveries carry the fixed id of non-persistent messages. */
-export function placeless(sink: ConsumerSink): ConsumerSink {
+export function nonPersistentSink(sink: ConsumerSink): ConsumerSink {
   return {
     deliver: (delivered) => sink.deliver({ ...delivered, ...VOLATILE_PLACE }),
     activeChanged: (active) => sink.activeChanged(active),

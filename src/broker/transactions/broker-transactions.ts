@@ -7,7 +7,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { MetadataStore } from '../../ports/metadata-store.js';
 import type { CoordinatorOptions } from './coordinator-options.js';
 import { resolveCoordinatorOptions } from './coordinator-options.js';
-import { Departures } from './departures.js';
+import { PendingCloses } from './departures.js';
 import { removeLeftovers } from './leftovers.js';
 import type { KeptTopic } from './leftovers.js';
 import { metadataPendingAckLogs } from './pending-ack-log.js';
@@ -35,7 +35,7 @@ export class BrokerTransactions {
   readonly #options: BrokerTransactionOptions;
   readonly #records: TxnMetadataStore;
   readonly #coordinator: TransactionCoordinator;
-  readonly #departures: Departures;
+  readonly #pendingCloses: PendingCloses;
   readonly #provider: PendingAckStoreProvider;
   readonly #report: (error: unknown) => void;
   /** Keys of the topics and subscriptions that have records from an earlier broker. */
@@ -54,7 +54,7 @@ export class BrokerTransactions {
     });
     const places = { records: this.#records, report };
     this.buffers = new TransactionBuffers(places, (topic) => this.#hasLeftovers(() => segmentKey(topic)));
-    this.#departures = new Departures(report);
+    this.#pendingCloses = new PendingCloses(report);
     this.#provider = new DispatchingPendingAckStoreProvider({ ...places, logs: metadataPendingAckLogs(store) });
     this.pendingAcks = this.#lazy(this.#provider);
   }
@@ -96,7 +96,7 @@ export class BrokerTransactions {
     await this.#opening?.catch(() => undefined);
     await this.#coordinator.close();
     await this.buffers.closed();
-    await this.#departures.allLeft();
+    await this.#pendingCloses.allLeft();
     await this.#options.store.close();
   }
 
@@ -125,10 +125,10 @@ export class BrokerTransactions {
       mayHold: (owner) => this.#hasLeftovers(() => keyOf(owner)),
       open: async (owner) => {
         await this.open();
-        await this.#departures.left(keyOf(owner));
+        await this.#pendingCloses.left(keyOf(owner));
         return provider.open(owner);
       },
-      leave: (owner, removed) => this.#departures.leave(keyOf(owner), removed),
+      leave: (owner, removed) => this.#pendingCloses.leave(keyOf(owner), removed),
     };
   }
 }

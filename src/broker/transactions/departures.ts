@@ -1,6 +1,6 @@
 // Tracks closes and removals in progress by name. Reopening a name waits for them, because it uses the same records.
 
-export class Departures {
+export class PendingCloses {
   readonly #leaving = new Map<string, Promise<void>>();
   readonly #report: (error: unknown) => void;
 

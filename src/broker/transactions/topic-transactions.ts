@@ -2,7 +2,7 @@
 import { toError } from '../../core/base/errors.js';
 import { noTransactions, notSupported } from '../base/broker-errors.js';
 import type { Stored } from '../log/broker-store.js';
-import { Departures } from './departures.js';
+import { PendingCloses } from './departures.js';
 import type { BufferedTopic, BufferPlaces } from './transaction-buffer.js';
 import { TransactionBuffer } from './transaction-buffer.js';
 import { notOpenOnTopic } from './transaction-errors.js';
@@ -11,28 +11,28 @@ export class TransactionBuffers {
   readonly mayHold: (topic: string) => boolean;
   readonly #places: BufferPlaces;
   /** Delays opening a buffer until the previous buffer for that topic name is closed or removed. */
-  readonly #departures: Departures;
+  readonly #pendingCloses: PendingCloses;
 
   /** @param mayHold Whether an earlier broker left transaction records for a topic. */
   constructor(places: BufferPlaces, mayHold: (topic: string) => boolean) {
     this.#places = places;
     this.mayHold = mayHold;
-    this.#departures = new Departures((error) => places.report(toError(error)));
+    this.#pendingCloses = new PendingCloses((error) => places.report(toError(error)));
   }
 
   /** @param previous The topic's closed buffer, which may hold outcomes that it could not record. */
   open(topic: BufferedTopic, previous?: TransactionBuffer): TransactionBuffer {
-    return new TransactionBuffer(topic, this.#places, this.#departures.left(topic.name), previous);
+    return new TransactionBuffer(topic, this.#places, this.#pendingCloses.left(topic.name), previous);
   }
 
   /** @param end Settles when the buffer is closed or its records are removed. */
   leave(topic: string, end: Promise<void>): void {
-    this.#departures.leave(topic, end);
+    this.#pendingCloses.leave(topic, end);
   }
 
   /** Waits for the buffers that are closing. */
   closed(): Promise<void> {
-    return this.#departures.allLeft();
+    return this.#pendingCloses.allLeft();
   }
 }
 

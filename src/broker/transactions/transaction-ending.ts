@@ -40,12 +40,12 @@ export async function endTransaction(
     if (!FOLLOWED_BY[state].includes(to)) {
       const ended = state as FinalState;
       // The first request may have failed after deciding the outcome but before notifying the participants.
-      await tellParticipants(parts, transaction, ended);
+      await notifyParticipants(parts, transaction, ended);
       throw invalidTransition(id, ended, to);
     }
     if (state === to || (await tryDecide(parts, found, to))) break;
   }
-  await tellParticipants(parts, transaction, to);
+  await notifyParticipants(parts, transaction, to);
 }
 
 /** Returns false if a concurrent call decided first. The header must then be read again. */
@@ -60,7 +60,7 @@ async function tryDecide({ store, clock }: EndingParts, open: StoredHeader, to: 
 }
 
 /** Publishes one event for each segment and each subscription in the transaction (T-36). */
-export async function tellParticipants(
+export async function notifyParticipants(
   { store, clock }: EndingParts,
   transaction: string,
   decision: FinalState,

@@ -11,7 +11,7 @@ export function transactionNotFound(id: TransactionId): TransportError {
 }
 
 /** The transaction already ended with the opposite outcome, which `state` holds. */
-export class EndedOtherwise extends TransportError {
+export class ConflictingEndError extends TransportError {
   readonly state: FinalState;
 
   constructor(message: string, state: FinalState) {
@@ -22,7 +22,7 @@ export class EndedOtherwise extends TransportError {
 
 /** Pulsar's InvalidTxnStatus (T-36). */
 export function invalidTransition(id: TransactionId, from: FinalState, to: FinalState): TransportError {
-  return new EndedOtherwise(`Transaction ${transactionText(id)} is ${from}, cannot transition to ${to}`, from);
+  return new ConflictingEndError(`Transaction ${transactionText(id)} is ${from}, cannot transition to ${to}`, from);
 }
 
 /** Pulsar's UnsupportedTxnAction (T-36). */

@@ -1,7 +1,7 @@
 // Aborts timed-out transactions, repeats missed notifications and deletes obsolete records (T-37). Concurrent sweeps
 // are safe, because only one wins each write and notifications are idempotent.
 import { isEnded } from './transaction-errors.js';
-import { allDone, endTransaction, tellParticipants } from './transaction-ending.js';
+import { allDone, endTransaction, notifyParticipants } from './transaction-ending.js';
 import type { EndingParts } from './transaction-ending.js';
 import { parseTransactionKey } from './txn-paths.js';
 import type { StoredHeader } from './txn-metadata-store.js';
@@ -65,7 +65,7 @@ async function resendOutcomes(parts: SweepParts): Promise<void> {
   let transaction = await store.nextWithOps();
   while (transaction !== undefined && !parts.isClosed()) {
     const state = (await store.readHeader(transaction))?.header.state ?? 'ABORTED';
-    if (state !== 'OPEN') await tellParticipants(parts, transaction, state);
+    if (state !== 'OPEN') await notifyParticipants(parts, transaction, state);
     transaction = await store.nextWithOps(transaction);
   }
 }

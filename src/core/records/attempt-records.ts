@@ -63,7 +63,7 @@ function begun(before: StoredAttempt | undefined, { attempt, alone }: AttemptSta
 }
 
 /** A crash makes every running message a suspect, but counts as an attempt only for an isolated run. */
-export function afterDeath(stored: StoredAttempt): StoredAttempt {
+export function afterCrash(stored: StoredAttempt): StoredAttempt {
   if (stored.state !== 'open' && stored.state !== 'alone') return stored;
   const crashes = stored.state === 'alone' ? 1 : 0;
   return {
@@ -126,7 +126,7 @@ export class AttemptRecords {
   processDied(): number {
     let suspects = 0;
     for (const [key, stored] of this.#byKey) {
-      const after = afterDeath(stored);
+      const after = afterCrash(stored);
       this.#byKey.set(key, after);
       if (after.state === 'suspect') suspects += 1;
     }

@@ -4,7 +4,7 @@ import type { Unwritten } from './commit-group.js';
 import type { KeptBroker } from './kept-broker.js';
 import { KeptTopic } from './kept-broker.js';
 import type { EntryPlace } from './kept-cursor.js';
-import { KeptCursor } from './kept-cursor.js';
+import { CursorState } from './kept-cursor.js';
 
 /** Ignores changes to unknown topics. */
 export function applyChange(change: BrokerChange, kept: KeptBroker, unwritten: Unwritten): void {
@@ -66,7 +66,7 @@ function deleteTopic(topic: KeptTopic, kept: KeptBroker, unwritten: Unwritten): 
 function setCursor(topic: KeptTopic, name: string, place: EntryPlace, kept: KeptBroker, unwritten: Unwritten): void {
   const known = topic.cursors.get(name);
   known?.set(place);
-  const cursor = known ?? new KeptCursor((kept.lastCursor += 1), name, place);
+  const cursor = known ?? new CursorState((kept.lastCursor += 1), name, place);
   topic.cursors.set(name, cursor);
   unwritten.changes.push((sql) => {
     sql.putCursor(topic.id, cursor);

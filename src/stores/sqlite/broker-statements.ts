@@ -1,6 +1,6 @@
 // SQL for the durable broker's tables. Every change is idempotent.
 import { preparedStatements } from './prepared-statements.js';
-import type { AckedBits, KeptCursor } from './kept-cursor.js';
+import type { AckedBits, CursorState } from './kept-cursor.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement, SqliteValue } from './sqlite-driver.js';
 
 /** The ledger number and entry id are packed into one 53-bit integer. */
@@ -68,7 +68,7 @@ export class BrokerStatements {
     this.#run('DELETE FROM broker_sequence WHERE topic = ? AND producer = ?', topic, asText(producer));
   }
 
-  putCursor(topic: number, { id, name, ledgerId, entryId }: KeptCursor): void {
+  putCursor(topic: number, { id, name, ledgerId, entryId }: CursorState): void {
     this.#run(
       'INSERT OR REPLACE INTO broker_cursor VALUES (?, ?, ?, ?, ?)',
       id,
@@ -79,7 +79,7 @@ export class BrokerStatements {
     );
   }
 
-  moveCursor({ id, ledgerId, entryId }: KeptCursor): void {
+  moveCursor({ id, ledgerId, entryId }: CursorState): void {
     this.#run('UPDATE broker_cursor SET ledger = ?, entry = ? WHERE id = ?', ledgerId, entryId, id);
   }
 

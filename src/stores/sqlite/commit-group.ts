@@ -2,7 +2,7 @@
 import type { StoredEntry } from '../../ports/broker-store.js';
 import type { BrokerStatements, LedgerRow } from './broker-statements.js';
 import { EntryWriter } from './entry-bytes.js';
-import type { AckedBits, AckedIn, KeptCursor } from './kept-cursor.js';
+import type { AckedBits, AckedIn, CursorState } from './kept-cursor.js';
 import type { KeptTopic } from './kept-broker.js';
 
 /** Limits per commit, so that a burst of publishes does not block the event loop. */
@@ -83,7 +83,7 @@ export class CommitGroup {
 export class Unwritten {
   /** Idempotent changes, in arrival order. */
   readonly changes: ((sql: BrokerStatements) => void)[] = [];
-  readonly cursors = new Set<KeptCursor>();
+  readonly cursors = new Set<CursorState>();
   readonly pages = new Set<AckedBits>();
   readonly parts = new Set<AckedBits>();
   /** Whether rows are deleted, so that the file may shrink. */

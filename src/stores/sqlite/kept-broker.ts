@@ -4,12 +4,12 @@ import { PulseworkError } from '../../core/base/errors.js';
 import type { BrokerStatements, LedgerRow } from './broker-statements.js';
 import { fromText } from './broker-statements.js';
 import { TextPool, entriesOf } from './entry-bytes.js';
-import { KeptCursor } from './kept-cursor.js';
+import { CursorState } from './kept-cursor.js';
 
 export class KeptTopic {
   readonly id: number;
   readonly name: string;
-  readonly cursors = new Map<string, KeptCursor>();
+  readonly cursors = new Map<string, CursorState>();
   /** Sorted by id. */
   ledgers: LedgerRow[] = [];
   isTerminated = false;
@@ -61,11 +61,11 @@ function readTopics(sql: BrokerStatements): KeptBroker {
   };
 }
 
-function readCursors(sql: BrokerStatements, topics: ReadonlyMap<number, KeptTopic>): ReadonlyMap<number, KeptCursor> {
-  const cursors = new Map<number, KeptCursor>();
+function readCursors(sql: BrokerStatements, topics: ReadonlyMap<number, KeptTopic>): ReadonlyMap<number, CursorState> {
+  const cursors = new Map<number, CursorState>();
   for (const row of sql.cursors()) {
     const place = { ledgerId: Number(row['ledger']), entryId: Number(row['entry']) };
-    const cursor = new KeptCursor(Number(row['id']), fromText(row['name']), place);
+    const cursor = new CursorState(Number(row['id']), fromText(row['name']), place);
     cursors.set(cursor.id, cursor);
     topics.get(Number(row['topic']))?.cursors.set(cursor.name, cursor);
   }

@@ -12,7 +12,7 @@ export interface EntryPlace {
 
 /** A bitmap stored in one row. */
 export class AckedBits {
-  readonly cursor: KeptCursor;
+  readonly cursor: CursorState;
   readonly ledgerId: number;
   /** The page number within the ledger, or the entry id of a batch. */
   readonly number: number;
@@ -20,7 +20,7 @@ export class AckedBits {
   /** Set when the ledger is trimmed, the cursor is reset, or the whole batch is acknowledged. */
   isDropped = false;
 
-  constructor(cursor: KeptCursor, ledgerId: number, number: number, bits: Uint8Array) {
+  constructor(cursor: CursorState, ledgerId: number, number: number, bits: Uint8Array) {
     this.cursor = cursor;
     this.ledgerId = ledgerId;
     this.number = number;
@@ -59,11 +59,11 @@ export type AckedIn = {
   /** The row to delete because its batch is now fully acknowledged. */
   readonly done?: AckedBits | undefined;
 } & (
-  | { readonly kind: 'cursor'; readonly row: KeptCursor }
+  | { readonly kind: 'cursor'; readonly row: CursorState }
   | { readonly kind: 'page' | 'part'; readonly row: AckedBits }
 );
 
-export class KeptCursor {
+export class CursorState {
   readonly id: number;
   readonly name: string;
   /** Its subscription was deleted. */

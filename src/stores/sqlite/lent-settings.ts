@@ -16,7 +16,7 @@ const UNSAFE_JOURNALS: readonly unknown[] = ['off', 'memory'];
  * @param connection must have no open transaction, or SQLite rejects the change
  * @returns a function that restores the settings, also to be called outside a transaction
  */
-export function forceToDisk(connection: SqliteConnection): () => void {
+export function enableDurableCommits(connection: SqliteConnection): () => void {
   const changed = Object.entries(DURABLE).flatMap(([name, needed]) => {
     // Skip pragmas that the driver does not support.
     const was = Number(connection.pragma(name) ?? needed);

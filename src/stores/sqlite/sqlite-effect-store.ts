@@ -3,7 +3,7 @@
 import { PulseworkError } from '../../core/base/errors.js';
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../ports/effect-store.js';
-import { forceToDisk, withBusyTimeout } from './lent-settings.js';
+import { enableDurableCommits, withBusyTimeout } from './lent-settings.js';
 import type { SqliteDatabase } from './sqlite-driver.js';
 import { sqliteConnection } from './sqlite-driver.js';
 import type { SqliteConnection } from './sqlite-driver.js';
@@ -11,7 +11,7 @@ import { isBusy, isDiskFault, quietly, sqliteError } from './sqlite-errors.js';
 import type { SqliteFileOptions } from './sqlite-file.js';
 import { SqliteFile } from './sqlite-file.js';
 import { SqliteIdempotencyStatements } from './sqlite-idempotency-statements.js';
-import { Turns } from './turns.js';
+import { Mutex } from './turns.js';
 
 /** A constant owner is enough, because other transactions see the row only after its outcome is recorded. */
 const OWNER = 'effects';
@@ -32,7 +32,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
   readonly #file: SqliteFile;
   readonly #connection: SqliteConnection;
   #opened: SqliteIdempotencyStatements | undefined;
-  readonly #turns: Turns;
+  readonly #mutex: Mutex;
   #committed = 0;
 
   constructor(settings: SqliteEffectSettings) {
@@ -40,7 +40,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
     this.#settings = settings;
     this.#file = new SqliteFile(settings);
     this.#connection = sqliteConnection(settings.place);
-    this.#turns = new Turns(settings.clock);
+    this.#mutex = new Mutex(settings.clock);
   }
 
   async open(): Promise<void> {
@@ -51,7 +51,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
   async begin(key: string, { ttlMs, waitMs }: EffectTimes): Promise<EffectAnswer<SqliteDatabase>> {
     const untilMs = this.#settings.clock.now() + waitMs;
     const busy = { kind: 'busy', remainingMs: waitMs } as const;
-    const ended = await this.#turns.take(waitMs);
+    const ended = await this.#mutex.take(waitMs);
     if (ended === undefined) return busy;
     let restore: () => void;
     try {
@@ -132,7 +132,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
   #beginNow(): () => void {
     this.#file.checkInPlace();
     const connection = this.#connection;
-    const restore = forceToDisk(connection);
+    const restore = enableDurableCommits(connection);
     try {
       withBusyTimeout(connection, BLOCKING_WAIT_MS, () => connection.exec('BEGIN IMMEDIATE'));
       return restore;

@@ -6,7 +6,7 @@ import { PulseworkError } from '../../core/base/errors.js';
 import type { Clock } from '../../ports/clock.js';
 import { FileIdentity } from '../disk/file-identity.js';
 import { findSqliteDriver } from './find-sqlite-driver.js';
-import { checkJournal, forceToDisk } from './lent-settings.js';
+import { checkJournal, enableDurableCommits } from './lent-settings.js';
 import type { SqliteConnection, SqliteDatabase, SqliteDatabaseClass } from './sqlite-driver.js';
 import { sqliteConnection } from './sqlite-driver.js';
 import { isBusy, isDiskFault, quietly, sqliteError } from './sqlite-errors.js';
@@ -191,7 +191,7 @@ export class SqliteFile {
     if (this.#fault !== undefined) throw this.#fault;
     this.checkInPlace();
     const connection = this.#connection as SqliteConnection;
-    const restore = this.#options.forcesToDisk === true ? forceToDisk(connection) : () => undefined;
+    const restore = this.#options.forcesToDisk === true ? enableDurableCommits(connection) : () => undefined;
     try {
       return inTransaction(connection, () =>
         group.map((write) => {

@@ -2,7 +2,7 @@
 import { endsWithin } from '../../core/base/ends-within.js';
 import type { Clock } from '../../ports/clock.js';
 
-export class Turns {
+export class Mutex {
   readonly #clock: Clock;
   /** Resolves when all queued callers have finished. */
   #last: Promise<void> = Promise.resolve();

@@ -31,7 +31,7 @@ import { Workflows } from '../../workflow/workflows.js';
 import { GLOBAL_GUARD } from '../../workflow/workflows-options.js';
 import { FakeClock } from '../faults/fake-clock.js';
 import { CrashableClock } from '../faults/crashable-clock.js';
-import { LastWarning, noEndText } from './unfinished-workflow.js';
+import { LastWarning, describeUnfinished } from './unfinished-workflow.js';
 import { readTopic } from '../runtime/read-topic.js';
 import type { StepRunRecord } from './step-ledger.js';
 import { StepLedger } from './step-ledger.js';
@@ -161,7 +161,7 @@ export class WorkflowTest implements AsyncDisposable {
       const name = referencedName(workflow) ?? '';
       const ranHere = (step: string): boolean =>
         this.runs.some((run) => run.workflow === name && run.id === id && run.step === step);
-      throw new Error(noEndText({ name, id }, record, this.#warning.text, ranHere));
+      throw new Error(describeUnfinished({ name, id }, record, this.#warning.text, ranHere));
     }
     return this.#advanceUntilSettled(this.workflows.handle(workflow, id).result());
   }

@@ -32,7 +32,7 @@ function textOf(message: string, fields: LogFields = {}): string {
 }
 
 /** @param ranHere Whether the workflow itself executed the named step. */
-export function noEndText(
+export function describeUnfinished(
   key: WorkflowKey,
   record: WorkflowRecord | undefined,
   warning: string | undefined,

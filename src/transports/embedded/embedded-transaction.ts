@@ -2,7 +2,7 @@
 // T-36).
 import type { Clock } from '../../ports/clock.js';
 import type { BrokerTransactions } from '../../broker/transactions/broker-transactions.js';
-import { EndedOtherwise, isEnded } from '../../broker/transactions/transaction-errors.js';
+import { ConflictingEndError, isEnded } from '../../broker/transactions/transaction-errors.js';
 import { OpenTransaction } from '../../transactions/open-transaction.js';
 import type { CoordinatorCalls } from '../../transactions/open-transaction.js';
 
@@ -38,7 +38,7 @@ function coordinatorCalls(transactions: BrokerTransactions): CoordinatorCalls {
       try {
         await transactions.end(id, 'abort');
       } catch (error) {
-        if (!isEnded(error) || (error instanceof EndedOtherwise && error.state === 'COMMITTED')) throw error;
+        if (!isEnded(error) || (error instanceof ConflictingEndError && error.state === 'COMMITTED')) throw error;
       }
     },
   };

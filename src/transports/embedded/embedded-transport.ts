@@ -22,7 +22,7 @@ import type { BrokerStore, DurableBrokerStore } from '../../broker/log/broker-st
 import { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { resolveCoordinatorOptions } from '../../broker/transactions/coordinator-options.js';
 import type { CoordinatorOptions } from '../../broker/transactions/coordinator-options.js';
-import { isVolatileName } from '../../broker/topics/non-persistent-topic.js';
+import { isNonPersistentName } from '../../broker/topics/non-persistent-topic.js';
 import { checkChunking, resolvedChunkBytes } from '../../chunks/chunk-options.js';
 import { transactionsUnavailable } from '../../transactions/transaction-errors.js';
 import { resolveTransactionOptions } from '../../transactions/transaction-options.js';
@@ -201,7 +201,7 @@ export class EmbeddedTransport implements Transport {
       maxChunkBytes: resolvedChunkBytes(options),
     });
     // As on Pulsar, non-persistent topics get no initial subscription.
-    if (initialSubscription !== undefined && !isVolatileName(full))
+    if (initialSubscription !== undefined && !isNonPersistentName(full))
       this.broker.createSubscription(full, initialSubscription);
     this.#open.add(publisher);
     await publisher.open();

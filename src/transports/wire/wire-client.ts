@@ -9,7 +9,7 @@ import { resolvePublisherOptions } from './producer/publisher-options.js';
 import type { WirePublisherOptions } from './producer/publisher-options.js';
 import { alreadyClosed } from './network/server-errors.js';
 import { NamedTopics, PatternTopics } from './cluster/topic-source.js';
-import { askSchema } from './cluster/topic-schema.js';
+import { fetchSchema } from './cluster/topic-schema.js';
 import type { TopicSchema } from './cluster/topic-schema.js';
 import { resolveTransactionOptions } from '../../transactions/transaction-options.js';
 import { TransactionCoordinators } from './cluster/transaction-coordinators.js';
@@ -134,7 +134,7 @@ export class WireClient {
     this.#checkOpen();
     const full = fullTopicName(topic);
     const { options, pool } = this.#context;
-    return retryTransient(() => pool.askService((host) => askSchema(host, full)), options);
+    return retryTransient(() => pool.askService((host) => fetchSchema(host, full)), options);
   }
 
   /** Whether the topic does not exist and the broker would not create it. Creates nothing. */

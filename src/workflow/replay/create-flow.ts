@@ -11,7 +11,7 @@ import type { Flow, StepOptions } from '../define/definition.js';
 import { plainValue } from '../define/plain-value.js';
 import { uuidOf } from './seeded-values.js';
 import type { GivenWork } from './step-command.js';
-import { stepOf } from './step-command.js';
+import { createStepWork } from './step-command.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { checkSchema } from '../define/workflow-plans.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
@@ -54,7 +54,7 @@ export function createFlow(execution: FlowHost): Flow {
       return execution.cancelled;
     },
     step: (name: string, work: GivenWork, options: StepOptions<never> = {}) =>
-      asked(execution, name, () => ({ command: 'step', step: stepOf(name, work, options) })),
+      asked(execution, name, () => ({ command: 'step', step: createStepWork(name, work, options) })),
     sleep: (name: string, until: number | Date) =>
       asked(execution, name, () => ({ command: 'sleep', until: checkedUntil(name, until) })),
     signal: (name: string, options: { payload?: StandardSchemaV1; timeoutMs?: number | undefined } = {}) =>

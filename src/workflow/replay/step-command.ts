@@ -28,7 +28,7 @@ export type GivenWork = ((context: StepContext) => unknown) | RemoteGiven;
 type GivenCompensation = NonNullable<StepOptions<never>['compensate']> | RemoteUndoing;
 
 /** @throws ConfigurationError listing every problem */
-export function stepOf(name: string, work: GivenWork, options: StepOptions<never>): StepWork {
+export function createStepWork(name: string, work: GivenWork, options: StepOptions<never>): StepWork {
   const check = new OptionChecker(`step ${JSON.stringify(name)}`);
   if (typeof work !== 'function') checkRemote(work, check);
   check.options(options, ['redelivery', 'timeoutMs', 'compensate']);

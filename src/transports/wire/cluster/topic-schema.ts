@@ -54,7 +54,7 @@ export function schemaData(schema: WireSchema | undefined): SchemaData | undefin
 }
 
 /** The newest schema of a topic; undefined when it has none. @param topic full name. @throws TransportError */
-export async function askSchema(connection: Connection, topic: string): Promise<TopicSchema | undefined> {
+export async function fetchSchema(connection: Connection, topic: string): Promise<TopicSchema | undefined> {
   const answer = await connection.request('GET_SCHEMA', { topic }, topic);
   if (answer.name !== 'GET_SCHEMA_RESPONSE')
     throw connectionLost(`GET_SCHEMA of ${topic}: unexpected response ${answer.name}`);

@@ -60,7 +60,7 @@ export function sizeOf({ payload, key, orderingKey, properties }: EncodedMessage
 /** Sends an admitted message and returns its receipt. */
 type Admit = (message: PendingMessage) => Promise<MessageId>;
 
-export class PendingRoom {
+export class PublishCapacity {
   readonly #maxMessages: number;
   readonly #bytes: PendingBytes;
   readonly #clock: Clock;

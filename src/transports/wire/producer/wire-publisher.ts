@@ -8,7 +8,7 @@ import type { Publisher } from '../../../ports/transport.js';
 import { MAX_CHUNKED_BYTES } from '../../../chunks/chunk.js';
 import { MessageRouting } from './message-routing.js';
 import { PartitionGrowth } from '../cluster/partition-growth.js';
-import { PendingRoom, sizeOf } from './pending-message.js';
+import { PublishCapacity, sizeOf } from './pending-message.js';
 import type { PendingMessage } from './pending-message.js';
 import { loadCodec } from '../protocol/compression.js';
 import { COMPRESSION_NUMBERS } from '../protocol/message-metadata.js';
@@ -40,7 +40,7 @@ export class WirePublisher implements Publisher {
   /** Indexed by partition. Grows when partitions are added. */
   readonly #producers: TopicProducer[] = [];
   readonly #routing: MessageRouting<TopicProducer>;
-  readonly #room: PendingRoom;
+  readonly #room: PublishCapacity;
   readonly #gates = new Map<TopicProducer, TransactionGate>();
   #growth: PartitionGrowth | undefined;
   #lastSequenceId = -1;
@@ -52,7 +52,7 @@ export class WirePublisher implements Publisher {
     this.#parts = parts;
     const { clock, random } = context.options;
     const { options, maxMessageBytes } = parts;
-    this.#room = new PendingRoom(options.maxPendingMessages, context.pendingBytes, clock, (message) =>
+    this.#room = new PublishCapacity(options.maxPendingMessages, context.pendingBytes, clock, (message) =>
       this.#admitted(message),
     );
     const done: TopicProducerParts['done'] = (receipts) => this.#room.leave(receipts);

@@ -12,7 +12,7 @@ import {
 } from '../../../../../src/transports/wire/producer/entry-encoder.js';
 import { OutgoingBatch } from '../../../../../src/transports/wire/producer/outgoing-batch.js';
 import { MessageRouting } from '../../../../../src/transports/wire/producer/message-routing.js';
-import { PendingRoom, sizeOf } from '../../../../../src/transports/wire/producer/pending-message.js';
+import { PublishCapacity, sizeOf } from '../../../../../src/transports/wire/producer/pending-message.js';
 import { PendingBytes } from '../../../../../src/transports/wire/cluster/wire-context.js';
 import type { PendingMessage } from '../../../../../src/transports/wire/producer/pending-message.js';
 import { decodeBatch } from '../../../../../src/transports/wire/protocol/batch.js';
@@ -324,7 +324,7 @@ describe('room', () => {
   /** Nothing gets its receipt. */
   const receipt = new Promise<MessageId>(() => undefined);
   const roomFor = (messages: number, bytes: PendingBytes, admit: (message: PendingMessage) => void) =>
-    new PendingRoom(messages, bytes, new FakeClock(), (message) => {
+    new PublishCapacity(messages, bytes, new FakeClock(), (message) => {
       admit(message);
       return receipt;
     });
@@ -355,7 +355,7 @@ describe('room', () => {
 
   it('is given to any number of messages that fail at once', () => {
     let failing = 0;
-    const room: PendingRoom = roomFor(1, new PendingBytes(100), (message) => {
+    const room: PublishCapacity = roomFor(1, new PendingBytes(100), (message) => {
       if (message.sequenceId !== 0) failing += 1;
       if (message.sequenceId !== 0) room.leave({ count: 1, bytes: 1 });
     });
