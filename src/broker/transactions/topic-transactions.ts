@@ -2,7 +2,7 @@
 import { toError } from '../../core/base/errors.js';
 import { noTransactions, notSupported } from '../base/broker-errors.js';
 import type { Stored } from '../log/broker-store.js';
-import { PendingCloses } from './departures.js';
+import { PendingCloses } from './pending-closes.js';
 import type { BufferedTopic, BufferPlaces } from './transaction-buffer.js';
 import { TransactionBuffer } from './transaction-buffer.js';
 import { notOpenOnTopic } from './transaction-errors.js';

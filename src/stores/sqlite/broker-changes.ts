@@ -3,8 +3,8 @@ import type { BrokerChange } from '../../ports/broker-store.js';
 import type { Unwritten } from './commit-group.js';
 import type { KeptBroker } from './kept-broker.js';
 import { KeptTopic } from './kept-broker.js';
-import type { EntryPlace } from './kept-cursor.js';
-import { CursorState } from './kept-cursor.js';
+import type { EntryPlace } from './cursor-state.js';
+import { CursorState } from './cursor-state.js';
 
 /** Ignores changes to unknown topics. */
 export function applyChange(change: BrokerChange, kept: KeptBroker, unwritten: Unwritten): void {

@@ -1,6 +1,6 @@
 // SQL for the durable broker's tables. Every change is idempotent.
 import { preparedStatements } from './prepared-statements.js';
-import type { AckedBits, CursorState } from './kept-cursor.js';
+import type { AckedBits, CursorState } from './cursor-state.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement, SqliteValue } from './sqlite-driver.js';
 
 /** The ledger number and entry id are packed into one 53-bit integer. */

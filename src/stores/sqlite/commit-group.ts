@@ -2,7 +2,7 @@
 import type { StoredEntry } from '../../ports/broker-store.js';
 import type { BrokerStatements, LedgerRow } from './broker-statements.js';
 import { EntryWriter } from './entry-bytes.js';
-import type { AckedBits, AckedIn, CursorState } from './kept-cursor.js';
+import type { AckedBits, AckedIn, CursorState } from './cursor-state.js';
 import type { KeptTopic } from './kept-broker.js';
 
 /** Limits per commit, so that a burst of publishes does not block the event loop. */

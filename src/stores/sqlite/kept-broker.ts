@@ -4,7 +4,7 @@ import { PulseworkError } from '../../core/base/errors.js';
 import type { BrokerStatements, LedgerRow } from './broker-statements.js';
 import { fromText } from './broker-statements.js';
 import { TextPool, entriesOf } from './entry-bytes.js';
-import { CursorState } from './kept-cursor.js';
+import { CursorState } from './cursor-state.js';
 
 export class KeptTopic {
   readonly id: number;

@@ -3,15 +3,14 @@
 import { PulseworkError } from '../../core/base/errors.js';
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../ports/effect-store.js';
-import { enableDurableCommits, withBusyTimeout } from './lent-settings.js';
-import type { SqliteDatabase } from './sqlite-driver.js';
+import { enableDurableCommits, withBusyTimeout } from './temporary-settings.js';
+import type { SqliteConnection, SqliteDatabase } from './sqlite-driver.js';
 import { sqliteConnection } from './sqlite-driver.js';
-import type { SqliteConnection } from './sqlite-driver.js';
 import { isBusy, isDiskFault, quietly, sqliteError } from './sqlite-errors.js';
 import type { SqliteFileOptions } from './sqlite-file.js';
 import { SqliteFile } from './sqlite-file.js';
 import { SqliteIdempotencyStatements } from './sqlite-idempotency-statements.js';
-import { Mutex } from './turns.js';
+import { Mutex } from './mutex.js';
 
 /** A constant owner is enough, because other transactions see the row only after its outcome is recorded. */
 const OWNER = 'effects';

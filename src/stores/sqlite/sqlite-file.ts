@@ -6,7 +6,7 @@ import { PulseworkError } from '../../core/base/errors.js';
 import type { Clock } from '../../ports/clock.js';
 import { FileIdentity } from '../disk/file-identity.js';
 import { findSqliteDriver } from './find-sqlite-driver.js';
-import { checkJournal, enableDurableCommits } from './lent-settings.js';
+import { checkJournal, enableDurableCommits } from './temporary-settings.js';
 import type { SqliteConnection, SqliteDatabase, SqliteDatabaseClass } from './sqlite-driver.js';
 import { sqliteConnection } from './sqlite-driver.js';
 import { isBusy, isDiskFault, quietly, sqliteError } from './sqlite-errors.js';
