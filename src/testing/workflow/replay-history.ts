@@ -24,6 +24,8 @@ export interface ReplayHistoryOptions {
  * @param history The result of `workflows.history`, optionally after a JSON round trip.
  * @throws WorkflowError WORKFLOW_DIVERGED describing the difference; PulseworkError STORE_FORMAT_UNKNOWN;
  * ConfigurationError
+ * @example
+ * await replayHistory(checkout, await workflows.history(checkout, 'order-1'));
  */
 export async function replayHistory(
   definition: GivenDefinition,

@@ -72,6 +72,10 @@ const KNOWN = ['resolve', 'steps', 'handlers', 'telemetry', 'determinismGuard', 
  * Starts a workflow test in virtual time.
  * @param definitions One workflow definition, or several that work together.
  * @throws ConfigurationError for unknown options and for stubs that are not functions.
+ * @example
+ * await using test = await testWorkflow(checkout);
+ * await test.start(checkout, { id: 'order-1', input: { orderId: 'order-1' } });
+ * const receipt = await test.result(checkout, 'order-1');
  */
 export async function testWorkflow(
   definitions: GivenDefinition | readonly GivenDefinition[],
