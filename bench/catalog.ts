@@ -13,10 +13,18 @@ import { transactionalBenchmark, transactionalWireBenchmark } from './runtime/tr
 import type { Benchmark } from './harness/variant.js';
 import { wireConsumeBenchmark } from './wire/wire-consume-benchmark.js';
 import { wireProduceBenchmark } from './wire/wire-produce-benchmark.js';
+import { latencyBenchmark } from './worker/latency-benchmark.js';
+import { memoryBenchmark } from './worker/memory-benchmark.js';
+import { shareBenchmark } from './worker/share-benchmark.js';
+import { throughputBenchmarks } from './worker/throughput-benchmark.js';
 import { workflowBenchmark } from './workflow/workflow-benchmark.js';
 import { workflowSleepersBenchmark } from './workflow/workflow-sleepers-benchmark.js';
 
 export const BENCHMARKS: readonly Benchmark[] = [
+  ...throughputBenchmarks,
+  shareBenchmark,
+  latencyBenchmark,
+  memoryBenchmark,
   runtimeBenchmark,
   orderingBenchmark,
   telemetryBenchmark,

@@ -7,7 +7,7 @@ import { compiledCode } from './harness/compiled-code.js';
 import type { Row } from './harness/report.js';
 import { rowsOf, tableOf } from './harness/report.js';
 import { VariantProcess } from './harness/variant-process.js';
-import type { Benchmark, Measurement } from './harness/variant.js';
+import type { Benchmark, Measurement, Variant } from './harness/variant.js';
 
 async function run({ names, json }: BenchArguments): Promise<void> {
   const root = compiledCode();
@@ -20,9 +20,19 @@ async function run({ names, json }: BenchArguments): Promise<void> {
       continue;
     }
     console.error(`measuring ${benchmark.name}`);
-    rows.push(...rowsOf(benchmark, await sample(root, benchmark)));
+    rows.push(
+      ...rowsOf(benchmark, await sample(root, { ...benchmark, variants: benchmark.variants.filter(isMeasured) })),
+    );
   }
   console.log(json ? JSON.stringify(rows, undefined, 2) : tableOf(rows));
+}
+
+/** PULSEWORK_BENCH_VARIANTS is a regular expression that selects variants by name. */
+function isMeasured({ name, unavailable }: Variant): boolean {
+  if (!new RegExp(process.env['PULSEWORK_BENCH_VARIANTS'] ?? '').test(name)) return false;
+  const reason = unavailable?.();
+  if (reason !== undefined) console.error(`skipped ${name}: ${reason}`);
+  return reason === undefined;
 }
 
 async function sample(root: string, benchmark: Benchmark): Promise<Map<string, Measurement[]>> {

@@ -7,7 +7,6 @@ import type * as RealPulsar from '../../test/support/servers/real-pulsar/real-pu
 const SUPPORT = '../../test/support/servers/real-pulsar';
 /** The broker of the tests has 192: gigabytes of messages in a few minutes end it. */
 const BROKER_MEMORY_MB = 1_024;
-const OFFICIAL_CLIENT = 'pulsar-client';
 
 let prepared: Promise<string | undefined> | undefined;
 
@@ -28,7 +27,6 @@ async function prepareOnce(): Promise<string | undefined> {
   process.env['PULSEWORK_BENCH_URL'] = process.env['PULSAR_URL'] ?? (await ownBroker());
   process.env['PULSEWORK_BENCH_CLASS_PATH'] = `${await javaPrograms(classPath)}:${classPath}`;
   process.env['PULSEWORK_BENCH_JAVA_LOG'] = fileURLToPath(new URL(`${SUPPORT}/log4j2-peer.xml`, import.meta.url));
-  console.error(await aboutOfficialClient());
   return undefined;
 }
 
@@ -45,16 +43,6 @@ export async function prepareTransactionalBroker(): Promise<string | undefined> 
   if (missing !== undefined) return missing;
   process.env['PULSEWORK_BENCH_TRANSACTIONS_URL'] = await ownBroker(true);
   return undefined;
-}
-
-async function aboutOfficialClient(): Promise<string> {
-  try {
-    await import(OFFICIAL_CLIENT);
-    return `${OFFICIAL_CLIENT} (the official Node client) loads here, but is not measured yet`;
-  } catch (error) {
-    const [reason] = (error instanceof Error ? error.message : String(error)).split('\n');
-    return `${OFFICIAL_CLIENT} (the official Node client) is not measured: it does not load here (${reason})`;
-  }
 }
 
 export function requiredVariable(name: string): string {

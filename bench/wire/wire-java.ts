@@ -32,8 +32,9 @@ export class JavaProgram {
   async measure(messages: number): Promise<Measurement> {
     this.#child.stdin!.write(`${messages}\n`);
     const { value, done } = await this.#lines.next();
-    const [, wallNs, cpuNs] = /^(\d+) (\d+)$/.exec(done === true ? '' : value) ?? [];
+    // A program that stops at a time limit also reports how many messages it measured.
+    const [, wallNs, cpuNs, measured = messages] = /^(\d+) (\d+)(?: (\d+))?$/.exec(done === true ? '' : value) ?? [];
     if (wallNs === undefined) throw new Error(`the Java program answered ${value ?? 'nothing'}`);
-    return { 'ns/message': Number(wallNs) / messages, 'cpu-ns/message': Number(cpuNs) / messages };
+    return { 'ns/message': Number(wallNs) / Number(measured), 'cpu-ns/message': Number(cpuNs) / Number(measured) };
   }
 }

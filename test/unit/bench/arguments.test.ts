@@ -12,6 +12,12 @@ it('runs the named ones, once each, in their own order', () => {
   expect(parseArguments(['held', 'runtime', 'held'], KNOWN).names).toEqual(['runtime', 'held']);
 });
 
+it('selects a group of benchmarks by its prefix', () => {
+  const known = ['worker/batched/1ms', 'worker/share', 'workers'];
+  expect(parseArguments(['worker'], known).names).toEqual(['worker/batched/1ms', 'worker/share']);
+  expect(parseArguments(['worker/batched'], known).names).toEqual(['worker/batched/1ms']);
+});
+
 it('takes --json anywhere', () => {
   expect(parseArguments(['--json', 'held'], KNOWN)).toEqual({ names: ['held'], json: true });
 });

@@ -1,0 +1,67 @@
+// The topics and links of the worker benchmarks. The parent creates each one once, and the variants find it in the
+// environment.
+import { z } from 'zod';
+import { WireClient } from '../../src/wire.js';
+import { requiredVariable } from '../wire/wire-broker.js';
+import { newTopic } from '../wire/wire-load.js';
+import { startDelayedLink } from './delayed-link.js';
+
+export const Order = z.object({ id: z.string(), cents: z.number(), note: z.string() });
+
+export const SILENT = { debug: ignore, info: ignore, warn: ignore, error: ignore };
+
+function ignore(): void {}
+
+export interface Backlog {
+  readonly messages: number;
+  /** Batches hold 100 messages. */
+  readonly batched: boolean;
+  /** Whether messages have one of 1,000 keys. A batch has a single key, as Key_Shared requires. */
+  readonly keyed: boolean;
+}
+
+const BATCH_SIZE = 100;
+const KEYS = 1_000;
+const BURST = 2_000;
+
+export function serviceUrlOf(eachWayMs: number): string {
+  return requiredVariable(linkVariable(eachWayMs));
+}
+
+export function topicOf(backlog: Backlog): string {
+  return requiredVariable(topicVariable(backlog));
+}
+
+export async function prepareLink(eachWayMs: number): Promise<void> {
+  process.env[linkVariable(eachWayMs)] ??= await startDelayedLink(serviceUrlOf(0), eachWayMs, newTopic());
+}
+
+export async function prepareBacklog(backlog: Backlog): Promise<void> {
+  if (process.env[topicVariable(backlog)] !== undefined) return;
+  const topic = newTopic();
+  await publishOrders(topic, backlog);
+  process.env[topicVariable(backlog)] = topic;
+}
+
+/** Publishes orders of 190 bytes, and retains them for later subscriptions. */
+export async function publishOrders(topic: string, { messages, batched, keyed }: Backlog): Promise<void> {
+  const client = new WireClient({ serviceUrl: serviceUrlOf(0) });
+  await (await client.subscribe({ topics: [topic], subscription: 'keeper', prefetch: 1 })).close();
+  const publisher = await client.publisher(topic, { batching: batched && { maxMessages: BATCH_SIZE } });
+  const publish = (n: number): Promise<unknown> => {
+    const order = { id: `o-${String(n).padStart(7, '0')}`, cents: 10 + (n % 90), note: 'x'.repeat(151) };
+    const key = keyed ? `key-${Math.floor(batched ? n / BATCH_SIZE : n) % KEYS}` : undefined;
+    return publisher.publish({ payload: Buffer.from(JSON.stringify(order)), key, properties: {} });
+  };
+  for (let first = 0; first < messages; first += BURST)
+    await Promise.all(Array.from({ length: Math.min(BURST, messages - first) }, (_, n) => publish(first + n)));
+  await client.close();
+}
+
+function linkVariable(eachWayMs: number): string {
+  return eachWayMs === 0 ? 'PULSEWORK_BENCH_URL' : `PULSEWORK_BENCH_URL_${eachWayMs}`;
+}
+
+function topicVariable({ messages, batched, keyed }: Backlog): string {
+  return `PULSEWORK_BENCH_TOPIC_${messages}_${batched}_${keyed}`;
+}
