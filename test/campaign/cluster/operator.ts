@@ -7,9 +7,9 @@ import type { Auditor } from './auditor.js';
 import type { Repair } from './evidence.js';
 import { log, retry } from './waiting.js';
 
-/** The broker has already retried so often that its backoff is 10 s or more. */
+/** The broker has already retried so often that its backoff is 10 s or more. Pulsar 5 logs the backoff as a field. */
 const STUCK_PENDING_ACKS =
-  /.{0,200}Failed to init transaction pending ack\. It will be retried in \d{5} Ms(?=\n.*CursorAlreadyClosed)/;
+  /.{0,200}Failed to init transaction pending ack\. It will be retried (in |.*retryTimeMs=)\d{5}.*(?=\n.*CursorAlreadyClosed)/;
 
 export class Operator {
   readonly repairs: Repair[] = [];
