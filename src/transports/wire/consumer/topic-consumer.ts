@@ -51,6 +51,9 @@ export interface ConsumerOwner {
   readonly isOpen: () => boolean;
 }
 
+/** If a topic is unloaded during a SUBSCRIBE, the broker can reject that consumer id for as long as the connection lasts. */
+const ID_IN_USE = 'is already present on the connection';
+
 export class TopicConsumer implements ConsumerSide {
   /** Full name, with its partition. */
   readonly topic: string;
@@ -366,6 +369,10 @@ export class TopicConsumer implements ConsumerSide {
       connection.consumers.delete(this.#id);
       // After a timeout the broker may still have registered the consumer, which would hold messages forever.
       if (error instanceof TransportError && error.code === 'CALL_TIMED_OUT') this.#leave(connection);
+      if (toError(error).message.includes(ID_IN_USE)) {
+        this.#leave(connection);
+        this.#id = this.#context.nextId();
+      }
       throw error;
     }
     this.#leaveIfClosed(connection);
