@@ -6,10 +6,10 @@ import type { PauseReason, StallHealth } from '../ports/runtime-view.js';
 import type { RuntimeStall } from '../ports/stall-slot.js';
 import type { SubscriptionState } from '../ports/transport.js';
 import type { StallRegistry } from '../system/stall-registry.js';
-import type { HandlerPlan } from './plan/handler-plan.js';
 import { OperationStalls } from './base/operation-stalls.js';
+import { STORE_AGAIN_MS } from './invoke/attempt-recorder.js';
+import type { HandlerPlan } from './plan/handler-plan.js';
 import { RECEIVE_AGAIN_MS } from './receive/receive-retry.js';
-import { STORE_AGAIN_MS } from './invoke/recorded-runs.js';
 
 /** A failure that has not recurred within this many retry intervals is over. */
 const EXPIRY_INTERVALS = 3;

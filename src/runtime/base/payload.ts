@@ -2,7 +2,13 @@
 // schema is a program error and propagates.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { PulseworkError, containRejection, toError } from '../../core/base/errors.js';
-import type { PayloadReader } from '../plan/handler-plan.js';
+import type { Codec } from '../../core/message/codec.js';
+
+/** How payloads of one topic are read. */
+export interface PayloadReader {
+  readonly codec: Codec;
+  readonly schema: StandardSchemaV1 | undefined;
+}
 
 /** Keeps the failure reason on a dead letter short. */
 const MAX_ISSUES_SHOWN = 20;

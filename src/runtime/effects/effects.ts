@@ -1,19 +1,18 @@
 // The transactional inbox. Commits a handler's database writes, outbox messages and deduplication record in one
 // transaction. A duplicate finds the record and is only acknowledged.
 import { PulseworkError, describeValue, toError } from '../../core/base/errors.js';
+import { OptionChecker, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { PayloadOf } from '../../core/handler/handler-definition.js';
-import { OptionChecker, seconds } from '../../core/base/options.js';
+import type { Topic } from '../../core/message/topic.js';
+import { isTopic } from '../../core/message/topic.js';
 import type { Outcome, Skip, Success } from '../../core/outcome/outcome.js';
 import { defer, dependencyDown, isOutcome, outcomeProblem, retry } from '../../core/outcome/outcome.js';
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import { outcomeOf, recordedOutcome } from '../../core/records/recorded-outcome.js';
-import type { Topic } from '../../core/message/topic.js';
-import { isTopic } from '../../core/message/topic.js';
 import type { EffectAnswer, EffectStore, EffectTransaction } from '../../ports/effect-store.js';
-import type { HandlerRun } from '../invoke/handler-run.js';
-import type { IdempotencyContext } from './idempotent.js';
 import { idempotencyKey } from './idempotency-key.js';
+import type { IdempotencyContext } from './idempotent.js';
 import { enterOrigin, leaveOrigin } from './transaction-origins.js';
 
 export interface EffectsOptions<Tx extends object, P = unknown> {
@@ -36,7 +35,7 @@ export interface EffectsOptions<Tx extends object, P = unknown> {
 /** Services that the runtime provides to each run. */
 export interface EffectsContext extends IdempotencyContext {
   /** The handler timeout excludes the time to begin and commit the transaction. */
-  readonly run: Pick<HandlerRun, 'interruption' | 'limit'>;
+  readonly run: { readonly interruption: Error | undefined; limit(counts: boolean): void };
   /** Applies the handler's error rules. Returns undefined if none matches. */
   readonly ruled: (error: Error) => Outcome | undefined;
 }

@@ -4,15 +4,15 @@ import { durationText } from '../../core/base/duration-text.js';
 import { redeliversSingly } from '../../core/message/subscription-spec.js';
 import type { CrashConsequence, ExplanationFacts, WaitExplanation } from './explanation-types.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
-import { placelessOf } from '../state/non-persistent-messages.js';
+import { nonPersistentTopics } from '../state/non-persistent-messages.js';
 
 export function crashConsequences(
   plan: HandlerPlan,
   waits: readonly WaitExplanation[],
   { recordsAttempts }: ExplanationFacts,
 ): readonly CrashConsequence[] {
-  const placeless = placelessOf(plan.spec);
-  if (placeless === 'all') return [GONE];
+  const nonPersistent = nonPersistentTopics(plan.spec);
+  if (nonPersistent === 'all') return [GONE];
   const waiting = recordsAttempts
     ? 'the message is redelivered at once and waits until the retry time in the attempt store'
     : 'the message is redelivered at once, skipping the remaining delay';
@@ -27,7 +27,7 @@ export function crashConsequences(
     ...(plan.retry === undefined ? [] : republished()),
     givenUp(plan),
     { stage: 'attempt number after the crash', consequence: attemptsKnown(plan, recordsAttempts) },
-    ...(placeless === 'some' ? [GONE] : []),
+    ...(nonPersistent === 'some' ? [GONE] : []),
   ];
 }
 

@@ -9,7 +9,7 @@ import type { SubscriptionType } from '../../core/message/subscription-spec.js';
 import { crashConsequences } from './crash-consequences.js';
 import { explanationText } from './explanation-text.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
-import { placelessOf } from '../state/non-persistent-messages.js';
+import { nonPersistentTopics } from '../state/non-persistent-messages.js';
 import { topologyOf } from './topology.js';
 import type { ExplanationFacts, HandlerExplanation, WaitExplanation } from './explanation-types.js';
 
@@ -49,7 +49,7 @@ export function explainHandler(plan: HandlerPlan, facts: ExplanationFacts): Hand
     abandonAfterMs: plan.abandonAfterMs,
     ackTimeoutMs: plan.ackTimeoutMs,
     delayedDelivery: plan.delaysInClient ? ('client' as const) : ('broker' as const),
-    keptByBroker: KEPT[placelessOf(plan.spec)],
+    keptByBroker: KEPT[nonPersistentTopics(plan.spec)],
     waits,
     longestHoldMs: longestHoldMs(plan.spec.type),
     maxHeld: plan.maxHeld,
@@ -67,7 +67,7 @@ export function explainHandler(plan: HandlerPlan, facts: ExplanationFacts): Hand
 function waitsOf({ policy, spec, ordering, retry, brokerMayKeepOrder }: HandlerPlan): readonly WaitExplanation[] {
   const where = { type: spec.type, ordering, brokerKeepsOrder: brokerMayKeepOrder };
   const facts = { ...where, republishes: retry !== undefined, heldFull: false };
-  const kinds = COMES_AGAIN[placelessOf(spec)].map((comesAgain) => ({ ...facts, comesAgain }));
+  const kinds = COMES_AGAIN[nonPersistentTopics(spec)].map((comesAgain) => ({ ...facts, comesAgain }));
   const count = Math.min(policy.maxDeliveries - 1, MAX_WAITS);
   return Array.from({ length: count }, (_, i) => waitAfter(i + 1, policy, kinds));
 }

@@ -2,8 +2,8 @@
 // plugins.
 import { endsWithin } from '../../core/base/ends-within.js';
 import { PulseworkError, containRejection, toError } from '../../core/base/errors.js';
-import type { Delivery } from '../../core/handler/delivery.js';
 import { seconds } from '../../core/base/options.js';
+import type { Delivery } from '../../core/handler/delivery.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
@@ -11,7 +11,6 @@ import type { Plugin, PublishRequest } from '../../ports/plugin.js';
 import type { RuntimeControl } from '../../ports/runtime-view.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
 import { startFailed } from '../base/lifecycle.js';
-import { NextCall } from './next-call.js';
 import type { Shutdown } from '../base/shutdown.js';
 
 type Run = (delivery: Delivery) => Outcome | Promise<Outcome>;
@@ -200,5 +199,30 @@ export class PluginHost {
 
   #report(plugin: Plugin, hook: string, error: unknown): void {
     this.#logger.error('plugin hook failed', { plugin: plugin.name, hook, error: toError(error) });
+  }
+}
+
+/** Allows a plugin to call `next` once, during its hook. Other calls would repeat a handler run or publish. */
+class NextCall<A extends unknown[], T> {
+  readonly #plugin: Plugin;
+  readonly #hook: string;
+  readonly #next: (...args: A) => T;
+  #over: 'called twice' | 'called after its hook had ended' | undefined;
+
+  constructor(plugin: Plugin, hook: string, next: (...args: A) => T) {
+    this.#plugin = plugin;
+    this.#hook = hook;
+    this.#next = next;
+  }
+
+  run(...args: A): T {
+    if (this.#over !== undefined)
+      throw new Error(`plugin "${this.#plugin.name}": next() of ${this.#hook} was ${this.#over}`);
+    this.#over = 'called twice';
+    return this.#next(...args);
+  }
+
+  end(): void {
+    this.#over = 'called after its hook had ended';
   }
 }

@@ -1,8 +1,8 @@
 // Calls telemetry hooks and logs their errors. Without telemetry, every hook is a no-op.
 import { containRejection, describeValue, toError } from '../../core/base/errors.js';
 import type { MessageId } from '../../core/message/message-id.js';
-import { copyProperties, areProperties } from '../../core/message/properties.js';
 import type { MessageProperties } from '../../core/message/properties.js';
+import { areProperties, copyProperties } from '../../core/message/properties.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
 import type { RuntimeView } from '../../ports/runtime-view.js';
 import type {
@@ -17,9 +17,8 @@ import type {
   TransactionCall,
 } from '../../ports/telemetry.js';
 import type { WorkflowHooks } from '../../ports/workflow-telemetry.js';
-import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
-import { Once } from './once.js';
+import type { DeliveryRecord } from '../state/delivery-record.js';
 
 /** A publish observer and a snapshot of the properties to send. */
 export interface ObservedPublish {
@@ -41,6 +40,10 @@ export class TelemetryHost {
   /** The workflow engine must call these hooks through `contain`. */
   get workflowHooks(): WorkflowHooks {
     return this.#hooks;
+  }
+
+  get observesRuns(): boolean {
+    return this.#hooks.startRun !== undefined;
   }
 
   get observesSettlements(): boolean {
@@ -91,7 +94,7 @@ export class TelemetryHost {
     const start = { handler, subscription: spec.subscription, deliveries };
     const batch = this.contain('startBatch', () => this.#hooks.startBatch?.(start));
     if (batch === undefined) return run();
-    for (const [i, record] of records.entries()) record.observer = this.contain('startBatch', () => batch.runs[i]);
+    for (const [i, record] of records.entries()) record.observe(this.contain('startBatch', () => batch.runs[i]));
     return this.#observed(batch, run);
   }
 
@@ -218,4 +221,37 @@ function runStart(plan: HandlerPlan, record: DeliveryRecord): RunStart {
     redeliveryCount,
     payloadBytes: record.payloadBytes,
   };
+}
+
+/** Calls a function at most once and caches its result or error. */
+class Once<T> {
+  readonly #call: () => T;
+  #ended: { readonly value: T } | { readonly error: unknown } | undefined;
+
+  constructor(call: () => T) {
+    this.#call = call;
+  }
+
+  get hasRun(): boolean {
+    return this.#ended !== undefined;
+  }
+
+  threw(error: unknown): boolean {
+    return this.#ended !== undefined && 'error' in this.#ended && this.#ended.error === error;
+  }
+
+  /** @throws what the call threw. */
+  result(): T {
+    this.#ended ??= this.#make();
+    if ('error' in this.#ended) throw this.#ended.error;
+    return this.#ended.value;
+  }
+
+  #make(): { readonly value: T } | { readonly error: unknown } {
+    try {
+      return { value: this.#call() };
+    } catch (error) {
+      return { error };
+    }
+  }
 }

@@ -1,4 +1,4 @@
-// Groups concurrent deliveries into calls of a batch handler. To the Dispatcher it looks like an ordinary handler. Each
+// Groups concurrent deliveries into calls of a batch handler. To the HandlerInvoker it looks like an ordinary handler. Each
 // delivery gets its own outcome and is settled separately.
 import type { BatchHandlerFunction, BatchLimits } from '../../core/handler/batch-handler.js';
 import type { Delivery } from '../../core/handler/delivery.js';

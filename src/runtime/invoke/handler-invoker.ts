@@ -1,98 +1,89 @@
-// Decodes a message and runs the plugins and the handler. Errors, timeouts, undecodable payloads and invalid return
-// values all become an Outcome. Never rejects and does not settle.
-import type { BatchHandlerFunction } from '../../core/handler/batch-handler.js';
-import type { ErrorCode } from '../../core/base/errors.js';
-import { PulseworkError } from '../../core/base/errors.js';
+// The third stage of the pipeline. Decodes a message and runs the plugins and the handler. Errors, timeouts, undecodable
+// payloads and invalid return values all become an Outcome. Optional features are composed once, in the constructor.
+import { toError } from '../../core/base/errors.js';
+import type { BatchHandlerFunction, BatchLimits } from '../../core/handler/batch-handler.js';
 import type { Delivery } from '../../core/handler/delivery.js';
+import type { HandlerFunction } from '../../core/handler/handler-definition.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
 import { retry, undecodable } from '../../core/outcome/outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
+import type { AckTimeoutTracker } from '../../redelivery/ack-timeout-tracker.js';
 import { withCurrentDelivery } from '../../system/current-delivery.js';
-import { BatchCollector } from './batch-collector.js';
-import type { Deadline } from '../base/deadlines.js';
-import { Deadlines } from '../base/deadlines.js';
-import type { DeliveryRecord } from '../state/delivery-record.js';
-import type { HandlerPlan, PayloadReader } from '../plan/handler-plan.js';
-import { HandlerRun, RunDelivery } from './handler-run.js';
-import type { IdempotencyContext } from '../effects/idempotent.js';
-import { OutcomeRules } from './outcome-rules.js';
+import type { PayloadReader } from '../base/payload.js';
 import { Undecodable, isPromiseLike, readPayload } from '../base/payload.js';
+import type { Effects } from '../effects/effects.js';
+import type { Idempotency, IdempotencyContext } from '../effects/idempotent.js';
 import type { PluginHost } from '../hooks/plugin-host.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+import type { DeliveryRecord } from '../state/delivery-record.js';
+import type { RunResult } from '../state/disposition.js';
+import { BatchCollector } from './batch-collector.js';
+import { HandlerRun, RunDelivery } from './handler-run.js';
+import { OutcomeRules } from './outcome-rules.js';
+import type { RunTimeouts } from './run-timeouts.js';
 
-/** `cut-short`: interrupted by shutdown. `put-off`: postponed before it started. Neither is a failure. */
-export type RunResult = Outcome | 'cut-short' | 'put-off';
+/** Returns a promise only if the schema, a plugin or the handler does. */
+export type Invoke = (record: DeliveryRecord) => RunResult | Promise<RunResult>;
 
-type SingleHandler = (delivery: Delivery) => Outcome | Promise<Outcome>;
+/** Calls user code, which may return or throw anything. */
+type Handle = (delivery: Delivery) => unknown;
+type Call = (record: DeliveryRecord, run: HandlerRun) => unknown;
+type Step = (record: DeliveryRecord, run: HandlerRun) => RunResult | Promise<RunResult>;
 
-export interface DispatcherOptions {
+export interface HandlerInvokerOptions {
   readonly plan: HandlerPlan;
   readonly plugins: PluginHost;
   readonly telemetry: TelemetryHost;
-  /** Whether `currentDelivery()` is to work inside handlers. */
+  /** Undefined without `timeoutMs`. */
+  readonly timeouts: RunTimeouts | undefined;
+  /** Undefined without `ackTimeoutMs`. */
+  readonly ackTimeouts: AckTimeoutTracker | undefined;
+  /** Whether `currentDelivery()` works inside handlers. */
   readonly currentDelivery: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** What the handler's `idempotent` or `effects` needs for one delivery. */
+  /** Returns the services that `idempotent` or `effects` needs for one delivery. */
   readonly idempotency: (record: DeliveryRecord) => IdempotencyContext;
-  /** Whether a delivery that waited for its batch may start now. */
-  readonly mayStart: (record: DeliveryRecord) => boolean;
-  /** Called when the number of abandoned runs that are still executing changes. */
-  readonly onAbandoned: (count: number) => void;
+  readonly gate: { mayJoinBatch(record: DeliveryRecord): boolean };
 }
 
-export class Dispatcher {
-  readonly #plan: HandlerPlan;
+export class HandlerInvoker {
+  readonly invoke: Invoke;
+  readonly #options: HandlerInvokerOptions;
   readonly #rules: OutcomeRules;
-  readonly #idempotency: DispatcherOptions['idempotency'];
-  readonly #logger: Logger;
-  readonly #onAbandoned: (count: number) => void;
-  readonly #telemetry: TelemetryHost;
-  readonly #run: (delivery: Delivery) => unknown;
-  /** Undefined for a handler that takes one delivery. */
   readonly #batches: BatchCollector | undefined;
-  readonly #timeouts: Deadlines | undefined;
-  readonly #abandonments: Deadlines | undefined;
-  readonly #running = new Set<HandlerRun>();
-  #abandoned = 0;
+  readonly #running: Set<HandlerRun> = new Set();
+  #lastRunMs: number | undefined;
 
-  constructor(options: DispatcherOptions) {
-    const { plan, plugins, telemetry, clock, logger, idempotency, onAbandoned } = options;
-    this.#plan = plan;
+  constructor(options: HandlerInvokerOptions) {
+    const { plan, plugins, telemetry, timeouts, ackTimeouts } = options;
+    const guard = plan.idempotent ?? plan.effects;
+    this.#options = options;
     this.#rules = new OutcomeRules(plan);
-    this.#idempotency = idempotency;
-    this.#logger = logger;
-    this.#onAbandoned = onAbandoned;
-    this.#batches = newCollector(options);
-    this.#telemetry = telemetry;
-    const wrapped = plugins.wrapHandler(handlerOf(plan, this.#batches));
-    this.#run = options.currentDelivery
-      ? (delivery) => withCurrentDelivery(delivery, () => wrapped(delivery))
-      : wrapped;
-    if (plan.timeoutMs === undefined) return;
-    this.#timeouts = new Deadlines(clock, plan.timeoutMs);
-    this.#abandonments = new Deadlines(clock, plan.abandonAfterMs);
+    this.#batches = plan.batch && newCollector(plan.batch, options);
+
+    // From the innermost layer to the outermost.
+    let handle: Handle = plugins.wrapHandler(handlerOf(plan, this.#batches));
+    if (options.currentDelivery) handle = withContext(handle);
+    if (guard !== undefined) handle = this.#withIdempotency(handle, guard);
+    let call: Call = withDecoding(handle, plan);
+    if (telemetry.observesRuns && plan.batch === undefined) call = withTracing(call, options);
+    let step: Step = this.#withOutcomeRules(call);
+    if (timeouts !== undefined) step = withTimeout(step, timeouts);
+    if (ackTimeouts !== undefined) step = withAckTimeout(step, ackTimeouts);
+    if (plan.batch !== undefined) step = withBatchTiming(step, options);
+
+    this.invoke = (record) => {
+      this.#lastRunMs = record.startedMs;
+      return step(record, new HandlerRun());
+    };
   }
 
-  /**
-   * Returns a promise only if the schema, a plugin or the handler does.
-   * @param onCollecting called when the wait for a batch starts and ends.
-   */
-  run(record: DeliveryRecord, onCollecting?: (collecting: boolean) => void): RunResult | Promise<RunResult> {
-    const run = new HandlerRun();
-    if (onCollecting !== undefined) run.whenCollecting(onCollecting);
-    // A batched delivery gets its observer when the batch starts.
-    const observer = this.#batches === undefined ? this.#telemetry.startRun(this.#plan, record) : undefined;
-    record.observer = observer;
-    let result: unknown;
-    try {
-      result = this.#telemetry.within(observer, () => this.#readAndHandle(record, run));
-      if (!isPromiseLike(result)) return this.#rules.ofResult(result);
-    } catch (error) {
-      return this.#rules.ofError(error);
-    }
-    return this.#timeouts === undefined ? this.#finish(run, result) : this.#finishInTime(record, run, result);
+  /** When the last run started, in epoch milliseconds. Undefined before the first. */
+  get lastRunMs(): number | undefined {
+    return this.#lastRunMs;
   }
 
   /** Starts partial batches without waiting for more messages. */
@@ -108,137 +99,143 @@ export class Dispatcher {
 
   close(): void {
     this.#batches?.close();
-    this.#timeouts?.clear();
-    this.#abandonments?.clear();
+    this.#options.timeouts?.close();
+    this.#options.ackTimeouts?.close();
   }
 
-  /** Returns the handler's result, or an outcome for an undecodable payload. Errors propagate. */
-  #readAndHandle(record: DeliveryRecord, run: HandlerRun): unknown {
-    const { unreadable } = record.message;
-    if (unreadable !== undefined) return undecodable(new Undecodable(unreadable).error);
-    const reader = this.#readerFor(record);
-    const payload = readPayload(record.message.payload, reader);
-    if (isPromiseLike(payload)) return Promise.resolve(payload).then((value) => this.#handle(record, value, run));
-    return this.#handle(record, payload, run);
+  /** Outcomes from error rules are recorded too. A run that is interrupted before completing its work is not. */
+  #withIdempotency(handle: Handle, guard: Idempotency | Effects): Handle {
+    const ruled = (error: Error): Outcome | undefined => this.#rules.ruled(error);
+    return (delivery) => {
+      const { record, run } = RunDelivery.partsOf(delivery);
+      const work = async (): Promise<Outcome> => {
+        let outcome: Outcome;
+        try {
+          outcome = this.#rules.ofResult(await handle(delivery));
+        } catch (error) {
+          outcome = this.#outcomeOfError(run, error);
+        }
+        if (run.interruption !== undefined && !isDone(run, outcome)) throw run.interruption;
+        return outcome;
+      };
+      return guard.around(delivery, work, { ...this.#options.idempotency(record), run, ruled });
+    };
   }
 
-  /** The source may be a single partition. A retry letter of unknown origin uses the first topic's reader. */
-  #readerFor({ message, originTopic }: DeliveryRecord): PayloadReader {
-    const { readers, patternReader } = this.#plan;
-    const [first] = message.letter === undefined ? [] : readers.values();
-    const reader = patternReader ?? readers.get(message.id.topic) ?? readers.get(originTopic) ?? first;
-    if (reader === undefined) throw new Error(`no payload reader for topic ${message.id.topic}`);
-    return reader;
+  #withOutcomeRules(call: Call): Step {
+    return (record, run) => {
+      try {
+        const result = call(record, run);
+        return isPromiseLike(result) ? this.#awaitOutcome(run, result) : this.#rules.ofResult(result);
+      } catch (error) {
+        return this.#rules.ofError(error);
+      }
+    };
   }
 
-  #handle(record: DeliveryRecord, payload: unknown, run: HandlerRun): unknown {
+  async #awaitOutcome(run: HandlerRun, result: PromiseLike<unknown>): Promise<RunResult> {
+    let outcome: Outcome;
+    this.#running.add(run);
+    try {
+      outcome = this.#rules.ofResult(await result);
+    } catch (error) {
+      outcome = this.#outcomeOfError(run, error);
+    }
+    this.#running.delete(run);
+    const done = isDone(run, outcome);
+    run.end();
+    if (run.isInterruptedBy('DELIVERY_PUT_OFF')) return 'postponed';
+    return run.isInterruptedBy('DRAIN_DEADLINE_PASSED') && !done ? 'interrupted' : outcome;
+  }
+
+  /** Error rules do not apply to an interrupted run. */
+  #outcomeOfError(run: HandlerRun, error: unknown): Outcome {
+    return run.interruption === undefined ? this.#rules.ofError(error) : retry(toError(error));
+  }
+}
+
+function withContext(handle: Handle): Handle {
+  return (delivery) => withCurrentDelivery(delivery, () => handle(delivery));
+}
+
+function withDecoding(handle: Handle, plan: HandlerPlan): Call {
+  const decoded = (record: DeliveryRecord, run: HandlerRun, payload: unknown): unknown => {
     if (payload instanceof Undecodable) return undecodable(payload.error);
     // The run was interrupted during decoding, so the handler must not start.
     if (run.interruption !== undefined) throw run.interruption;
     run.begin();
-    const delivery = new RunDelivery(record, this.#plan, payload, run);
-    const guard = this.#plan.idempotent ?? this.#plan.effects;
-    if (guard === undefined) return this.#run(delivery);
-    // Outcomes from error rules are recorded too.
-    const ruled = (error: Error): Outcome | undefined => this.#rules.ruled(error);
-    return guard.around(delivery, () => this.#workOf(delivery, run), { ...this.#idempotency(record), run, ruled });
-  }
-
-  /** The outcome to record. Throws if the run was interrupted before it completed its work. */
-  async #workOf(delivery: Delivery, run: HandlerRun): Promise<Outcome> {
-    const outcome = await this.#outcomeOf(run, () => this.#run(delivery));
-    if (run.interruption !== undefined && !isDone(run, outcome)) throw run.interruption;
-    return outcome;
-  }
-
-  #outcomeOf(run: HandlerRun, work: () => unknown): Promise<Outcome> {
-    return this.#rules.of(work, () => run.interruption !== undefined);
-  }
-
-  async #finish(run: HandlerRun, result: PromiseLike<unknown>): Promise<RunResult> {
-    this.#running.add(run);
-    const outcome = await this.#outcomeOf(run, () => result);
-    this.#running.delete(run);
-    const done = isDone(run, outcome);
-    run.end();
-    if (hasCode(run.interruption, 'DELIVERY_PUT_OFF')) return 'put-off';
-    return hasCode(run.interruption, 'DRAIN_DEADLINE_PASSED') && !done ? 'cut-short' : outcome;
-  }
-
-  /**
-   * On timeout the signal aborts and the run fails. The outcome is withheld until the run ends or `abandonAfterMs`
-   * passes, so that a retry does not overlap it.
-   */
-  #finishInTime(record: DeliveryRecord, run: HandlerRun, result: PromiseLike<unknown>): Promise<RunResult> {
-    return new Promise((resolve) => {
-      let abandoned = false;
-      let counted = false;
-      let deadline: Deadline | undefined;
-      const timedOut = (): Outcome => retry(this.#timeoutError());
-      const abandon = (): void => {
-        abandoned = true;
-        counted = run.giveUp();
-        if (counted) this.#countAbandoned(1);
-        if (counted) this.#logAbandoned(record);
-        this.#running.delete(run);
-        resolve(timedOut());
-      };
-      const expired = (): void => {
-        // A run interrupted by shutdown does not time out.
-        if (run.interruption !== undefined) return;
-        run.interrupt(this.#timeoutError());
-        deadline = this.#abandonments?.add(abandon) ?? deadline;
-      };
-      run.whenLimited((limited) => {
-        deadline?.remove();
-        if (limited) deadline = this.#timeouts?.add(expired);
-      });
-      if (run.limited) deadline = this.#timeouts?.add(expired);
-      void this.#finish(run, result).then((outcome) => {
-        deadline?.remove();
-        const late = hasCode(run.interruption, 'HANDLER_TIMED_OUT') && !hasOwnTimeoutError(outcome);
-        if (!abandoned) resolve(late ? timedOut() : outcome);
-        else if (counted) this.#countAbandoned(-1);
-      });
-    });
-  }
-
-  #countAbandoned(change: 1 | -1): void {
-    this.#abandoned += change;
-    this.#onAbandoned(this.#abandoned);
-  }
-
-  #logAbandoned(record: DeliveryRecord): void {
-    this.#logger.error(
-      'abandoned a handler that kept running after its timeout; make it stop when delivery.signal aborts',
-      {
-        ...record.lineFields(this.#plan.name),
-        ...this.#telemetry.logFields(record.observer),
-        timeoutMs: this.#plan.timeoutMs,
-        abandoned: this.#abandoned,
-      },
-    );
-  }
-
-  #timeoutError(): PulseworkError {
-    return new PulseworkError(
-      'HANDLER_TIMED_OUT',
-      `handler ${JSON.stringify(this.#plan.name)} timed out after ${this.#plan.timeoutMs ?? 0} ms`,
-    );
-  }
+    return handle(new RunDelivery(record, plan, payload, run));
+  };
+  return (record, run) => {
+    const { unreadable, payload: bytes } = record.message;
+    const payload =
+      unreadable === undefined ? readPayload(bytes, readerFor(plan, record)) : new Undecodable(unreadable);
+    if (!isPromiseLike(payload)) return decoded(record, run, payload);
+    return Promise.resolve(payload).then((value) => decoded(record, run, value));
+  };
 }
 
-function newCollector(options: DispatcherOptions): BatchCollector | undefined {
-  const { plan, telemetry, mayStart, clock, logger } = options;
-  const { name, concurrency, batch: limits } = plan;
-  if (limits === undefined) return undefined;
-  const handle = plan.handle as BatchHandlerFunction<never>;
+/** The source may be a single partition. A retry letter of unknown origin uses the first topic's reader. */
+function readerFor({ readers, patternReader }: HandlerPlan, record: DeliveryRecord): PayloadReader {
+  const { id, letter } = record.message;
+  const reader =
+    patternReader ?? readers.get(id.topic) ?? readers.get(record.originTopic) ?? (letter && [...readers.values()][0]);
+  if (reader === undefined) throw new Error(`no payload reader for topic ${id.topic}`);
+  return reader;
+}
+
+function withTracing(call: Call, { plan, telemetry }: HandlerInvokerOptions): Call {
+  return (record, run) => {
+    record.observe(telemetry.startRun(plan, record));
+    return telemetry.within(record.observer, () => call(record, run));
+  };
+}
+
+function withTimeout(step: Step, timeouts: RunTimeouts): Step {
+  return (record, run) => {
+    const result = step(record, run);
+    return result instanceof Promise ? timeouts.limit(record, run, result) : result;
+  };
+}
+
+/** Time spent waiting for a batch does not count towards the ack timeout. */
+function withAckTimeout(step: Step, tracker: AckTimeoutTracker): Step {
+  return (record, run) => {
+    const { message } = record;
+    tracker.add(message);
+    run.whenCollecting((collecting) => (collecting ? tracker.remove(message.id) : tracker.add(message)));
+    const result = step(record, run);
+    if (result instanceof Promise) return result.finally(() => tracker.remove(message.id));
+    tracker.remove(message.id);
+    return result;
+  };
+}
+
+/** A batched delivery is timed and traced from the start of its batch, or alone if it has an outcome before that. */
+function withBatchTiming(step: Step, { plan, telemetry, clock }: HandlerInvokerOptions): Step {
+  return (record, run) => {
+    let hasBatchStarted = false;
+    run.whenCollecting((collecting) => {
+      record.restartClock(clock.now());
+      hasBatchStarted = !collecting;
+    });
+    const ended = (result: RunResult): RunResult => {
+      if (!hasBatchStarted && typeof result !== 'string') record.observe(telemetry.startRun(plan, record));
+      return result;
+    };
+    const result = step(record, run);
+    return result instanceof Promise ? result.then(ended) : ended(result);
+  };
+}
+
+function newCollector(limits: BatchLimits, options: HandlerInvokerOptions): BatchCollector {
+  const { plan, telemetry, gate, clock, logger } = options;
   return new BatchCollector({
-    name,
-    handle,
+    name: plan.name,
+    handle: plan.handle as BatchHandlerFunction<never>,
     limits,
-    concurrency,
-    mayStart: (delivery) => mayStart(RunDelivery.partsOf(delivery).record),
+    concurrency: plan.concurrency,
+    mayStart: (delivery) => gate.mayJoinBatch(RunDelivery.partsOf(delivery).record),
     around: (deliveries, run) => {
       const records = deliveries.map((delivery) => RunDelivery.partsOf(delivery).record);
       const runs = (): Promise<unknown> => telemetry.aroundBatch(plan, records, run);
@@ -250,9 +247,9 @@ function newCollector(options: DispatcherOptions): BatchCollector | undefined {
   });
 }
 
-/** The innermost step of a run: calls the handler or joins a batch. */
-function handlerOf(plan: HandlerPlan, batches: BatchCollector | undefined): SingleHandler {
-  if (batches === undefined) return plan.handle as SingleHandler;
+/** Calls the handler or joins a batch. */
+function handlerOf(plan: HandlerPlan, batches: BatchCollector | undefined): HandlerFunction<unknown> {
+  if (batches === undefined) return plan.handle as HandlerFunction<unknown>;
   return (delivery) => {
     const { record, run } = RunDelivery.partsOf(delivery);
     return batches.join({ delivery, run, payloadBytes: record.payloadBytes });
@@ -262,13 +259,4 @@ function handlerOf(plan: HandlerPlan, batches: BatchCollector | undefined): Sing
 /** Completed work counts even if the run was interrupted. */
 function isDone(run: HandlerRun, { kind }: Outcome): boolean {
   return run.begun && (kind === 'success' || kind === 'skip');
-}
-
-/** A plugin's timeout error is more specific. It may name a wait that preceded the handler. */
-function hasOwnTimeoutError(result: RunResult): boolean {
-  return typeof result === 'object' && result.kind === 'retry' && hasCode(result.failure.error, 'HANDLER_TIMED_OUT');
-}
-
-function hasCode(error: Error | undefined, code: ErrorCode): boolean {
-  return error instanceof PulseworkError && error.code === code;
 }

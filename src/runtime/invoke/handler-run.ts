@@ -1,13 +1,14 @@
 // The state of one handler run and the Delivery passed to user code. The AbortController is created lazily, because few
 // handlers read `signal` and it costs more than the rest of a run.
-import type { Delivery } from '../../core/handler/delivery.js';
+import type { ErrorCode } from '../../core/base/errors.js';
 import { PulseworkError } from '../../core/base/errors.js';
+import type { Delivery } from '../../core/handler/delivery.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { positionText } from '../../core/message/message-id.js';
 import { shownKey } from '../../core/message/message-key.js';
 import type { MessageProperties } from '../../core/message/properties.js';
-import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
+import type { DeliveryRecord } from '../state/delivery-record.js';
 
 /** The call that several runs share. */
 export interface BatchRun {
@@ -35,6 +36,10 @@ export class HandlerRun {
     return this.#interruption;
   }
 
+  isInterruptedBy(code: ErrorCode): boolean {
+    return this.#interruption instanceof PulseworkError && this.#interruption.code === code;
+  }
+
   /** Whether it waits for its batch to start. */
   get collecting(): boolean {
     return this.#phase === 'collecting';
@@ -52,7 +57,11 @@ export class HandlerRun {
 
   /** Calls `changed` when the wait for a batch begins and when it is over. */
   whenCollecting(changed: (collecting: boolean) => void): void {
-    this.#onCollecting = changed;
+    const earlier = this.#onCollecting;
+    this.#onCollecting = (collecting) => {
+      earlier?.(collecting);
+      changed(collecting);
+    };
   }
 
   /** Calls `changed` with each change of `limited`. */

@@ -43,18 +43,6 @@ export class OutcomeRules {
     }
   }
 
-  /**
-   * Calls `run` and converts its result or error.
-   * @param isCutShort whether the run was interrupted, in which case error rules do not apply.
-   */
-  async of(run: () => unknown, isCutShort: () => boolean): Promise<Outcome> {
-    try {
-      return this.ofResult(await run());
-    } catch (error) {
-      return isCutShort() ? retry(toError(error)) : this.ofError(error);
-    }
-  }
-
   #outageOf(error: Error): Outcome | undefined {
     const rule = this.#plan.outage.find(({ errors }) => errors.some((errorClass) => error instanceof errorClass));
     if (rule === undefined) return publishOutageOf(error);

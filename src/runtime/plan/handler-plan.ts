@@ -1,10 +1,7 @@
 // Resolves a validated handler definition into a plan with full topic names and defaults.
-import type { StandardSchemaV1 } from '@standard-schema/spec';
-import type { Backoff } from '../../core/outcome/backoff.js';
+import { withoutAbsent } from '../../core/base/options.js';
 import type { BatchHandlerFunction, BatchLimits } from '../../core/handler/batch-handler.js';
 import { resolveBatchOptions } from '../../core/handler/batch-handler.js';
-import type { Codec } from '../../core/message/codec.js';
-import { jsonCodec } from '../../core/message/codec.js';
 import type { DeliveryPausePolicy } from '../../core/handler/delivery-pause.js';
 import { resolveDeliveryPause } from '../../core/handler/delivery-pause.js';
 import type { FairnessOptions } from '../../core/handler/fairness.js';
@@ -15,29 +12,25 @@ import type {
   OutageRule,
 } from '../../core/handler/handler-definition.js';
 import { patternOf } from '../../core/handler/handler-definition.js';
+import type { TransactionalPlan } from '../../core/handler/transactional-options.js';
+import { resolveTransactional } from '../../core/handler/transactional-options.js';
+import { jsonCodec } from '../../core/message/codec.js';
+import type { Ordering, SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import { redeliversSingly } from '../../core/message/subscription-spec.js';
+import { deadLetterTopicName, fullTopicName, retryTopicName } from '../../core/message/topic-name.js';
+import { qualifiedPattern } from '../../core/message/topic-pattern.js';
+import { isTopic } from '../../core/message/topic.js';
+import type { Backoff } from '../../core/outcome/backoff.js';
 import type { ErrorRule } from '../../core/outcome/outcome.js';
-import { withoutAbsent } from '../../core/base/options.js';
 import type { Redact } from '../../core/outcome/redaction.js';
 import type { RedeliveryPolicy, RedeliveryPolicyOptions } from '../../core/outcome/redelivery-policy.js';
 import { resolveRedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
 import type { DeadLetterChoice } from '../../core/outcome/settlement.js';
-import type { Ordering, SubscriptionSpec } from '../../core/message/subscription-spec.js';
-import { redeliversSingly } from '../../core/message/subscription-spec.js';
-import { isTopic } from '../../core/message/topic.js';
-import { deadLetterTopicName, fullTopicName, retryTopicName } from '../../core/message/topic-name.js';
-import { qualifiedPattern } from '../../core/message/topic-pattern.js';
-import type { TransactionalPlan } from '../../core/handler/transactional-options.js';
-import { resolveTransactional } from '../../core/handler/transactional-options.js';
 import type { Capability } from '../../ports/transport.js';
 import { delaysInClient } from '../base/delayed-delivery.js';
+import type { PayloadReader } from '../base/payload.js';
 import { Effects } from '../effects/effects.js';
 import { Idempotency } from '../effects/idempotent.js';
-
-/** How payloads of one topic are read. */
-export interface PayloadReader {
-  readonly codec: Codec;
-  readonly schema: StandardSchemaV1 | undefined;
-}
 
 /** `errors` is empty where the rule has none. */
 export type PlannedOutage = OutageRule & { readonly errors: NonNullable<OutageRule['errors']> };
@@ -57,7 +50,7 @@ export interface HandlerPlan {
   readonly concurrency: number;
   /** Undefined unless this is a batch handler. */
   readonly batch: BatchLimits | undefined;
-  /** Deliveries in the Dispatcher at a time, so that `concurrency` runs of full batches are possible. */
+  /** Deliveries in the HandlerInvoker at a time, so that `concurrency` runs of full batches are possible. */
   readonly maxInFlight: number;
   readonly ordering: Ordering;
   /** Whether ordered nacks (PIP-493) are used to preserve key order after a failure. */

@@ -3,7 +3,7 @@ import type { OptionChecker } from '../../core/base/options.js';
 import { isTopic } from '../../core/message/topic.js';
 import { checkTransactional } from '../../core/handler/transactional-options.js';
 import type { Transport } from '../../ports/transport.js';
-import { isPlaceless } from '../state/non-persistent-messages.js';
+import { isNonPersistent } from '../state/non-persistent-messages.js';
 
 /** A handler's declared source and output topics. */
 export interface HandlerTopics {
@@ -24,7 +24,7 @@ export function checkTransactions(
       `"transactional" is not supported by the ${name} transport; use embedded() or wire(), or remove the option`,
     );
   for (const topic of namesOf(topics.source, topics.publishes)) {
-    if (isPlaceless({ topic })) check.problem(`"transactional" requires persistent topics, got ${topic}`);
+    if (isNonPersistent({ topic })) check.problem(`"transactional" requires persistent topics, got ${topic}`);
   }
 }
 

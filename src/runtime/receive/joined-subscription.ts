@@ -1,15 +1,15 @@
 // Combines a handler's source and retry topic subscriptions. Retry letters are unwrapped, so the handler sees the
 // original message. Calls are routed by topic.
-import type { ReceivedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
-import type { RetryLetter } from '../../core/outcome/retry-letter.js';
-import { readRetryLetter } from '../../core/outcome/retry-letter.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
+import { readRetryLetter } from '../../core/outcome/retry-letter.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { InTransaction } from '../../ports/transaction.js';
 import type { Subscription, SubscriptionState, Transport } from '../../ports/transport.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
+import type { ArrivedMessage } from '../state/arrived-message.js';
 import { receiveAgain } from './receive-retry.js';
 
 export interface OpeningOptions {
@@ -27,11 +27,6 @@ export interface JoinedSubscriptionOptions {
   readonly handler: string;
   readonly clock: Clock;
   readonly logger: Logger;
-}
-
-/** A message as it arrives at the runtime; with `letter`, its properties are those of the original. */
-export interface ArrivedMessage extends ReceivedMessage {
-  readonly letter?: RetryLetter | undefined;
 }
 
 /**

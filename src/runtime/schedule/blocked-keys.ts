@@ -9,22 +9,22 @@ import type { KeptDeliveries } from './kept-deliveries.js';
 import type { Lanes } from './lanes.js';
 
 export class BlockedKeys {
-  readonly #lanes: Lanes;
+  readonly #lanes: Lanes | undefined;
   readonly #kept: KeptDeliveries;
 
-  constructor(lanes: Lanes, kept: KeptDeliveries) {
+  constructor(lanes: Lanes | undefined, kept: KeptDeliveries) {
     this.#lanes = lanes;
     this.#kept = kept;
   }
 
   list(): readonly BlockedKey[] {
     return this.#blocked().flatMap((record) => {
-      const { message, givenUp } = record;
-      const key = this.#lanes.byPartition ? message.id.topic : (message.orderingKey ?? message.key);
-      if (givenUp === undefined || key === undefined) return [];
-      const { cause, failure } = givenUp;
+      const { message, blockedBy } = record;
+      const key = this.#lanes?.byPartition === true ? message.id.topic : (message.orderingKey ?? message.key);
+      if (blockedBy === undefined || key === undefined) return [];
+      const { cause, failure } = blockedBy;
       const [topic, messageId] = [message.id.topic, formatMessageId(message.id)];
-      return { key, topic, messageId, cause, reason: failure.reason, waiting: this.#lanes.waitingBehind(record) };
+      return { key, topic, messageId, cause, reason: failure.reason, waiting: this.#lanes?.waitingBehind(record) ?? 0 };
     });
   }
 
@@ -32,14 +32,14 @@ export class BlockedKeys {
   take(key: MessageKey): DeliveryRecord | undefined {
     if (typeof key !== 'string' && !((key as unknown) instanceof Uint8Array))
       throw new ConfigurationError([`"key" must be a string or a Uint8Array, got ${describeValue(key)}`]);
-    const wanted = this.#lanes.byPartition ? key : orderKeyOf({ key });
-    const record = this.#blocked().find((blocked) => this.#lanes.keyOf(blocked) === wanted);
-    if (record !== undefined) this.#kept.take((other) => other === record);
+    const wanted = this.#lanes?.byPartition === true ? key : orderKeyOf({ key });
+    const record = this.#blocked().find((blocked) => this.#lanes?.keyOf(blocked) === wanted);
+    if (record !== undefined) this.#kept.remove(record);
     return record;
   }
 
   /** A message without a key never blocks a key. */
   #blocked(): readonly DeliveryRecord[] {
-    return this.#kept.givenUp.filter((record) => this.#lanes.keyOf(record) !== undefined);
+    return this.#kept.blocked.filter((record) => this.#lanes?.keyOf(record) !== undefined);
   }
 }

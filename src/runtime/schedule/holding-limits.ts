@@ -13,7 +13,7 @@ export interface HoldingLimitsOptions {
   readonly plan: HandlerPlan;
   readonly registry: Pick<DeliveryRegistry, 'heldCount'>;
   readonly kept: KeptDeliveries;
-  readonly lanes: Lanes;
+  readonly lanes: Lanes | undefined;
   readonly ready: ReadyDeliveries;
 }
 
@@ -33,12 +33,7 @@ export class HoldingLimits {
   /** A key whose ordering or quota queue is full, if any. */
   get fullKey(): string | undefined {
     const { lanes, ready } = this.#options;
-    return lanes.fullKey ?? ready.fullKey;
-  }
-
-  /** Number of deliveries that wait for their key's quota. */
-  get throttled(): number {
-    return this.#options.ready.throttled;
+    return lanes?.fullKey ?? ready.fullKey;
   }
 
   /** Whether receiving must pause. @param waiting whether it is already paused. */
@@ -48,7 +43,7 @@ export class HoldingLimits {
     // With a retry topic, nacks exceed the limit only if republishing failed.
     const published = plan.retry !== undefined && !plan.delaysInClient;
     const held = published ? Math.max(0, registry.heldCount - plan.maxHeld) : registry.heldCount;
-    const bytes = kept.bytes + lanes.waitingBytes + ready.throttledBytes;
+    const bytes = kept.bytes + (lanes?.waitingBytes ?? 0) + ready.throttledBytes;
     return held + kept.size >= plan.maxHeld * share || bytes >= plan.maxHeldBytes * share;
   }
 }

@@ -1,13 +1,12 @@
 // Deliveries that wait in memory, without a slot, for a handler retry, a settlement retry or a redelivery.
-import type { Clock } from '../../ports/clock.js';
-import type { DeliveryRecord, RecordState } from '../state/delivery-record.js';
-
-export type KeptState = Extract<RecordState, 'kept' | 'unsettled' | 'returning'>;
+import type { Clock, Timer } from '../../ports/clock.js';
+import type { DeliveryRecord } from '../state/delivery-record.js';
 
 export class KeptDeliveries {
   readonly #clock: Clock;
   readonly #onDue: (record: DeliveryRecord) => void;
-  readonly #records = new Set<DeliveryRecord>();
+  /** A blocked message has no timer. */
+  readonly #records: Map<DeliveryRecord, Timer | undefined> = new Map();
   #bytes = 0;
 
   /** @param onDue called once per due record, after it is removed. */
@@ -26,37 +25,34 @@ export class KeptDeliveries {
 
   /** Whether a settlement retry is pending, excluding those that the broker rejected. */
   get unsettled(): boolean {
-    for (const { pending } of this.#records) if (pending?.refused === false) return true;
+    for (const { pending } of this.#records.keys()) if (pending?.refused === false) return true;
     return false;
   }
 
   /** The records that need manual intervention. */
-  get givenUp(): readonly DeliveryRecord[] {
-    return [...this.#records].filter(({ givenUp }) => givenUp !== undefined);
+  get blocked(): readonly DeliveryRecord[] {
+    return [...this.#records.keys()].filter(({ blockedBy }) => blockedBy !== undefined);
   }
 
   /** Keeps `record` until its `dueMs`. */
-  add(record: DeliveryRecord, state: KeptState): void {
-    record.state = state;
-    this.#records.add(record);
-    this.#bytes += record.payloadBytes;
-    // A blocked message has no due time.
-    if (record.dueMs === Infinity) return;
-    record.timer = this.#clock.setTimer(Math.max(0, record.dueMs - this.#clock.now()), () => {
-      this.#remove(record);
+  add(record: DeliveryRecord): void {
+    const delayMs = Math.max(0, record.dueMs - this.#clock.now());
+    const due = (): void => {
+      this.remove(record);
       this.#onDue(record);
-    });
+    };
+    this.#records.set(record, delayMs === Infinity ? undefined : this.#clock.setTimer(delayMs, due));
+    this.#bytes += record.payloadBytes;
   }
 
   take(matches: (record: DeliveryRecord) => boolean): DeliveryRecord[] {
-    const taken = [...this.#records].filter(matches);
-    for (const record of taken) this.#remove(record);
+    const taken = [...this.#records.keys()].filter(matches);
+    for (const record of taken) this.remove(record);
     return taken;
   }
 
-  #remove(record: DeliveryRecord): void {
-    record.timer?.cancel();
-    record.timer = undefined;
+  remove(record: DeliveryRecord): void {
+    this.#records.get(record)?.cancel();
     if (this.#records.delete(record)) this.#bytes -= record.payloadBytes;
   }
 }

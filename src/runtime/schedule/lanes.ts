@@ -4,7 +4,7 @@ import type { Ordering } from '../../core/message/subscription-spec.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 
 export class Lanes {
-  readonly #ordering: Ordering;
+  readonly #ordering: Exclude<Ordering, 'none'>;
   readonly #maxWaiting: number;
   /** The waiting records of each lane, excluding its head. */
   readonly #lanes = new Map<string, DeliveryRecord[]>();
@@ -12,7 +12,7 @@ export class Lanes {
   #waitingBytes = 0;
 
   /** @param maxWaiting messages behind a head at which its lane is full. */
-  constructor(ordering: Ordering, maxWaiting: number) {
+  constructor(ordering: Exclude<Ordering, 'none'>, maxWaiting: number) {
     this.#ordering = ordering;
     this.#maxWaiting = maxWaiting;
   }
@@ -97,7 +97,6 @@ export class Lanes {
 
   /** The name of its lane. A message without a key has no order to keep. */
   keyOf({ message }: DeliveryRecord): string | undefined {
-    if (this.#ordering === 'none') return undefined;
     if (this.#ordering === 'partition') return message.id.topic;
     return orderKeyOf(message);
   }

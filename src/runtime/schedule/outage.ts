@@ -13,7 +13,7 @@ export interface OutageOptions {
   /** The concurrency limit without an outage. */
   readonly maxInFlight: number;
   /** Runs may start again. */
-  readonly onBack: () => void;
+  readonly wake: () => void;
 }
 
 export class Outage implements DependencyWatcher {
@@ -105,7 +105,7 @@ export class Outage implements DependencyWatcher {
     this.#options.pauses.set('outage', isDown || this.#isOutputStalled);
     if (isDown) return;
     this.#limit = 1;
-    this.#options.onBack();
+    this.#options.wake();
   }
 
   #endProbes(record: DeliveryRecord, except: string | undefined): void {

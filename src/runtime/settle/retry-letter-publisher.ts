@@ -2,19 +2,19 @@
 import { retryLetterMessage } from '../../core/outcome/retry-letter.js';
 import type { Redeliver } from '../../core/outcome/settlement.js';
 import type { Clock } from '../../ports/clock.js';
-import type { DeliveryRecord } from '../state/delivery-record.js';
-import type { HandlerPlan } from '../plan/handler-plan.js';
-import type { PendingSettlement } from '../state/pending-settlement.js';
 import type { PublishFailure } from '../base/publish-failure.js';
+import type { RetryPlan } from '../plan/handler-plan.js';
 import type { Publishers } from '../publish/publishers.js';
+import type { DeliveryRecord } from '../state/delivery-record.js';
+import type { PendingSettlement } from '../state/pending-settlement.js';
 
 export class RetryLetterPublisher {
-  readonly #plan: HandlerPlan;
+  readonly #retry: RetryPlan;
   readonly #publishers: Publishers;
   readonly #clock: Clock;
 
-  constructor(plan: HandlerPlan, publishers: Publishers, clock: Clock) {
-    this.#plan = plan;
+  constructor(retry: RetryPlan, publishers: Publishers, clock: Clock) {
+    this.#retry = retry;
     this.#publishers = publishers;
     this.#clock = clock;
   }
@@ -25,12 +25,10 @@ export class RetryLetterPublisher {
     settlement: Redeliver,
     pending: PendingSettlement,
   ): Promise<PublishFailure | undefined> {
-    const { retry } = this.#plan;
-    if (retry === undefined) throw new Error(`handler ${this.#plan.name} has no retry letter topic`);
     pending.publishes ??= [
       {
         kind: 'retry-letter',
-        topic: retry.topicFor(record.originTopic),
+        topic: this.#retry.topicFor(record.originTopic),
         message: this.#letter(record, settlement),
         receipt: undefined,
       },

@@ -20,8 +20,7 @@ export interface SettlementReporterOptions {
   readonly telemetry: TelemetryHost;
   readonly logger: Logger;
   readonly clock: Clock;
-  /** Called for every settlement of a run, even without observers. */
-  readonly onSettled: (settlement: Settlement) => void;
+  readonly deliveryPause: { settled(settlement: Settlement): void } | undefined;
 }
 
 export class SettlementReporter {
@@ -32,8 +31,8 @@ export class SettlementReporter {
   }
 
   settled(record: DeliveryRecord, pending: PendingSettlement): void {
-    const { plugins, telemetry, logger, onSettled } = this.#options;
-    if (pending.byPerson !== true) onSettled(pending.settlement);
+    const { plugins, telemetry, logger, deliveryPause } = this.#options;
+    if (pending.byPerson !== true) deliveryPause?.settled(pending.settlement);
     const level = levelOf(pending);
     const logged = logger.isEnabled?.(level) ?? true;
     const { observer } = pending;
@@ -65,6 +64,22 @@ export class SettlementReporter {
     this.callFailed(call, record.message.id, error, delayMs, more);
     if (observer === undefined) return;
     this.#options.telemetry.settlementFailed(observer, call, error, this.#report(record, pending));
+  }
+
+  interrupted(record: DeliveryRecord): void {
+    const { logger, plan, telemetry } = this.#options;
+    logger.info('shutdown interrupted the handler; the message will be redelivered', {
+      ...record.lineFields(plan.name),
+      ...telemetry.logFields(record.observer),
+    });
+  }
+
+  internalError(record: DeliveryRecord, error: Error): void {
+    const { logger, plan } = this.#options;
+    logger.error('internal error while settling; the message will be retried', {
+      ...record.lineFields(plan.name),
+      error,
+    });
   }
 
   policyFailed(record: DeliveryRecord, error: Error): void {

@@ -1,10 +1,11 @@
-// Acknowledges, nacks and dead-letters messages. The order is always: publish, await every receipt, acknowledge. After
-// a failure the message stays unacknowledged, and the settlement resumes at the failed step.
-import { exponentialBackoff } from '../../core/outcome/backoff.js';
+// The last stage of the pipeline. The order is always: publish, await every receipt, acknowledge. After a failure the
+// message stays unacknowledged, and the settlement resumes at the failed step.
 import { isClosed, toError } from '../../core/base/errors.js';
-import type { ReceivedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { orderKeyOf } from '../../core/message/message-key.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
+import type { OutgoingMessage } from '../../core/message/topic.js';
+import { exponentialBackoff } from '../../core/outcome/backoff.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
 import { defer, publishRefused, retry } from '../../core/outcome/outcome.js';
 import { DEFAULT_REDELIVERY_POLICY } from '../../core/outcome/redelivery-policy.js';
@@ -18,55 +19,34 @@ import type {
 import { probeDelayMs, settlementFor, settlementOfGivenUp } from '../../core/outcome/settlement.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Subscription } from '../../ports/transport.js';
-import { CopyAcknowledgements } from './copy-acknowledgements.js';
-import type { DeadLetterPublisher } from './dead-letter-publisher.js';
-import type { DeliveryRecord, GivenUp } from '../state/delivery-record.js';
-import type { DeliveryRegistry } from '../state/delivery-registry.js';
-import { afterFailure } from '../state/failure-histories.js';
-import type { FollowUps } from './follow-ups.js';
+import type { PortCalls } from '../base/port-calls.js';
+import type { PublishFailure } from '../base/publish-failure.js';
+import { isOutage, isPermanent, outageBehind } from '../base/publish-failure.js';
+import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
+import type { DeliveryRecord, FinalFailure } from '../state/delivery-record.js';
+import type { DeliveryRegistry } from '../state/delivery-registry.js';
+import type { Disposition, RunResult } from '../state/disposition.js';
+import { NOT_NOW } from '../state/disposition.js';
+import { isNonPersistent } from '../state/non-persistent-messages.js';
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
 import type { PendingSettlement } from '../state/pending-settlement.js';
 import { newSettlement } from '../state/pending-settlement.js';
-import { isPlaceless } from '../state/non-persistent-messages.js';
-import type { PortCalls } from '../base/port-calls.js';
-import { isOutage, isPermanent, outageBehind } from '../base/publish-failure.js';
-import type { PublishFailure } from '../base/publish-failure.js';
+import { CopyAcknowledgements } from './copy-acknowledgements.js';
+import type { DeadLetterPublisher } from './dead-letter-publisher.js';
+import type { FollowUps } from './follow-ups.js';
 import type { RetryLetterPublisher } from './retry-letter-publisher.js';
 import type { SettlementReporter } from './settlement-reporter.js';
-import { StalledDeliveries } from './stalled-deliveries.js';
-import type { TelemetryHost } from '../hooks/telemetry-host.js';
-import type { StallCause } from '../base/topic-stalls.js';
 import type { TransactionEnd, TransactionalSettlement } from './transactional-settlement.js';
-
-/**
- * The next step for a record:
- * - `settled`, `held`, `republished`, `left`: none.
- * - `keep`: retry the handler in memory.
- * - `again`: `resume` the failed settlement.
- * - `returns`: block the key and wait for redelivery, because the transaction may not have committed.
- */
-export type Disposition =
-  | { readonly kind: 'settled' | 'held' | 'returns' }
-  /** The message is acknowledged, and its retry letter carries `attempts`. */
-  | { readonly kind: 'republished'; readonly attempts: number }
-  | { readonly kind: 'left'; readonly fatal: Error | undefined }
-  | {
-      readonly kind: 'keep';
-      readonly delayMs: number;
-      readonly outage: string | undefined;
-      readonly stalledBy?: StallCause | undefined;
-    }
-  | { readonly kind: 'again'; readonly delayMs: number };
-
-/** The run could not start because of shutdown, a disconnect or a pause. */
-export const NOT_NOW: Disposition = { kind: 'keep', delayMs: 0, outage: undefined };
 
 const SETTLED: Disposition = { kind: 'settled' };
 const HELD: Disposition = { kind: 'held' };
+const BLOCKED: Disposition = { kind: 'blocked' };
 const RETURNS: Disposition = { kind: 'returns' };
 const GIVEN_BACK: Disposition = { kind: 'left', fatal: undefined };
 
+/** Retry delay after an internal error. Long enough to avoid flooding the log. */
+const INTERNAL_ERROR_DELAY_MS = 60_000;
 /** Settlement retries start quickly, because most failures are reconnects. */
 const REPEAT_BACKOFF = exponentialBackoff({ minMs: 1_000, maxMs: 60_000 });
 /** A rejected dead letter needs manual intervention, so frequent retries would only fill the log. */
@@ -76,56 +56,60 @@ export interface SettlerOptions {
   readonly plan: HandlerPlan;
   readonly subscription: Subscription;
   readonly registry: DeliveryRegistry;
-  readonly orderedNegativeAcks: OrderedNegativeAcks;
+  readonly orderedNegativeAcks: OrderedNegativeAcks | undefined;
   readonly followUps: FollowUps;
   /** Undefined for a handler without transactions. */
   readonly transactions: TransactionalSettlement | undefined;
   readonly deadLetters: DeadLetterPublisher;
-  readonly retryLetters: RetryLetterPublisher;
+  readonly retryLetters: RetryLetterPublisher | undefined;
   readonly calls: PortCalls;
   readonly reporter: SettlementReporter;
   readonly telemetry: TelemetryHost;
   readonly clock: Clock;
   readonly random: () => number;
   /** Whether `maxHeld` is reached. */
-  readonly heldFull: () => boolean;
+  readonly limits: { readonly full: boolean };
 }
 
 export class Settler {
-  readonly stalled: StalledDeliveries;
   readonly #options: SettlerOptions;
   readonly #copies: CopyAcknowledgements;
 
   constructor(options: SettlerOptions) {
     this.#options = options;
-    this.stalled = new StalledDeliveries(options.plan, options.calls.stalls);
     this.#copies = new CopyAcknowledgements(options);
   }
 
-  /** Settles an outcome. Never rejects. @param run the latest run, or the run of the settlement being replaced. */
-  settle(
-    record: DeliveryRecord,
-    outcome: Outcome,
-    run: Pick<PendingSettlement, 'startedMs' | 'observer'> = record,
-  ): Promise<Disposition> {
-    const settlement = this.#decide(record, outcome);
-    const pending = newSettlement(outcome, settlement, run);
-    // Fast path for the common case.
-    const plain = settlement.kind === 'acknowledge' && settlement.messages.length === 0;
-    return plain ? this.#acknowledge(record, pending) : this.#perform(record, pending);
+  /** Decides and performs the settlement of a run. Returns a promise only if it calls the broker. */
+  settle(record: DeliveryRecord, result: RunResult): Disposition | Promise<Disposition> {
+    if (typeof result !== 'string')
+      return this.#perform(record, newSettlement(result, this.#decide(record, result), record));
+    const { telemetry, reporter, registry } = this.#options;
+    telemetry.dropped(record.observer);
+    if (result === 'postponed') return NOT_NOW;
+    reporter.interrupted(record);
+    registry.giveBack(record);
+    return GIVEN_BACK;
   }
 
-  /** Resumes a failed settlement. Never rejects. */
-  resume(record: DeliveryRecord): Promise<Disposition> {
-    const { pending } = record;
-    return pending === undefined ? Promise.resolve(GIVEN_BACK) : this.#perform(record, pending);
+  /** An internal error must not lose the message, so it is retried. */
+  internalError(record: DeliveryRecord, error: unknown): Disposition {
+    this.#options.telemetry.dropped(record.pending?.observer ?? record.observer);
+    this.#options.reporter.internalError(record, toError(error));
+    return { kind: 'keep', delayMs: INTERNAL_ERROR_DELAY_MS, outage: undefined };
   }
 
-  /** Applies `deadLetter` to a blocked message that an operator skipped. Never rejects. */
-  giveUp(record: DeliveryRecord, { outcome, history, ...why }: GivenUp): Promise<Disposition> {
+  /** Resumes a failed settlement. */
+  async resume(record: DeliveryRecord): Promise<Disposition> {
+    record.begin(this.#options.clock.now());
+    return record.pending === undefined ? GIVEN_BACK : this.#perform(record, record.pending);
+  }
+
+  /** Applies `deadLetter` to a blocked message that an operator skipped. */
+  async skipBlocked(record: DeliveryRecord, { outcome, ...why }: FinalFailure): Promise<Disposition> {
     const { plan, clock } = this.#options;
-    record.givenUp = undefined;
-    record.history = history;
+    record.begin(clock.now());
+    record.unblock();
     const settlement = settlementOfGivenUp(why, deadLetterChoice(plan, record.message));
     const decided = { startedMs: clock.now(), observer: undefined, byPerson: true } as const;
     return this.#perform(record, newSettlement(outcome, settlement, decided));
@@ -134,12 +118,13 @@ export class Settler {
   /** Moves a waiting message to the retry topic to preserve its delay. On failure it is left for redelivery. */
   async republish(record: DeliveryRecord): Promise<void> {
     const { clock, registry } = this.#options;
+    record.begin(clock.now());
     const delayMs = record.dueMs - clock.now();
     const outcome = defer(delayMs, 'the runtime is shutting down');
     const facts = { strategy: 'republish', delayMs, spendsAttempt: false, outage: undefined } as const;
     const settlement = { kind: 'redeliver', ...facts, failure: outcome.failure } as const;
     const pending = newSettlement(outcome, settlement, { startedMs: clock.now(), observer: undefined });
-    const disposition = await this.#republish(record, pending, settlement);
+    const disposition = await this.#republish(record, pending, settlement).catch(() => GIVEN_BACK);
     if (disposition.kind !== 'republished') registry.giveBack(record);
   }
 
@@ -161,13 +146,13 @@ export class Settler {
       policy,
       type: spec.type,
       ordering,
-      comesAgain: !isPlaceless(record.message.id),
+      comesAgain: !isNonPersistent(record.message.id),
       // Lazy, because only failed deliveries need it.
       get brokerKeepsOrder() {
-        return plan.brokerMayKeepOrder && orderedNegativeAcks.covers(record.message);
+        return plan.brokerMayKeepOrder && orderedNegativeAcks?.covers(record.message) === true;
       },
-      republishes: plan.retry !== undefined && !record.republishRefused,
-      heldFull: this.#options.heldFull(),
+      republishes: plan.retry !== undefined && record.mayRepublish,
+      heldFull: this.#options.limits.full,
       deadLetter: deadLetterChoice(plan, record.message),
       keyBlocks: blocksKey(plan, record.message),
       now: clock.now(),
@@ -182,17 +167,11 @@ export class Settler {
     }
   }
 
-  async #perform(record: DeliveryRecord, pending: PendingSettlement): Promise<Disposition> {
+  #perform(record: DeliveryRecord, pending: PendingSettlement): Disposition | Promise<Disposition> {
     const { settlement } = pending;
     switch (settlement.kind) {
       case 'acknowledge':
-        if (settlement.messages.length > 0) {
-          const { transactions } = this.#options;
-          if (transactions !== undefined)
-            return this.#transacted(record, pending, await transactions.perform(record, settlement.messages, pending));
-          const failure = await this.#options.followUps.publish(record, settlement.messages, pending);
-          if (failure !== undefined) return this.#followUpFailed(record, pending, failure);
-        }
+        if (settlement.messages.length > 0) return this.#publish(record, pending, settlement.messages);
         return this.#acknowledge(record, pending);
       case 'dead-letter':
         return this.#deadLetter(record, pending, settlement);
@@ -210,10 +189,22 @@ export class Settler {
     }
   }
 
+  async #publish(
+    record: DeliveryRecord,
+    pending: PendingSettlement,
+    messages: readonly OutgoingMessage[],
+  ): Promise<Disposition> {
+    const { transactions, followUps } = this.#options;
+    if (transactions !== undefined)
+      return this.#transacted(record, pending, await transactions.perform(record, messages, pending));
+    const failure = await followUps.publish(record, messages, pending);
+    return failure === undefined ? this.#acknowledge(record, pending) : this.#followUpFailed(record, pending, failure);
+  }
+
   async #acknowledge(record: DeliveryRecord, pending: PendingSettlement): Promise<Disposition> {
     const { calls, subscription, registry, reporter, telemetry, orderedNegativeAcks } = this.#options;
     const { id } = record.message;
-    orderedNegativeAcks.acknowledging(id);
+    orderedNegativeAcks?.acknowledging(id);
     const observed = telemetry.startAcknowledge(pending.observer);
     try {
       await calls.run('acknowledging', () => subscription.acknowledge([id]));
@@ -246,7 +237,7 @@ export class Settler {
       case 'comes-again':
         reporter.settlementFailed(record, pending, end.call, end.error, undefined);
         telemetry.dropped(pending.observer);
-        record.pending = undefined;
+        record.discardSettlement();
         return end.isHere ? NOT_NOW : RETURNS;
     }
   }
@@ -263,21 +254,16 @@ export class Settler {
   }
 
   /** Keeps the message unacknowledged until an operator intervenes. With `ordering`, its key is blocked. */
-  #block(record: DeliveryRecord, pending: PendingSettlement, settlement: GiveUp): Disposition {
-    const { plan, reporter, clock, orderedNegativeAcks } = this.#options;
-    reporter.settled(record, pending);
-    // Let the broker hold later messages, so that the lane does not fill up.
-    if (plan.keyBlocks) orderedNegativeAcks.failed(record);
-    const { cause, failure } = settlement;
-    record.givenUp = { cause, failure, outcome: pending.outcome, history: record.history };
-    record.history = afterFailure(record.history, record.attempt, clock.now());
-    record.pending = undefined;
-    return { kind: 'keep', delayMs: Infinity, outage: undefined };
+  #block(record: DeliveryRecord, pending: PendingSettlement, { cause, failure }: GiveUp): Disposition {
+    this.#options.reporter.settled(record, pending);
+    record.block({ cause, failure, outcome: pending.outcome }, this.#options.clock.now());
+    return BLOCKED;
   }
 
   /** Publishes a retry letter, then acknowledges the message. */
   async #republish(record: DeliveryRecord, pending: PendingSettlement, settlement: Redeliver): Promise<Disposition> {
     const { retryLetters, reporter } = this.#options;
+    if (retryLetters === undefined) throw new Error('the handler has no retry topic');
     const failure = await retryLetters.publish(record, settlement, pending);
     if (failure === undefined) {
       const attempts = settlement.spendsAttempt ? record.attempt : record.attempt - 1;
@@ -286,35 +272,29 @@ export class Settler {
     }
     if (failure.kind === 'passing') return this.#again(record, pending, 'publishing the retry letter', failure);
     reporter.callFailed('publishing the retry letter', record.message.id, failure.error, undefined);
-    record.republishRefused = true;
-    const strategy = settlement.spendsAttempt && !isPlaceless(record.message.id) ? 'hold' : 'local';
+    record.retryLetterRejected();
+    const strategy = settlement.spendsAttempt && !isNonPersistent(record.message.id) ? 'hold' : 'local';
     return this.#redeliver(record, pending, { ...settlement, strategy });
   }
 
   #redeliver(record: DeliveryRecord, pending: PendingSettlement, settlement: Redeliver): Disposition {
-    const { registry, clock, reporter, orderedNegativeAcks } = this.#options;
+    const { clock, reporter } = this.#options;
     // Retries that use no attempt are unlimited, so a zero delay would cause a busy loop.
     const leastMs = settlement.spendsAttempt ? settlement.delayMs : Math.max(settlement.delayMs, 1);
     const delayMs = settlement.outage === undefined ? leastMs : probeDelayMs(leastMs, record.probes);
-    reporter.settled(record, { ...pending, settlement: { ...settlement, delayMs } });
-    if (settlement.spendsAttempt) record.history = afterFailure(record.history, record.attempt, clock.now());
-    record.probes = settlement.outage === undefined ? 0 : record.probes + 1;
-    record.pending = undefined;
-    record.dueMs = clock.now() + delayMs;
-    if (settlement.strategy === 'local') {
-      const { outage } = settlement;
-      const stalledBy = outage && outageBehind(settlement.failure.error);
-      // An outage scoped to a key needs no pause, because the lane already waits for this delivery.
-      return {
-        kind: 'keep',
-        delayMs,
-        outage: outage?.scope === 'subscription' ? outage.dependency : undefined,
-        stalledBy,
-      };
-    }
-    orderedNegativeAcks.failed(record);
-    registry.hold(record, record.dueMs);
-    return HELD;
+    const delayed = { ...settlement, delayMs };
+    reporter.settled(record, { ...pending, settlement: delayed });
+    record.scheduleRetry(delayed, clock.now());
+    if (settlement.strategy !== 'local') return HELD;
+    const { outage } = settlement;
+    const stalledBy = outage && outageBehind(settlement.failure.error);
+    // An outage scoped to a key needs no pause, because the lane already waits for this delivery.
+    return {
+      kind: 'keep',
+      delayMs,
+      outage: outage?.scope === 'subscription' ? outage.dependency : undefined,
+      stalledBy,
+    };
   }
 
   /** An invalid outgoing message or a plugin error fails the run. Other failures retry the publish. */
@@ -326,7 +306,7 @@ export class Settler {
     if (isOutage(failure) && !this.#options.followUps.hasUnknownReplyAddress(pending, failure))
       return this.#again(record, pending, 'publishing', failure);
     const outcome = failure.kind === 'own-code' ? retry(failure.error) : publishRefused(failure.error);
-    return this.settle(record, outcome, pending);
+    return this.#perform(record, newSettlement(outcome, this.#decide(record, outcome), pending));
   }
 
   /** Saves progress for a retry, unless the subscription has closed and released the message. */
@@ -347,7 +327,7 @@ export class Settler {
     pending.failures += 1;
     pending.refused = kind !== 'passing';
     pending.stalledBy = { error, topic };
-    record.pending = pending;
+    record.settlementFailed(pending);
     reporter.settlementFailed(record, pending, call, error, delayMs);
     return { kind: 'again', delayMs };
   }

@@ -41,8 +41,8 @@ export interface TransactionalSettlementOptions {
   readonly plan: HandlerPlan;
   readonly transport: Pick<Transport, 'newTransaction'>;
   readonly subscription: Subscription;
-  readonly registry: Pick<DeliveryRegistry, 'askFor'>;
-  readonly orderedNegativeAcks: Pick<OrderedNegativeAcks, 'acknowledging'>;
+  readonly registry: Pick<DeliveryRegistry, 'requestRedelivery'>;
+  readonly orderedNegativeAcks: Pick<OrderedNegativeAcks, 'acknowledging'> | undefined;
   readonly followUps: Pick<FollowUps, 'encode' | 'publishIn'>;
   readonly calls: PortCalls;
   readonly telemetry: TelemetryHost;
@@ -114,7 +114,7 @@ export class TransactionalSettlement {
     const { subscription, orderedNegativeAcks, telemetry, calls } = this.#options;
     const { message: copy } = record;
     const observed = telemetry.startAcknowledge(pending.observer);
-    orderedNegativeAcks.acknowledging(copy.id);
+    orderedNegativeAcks?.acknowledging(copy.id);
     try {
       await calls.run(ACKNOWLEDGING, () => subscription.acknowledge([copy.id], { transaction }));
       telemetry.done(observed);
@@ -183,7 +183,7 @@ export class TransactionalSettlement {
     // An unrequested copy may belong to an acknowledged message. Run it only after a known abort.
     const isHere = isAborted && record.message !== copy;
     const comesByItself = isAborted && redeliversSingly(plan.spec.type);
-    if (!isHere && !comesByItself) registry.askFor(record);
+    if (!isHere && !comesByItself) registry.requestRedelivery(record);
     return { kind: 'comes-again', isHere, ...why };
   }
 

@@ -1,14 +1,14 @@
 // The state of a message from its arrival until it is settled or handed to the NegativeAckTracker.
-import type { DeadLetterCause, Failure } from '../../core/outcome/failure-report.js';
 import { formatMessageId } from '../../core/message/message-id.js';
-import type { Outcome } from '../../core/outcome/outcome.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
-import type { Timer } from '../../ports/clock.js';
+import type { DeadLetterCause, Failure } from '../../core/outcome/failure-report.js';
+import type { Outcome } from '../../core/outcome/outcome.js';
+import type { Redeliver } from '../../core/outcome/settlement.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { RunObserver } from '../../ports/telemetry.js';
+import type { ArrivedMessage } from './arrived-message.js';
 import type { FailureHistory } from './failure-histories.js';
-import { NO_FAILURES } from './failure-histories.js';
-import type { ArrivedMessage } from '../receive/joined-subscription.js';
+import { NO_FAILURES, afterFailure, withUncounted } from './failure-histories.js';
 import type { PendingSettlement } from './pending-settlement.js';
 
 /**
@@ -22,7 +22,7 @@ import type { PendingSettlement } from './pending-settlement.js';
 export type RecordState = 'waiting' | 'running' | 'kept' | 'unsettled' | 'returning' | 'gone';
 
 /** The final failure of a message that needs manual intervention. */
-export interface GivenUp {
+export interface FinalFailure {
   readonly cause: DeadLetterCause;
   readonly failure: Failure;
   readonly outcome: Outcome;
@@ -30,42 +30,84 @@ export interface GivenUp {
   readonly history: FailureHistory;
 }
 
-export class DeliveryRecord {
-  /** A redelivery replaces this with the latest copy. */
-  message: ArrivedMessage;
-  state: RecordState = 'waiting';
-  /** Failed runs of this message seen by this process, and when the first was. */
-  history: FailureHistory;
-  /** Probes in a row that found the dependency down. */
-  probes = 0;
-  /** The progress of a failed settlement. Undefined if the next step is to run the handler. */
-  pending: PendingSettlement | undefined;
-  /** Set while the message needs manual intervention. */
-  givenUp: GivenUp | undefined;
-  /** Fires when a `kept` or `unsettled` record is due. */
-  timer: Timer | undefined;
-  /** The broker rejected the retry letter, so further retries wait in this worker. */
-  republishRefused = false;
-  /** Start of the current or latest run or settlement, in epoch milliseconds. */
-  startedMs = 0;
-  /** Redelivery is yet to be requested. A copy that arrives earlier may belong to an acknowledged message. */
-  toBeAskedFor = false;
-  observer: RunObserver | undefined;
-  /** When the retry is due, in epoch milliseconds. */
-  dueMs = 0;
+/** The states in which a record waits in memory without a slot. */
+export type KeptState = Extract<RecordState, 'kept' | 'unsettled' | 'returning'>;
 
+/** The state that an in-memory retry keeps across a disconnect. */
+export type RetryState = Pick<DeliveryRecord, 'history' | 'probes' | 'pending' | 'blockedBy'>;
+
+export class DeliveryRecord {
   readonly #brokerCounts: boolean;
+  #message: ArrivedMessage;
+  #state: RecordState = 'waiting';
+  #history: FailureHistory;
+  #probes = 0;
+  #pending: PendingSettlement | undefined;
+  #blockedBy: FinalFailure | undefined;
+  #mayRepublish = true;
+  #startedMs = 0;
+  #observer: RunObserver | undefined;
+  #dueMs = 0;
+  #needsRedeliveryRequest = false;
 
   /** @param brokerCounts whether the broker's redelivery count includes only failures. */
   constructor(message: ArrivedMessage, history: FailureHistory, brokerCounts = true) {
     this.#brokerCounts = brokerCounts;
-    this.message = message;
-    this.history = history;
+    this.#message = message;
+    this.#history = history;
     const { letter } = message;
     if (letter === undefined) return;
     const { attempts: failures, firstFailureMs } = letter;
-    if (history === NO_FAILURES) this.history = { failures, firstFailureMs, uncounted: 0 };
-    this.dueMs = letter.dueMs;
+    if (history === NO_FAILURES) this.#history = { failures, firstFailureMs, uncounted: 0 };
+    this.#dueMs = letter.dueMs;
+  }
+
+  /** The latest copy of the message. */
+  get message(): ArrivedMessage {
+    return this.#message;
+  }
+
+  get state(): RecordState {
+    return this.#state;
+  }
+
+  /** The failed runs that this process knows of. */
+  get history(): FailureHistory {
+    return this.#history;
+  }
+
+  /** Number of consecutive probes that found the dependency down. */
+  get probes(): number {
+    return this.#probes;
+  }
+
+  /** The progress of a failed settlement. Undefined if the next step is to run the handler. */
+  get pending(): PendingSettlement | undefined {
+    return this.#pending;
+  }
+
+  /** Set while the message needs manual intervention. */
+  get blockedBy(): FinalFailure | undefined {
+    return this.#blockedBy;
+  }
+
+  /** False once the broker has rejected a retry letter. Further retries then wait in this worker. */
+  get mayRepublish(): boolean {
+    return this.#mayRepublish;
+  }
+
+  /** Start of the current or latest run or settlement, in epoch milliseconds. */
+  get startedMs(): number {
+    return this.#startedMs;
+  }
+
+  get observer(): RunObserver | undefined {
+    return this.#observer;
+  }
+
+  /** When the retry is due, in epoch milliseconds. */
+  get dueMs(): number {
+    return this.#dueMs;
   }
 
   /** The id of the original message. Stable across attempts and retry topics. */
@@ -98,6 +140,11 @@ export class DeliveryRecord {
     return this.state === 'returning' || this.pending?.transaction !== undefined;
   }
 
+  /** Whether the next copy may run. A copy that arrives before the request may belong to an acknowledged message. */
+  get awaitsRedelivery(): boolean {
+    return this.#state === 'returning' && !this.#needsRedeliveryRequest;
+  }
+
   /** Fields for every log line about the message. */
   lineFields(handler: string): LogFields {
     const { message, originTopic: topic, attempt } = this;
@@ -106,7 +153,116 @@ export class DeliveryRecord {
 
   /** Marks the start of a run or settlement. */
   begin(nowMs: number): void {
-    this.state = 'running';
-    this.startedMs = nowMs;
+    this.#state = 'running';
+    this.#startedMs = nowMs;
+    this.#observer = undefined;
+  }
+
+  /** Excludes the wait for a batch or for the attempt store from the run's duration. */
+  restartClock(nowMs: number): void {
+    this.#startedMs = nowMs;
+  }
+
+  observe(observer: RunObserver | undefined): void {
+    this.#observer = observer;
+  }
+
+  keep(state: KeptState): void {
+    this.#state = state;
+  }
+
+  requeue(): void {
+    this.#state = 'waiting';
+  }
+
+  /** The message is settled or left for redelivery. */
+  end(): void {
+    this.#state = 'gone';
+  }
+
+  delayUntil(dueMs: number): void {
+    this.#dueMs = dueMs;
+  }
+
+  /** Replaces the message with a later copy, because the acknowledgement must use the current connection. */
+  adopt(copy: ArrivedMessage): void {
+    this.#message = copy;
+  }
+
+  /** Continues a retry that a disconnect suspended. */
+  restore(dueMs: number, retry: RetryState | undefined): void {
+    this.#dueMs = dueMs;
+    if (retry === undefined) return;
+    this.#history = retry.history;
+    this.#probes = retry.probes;
+    this.#pending = retry.pending;
+    this.#blockedBy = retry.blockedBy;
+  }
+
+  /** Raises the number of failures to the count in the attempt store. */
+  restoreAttempts(failures: number): void {
+    if (failures > this.#history.failures) this.#history = { ...this.#history, failures };
+  }
+
+  /** Records a redelivery that no failure caused. */
+  discountRedelivery(): void {
+    this.#history = withUncounted(this.#history);
+  }
+
+  /** The handler runs again after the delay. */
+  scheduleRetry(retry: Pick<Redeliver, 'delayMs' | 'spendsAttempt' | 'outage'>, nowMs: number): void {
+    if (retry.spendsAttempt) this.#history = afterFailure(this.#history, this.attempt, nowMs);
+    this.#probes = retry.outage === undefined ? 0 : this.#probes + 1;
+    this.#pending = undefined;
+    this.#dueMs = nowMs + retry.delayMs;
+  }
+
+  /** The message failed permanently and needs manual intervention. */
+  block(reason: Omit<FinalFailure, 'history'>, nowMs: number): void {
+    this.#blockedBy = { ...reason, history: this.#history };
+    this.#history = afterFailure(this.#history, this.attempt, nowMs);
+    this.#pending = undefined;
+    this.#dueMs = Infinity;
+  }
+
+  /** An operator skipped the blocked message. It is settled as of its final attempt. */
+  unblock(): void {
+    this.#history = this.#blockedBy?.history ?? this.#history;
+    this.#blockedBy = undefined;
+  }
+
+  /** An operator released the blocked message. */
+  resetAttempts(): void {
+    this.#blockedBy = undefined;
+    this.#dueMs = 0;
+    this.#history = { ...NO_FAILURES, uncounted: this.#message.redeliveryCount };
+  }
+
+  /** The next step is to resume `pending` instead of running the handler. */
+  settlementFailed(pending: PendingSettlement): void {
+    this.#pending = pending;
+  }
+
+  discardSettlement(): void {
+    this.#pending = undefined;
+  }
+
+  /** Removes and returns the observer of an unfinished settlement, which continues after a redelivery. */
+  detachSettlementObserver(): RunObserver | undefined {
+    const pending = this.#pending;
+    if (pending !== undefined) this.#pending = { ...pending, observer: undefined };
+    return pending?.observer;
+  }
+
+  retryLetterRejected(): void {
+    this.#mayRepublish = false;
+  }
+
+  redeliveryScheduled(): void {
+    this.#needsRedeliveryRequest = true;
+  }
+
+  redeliveryRequested(): void {
+    this.#needsRedeliveryRequest = false;
   }
 }

@@ -4,14 +4,13 @@ import { EntryMap } from '../../core/message/entry-map.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { Clock } from '../../ports/clock.js';
 import { NegativeAckTracker } from '../../redelivery/negative-ack-tracker.js';
+import type { ArrivedMessage } from './arrived-message.js';
 import { BatchEntry } from './batch-entry.js';
 import { DeliveryRecord } from './delivery-record.js';
-import { FailureHistories, NO_FAILURES, withUncounted } from './failure-histories.js';
-import type { ArrivedMessage } from '../receive/joined-subscription.js';
-import { LateCopies } from './late-copies.js';
-import { RecentlyAcknowledged } from './recently-acknowledged.js';
-import type { Sleeper } from './suspended-deliveries.js';
-import { Sleepers } from './suspended-deliveries.js';
+import { DuplicateFilter } from './duplicate-filter.js';
+import { FailureHistories, NO_FAILURES } from './failure-histories.js';
+import type { SuspendedDelivery } from './suspended-deliveries.js';
+import { SuspendedDeliveries } from './suspended-deliveries.js';
 
 /**
  * A new record to run, or a duplicate:
@@ -57,26 +56,25 @@ export class DeliveryRegistry {
   readonly #brokerCounts: boolean;
   readonly #isConnected: (message: ArrivedMessage) => boolean;
   readonly #holdsAgain: (message: ArrivedMessage) => boolean;
-  readonly #acknowledged: RecentlyAcknowledged;
+  readonly #duplicates: DuplicateFilter;
   readonly #tracker: NegativeAckTracker;
   /** A record for each unbatched message and an entry for each batch. */
   readonly #live = new EntryMap<DeliveryRecord | BatchEntry>();
   /** Batches without live records, oldest first. */
   readonly #quietBatches = new Set<BatchEntry>();
-  readonly #sleepers = new Sleepers();
-  readonly #lateCopies = new LateCopies();
+  readonly #suspended = new SuspendedDeliveries();
 
   constructor(options: DeliveryRegistryOptions) {
     this.#clock = options.clock;
     this.#brokerCounts = options.brokerCounts ?? true;
     this.#isConnected = options.isConnected ?? (() => true);
     this.#holdsAgain = options.holdsAgain ?? (() => true);
-    this.#acknowledged = new RecentlyAcknowledged(options.duplicateWindowMs);
+    this.#duplicates = new DuplicateFilter(options.clock, options.duplicateWindowMs);
     this.#tracker = new NegativeAckTracker({
       clock: options.clock,
       redeliver: (ids) => {
-        const ready = ids.filter((id) => this.#mayAskBack(id));
-        for (const id of ready) this.#isAskedFor(id);
+        const ready = ids.filter((id) => this.#mayRequest(id));
+        for (const id of ready) this.#markRequested(id);
         return ready.length === 0 ? Promise.resolve() : options.redeliver(ready);
       },
       onReleased: options.onReleased,
@@ -127,7 +125,7 @@ export class DeliveryRegistry {
   /** Marks the message as acknowledged and remembers it for duplicate detection. */
   settled(record: DeliveryRecord): void {
     const { id } = record.message;
-    record.state = 'gone';
+    record.end();
     this.histories.forget(id);
     const known = this.#live.get(id);
     if (known instanceof BatchEntry) {
@@ -138,8 +136,7 @@ export class DeliveryRegistry {
       this.#quietBatches.delete(known);
     }
     this.#live.delete(id);
-    this.#acknowledged.add(id, this.#clock.now());
-    this.#lateCopies.ended(id);
+    this.#duplicates.acknowledged(id);
   }
 
   /** Drops the payload and schedules a nack for `dueMs`. */
@@ -147,7 +144,7 @@ export class DeliveryRegistry {
     const { id } = record.message;
     // A reconnect does not redeliver a message that is pending in a transaction.
     const isAsked = record.state === 'returning' || this.#isConnected(record.message);
-    record.state = 'gone';
+    record.end();
     this.histories.remember(id, record.history);
     const known = this.#live.get(id);
     if (known instanceof BatchEntry) {
@@ -158,30 +155,30 @@ export class DeliveryRegistry {
     }
     // A lost connection needs no nack. The broker redelivers the message, and the delay then resumes.
     if (isAsked) this.#tracker.add(id, dueMs);
-    else if (!(known instanceof BatchEntry)) this.#sleepers.add(id, { dueMs, kept: undefined });
+    else if (!(known instanceof BatchEntry)) this.#suspended.add(id, { dueMs, kept: undefined });
     if (known instanceof BatchEntry) this.#afterRun(known);
   }
 
   /** An ack timeout raises the broker's redelivery count but must not use up an attempt. */
-  askedBack(id: MessageId): void {
+  recordAckTimeout(id: MessageId): void {
     const known = this.#live.get(id);
-    this.#lateCopies.expect(id, known === undefined && this.#acknowledged.has(id, this.#clock.now()));
+    this.#duplicates.expect(id, known !== undefined);
     if (known instanceof BatchEntry) return; // The redelivery count is ignored for batches.
-    if (known !== undefined) known.history = withUncounted(known.history);
+    known?.discountRedelivery();
   }
 
   /**
    * Requests redelivery on the current connection and keeps the record. A reconnect alone does not redeliver a message
    * that was pending in a transaction.
    */
-  askFor(record: DeliveryRecord): void {
-    record.toBeAskedFor = true;
+  requestRedelivery(record: DeliveryRecord): void {
+    record.redeliveryScheduled();
     this.#tracker.add(record.message.id, this.#clock.now());
   }
 
   /** Schedules a nack for a message that arrived early. The redelivery is not an attempt (Y-22). */
   defer(record: DeliveryRecord, dueMs: number): void {
-    record.history = withUncounted(record.history);
+    record.discountRedelivery();
     this.hold(record, dueMs);
   }
 
@@ -194,7 +191,7 @@ export class DeliveryRegistry {
   /** Drops the record. The broker redelivers the message when the subscription closes. */
   giveBack(record: DeliveryRecord): void {
     const { id } = record.message;
-    record.state = 'gone';
+    record.end();
     if (record.history !== NO_FAILURES) this.histories.remember(id, record.history);
     const known = this.#live.get(id);
     if (known instanceof BatchEntry) {
@@ -211,30 +208,29 @@ export class DeliveryRegistry {
       if (known instanceof BatchEntry) known.askWhenQuiet &&= known.id.topic !== topic;
     for (const record of [...this.#records()]) {
       if (record.message.id.topic !== topic) continue;
-      record.toBeAskedFor = false;
+      record.redeliveryRequested();
       if (record.state === 'waiting') this.giveBack(record);
     }
-    this.#lateCopies.connectionLost(topic);
+    this.#duplicates.connectionLost(topic);
     for (const { id, dueMs } of this.#tracker.takeAll(topic)) {
       // A BatchEntry keeps its own due times.
-      if (id.batchSize <= 1) this.#sleepers.add(id, { dueMs, kept: undefined });
+      if (id.batchSize <= 1) this.#suspended.add(id, { dueMs, kept: undefined });
     }
   }
 
   /** Drops the payload after a disconnect, but remembers the retry state. */
-  sleep(record: DeliveryRecord): void {
-    const { history, probes, pending, givenUp, dueMs } = record;
+  suspend(record: DeliveryRecord): void {
+    const { history, probes, pending, blockedBy, dueMs } = record;
     this.giveBack(record);
-    this.#sleepers.add(record.message.id, { dueMs, kept: { history, probes, pending, givenUp } });
+    this.#suspended.add(record.message.id, { dueMs, kept: { history, probes, pending, blockedBy } });
   }
 
   close(): void {
     this.#tracker.close();
     this.#live.clear();
     this.#quietBatches.clear();
-    this.#sleepers.clear();
-    this.#lateCopies.clear();
-    this.#acknowledged.clear();
+    this.#suspended.clear();
+    this.#duplicates.clear();
     this.histories.clear();
   }
 
@@ -255,21 +251,21 @@ export class DeliveryRegistry {
 
   #admitUnknown(message: ArrivedMessage): Arrival {
     const { id } = message;
-    if (this.#acknowledged.has(id, this.#clock.now()) || this.#lateCopies.has(id)) return COPY_OF_ACKNOWLEDGED;
+    if (this.#duplicates.isDuplicate(id)) return COPY_OF_ACKNOWLEDGED;
     this.#answered(id);
     if (this.#tracker.isPending(id)) return COPY_OF_HELD;
-    const sleeper = this.#sleepers.wake(id);
-    const isStillHeld = sleeper !== undefined && sleeper.kept === undefined && sleeper.dueMs > this.#clock.now();
+    const suspended = this.#suspended.take(id);
+    const isStillHeld = suspended !== undefined && suspended.kept === undefined && suspended.dueMs > this.#clock.now();
     if (isStillHeld && this.#holdsAgain(message)) {
-      this.#tracker.add(id, sleeper.dueMs);
+      this.#tracker.add(id, suspended.dueMs);
       return COPY_OF_HELD;
     }
     if (id.batchSize > 1) {
       const batch = new BatchEntry(id);
       this.#live.set(id, batch);
-      return this.#newInBatch(batch, message, sleeper);
+      return this.#newInBatch(batch, message, suspended);
     }
-    const record = this.#newRecord(message, sleeper);
+    const record = this.#newRecord(message, suspended);
     this.#live.set(id, record);
     return record;
   }
@@ -294,23 +290,23 @@ export class DeliveryRegistry {
       return COPY_OF_HELD;
     }
     batch.holds.delete(index);
-    return this.#newInBatch(batch, message, this.#sleepers.wake(message.id));
+    return this.#newInBatch(batch, message, this.#suspended.take(message.id));
   }
 
-  #newRecord(message: ArrivedMessage, sleeper: Sleeper | undefined): DeliveryRecord {
+  #newRecord(message: ArrivedMessage, suspended: SuspendedDelivery | undefined): DeliveryRecord {
     const record = new DeliveryRecord(message, this.histories.get(message.id), this.#brokerCounts);
-    if (sleeper !== undefined) Object.assign(record, sleeper.kept, { dueMs: sleeper.dueMs });
+    if (suspended !== undefined) record.restore(suspended.dueMs, suspended.kept);
     return record;
   }
 
-  #newInBatch(batch: BatchEntry, message: ArrivedMessage, sleeper: Sleeper | undefined): DeliveryRecord {
-    const record = this.#newRecord(message, sleeper);
+  #newInBatch(batch: BatchEntry, message: ArrivedMessage, suspended: SuspendedDelivery | undefined): DeliveryRecord {
+    const record = this.#newRecord(message, suspended);
     batch.records.set(message.id.batchIndex, record);
     this.#quietBatches.delete(batch);
     return record;
   }
 
-  #mayAskBack(id: MessageId): boolean {
+  #mayRequest(id: MessageId): boolean {
     const known = this.#live.get(id);
     if (!(known instanceof BatchEntry) || known.quiet) return true;
     known.askWhenQuiet = true;
@@ -318,10 +314,10 @@ export class DeliveryRegistry {
   }
 
   /** Copies that arrive from now on may result from the request. */
-  #isAskedFor(id: MessageId): void {
+  #markRequested(id: MessageId): void {
     const known = this.#live.get(id);
-    if (known instanceof BatchEntry) for (const record of known.records.values()) record.toBeAskedFor = false;
-    else if (known !== undefined) known.toBeAskedFor = false;
+    if (known instanceof BatchEntry) for (const record of known.records.values()) record.redeliveryRequested();
+    else if (known !== undefined) known.redeliveryRequested();
   }
 
   #afterRun(batch: BatchEntry): void {
@@ -339,8 +335,7 @@ export class DeliveryRegistry {
   }
 }
 
-/** Keeps the latest copy, because the acknowledgement must use the current connection. */
 function adopt(record: DeliveryRecord, copy: ArrivedMessage): Arrival {
-  record.message = copy;
+  record.adopt(copy);
   return { copyOf: 'alive', record };
 }

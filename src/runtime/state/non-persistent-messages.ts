@@ -3,22 +3,22 @@
 import type { MessageId } from '../../core/message/message-id.js';
 import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import type { Clock } from '../../ports/clock.js';
-import type { ArrivedMessage } from '../receive/joined-subscription.js';
+import type { ArrivedMessage } from './arrived-message.js';
 
 /** Whether the topic is non-persistent. Its messages cannot be redelivered, so retries must wait in memory. */
-export function isPlaceless({ topic }: Pick<MessageId, 'topic'>): boolean {
+export function isNonPersistent({ topic }: Pick<MessageId, 'topic'>): boolean {
   return topic.startsWith('non-persistent:');
 }
 
 /** How many of a subscription's topics are non-persistent. A pattern is persistent by default. */
-export function placelessOf({ topics, pattern }: SubscriptionSpec): 'none' | 'some' | 'all' {
+export function nonPersistentTopics({ topics, pattern }: SubscriptionSpec): 'none' | 'some' | 'all' {
   const sources = pattern === undefined ? topics : [typeof pattern === 'string' ? pattern : pattern.source];
-  const placeless = sources.filter((topic) => isPlaceless({ topic })).length;
-  if (placeless === 0) return 'none';
-  return placeless === sources.length ? 'all' : 'some';
+  const nonPersistent = sources.filter((topic) => isNonPersistent({ topic })).length;
+  if (nonPersistent === 0) return 'none';
+  return nonPersistent === sources.length ? 'all' : 'some';
 }
 
-export class PlacelessMessages {
+export class NonPersistentIds {
   /** Changes with each start, so that derived ids do not repeat after a restart. */
   readonly #ledgerId: number;
   #lastEntryId = -1;
@@ -28,8 +28,8 @@ export class PlacelessMessages {
   }
 
   /** Assigns an id to a non-persistent message. Other messages are returned unchanged. */
-  placed(message: ArrivedMessage): ArrivedMessage {
-    if (!isPlaceless(message.id)) return message;
+  assign(message: ArrivedMessage): ArrivedMessage {
+    if (!isNonPersistent(message.id)) return message;
     this.#lastEntryId += 1;
     const place = { ledgerId: this.#ledgerId, entryId: this.#lastEntryId, batchIndex: -1, batchSize: 0 };
     return { ...message, id: { ...message.id, ...place } };

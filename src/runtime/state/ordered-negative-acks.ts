@@ -1,21 +1,18 @@
 // The runtime's side of ordered nacks (PIP-493). Reports a failed message to the broker and returns later messages with
 // its key, so that none has to wait in memory. Without broker support they wait in their lane.
 import { isClosed } from '../../core/base/errors.js';
-import type { ReceivedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { sameEntry } from '../../core/message/message-id.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Subscription } from '../../ports/transport.js';
 import { KeyGuards, guardKeyOf } from '../../redelivery/key-guards.js';
-import type { DeliveryRecord } from './delivery-record.js';
+import type { TopicConnections } from './topic-connections.js';
 
 export interface OrderedNegativeAcksOptions {
   readonly subscription: Subscription;
   readonly clock: Clock;
-  /** Whether the message's connection is still open and its broker supports ordered nacks. */
-  readonly brokerKeepsOrder: (message: ReceivedMessage) => boolean;
-  /** Removes the messages queued behind `record` on its key and topic, leaving them for redelivery. */
-  readonly takeBehind: (record: DeliveryRecord) => readonly DeliveryRecord[];
+  readonly connections: TopicConnections;
 }
 
 export class OrderedNegativeAcks {
@@ -30,18 +27,17 @@ export class OrderedNegativeAcks {
   /** Whether an ordered nack can be used. Batched and chunked messages are excluded (K-43). */
   covers(message: ReceivedMessage): boolean {
     if (message.id.batchSize > 1 || guardKeyOf(message) === undefined) return false;
-    const { subscription, brokerKeepsOrder } = this.#options;
-    return subscription.negativeAcknowledgeOrdered !== undefined && brokerKeepsOrder(message);
+    const { subscription, connections } = this.#options;
+    return subscription.negativeAcknowledgeOrdered !== undefined && connections.keepsOrder(message);
   }
 
-  /** Reports the failure to the broker. Must precede the redelivery request (K-41). */
-  failed(record: DeliveryRecord): void {
-    const { message } = record;
-    if (!this.covers(message)) return;
-    this.#tell(
-      message,
-      this.#options.takeBehind(record).map((behind) => behind.message),
-    );
+  /** Reports a failure that `covers` accepts and returns `behind`. Must precede the redelivery request (K-41). */
+  failed(message: ReceivedMessage, behind: readonly ReceivedMessage[]): void {
+    // The expiry of K-46 is not used. Messages can stay in the receiver queue for longer, during a pause or slow runs,
+    // and would overtake. A needlessly returned message is redelivered at once, which ends the guard.
+    this.#guards.add(message, Infinity);
+    for (const waiting of behind) this.#guards.wentBack(waiting);
+    this.#send([message.id], onePerEntry(behind.map(({ id }) => id)));
   }
 
   /**
@@ -50,7 +46,7 @@ export class OrderedNegativeAcks {
    */
   failedBefore(message: ReceivedMessage): boolean {
     if (!this.covers(message)) return false;
-    this.#tell(message, []);
+    this.failed(message, []);
     return true;
   }
 
@@ -75,14 +71,6 @@ export class OrderedNegativeAcks {
 
   close(): void {
     this.#guards.clear();
-  }
-
-  #tell(message: ReceivedMessage, behind: readonly ReceivedMessage[]): void {
-    // The expiry of K-46 is not used. Messages can stay in the receiver queue for longer, during a pause or slow runs,
-    // and would overtake. A needlessly returned message is redelivered at once, which ends the guard.
-    this.#guards.add(message, Infinity);
-    for (const waiting of behind) this.#guards.wentBack(waiting);
-    this.#send([message.id], onePerEntry(behind.map(({ id }) => id)));
   }
 
   /** A closed subscription has already released all its messages. */

@@ -1,12 +1,12 @@
 // The progress of a settlement. Kept after a failure, so that a retry skips messages that have a receipt.
-import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
+import type { EncodedMessage } from '../../core/message/message.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
 import type { Settlement } from '../../core/outcome/settlement.js';
 import type { PublishKind, RunObserver } from '../../ports/telemetry.js';
 import type { Transaction } from '../../ports/transaction.js';
-import type { ArrivedMessage } from '../receive/joined-subscription.js';
 import type { StallCause } from '../base/topic-stalls.js';
+import type { ArrivedMessage } from './arrived-message.js';
 
 export interface PendingSettlement {
   readonly outcome: Outcome;

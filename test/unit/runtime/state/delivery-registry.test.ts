@@ -1,6 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { MessageId, ReceivedMessage } from '../../../../src/index.js';
-import { afterFailure } from '../../../../src/runtime/state/failure-histories.js';
 import { DeliveryRecord } from '../../../../src/runtime/state/delivery-record.js';
 import { DeliveryRegistry } from '../../../../src/runtime/state/delivery-registry.js';
 import { FakeClock } from '../../../../src/testing.js';
@@ -49,14 +48,14 @@ function admitNew(arrived: ReceivedMessage): DeliveryRecord {
 }
 
 const fail = (record: DeliveryRecord): void =>
-  void (record.history = afterFailure(record.history, record.attempt, clock.now()));
+  record.scheduleRetry({ delayMs: 0, spendsAttempt: true, outage: undefined }, clock.now());
 
 describe('copies', () => {
   it('of a waiting or running message are taken over, not run', () => {
     const record = admitNew(message(1));
     const copy = message(1, {}, 0, 2);
     expect(registry.admit(copy)).toEqual({ copyOf: 'alive', record });
-    record.state = 'running';
+    record.begin(0);
     expect(registry.admit(copy)).toEqual({ copyOf: 'alive', record });
     expect(record.message).toBe(copy);
   });
@@ -132,7 +131,7 @@ describe('a lost connection', () => {
   it('drops what waits, keeps what runs, and lets held ids sleep until their copy comes', async () => {
     const waiting = admitNew(message(1));
     const running = admitNew(message(2));
-    running.state = 'running';
+    running.begin(0);
     const held = admitNew(message(3));
     fail(held);
     registry.hold(held, clock.now() + 1_000);
@@ -167,7 +166,8 @@ describe('a lost connection', () => {
 describe('producer batches', () => {
   it('an entry is asked back only when none of its messages waits or runs', async () => {
     const [a, b] = [admitNew(inBatch(1, 0)), admitNew(inBatch(1, 1))];
-    a.state = b.state = 'running';
+    a.begin(0);
+    b.begin(0);
     registry.hold(a, clock.now() + 100);
     await clock.advanceBy(1_000);
     expect(asked).toEqual([]);
@@ -178,10 +178,10 @@ describe('producer batches', () => {
 
   it('a message kept in place does not hold up its entry', async () => {
     const [a, b] = [admitNew(inBatch(1, 0)), admitNew(inBatch(1, 1))];
-    b.state = 'running';
+    b.begin(0);
     registry.hold(a, clock.now() + 100);
     await clock.advanceBy(100);
-    b.state = 'kept';
+    b.keep('kept');
     registry.resting(b);
     await clock.advanceBy(0);
     expect(asked).toEqual(['1']);

@@ -1,53 +1,54 @@
 // Records each attempt in the AttemptStore before it starts, so that the count survives a crash. A message that may
 // have caused a crash runs alone.
-import { attemptKey } from '../../core/records/attempt-records.js';
 import { toError } from '../../core/base/errors.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
 import { processDied } from '../../core/outcome/outcome.js';
+import { attemptKey } from '../../core/records/attempt-records.js';
 import type { AttemptRecord, AttemptStore } from '../../ports/attempt-store.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
-import type { DeliveryRecord } from '../state/delivery-record.js';
-import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { OperationStalls } from '../base/operation-stalls.js';
 import type { PortCalls } from '../base/port-calls.js';
-import type { Disposition } from '../settle/settler.js';
-import { NOT_NOW } from '../settle/settler.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+import type { DeliveryRecord } from '../state/delivery-record.js';
+import type { Disposition } from '../state/disposition.js';
+import { NOT_NOW } from '../state/disposition.js';
 import type { Pass, SuspectGate } from './crash-suspects.js';
 import { gateOf } from './crash-suspects.js';
 
 /** Retry interval for a failing store. Handlers cannot run until it recovers. */
 export const STORE_AGAIN_MS = 5_000;
 
-export interface RecordedRunsOptions {
+export interface AttemptRecorderOptions {
   readonly store: AttemptStore;
   readonly plan: HandlerPlan;
   readonly calls: PortCalls;
   readonly stalls: OperationStalls;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** False during shutdown or a pause, or if the message's connection is lost. */
-  readonly mayStart: (record: DeliveryRecord) => boolean;
+  readonly gate: { mayStart(record: DeliveryRecord): boolean };
 }
 
-export class RecordedRuns {
-  readonly #options: RecordedRunsOptions;
-  readonly #gate: SuspectGate;
+export interface Attempt {
+  /** Set if the handler must not run now. */
+  readonly postponed?: Disposition | undefined;
+  /** Settled instead of running the handler, because the message has crashed the worker and has no attempts left. */
+  readonly outcome?: Outcome;
+  /** Call after the settlement. Await the result if it is a promise. */
+  readonly end?: (disposition: Disposition) => Promise<void> | undefined;
+}
 
-  constructor(options: RecordedRunsOptions) {
+export class AttemptRecorder {
+  readonly #options: AttemptRecorderOptions;
+  readonly #suspects: SuspectGate;
+
+  constructor(options: AttemptRecorderOptions) {
     this.#options = options;
-    this.#gate = gateOf(options.store);
+    this.#suspects = gateOf(options.store);
   }
 
-  /**
-   * Calls `run` once the gate admits the message and the attempt is recorded. Calls `settle` instead if the message has
-   * crashed the worker and has no attempts left.
-   */
-  async run(
-    record: DeliveryRecord,
-    run: () => Promise<Disposition>,
-    settle: (outcome: Outcome) => Promise<Disposition>,
-  ): Promise<Disposition> {
+  /** Resolves once no suspect is running and the attempt is recorded. */
+  async begin(record: DeliveryRecord): Promise<Attempt> {
     const { store, plan, clock } = this.#options;
     const key = this.#keyOf(record);
     let known: AttemptRecord | undefined;
@@ -60,55 +61,55 @@ export class RecordedRuns {
     }
     if (known !== undefined) {
       const { attempts, notBeforeMs = 0, deaths } = known;
-      if (attempts > record.history.failures) record.history = { ...record.history, failures: attempts };
+      record.restoreAttempts(attempts);
       const waitMs = notBeforeMs - clock.now();
-      if (waitMs > 0) return { kind: 'keep', delayMs: waitMs, outage: undefined };
+      if (waitMs > 0) return { postponed: { kind: 'keep', delayMs: waitMs, outage: undefined } };
       if (deaths > 0 && attempts >= plan.policy.maxDeliveries)
-        return this.ending(record, settle(processDied(attempts, deaths)));
+        return {
+          outcome: processDied(attempts, deaths),
+          end: (disposition) => void this.recordEnd(record, disposition),
+        };
     }
-    const suspect = known?.suspect ?? false;
-    const pass = await new Promise<Pass>((admitted) => this.#gate.admit(key, suspect, admitted));
-    try {
-      return this.#options.mayStart(record) ? await this.#runRecorded(record, key, suspect, run) : NOT_NOW;
-    } finally {
-      pass.leave();
-    }
-  }
-
-  /** Records the result of a run or settlement. */
-  async ending(record: DeliveryRecord, ending: Promise<Disposition>): Promise<Disposition> {
-    const disposition = await ending;
-    void this.#writeEnd(record, disposition);
-    return disposition;
+    return this.#recordStart(record, key, known?.suspect ?? false);
   }
 
   /** Resets the attempt count of a message that an operator released. */
-  forgetAttempts(record: DeliveryRecord): Promise<void> {
-    return this.#writeEnd(record, { kind: 'settled' });
+  forget(record: DeliveryRecord): Promise<void> {
+    return this.recordEnd(record, { kind: 'settled' });
   }
 
-  async #runRecorded(
-    record: DeliveryRecord,
-    key: string,
-    alone: boolean,
-    run: () => Promise<Disposition>,
-  ): Promise<Disposition> {
-    const { store, calls } = this.#options;
+  async #recordStart(record: DeliveryRecord, key: string, alone: boolean): Promise<Attempt> {
+    const { store, calls, stalls, gate, clock } = this.#options;
+    const pass = await new Promise<Pass>((admitted) => this.#suspects.admit(key, alone, admitted));
+    if (!gate.mayStart(record)) {
+      pass.leave();
+      return { postponed: NOT_NOW };
+    }
     try {
       await calls.run('recording an attempt', () => store.begin(key, { attempt: record.attempt, alone }));
-      this.#options.stalls.clear('begin');
+      stalls.clear('begin');
     } catch (error) {
+      pass.leave();
       return this.#notRecorded(record, 'begin', error);
     }
-    const disposition = this.#options.mayStart(record) ? await run() : NOT_NOW;
-    const written = this.#writeEnd(record, disposition);
-    // Until the end is recorded, a crash caused by another message would be blamed on this one.
-    if (alone) await written;
-    return disposition;
+    record.restartClock(clock.now());
+    return {
+      // A getter, because a pause or a disconnect can occur before the caller resumes.
+      get postponed() {
+        return gate.mayStart(record) ? undefined : NOT_NOW;
+      },
+      end: (disposition) => {
+        const written = this.recordEnd(record, disposition);
+        // Until the end is recorded, a crash caused by another message would be blamed on this one.
+        if (alone) return written.finally(() => pass.leave());
+        pass.leave();
+        return undefined;
+      },
+    };
   }
 
   /** The handler must not run unrecorded, because a crash would not be counted. */
-  #notRecorded(record: DeliveryRecord, call: 'find' | 'begin', error: unknown): Disposition {
+  #notRecorded(record: DeliveryRecord, call: 'find' | 'begin', error: unknown): Attempt {
     const { logger, plan, store, stalls } = this.#options;
     stalls.failed(call, toError(error));
     const fields = { ...record.lineFields(plan.name), store: store.name, againInMs: STORE_AGAIN_MS };
@@ -116,10 +117,11 @@ export class RecordedRuns {
       ...fields,
       error: toError(error),
     });
-    return { kind: 'keep', delayMs: STORE_AGAIN_MS, outage: undefined };
+    return { postponed: { kind: 'keep', delayMs: STORE_AGAIN_MS, outage: undefined } };
   }
 
-  async #writeEnd(record: DeliveryRecord, disposition: Disposition): Promise<void> {
+  /** Records the result of a run or settlement. Never rejects. */
+  async recordEnd(record: DeliveryRecord, disposition: Disposition): Promise<void> {
     const { store, logger, plan, calls } = this.#options;
     const key = this.#keyOf(record);
     const spent = attemptsSpent(record, disposition);

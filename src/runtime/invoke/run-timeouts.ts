@@ -1,0 +1,98 @@
+// Applies `timeoutMs` to handler runs, and abandons a run that ignores its signal for `abandonAfterMs`.
+import { PulseworkError } from '../../core/base/errors.js';
+import { retry } from '../../core/outcome/outcome.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Logger } from '../../ports/logger.js';
+import type { Deadline } from '../base/deadlines.js';
+import { Deadlines } from '../base/deadlines.js';
+import type { TelemetryHost } from '../hooks/telemetry-host.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+import type { DeliveryRecord } from '../state/delivery-record.js';
+import type { RunResult } from '../state/disposition.js';
+import type { HandlerRun } from './handler-run.js';
+
+export interface RunTimeoutsOptions {
+  readonly plan: Pick<HandlerPlan, 'name' | 'abandonAfterMs'>;
+  readonly timeoutMs: number;
+  readonly telemetry: TelemetryHost;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Called when the number of abandoned runs that are still executing changes. */
+  readonly onAbandoned: (count: number) => void;
+}
+
+export class RunTimeouts {
+  readonly #options: RunTimeoutsOptions;
+  readonly #timeouts: Deadlines;
+  readonly #abandonments: Deadlines;
+  #abandoned = 0;
+
+  constructor(options: RunTimeoutsOptions) {
+    this.#options = options;
+    this.#timeouts = new Deadlines(options.clock, options.timeoutMs);
+    this.#abandonments = new Deadlines(options.clock, options.plan.abandonAfterMs);
+  }
+
+  /**
+   * On timeout the signal aborts and the run fails. The outcome is withheld until the run ends or `abandonAfterMs`
+   * passes, so that a retry does not overlap it.
+   */
+  limit(record: DeliveryRecord, run: HandlerRun, running: Promise<RunResult>): Promise<RunResult> {
+    return new Promise((resolve) => {
+      let isCounted = false;
+      let deadline: Deadline | undefined;
+      const abandon = (): void => {
+        isCounted = run.giveUp();
+        if (isCounted) this.#reportAbandoned(record);
+        resolve(retry(this.#timeoutError()));
+      };
+      const expired = (): void => {
+        // A run interrupted by shutdown does not time out.
+        if (run.interruption !== undefined) return;
+        run.interrupt(this.#timeoutError());
+        deadline = this.#abandonments.add(abandon);
+      };
+      run.whenLimited((limited) => {
+        deadline?.remove();
+        if (limited) deadline = this.#timeouts.add(expired);
+      });
+      if (run.limited) deadline = this.#timeouts.add(expired);
+      void running.then((result) => {
+        deadline?.remove();
+        if (isCounted) this.#options.onAbandoned(--this.#abandoned);
+        const isLate = run.isInterruptedBy('HANDLER_TIMED_OUT') && !hasOwnTimeoutError(result);
+        resolve(isLate ? retry(this.#timeoutError()) : result);
+      });
+    });
+  }
+
+  close(): void {
+    this.#timeouts.clear();
+    this.#abandonments.clear();
+  }
+
+  #reportAbandoned(record: DeliveryRecord): void {
+    const { plan, timeoutMs, telemetry, logger, onAbandoned } = this.#options;
+    onAbandoned(++this.#abandoned);
+    logger.error('abandoned a handler that kept running after its timeout; make it stop when delivery.signal aborts', {
+      ...record.lineFields(plan.name),
+      ...telemetry.logFields(record.observer),
+      timeoutMs,
+      abandoned: this.#abandoned,
+    });
+  }
+
+  #timeoutError(): PulseworkError {
+    const { plan, timeoutMs } = this.#options;
+    return new PulseworkError(
+      'HANDLER_TIMED_OUT',
+      `handler ${JSON.stringify(plan.name)} timed out after ${timeoutMs} ms`,
+    );
+  }
+}
+
+/** A plugin's timeout error is more specific. It may name a wait that preceded the handler. */
+function hasOwnTimeoutError(result: RunResult): boolean {
+  const error = typeof result === 'object' && result.kind === 'retry' ? result.failure.error : undefined;
+  return error instanceof PulseworkError && error.code === 'HANDLER_TIMED_OUT';
+}

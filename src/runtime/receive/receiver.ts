@@ -1,0 +1,170 @@
+// The first stage of the pipeline. Receives one message at a time, drops stale and duplicate messages, and delays
+// messages that arrive before their delivery time.
+import type { MessageId } from '../../core/message/message-id.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
+import { redeliversSingly } from '../../core/message/subscription-spec.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Logger } from '../../ports/logger.js';
+import type { Subscription } from '../../ports/transport.js';
+import { brokerDeliverAtMsOf, deliverAtMsOf } from '../base/delayed-delivery.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+import { DeliveryRecord } from '../state/delivery-record.js';
+import type { DeliveryRegistry } from '../state/delivery-registry.js';
+import { NonPersistentIds, isNonPersistent, nonPersistentTopics } from '../state/non-persistent-messages.js';
+import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
+import type { TopicConnections } from '../state/topic-connections.js';
+import { MixedEntries } from './mixed-entries.js';
+import { receiveAgain } from './receive-retry.js';
+
+/** Yield after this many messages, so that a handler that feeds its own topic cannot starve I/O and timers. */
+const MESSAGES_PER_TURN = 256;
+
+/** A delivery to schedule, or a duplicate of an acknowledged message, which must be acknowledged again. */
+export type Admitted = DeliveryRecord | { readonly duplicateId: MessageId };
+
+export interface ReceiverOptions {
+  readonly plan: HandlerPlan;
+  readonly subscription: Subscription;
+  readonly connections: TopicConnections;
+  readonly registry: DeliveryRegistry;
+  readonly orderedNegativeAcks: OrderedNegativeAcks | undefined;
+  readonly stalls: { receiveFailed(error: Error): void };
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly wake: () => void;
+}
+
+export class Receiver {
+  readonly #options: ReceiverOptions;
+  readonly #stop: AbortController = new AbortController();
+  readonly #signal: AbortSignal = this.#stop.signal;
+  readonly #localIds: NonPersistentIds | undefined;
+  readonly #mixedEntries: MixedEntries | undefined;
+  #arrived: ReceivedMessage | undefined;
+  #isReceiving = false;
+  #isStopped = false;
+  #hasEnded = false;
+  #requestsThisTurn = 0;
+  #warnsOfBatches: boolean;
+
+  constructor(options: ReceiverOptions) {
+    const { plan, clock, logger } = options;
+    this.#options = options;
+    // A pattern can match non-persistent topics without starting with that prefix.
+    const isPersistent = [plan.spec, plan.retry?.spec ?? plan.spec].every(
+      (spec) => spec.pattern === undefined && nonPersistentTopics(spec) === 'none',
+    );
+    this.#localIds = isPersistent ? undefined : new NonPersistentIds(clock);
+    this.#mixedEntries = plan.ordering === 'key' ? new MixedEntries(plan.name, logger) : undefined;
+    this.#warnsOfBatches = plan.transactional !== undefined;
+  }
+
+  /** Whether `request` may be called. */
+  get isReady(): boolean {
+    return !this.#isReceiving && !this.#hasEnded && !this.#isStopped;
+  }
+
+  /** Whether the transport closed the subscription unexpectedly. */
+  get hasEnded(): boolean {
+    return this.#hasEnded;
+  }
+
+  /** Asks the transport for the next message. Calls `wake` when it can be taken. */
+  request(): void {
+    this.#isReceiving = true;
+    if (++this.#requestsThisTurn <= MESSAGES_PER_TURN) return this.#receive();
+    this.#options.clock.nextTurn(() => {
+      this.#requestsThisTurn = 0;
+      this.#receive();
+    });
+  }
+
+  /** Admits the requested message. Returns undefined if it has not arrived or needs no further action. */
+  take(): Admitted | undefined {
+    const message = this.#arrived;
+    this.#arrived = undefined;
+    return message && this.#admit(message);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#stop.abort();
+  }
+
+  #receive(): void {
+    this.#options.subscription.receive(this.#signal).then(this.#onReceived, this.#onFailed);
+  }
+
+  readonly #onReceived = (message: ReceivedMessage | undefined): void => {
+    const { logger, plan, wake } = this.#options;
+    this.#isReceiving = false;
+    // The broker redelivers the message after the subscription closes.
+    if (this.#isStopped) return;
+    this.#arrived = message;
+    if (message !== undefined) return wake();
+    this.#hasEnded = true;
+    logger.error('the transport closed the subscription unexpectedly; restart the worker to resume consuming', {
+      handler: plan.name,
+    });
+  };
+
+  readonly #onFailed = async (failure: unknown): Promise<void> => {
+    const { plan, stalls } = this.#options;
+    const onReceiveFailed = (error: Error): void => stalls.receiveFailed(error);
+    const context = { ...this.#options, handler: plan.name, signal: this.#signal, onReceiveFailed };
+    this.#onReceived(await receiveAgain(failure, context));
+  };
+
+  #admit(message: ReceivedMessage): Admitted | undefined {
+    const { connections, registry } = this.#options;
+    if (connections.isOutdated(message)) return undefined;
+    this.#mixedEntries?.arrived(message);
+    if (this.#warnsOfBatches && message.id.batchSize > 1) this.#warnOfBatches(message);
+    const arrival = registry.admit(this.#localIds?.assign(message) ?? message);
+    if (arrival instanceof DeliveryRecord) return this.#admitNew(arrival, message);
+    if (arrival.copyOf === 'acknowledged') return { duplicateId: message.id };
+    return arrival.copyOf === 'alive' && arrival.record.awaitsRedelivery ? arrival.record : undefined;
+  }
+
+  #admitNew(record: DeliveryRecord, received: ReceivedMessage): DeliveryRecord | undefined {
+    const { registry, orderedNegativeAcks } = this.#options;
+    if (orderedNegativeAcks?.sendsBack(received) !== true) return this.#delayIfEarly(record);
+    registry.giveBack(record);
+    return undefined;
+  }
+
+  /**
+   * Delays a message that arrived before its delivery time (Y-20). Uses a delayed nack if the message can be
+   * redelivered individually. Otherwise returns the record, which waits in memory.
+   */
+  #delayIfEarly(record: DeliveryRecord): DeliveryRecord | undefined {
+    const { plan, registry, clock } = this.#options;
+    const { id, letter } = record.message;
+    if (!plan.delaysInClient && !(letter !== undefined && isNonPersistent(id))) {
+      // A redelivery would raise the broker's count, and could be early again.
+      const deliverAtMs = brokerDeliverAtMsOf(record.message, plan.spec.type);
+      if (deliverAtMs > record.dueMs && deliverAtMs > clock.now()) record.delayUntil(deliverAtMs);
+      return record;
+    }
+    const dueMs = deliverAtMsOf(record.message);
+    if (dueMs <= 0) return record;
+    if (dueMs <= clock.now()) {
+      // Another worker may have nacked the message only to delay it. Assume the lower attempt count.
+      if (record.history.uncounted === 0) record.discountRedelivery();
+      return record;
+    }
+    record.delayUntil(Math.max(record.dueMs, dueMs));
+    if (!redeliversSingly(plan.spec.type) || plan.ordering !== 'none' || letter !== undefined) return record;
+    registry.defer(record, record.dueMs);
+    return undefined;
+  }
+
+  /** By default, a broker never deletes a batch whose messages were committed by different consumers. */
+  #warnOfBatches({ id }: ReceivedMessage): void {
+    this.#warnsOfBatches = false;
+    this.#options.logger.warn(
+      'transactional handler received a producer batch, which can stay in the backlog after a restart; set acknowledgmentAtBatchIndexLevelEnabled=true on the brokers or turn off producer batching',
+      { handler: this.#options.plan.name, topic: id.topic },
+    );
+  }
+}

@@ -1,0 +1,294 @@
+// The second stage of the pipeline. Decides which delivery runs next, given key order, fairness, delays and pauses.
+// Deliveries that wait for a retry hold no slot. Due retries run before new messages.
+import type { Clock } from '../../ports/clock.js';
+import type { Logger } from '../../ports/logger.js';
+import type { SubscriptionHealth } from '../../ports/runtime-view.js';
+import type { StallCause } from '../base/topic-stalls.js';
+import type { TelemetryHost } from '../hooks/telemetry-host.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+import type { DeliveryRecord, KeptState } from '../state/delivery-record.js';
+import type { DeliveryRegistry } from '../state/delivery-registry.js';
+import type { Disposition, RunResult } from '../state/disposition.js';
+import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
+import type { TopicConnections } from '../state/topic-connections.js';
+import { BlockedKeys } from './blocked-keys.js';
+import type { DeliveryPause } from './delivery-pause.js';
+import { HoldingLimits } from './holding-limits.js';
+import { KeptDeliveries } from './kept-deliveries.js';
+import { Lanes } from './lanes.js';
+import type { Outage } from './outage.js';
+import type { Pauses } from './pauses.js';
+import { ReadyDeliveries } from './ready-deliveries.js';
+import type { StalledDeliveries } from './stalled-deliveries.js';
+import type { StartGate } from './start-gate.js';
+
+/** During shutdown, shorter delays are not worth publishing to the retry topic. */
+const MIN_REPUBLISH_DELAY_MS = 10_000;
+/** How long to wait for a redelivery after the message's transaction has timed out. */
+const REDELIVERY_WAIT_MS = 30_000;
+
+export interface SchedulerOptions {
+  readonly plan: HandlerPlan;
+  readonly registry: DeliveryRegistry;
+  readonly connections: TopicConnections;
+  readonly orderedNegativeAcks: OrderedNegativeAcks | undefined;
+  readonly pauses: Pauses;
+  readonly outage: Outage;
+  readonly gate: StartGate;
+  readonly deliveryPause: DeliveryPause | undefined;
+  readonly stalled: StalledDeliveries;
+  readonly telemetry: TelemetryHost;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly wake: () => void;
+}
+
+type SchedulerHealth = Pick<
+  SubscriptionHealth,
+  'running' | 'kept' | 'blocked' | 'waitingKeys' | 'fullKey' | 'throttled'
+>;
+
+export class Scheduler {
+  readonly limits: HoldingLimits;
+  readonly blockedKeys: BlockedKeys;
+  readonly #options: SchedulerOptions;
+  /** Undefined without `ordering`. */
+  readonly #lanes: Lanes | undefined;
+  readonly #ready: ReadyDeliveries;
+  readonly #kept: KeptDeliveries;
+  readonly #dueSettlements: DeliveryRecord[] = [];
+  #running = 0;
+  /** Once set, unfinished settlements are left for redelivery. */
+  #isClosed = false;
+
+  constructor(options: SchedulerOptions) {
+    const { plan, registry, clock, logger, wake } = options;
+    this.#options = options;
+    this.#lanes = plan.ordering === 'none' ? undefined : new Lanes(plan.ordering, plan.maxLaneMessages);
+    this.#ready = new ReadyDeliveries({ plan, clock, logger, onTime: wake });
+    this.#kept = new KeptDeliveries(clock, (record) => this.#due(record));
+    this.limits = new HoldingLimits({ plan, registry, kept: this.#kept, lanes: this.#lanes, ready: this.#ready });
+    this.blockedKeys = new BlockedKeys(this.#lanes, this.#kept);
+  }
+
+  /** Number of deliveries between `next` and `release`. */
+  get inProgress(): number {
+    return this.#running;
+  }
+
+  /** Whether a drain has nothing left to wait for. */
+  get isIdle(): boolean {
+    return this.inProgress === 0 && !this.#kept.unsettled;
+  }
+
+  health(): SchedulerHealth {
+    return {
+      running: this.#running,
+      kept: this.#kept.size,
+      blocked: this.#kept.blocked.length,
+      waitingKeys: this.#lanes?.blocked ?? 0,
+      fullKey: this.limits.fullKey,
+      throttled: this.#ready.throttled,
+    };
+  }
+
+  /** Whether another message should be received. Pauses or resumes the subscription according to its limits. */
+  wantsMessage(): boolean {
+    const { pauses, outage, deliveryPause } = this.#options;
+    if (this.#running >= outage.maxInFlight) return false;
+    if (deliveryPause?.mayTake(this.#running + this.#ready.size) === false) return false;
+    pauses.set('held-full', this.limits.mustWait(pauses.has('held-full')));
+    pauses.set('lane-full', this.limits.fullKey !== undefined);
+    return !pauses.any;
+  }
+
+  /** Queues a new delivery, or a delivery whose awaited redelivery has arrived. */
+  add(record: DeliveryRecord): void {
+    if (record.state === 'returning') {
+      this.#kept.remove(record);
+      this.#requeue(record);
+    } else if (this.#lanes?.enter(record) ?? true) this.#proceed(record);
+  }
+
+  /** Returns the next delivery to invoke and gives it a slot. While a dependency is down, only its probe runs. */
+  next(): DeliveryRecord | undefined {
+    const { outage, pauses, stalled, clock } = this.#options;
+    outage.setOutputStalled(stalled.mustPause);
+    if (this.#running >= outage.maxInFlight || pauses.stopsRuns) return undefined;
+    const record = outage.open ? this.#takeProbe() : this.#ready.take();
+    if (record === undefined) return undefined;
+    this.#running++;
+    record.begin(clock.now());
+    return record;
+  }
+
+  /** Returns a delivery whose failed settlement is due for a retry. It needs no slot. */
+  nextSettlement(): DeliveryRecord | undefined {
+    return this.#dueSettlements.shift();
+  }
+
+  /** Call before settling. The result shows whether a dependency has recovered. */
+  invoked(record: DeliveryRecord, result: RunResult): void {
+    if (typeof result !== 'string') this.#options.outage.probed(record, result);
+  }
+
+  /** Frees the slot and the quota that `next` assigned. */
+  release(record: DeliveryRecord): void {
+    this.#running--;
+    this.#ready.ended(record);
+  }
+
+  /** Acts on the result of a settlement: the delivery is done, waits in memory, or returns to the broker. */
+  complete(record: DeliveryRecord, disposition: Disposition): void {
+    const { plan, stalled, outage, clock } = this.#options;
+    switch (disposition.kind) {
+      case 'settled':
+      case 'republished':
+        return this.#leaveLane(record);
+      case 'held':
+        return this.#nackLater(record);
+      case 'left':
+        // The lane stays blocked, so that later messages cannot overtake the unsettled one.
+        return stalled.delete(record);
+      case 'blocked':
+        // Let the broker hold later messages, so that the lane does not fill up.
+        if (plan.keyBlocks) this.#nackInOrder(record);
+        return this.#keep(record, 'kept');
+      case 'keep':
+        record.delayUntil(clock.now() + disposition.delayMs);
+        this.#keep(record, 'kept', disposition.stalledBy);
+        if (disposition.outage !== undefined) outage.found(disposition.outage, record);
+        return;
+      case 'returns':
+        record.delayUntil(clock.now() + (plan.transactional?.timeoutMs ?? 0) + REDELIVERY_WAIT_MS);
+        return this.#keep(record, 'returning');
+      case 'again':
+        record.delayUntil(clock.now() + disposition.delayMs);
+        return this.#keep(record, 'unsettled');
+    }
+  }
+
+  /**
+   * The broker redelivers all unacknowledged messages of the topic, possibly to another worker. Running handlers may
+   * finish. Queued messages must not start, and retries are suspended until their redelivery.
+   */
+  connectionLost(topic: string): void {
+    const { registry, outage, orderedNegativeAcks, wake } = this.#options;
+    orderedNegativeAcks?.connectionLost(topic);
+    const isOfTopic = ({ message }: DeliveryRecord): boolean => message.id.topic === topic;
+    this.#lanes?.removeWaiting(isOfTopic);
+    for (const record of this.#ready.remove(isOfTopic)) {
+      // The next message in the lane may belong to another connection.
+      this.#leaveLane(record);
+      outage.end(record);
+    }
+    for (const record of this.#kept.take((kept) => isOfTopic(kept) && !kept.outlivesConnection)) this.#suspend(record);
+    registry.connectionLost(topic);
+    wake();
+  }
+
+  /** Releases deliveries that have not started. @returns those whose long delay should move to the retry topic. */
+  drain(): readonly DeliveryRecord[] {
+    const { plan, registry, gate, clock } = this.#options;
+    gate.drain();
+    const delayed = this.#kept.take(({ pending, state, dueMs }) => {
+      const isLong = dueMs - clock.now() > MIN_REPUBLISH_DELAY_MS && dueMs !== Infinity;
+      return plan.retry !== undefined && pending === undefined && state !== 'returning' && isLong;
+    });
+    const released = [
+      ...this.#ready.remove(() => true),
+      ...(this.#lanes?.removeWaiting(() => true) ?? []),
+      ...this.#kept.take(({ pending }) => pending === undefined),
+    ];
+    for (const record of released) registry.giveBack(record);
+    return delayed;
+  }
+
+  /** Leaves all waiting deliveries for redelivery. */
+  close(): void {
+    this.#isClosed = true;
+    for (const record of this.#kept.take(() => true)) this.#giveBack(record);
+  }
+
+  #takeProbe(): DeliveryRecord | undefined {
+    return this.#ready.takeFirst((record) => this.#options.outage.isProbe(record));
+  }
+
+  /** The record is first in its lane. Run it, or resume a delay that began before a disconnect. */
+  #proceed(record: DeliveryRecord): void {
+    // After a reconnect the broker does not know that the key is blocked.
+    if (record.blockedBy !== undefined) this.#nackInOrder(record);
+    if (record.pending !== undefined) this.#keep(record, 'unsettled');
+    else if (record.dueMs > 0 && record.dueMs > this.#options.clock.now()) this.#keep(record, 'kept');
+    else this.#ready.add(record);
+  }
+
+  #leaveLane(record: DeliveryRecord): void {
+    this.#options.stalled.delete(record);
+    const next = this.#lanes?.leave(record);
+    if (next !== undefined) this.#proceed(next);
+  }
+
+  #nackLater(record: DeliveryRecord): void {
+    // The connection may have changed since the settlement was decided. Only the lane can then preserve the order.
+    if (this.#lanes !== undefined && !this.#nackInOrder(record)) return this.#keep(record, 'kept');
+    this.#options.registry.hold(record, record.dueMs);
+    this.#leaveLane(record);
+  }
+
+  /**
+   * Reports the failure to the broker and, in the same command, returns the messages queued behind it.
+   * @returns false if the broker cannot preserve the order.
+   */
+  #nackInOrder(record: DeliveryRecord): boolean {
+    const { orderedNegativeAcks, registry } = this.#options;
+    if (orderedNegativeAcks?.covers(record.message) !== true) return false;
+    const behind = this.#lanes?.takeBehind(record) ?? [];
+    for (const waiting of behind) registry.giveBack(waiting);
+    const returned = behind.map(({ message }) => message);
+    orderedNegativeAcks.failed(record.message, returned);
+    return true;
+  }
+
+  /** Keeps the record until `dueMs`. During shutdown, only settlement retries are kept. */
+  #keep(record: DeliveryRecord, state: KeptState, stalledBy: StallCause | undefined = record.pending?.stalledBy): void {
+    const { connections, stalled, registry, gate } = this.#options;
+    record.keep(state);
+    if (this.#isClosed || (gate.isDraining && state !== 'unsettled')) return this.#giveBack(record);
+    if (!record.outlivesConnection && !connections.has(record.message)) return this.#suspend(record);
+    this.#kept.add(record);
+    if (stalledBy === undefined) stalled.delete(record);
+    else stalled.set(record, stalledBy);
+    registry.resting(record);
+  }
+
+  #due(record: DeliveryRecord): void {
+    const { registry, clock, wake } = this.#options;
+    if (record.state === 'returning') registry.hold(record, clock.now());
+    if (record.state === 'unsettled') this.#dueSettlements.push(record);
+    else if (record.state === 'gone') this.#leaveLane(record);
+    else this.#requeue(record);
+    wake();
+  }
+
+  #requeue(record: DeliveryRecord): void {
+    record.requeue();
+    this.#ready.add(record);
+  }
+
+  #giveBack(record: DeliveryRecord): void {
+    const { stalled, telemetry, registry } = this.#options;
+    stalled.delete(record);
+    telemetry.dropped(record.detachSettlementObserver());
+    registry.giveBack(record);
+  }
+
+  /** After a disconnect another consumer may own the message. Wait for its redelivery. */
+  #suspend(record: DeliveryRecord): void {
+    const { telemetry, registry, outage } = this.#options;
+    telemetry.dropped(record.detachSettlementObserver());
+    registry.suspend(record);
+    outage.end(record);
+    this.#leaveLane(record);
+  }
+}

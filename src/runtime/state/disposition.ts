@@ -1,0 +1,31 @@
+// The values that the invoke and settle stages return to the pipeline.
+import type { Outcome } from '../../core/outcome/outcome.js';
+import type { StallCause } from '../base/topic-stalls.js';
+
+/** `interrupted`: stopped by shutdown. `postponed`: the handler did not start. Neither is a failure. */
+export type RunResult = Outcome | 'interrupted' | 'postponed';
+
+/**
+ * The next step for a record:
+ * - `settled`, `republished`, `left`: none.
+ * - `held`: drop the payload and nack the message when it is due.
+ * - `blocked`: keep the message until an operator intervenes.
+ * - `keep`: retry the handler in memory.
+ * - `again`: `resume` the failed settlement.
+ * - `returns`: block the key and wait for redelivery, because the transaction may not have committed.
+ */
+export type Disposition =
+  | { readonly kind: 'settled' | 'held' | 'blocked' | 'returns' }
+  /** The message is acknowledged, and its retry letter carries `attempts`. */
+  | { readonly kind: 'republished'; readonly attempts: number }
+  | { readonly kind: 'left'; readonly fatal: Error | undefined }
+  | {
+      readonly kind: 'keep';
+      readonly delayMs: number;
+      readonly outage: string | undefined;
+      readonly stalledBy?: StallCause | undefined;
+    }
+  | { readonly kind: 'again'; readonly delayMs: number };
+
+/** The run could not start because of shutdown, a disconnect or a pause. */
+export const NOT_NOW: Disposition = { kind: 'keep', delayMs: 0, outage: undefined };
