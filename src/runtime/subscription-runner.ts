@@ -102,8 +102,7 @@ export class SubscriptionRunner {
     const { receiver, pauses, connections, deadLetters, stalls } = this.#pipeline;
     if (receiver.hasEnded)
       return 'the transport closed the subscription unexpectedly; restart the worker to resume consuming';
-    if (pauses.has('abandoned-runs'))
-      return 'more handler runs than "concurrency" have timed out and are still running';
+    if (pauses.has('abandoned-runs')) return 'too many timed-out handlers are still running (more than "concurrency")';
     if (connections.suspended.length > 0)
       return `the broker of ${connections.suspended.join(', ')} does not support ordered nacks ("orderedNegativeAck: required"), so consumption is suspended; use "best-effort"`;
     if (blocked > 0) return `failed messages that need manual intervention: ${blocked}`;

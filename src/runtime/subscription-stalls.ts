@@ -20,7 +20,7 @@ const PAUSE_CAUSES: Readonly<Record<Exclude<PauseReason, 'operator'>, string>> =
   outage: 'a dependency is down',
   'held-full': 'the messages waiting for a retry have reached "maxHeld" or "maxHeldBytes"',
   'lane-full': 'too many messages of one key are waiting; see "fullKey" in health',
-  'abandoned-runs': 'more handler runs than "concurrency" have timed out and are still running',
+  'abandoned-runs': 'too many timed-out handlers are still running (more than "concurrency")',
   'broad-failure': 'most messages fail, so the circuit breaker ("deliveryPause") is open',
 };
 

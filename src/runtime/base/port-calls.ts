@@ -73,7 +73,7 @@ export class PortCalls {
 
   /** Reports the call as a stall and starts the rest of its timeout. */
   #awaitSlowCall(what: string, reject: (error: Error) => void): Deadline {
-    const error = new Error(`${what} is not getting an answer; check the broker or store behind it`);
+    const error = new Error(`${what} has not received a response; check the broker or the store`);
     let release: (() => void) | undefined = this.#slowCalls.hanging(what, error);
     const remove = (): void => {
       timeout.remove();

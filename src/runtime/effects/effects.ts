@@ -287,6 +287,6 @@ async function rollBackLate(answer: EffectAnswer<object>): Promise<void> {
 function outcomeRefused(): PulseworkError {
   return new PulseworkError(
     'EFFECTS_OUTCOME_REFUSED',
-    'a handler with "effects" must return success() without messages: they would not be committed with its effects; add them by outbox.add(transaction, ...)',
+    'a handler with "effects" must return success() without messages: they would not be part of its database transaction; add them with outbox.add(transaction, ...)',
   );
 }

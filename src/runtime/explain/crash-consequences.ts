@@ -50,7 +50,7 @@ function attemptsKnown({ spec, ordering, retry, brokerMayKeepOrder }: HandlerPla
 
 function duringRun(recordsAttempts: boolean): string {
   return recordsAttempts
-    ? 'the message is retried alone; only a crash while it runs alone counts as an attempt, and the last one fails it with cause process-died'
+    ? 'the message is retried alone; only a crash while it runs alone counts as an attempt, and after the last attempt it fails permanently with cause process-died'
     : 'the message is retried without counting the crash, so a message that crashes the worker causes a crash loop';
 }
 

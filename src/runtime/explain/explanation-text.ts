@@ -43,7 +43,7 @@ function toLines({ to, transactionTimeoutMs }: Explained): readonly string[] {
   const where = to === undefined ? ['anywhere'] : to.length === 0 ? ['nowhere'] : to;
   if (transactionTimeoutMs === undefined) return where;
   const limit = durationText(transactionTimeoutMs);
-  return [...where, `in one transaction with the acknowledgement, for ${limit} at most`];
+  return [...where, `in one transaction with the acknowledgement (transaction timeout ${limit})`];
 }
 
 function crashLines({ crashes }: Explained, crashesAs: string | undefined): readonly string[] {
@@ -74,7 +74,7 @@ export function startReport(explained: HandlerExplanation): LogFields {
 function runsText({ concurrency, batch }: Explained): string {
   if (batch === undefined) return counted(concurrency, 'run');
   const { maxMessages, maxWaitMs } = batch;
-  return `${counted(concurrency, 'batch', 'batches')} of up to ${counted(maxMessages, 'message')}, collected for ${durationText(maxWaitMs)} at most,`;
+  return `${counted(concurrency, 'batch', 'batches')} of up to ${counted(maxMessages, 'message')} (each waits up to ${durationText(maxWaitMs)} to fill)`;
 }
 
 function errorLines({ errorRules, outageRules }: Explained): readonly string[] {
@@ -125,8 +125,8 @@ function failed({ policyFailure }: WaitExplanation): boolean {
 
 function waitWords(wait: WaitExplanation, explained: Explained): string {
   const words = wait.strategies.map((strategy) => strategyWords(strategy, explained)).join(' or ');
-  const held = isLongHold(wait, explained) ? ' (long, but there is no retry letter topic)' : '';
-  const failure = failed(wait) ? ` (the default: ${wait.policyFailure ?? ''})` : '';
+  const held = isLongHold(wait, explained) ? ' (consider "retryTopic" for a delay this long)' : '';
+  const failure = failed(wait) ? ` (default delay, because the policy failed: ${wait.policyFailure ?? ''})` : '';
   return words + held + failure;
 }
 
@@ -181,7 +181,7 @@ function limitLine({ maxHeld, retryLetters, delayedDelivery }: Explained): strin
     retryLetters.length === 0 || delayedDelivery === 'client'
       ? 'the subscription pauses'
       : 'all further retries go to the retry topic';
-  return `${counted(maxHeld, 'message')} waiting in this worker; then ${beyond}`;
+  return `${counted(maxHeld, 'message')} may wait for a retry or delay in this worker; at that limit, ${beyond}`;
 }
 
 function givenUpLines(explained: Explained): string[] {

@@ -105,7 +105,7 @@ describe('a custom transport', () => {
     }));
     const worker = await start(world, { transport });
     await world.publish('orders', 1);
-    await worker.expectStall('slow-call', 'acknowledging is not getting an answer');
+    await worker.expectStall('slow-call', 'acknowledging has not received a response');
     hangs = false;
     await worker.expectRecovery();
     expect(world.backlog('orders', 's')).toBe(0);

@@ -60,7 +60,7 @@ describe('the text', () => {
                       after delivery 9: 4 min 16 s, delayed nack
         deferrals     kept in memory
         deliverAt     kept by the broker until due
-        limit         1000 messages waiting in this worker; then the subscription pauses
+        limit         1000 messages may wait for a retry or delay in this worker; at that limit, the subscription pauses
         last failure  dead letter to persistent://public/default/jobs-workers-DLQ, kept for subscription workers
                       a permanently rejected dead letter is retried, and the original stays unacknowledged
                       at most 8 min 31 s and the time of 10 runs after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome
@@ -111,7 +111,7 @@ describe('the text', () => {
                       after deliveries 2 to 3: 2 min, sent to the retry topic
         deferrals     kept in memory; if longer than 1 min, sent to persistent://public/default/jobs-workers-RETRY
         deliverAt     kept by the broker until due
-        limit         1000 messages waiting in this worker; then all further retries go to the retry topic
+        limit         1000 messages may wait for a retry or delay in this worker; at that limit, all further retries go to the retry topic
         last failure  dead letter to persistent://public/default/jobs-workers-DLQ, kept for subscription workers
                       a permanently rejected dead letter goes to persistent://public/default/too-large
                       at most 7 min 20 s after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome
@@ -157,7 +157,7 @@ describe('the text', () => {
         waits         none: a message is delivered once
         deferrals     kept in memory
         deliverAt     kept in memory until due
-        limit         1000 messages waiting in this worker; then the subscription pauses
+        limit         1000 messages may wait for a retry or delay in this worker; at that limit, the subscription pauses
         last failure  stays unacknowledged and blocks its key until you call release() or skip(); after skip():
                       dead letter to persistent://public/default/jobs-workers-DLQ, kept for subscription workers
                       a permanently rejected dead letter is retried, and the original stays unacknowledged
@@ -224,7 +224,7 @@ describe('a wait', () => {
     const backoff = fixedBackoff(minutes(11));
 
     expect(section('waits', { redelivery: { maxDeliveries: 3, backoff } })).toEqual([
-      'after deliveries 1 to 2: 11 min, delayed nack (long, but there is no retry letter topic)',
+      'after deliveries 1 to 2: 11 min, delayed nack (consider "retryTopic" for a delay this long)',
     ]);
   });
 
@@ -238,7 +238,7 @@ describe('a wait', () => {
     expect(waits.map(({ maxMs }) => maxMs)).toEqual([5_000, 2_000, 5_000]);
     expect(waits[1]?.policyFailure).toBe('the backoff threw on redelivery 1');
     expect(section('waits', { redelivery: { maxDeliveries: 4, backoff } })[1]).toBe(
-      'after delivery 2: 2 s, delayed nack (the default: the backoff threw on redelivery 1)',
+      'after delivery 2: 2 s, delayed nack (default delay, because the policy failed: the backoff threw on redelivery 1)',
     );
   });
 
@@ -273,7 +273,7 @@ describe('explain', () => {
     ]).handlers;
 
     expect(handler?.transactionTimeoutMs).toBe(5_000);
-    expect(handler?.text).toContain('in one transaction with the acknowledgement, for 5 s at most');
+    expect(handler?.text).toContain('in one transaction with the acknowledgement (transaction timeout 5 s)');
     expect(handler?.crashes).toContainEqual({
       stage: 'during the transaction',
       consequence:
@@ -288,7 +288,7 @@ describe('explain', () => {
 
     expect(changed).toMatchInlineSnapshot(`
       [
-        "the message is retried alone; only a crash while it runs alone counts as an attempt, and the last one fails it with cause process-died",
+        "the message is retried alone; only a crash while it runs alone counts as an attempt, and after the last attempt it fails permanently with cause process-died",
         "the message is redelivered at once and waits until the retry time in the attempt store",
         "the message is redelivered at once and waits until the retry time in the attempt store",
         "continues from the attempt store",
@@ -330,7 +330,7 @@ describe('of a batch handler', () => {
     const handler = defineHandler({ ...jobs, batch, handle: (deliveries) => deliveries.map(() => success()) });
 
     expect(explain([handler]).text).toContain(
-      'workers, shared, 16 batches of up to 5 messages, collected for 200 ms at most, at a time',
+      'workers, shared, 16 batches of up to 5 messages (each waits up to 200 ms to fill) at a time',
     );
   });
 });

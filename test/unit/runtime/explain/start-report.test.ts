@@ -26,7 +26,7 @@ describe('the start-up report', () => {
       [
         'info',
         'plain',
-        'delayed nack (4 min to 8 min), delayed nack (long, but there is no retry letter topic) (16 min)',
+        'delayed nack (4 min to 8 min), delayed nack (consider "retryTopic" for a delay this long) (16 min)',
       ],
       ['info', 'letters', 'delayed nack (4 min to 8 min), sent to the retry topic (16 min)'],
       [
