@@ -204,7 +204,7 @@ function guardsOf({ idempotent, effects }: HandlerOptions): Pick<HandlerPlan, 'i
 }
 
 function specOf(
-  { name, source, subscription }: HandlerDefinition,
+  { name, source, subscription, options }: HandlerDefinition,
   { type, initialPosition, prefetch, ordering, orderedNegativeAck }: PlannedSpecOptions,
   topics: readonly string[],
   context: PlanContext,
@@ -217,6 +217,7 @@ function specOf(
     type,
     initialPosition,
     prefetch,
+    ...(options.prefetch === undefined && { adaptivePrefetch: true }),
     consumerName: context.consumerName(name),
     ...(type === 'key-shared' && ordering === 'key' && { orderedNegativeAck }),
   };
@@ -272,9 +273,9 @@ function retryPlan(
   const named = retryTopic === true ? undefined : fullName(retryTopic);
   const topicFor = (topic: string): string => named ?? retryTopicName(topic, spec.subscription);
   const topics = named === undefined ? [...new Set(spec.topics.map(topicFor))] : [named];
-  const { subscription, prefetch, consumerName } = spec;
+  const { subscription, prefetch, adaptivePrefetch, consumerName } = spec;
   const shared = { type: 'shared', initialPosition: 'earliest' } as const;
-  return { spec: { topics, subscription, prefetch, consumerName, ...shared }, topicFor };
+  return { spec: { topics, subscription, prefetch, adaptivePrefetch, consumerName, ...shared }, topicFor };
 }
 
 /** Returns a function that maps a topic name in code to its full name. */
