@@ -51,8 +51,10 @@ export interface SubscriptionHealth {
   readonly pausedBy: readonly PauseReason[];
   /** The handler's dependencies that any subscription has reported as down. */
   readonly dependenciesDown: readonly string[];
-  /** Handler runs in progress. */
+  /** Deliveries that occupy a concurrency slot. */
   readonly running: number;
+  /** Finished deliveries that wait for broker receipts without a slot. */
+  readonly pendingSettlements?: number | undefined;
   /** Age of the oldest run in progress, in milliseconds. Undefined if there is none. */
   readonly oldestRunMs: number | undefined;
   /** When the last run started, epoch milliseconds; undefined before the first. */

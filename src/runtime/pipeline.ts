@@ -34,6 +34,7 @@ import { Settler } from './settle/settler.js';
 import { TransactionalSettlement } from './settle/transactional-settlement.js';
 import { DeliveryRegistry } from './state/delivery-registry.js';
 import { OrderedNegativeAcks } from './state/ordered-negative-acks.js';
+import { Slots } from './state/slots.js';
 import { TopicConnections } from './state/topic-connections.js';
 import { SubscriptionStalls } from './subscription-stalls.js';
 
@@ -64,6 +65,7 @@ interface Shared extends Services {
   readonly connections: TopicConnections;
   readonly registry: DeliveryRegistry;
   readonly orderedNegativeAcks: OrderedNegativeAcks | undefined;
+  readonly slots: Slots;
   readonly pauses: Pauses;
   readonly outage: Outage;
   readonly gate: StartGate;
@@ -138,6 +140,7 @@ function createShared(services: Services): Shared {
     orderedNegativeAcks,
     pauses,
     outage,
+    slots: new Slots(plan, wake),
     gate: new StartGate(pauses, outage, connections),
     deliveryPause: plan.deliveryPause && new DeliveryPause({ policy: plan.deliveryPause, pauses, clock, wake }),
     followUps: new FollowUps(plan, services),

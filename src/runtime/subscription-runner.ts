@@ -50,7 +50,7 @@ export class SubscriptionRunner {
 
   /** Number of deliveries whose handler or settlement is in progress. */
   get running(): number {
-    return this.#pipeline.scheduler.inProgress;
+    return this.#pipeline.slots.inProgress;
   }
 
   health(): SubscriptionHealth {

@@ -88,6 +88,14 @@ export interface HandlerOptions {
   readonly initialPosition?: InitialPosition | undefined;
   /** Maximum concurrent runs, or concurrent batches for a batch handler. @default 16; 1 on Exclusive and Failover */
   readonly concurrency?: number | undefined;
+  /**
+   * Maximum finished deliveries that wait for broker receipts without occupying a `concurrency` slot. A crash can
+   * repeat them. With 0, each delivery keeps its slot until its acknowledgement is confirmed.
+   * @default 1000
+   */
+  readonly maxPendingSettlements?: number | undefined;
+  /** Maximum payload bytes of those deliveries and their outgoing messages. @default 16 MiB */
+  readonly maxPendingSettlementBytes?: number | undefined;
   /** Handles messages one at a time and in order, per `key` or per `partition`. @default 'none' */
   readonly ordering?: Ordering | undefined;
   /**
@@ -205,6 +213,8 @@ export const HANDLER_OPTION_NAMES = [
   'type',
   'initialPosition',
   'concurrency',
+  'maxPendingSettlements',
+  'maxPendingSettlementBytes',
   'ordering',
   'prefetch',
   'redelivery',

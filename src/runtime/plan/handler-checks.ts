@@ -163,6 +163,10 @@ function checkOptions(options: HandlerOptions, place: HandlerPlace, check: Optio
   check.oneOf('initialPosition', options.initialPosition, ['earliest', 'latest']);
   check.positiveInteger('concurrency', options.concurrency);
   check.oneOf('ordering', options.ordering, ['none', 'key', 'partition']);
+  const { maxPendingSettlements: window = 0 } = options;
+  if (!Number.isSafeInteger(window) || window < 0)
+    check.problem(`"maxPendingSettlements" must be 0 or a positive integer, got ${describeValue(window)}`);
+  check.positiveInteger('maxPendingSettlementBytes', options.maxPendingSettlementBytes);
   check.positiveInteger('prefetch', options.prefetch);
   checkRedeliveryPolicy(options.redelivery, check);
   check.durationMs('timeoutMs', options.timeoutMs, { minMs: 1 });

@@ -52,6 +52,8 @@ export interface HandlerPlan {
   readonly batch: BatchLimits | undefined;
   /** Deliveries in the HandlerInvoker at a time, so that `concurrency` runs of full batches are possible. */
   readonly maxInFlight: number;
+  readonly maxPendingSettlements: number;
+  readonly maxPendingSettlementBytes: number;
   readonly ordering: Ordering;
   /** Whether ordered nacks (PIP-493) are used to preserve key order after a failure. */
   readonly brokerMayKeepOrder: boolean;
@@ -113,6 +115,8 @@ export const DEFAULT_HANDLER_OPTIONS = {
   type: 'shared',
   initialPosition: 'earliest',
   concurrency: 16,
+  maxPendingSettlements: 1_000,
+  maxPendingSettlementBytes: 16 * 1024 * 1024,
   ordering: 'none',
   onError: [],
   outage: [],
@@ -165,6 +169,8 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
     concurrency,
     batch,
     maxInFlight,
+    maxPendingSettlements: options.maxPendingSettlements,
+    maxPendingSettlementBytes: options.maxPendingSettlementBytes,
     ordering: options.ordering,
     brokerMayKeepOrder: brokerMayKeepOrder(spec, context.capabilities),
     policy: resolveRedeliveryPolicy(options.redelivery, resolveRedeliveryPolicy(context.redelivery)),

@@ -9,6 +9,7 @@ export class Lanes {
   /** The waiting records of each lane, excluding its head. */
   readonly #lanes = new Map<string, DeliveryRecord[]>();
   #fullLanes = 0;
+  #waiting = 0;
   #waitingBytes = 0;
 
   /** @param maxWaiting messages behind a head at which its lane is full. */
@@ -41,6 +42,11 @@ export class Lanes {
     return key === undefined ? 0 : (this.#lanes.get(key)?.length ?? 0);
   }
 
+  /** Number of records behind a head. */
+  get waiting(): number {
+    return this.#waiting;
+  }
+
   /** Payload bytes of everything that waits behind a head. */
   get waitingBytes(): number {
     return this.#waitingBytes;
@@ -56,7 +62,7 @@ export class Lanes {
       return true;
     }
     waiting.push(record);
-    this.#waitingBytes += record.payloadBytes;
+    this.#count(record, 1);
     if (waiting.length === this.#maxWaiting) this.#fullLanes++;
     return false;
   }
@@ -69,7 +75,7 @@ export class Lanes {
     if (waiting.length === this.#maxWaiting) this.#fullLanes--;
     const next = waiting.shift();
     if (next === undefined) this.#lanes.delete(key);
-    else this.#waitingBytes -= next.payloadBytes;
+    else this.#count(next, -1);
     return next;
   }
 
@@ -91,8 +97,13 @@ export class Lanes {
     const kept = waiting.filter((record) => !matches(record));
     if (waiting.length >= this.#maxWaiting && kept.length < this.#maxWaiting) this.#fullLanes--;
     this.#lanes.set(key, kept);
-    for (const record of taken) this.#waitingBytes -= record.payloadBytes;
+    for (const record of taken) this.#count(record, -1);
     return taken;
+  }
+
+  #count(record: DeliveryRecord, change: 1 | -1): void {
+    this.#waiting += change;
+    this.#waitingBytes += change * record.payloadBytes;
   }
 
   /** The name of its lane. A message without a key has no order to keep. */

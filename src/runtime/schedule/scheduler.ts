@@ -10,6 +10,7 @@ import type { DeliveryRecord, KeptState } from '../state/delivery-record.js';
 import type { DeliveryRegistry } from '../state/delivery-registry.js';
 import type { Disposition, RunResult } from '../state/disposition.js';
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
+import type { Slots } from '../state/slots.js';
 import type { TopicConnections } from '../state/topic-connections.js';
 import { BlockedKeys } from './blocked-keys.js';
 import type { DeliveryPause } from './delivery-pause.js';
@@ -21,6 +22,7 @@ import type { Pauses } from './pauses.js';
 import { ReadyDeliveries } from './ready-deliveries.js';
 import type { StalledDeliveries } from './stalled-deliveries.js';
 import type { StartGate } from './start-gate.js';
+import { TimeSlice } from './time-slice.js';
 
 /** During shutdown, shorter delays are not worth publishing to the retry topic. */
 const MIN_REPUBLISH_DELAY_MS = 10_000;
@@ -32,6 +34,7 @@ export interface SchedulerOptions {
   readonly registry: DeliveryRegistry;
   readonly connections: TopicConnections;
   readonly orderedNegativeAcks: OrderedNegativeAcks | undefined;
+  readonly slots: Slots;
   readonly pauses: Pauses;
   readonly outage: Outage;
   readonly gate: StartGate;
@@ -45,7 +48,7 @@ export interface SchedulerOptions {
 
 type SchedulerHealth = Pick<
   SubscriptionHealth,
-  'running' | 'kept' | 'blocked' | 'waitingKeys' | 'fullKey' | 'throttled'
+  'running' | 'pendingSettlements' | 'kept' | 'blocked' | 'waitingKeys' | 'fullKey' | 'throttled'
 >;
 
 export class Scheduler {
@@ -57,7 +60,7 @@ export class Scheduler {
   readonly #ready: ReadyDeliveries;
   readonly #kept: KeptDeliveries;
   readonly #dueSettlements: DeliveryRecord[] = [];
-  #running = 0;
+  readonly #slice: TimeSlice;
   /** Once set, unfinished settlements are left for redelivery. */
   #isClosed = false;
 
@@ -67,23 +70,22 @@ export class Scheduler {
     this.#lanes = plan.ordering === 'none' ? undefined : new Lanes(plan.ordering, plan.maxLaneMessages);
     this.#ready = new ReadyDeliveries({ plan, clock, logger, onTime: wake });
     this.#kept = new KeptDeliveries(clock, (record) => this.#due(record));
+    this.#slice = new TimeSlice(clock, wake);
     this.limits = new HoldingLimits({ plan, registry, kept: this.#kept, lanes: this.#lanes, ready: this.#ready });
     this.blockedKeys = new BlockedKeys(this.#lanes, this.#kept);
   }
 
-  /** Number of deliveries between `next` and `release`. */
-  get inProgress(): number {
-    return this.#running;
-  }
-
   /** Whether a drain has nothing left to wait for. */
   get isIdle(): boolean {
-    return this.inProgress === 0 && !this.#kept.unsettled;
+    return this.#options.slots.inProgress === 0 && !this.#kept.unsettled;
   }
 
   health(): SchedulerHealth {
+    const { slots, plan } = this.#options;
+    const running = Math.min(slots.occupied, plan.maxInFlight);
     return {
-      running: this.#running,
+      running,
+      pendingSettlements: slots.inProgress - running,
       kept: this.#kept.size,
       blocked: this.#kept.blocked.length,
       waitingKeys: this.#lanes?.blocked ?? 0,
@@ -94,9 +96,10 @@ export class Scheduler {
 
   /** Whether another message should be received. Pauses or resumes the subscription according to its limits. */
   wantsMessage(): boolean {
-    const { pauses, outage, deliveryPause } = this.#options;
-    if (this.#running >= outage.maxInFlight) return false;
-    if (deliveryPause?.mayTake(this.#running + this.#ready.size) === false) return false;
+    const { slots, pauses, outage, deliveryPause } = this.#options;
+    const busy = this.#mayReadAhead() ? slots.occupied : slots.inProgress;
+    if (busy >= outage.maxInFlight || this.#slice.isOver) return false;
+    if (deliveryPause?.mayTake(slots.unfinished + this.#ready.size) === false) return false;
     pauses.set('held-full', this.limits.mustWait(pauses.has('held-full')));
     pauses.set('lane-full', this.limits.fullKey !== undefined);
     return !pauses.any;
@@ -112,13 +115,16 @@ export class Scheduler {
 
   /** Returns the next delivery to invoke and gives it a slot. While a dependency is down, only its probe runs. */
   next(): DeliveryRecord | undefined {
-    const { outage, pauses, stalled, clock } = this.#options;
+    const { slots, outage, pauses, stalled, clock } = this.#options;
     outage.setOutputStalled(stalled.mustPause);
-    if (this.#running >= outage.maxInFlight || pauses.stopsRuns) return undefined;
+    if (this.#ready.size === 0 && !outage.open) return undefined;
+    if (slots.occupied >= outage.maxInFlight || pauses.stopsRuns) return undefined;
+    const nowMs = clock.now();
+    if (!this.#slice.allows(nowMs)) return undefined;
     const record = outage.open ? this.#takeProbe() : this.#ready.take();
     if (record === undefined) return undefined;
-    this.#running++;
-    record.begin(clock.now());
+    slots.take();
+    record.beginRun(nowMs);
     return record;
   }
 
@@ -134,7 +140,7 @@ export class Scheduler {
 
   /** Frees the slot and the quota that `next` assigned. */
   release(record: DeliveryRecord): void {
-    this.#running--;
+    this.#options.slots.release();
     this.#ready.ended(record);
   }
 
@@ -208,6 +214,16 @@ export class Scheduler {
   close(): void {
     this.#isClosed = true;
     for (const record of this.#kept.take(() => true)) this.#giveBack(record);
+  }
+
+  /**
+   * Whether a slot that the window has freed should receive another message. Once messages only queue behind their
+   * keys, receiving more would fill a lane and pause a healthy subscription.
+   */
+  #mayReadAhead(): boolean {
+    const { slots, plan } = this.#options;
+    const queued = (this.#lanes?.waiting ?? 0) + this.#ready.throttled;
+    return queued === 0 || queued < Math.min(slots.inWindow, plan.maxLaneMessages - 1);
   }
 
   #takeProbe(): DeliveryRecord | undefined {

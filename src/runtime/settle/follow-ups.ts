@@ -38,14 +38,9 @@ export class FollowUps {
     this.#calls = parts.calls;
   }
 
-  /** Publishes `messages` and waits for every receipt. A retry resumes from the progress in `pending`. */
-  async publish(
-    record: DeliveryRecord,
-    messages: readonly OutgoingMessage[],
-    pending: PendingSettlement,
-  ): Promise<PublishFailure | undefined> {
-    const failure = await this.encode(record, messages, pending);
-    return failure ?? this.#publishers.publishAll(pending.publishes ?? [], pending.observer);
+  /** Publishes the encoded messages that have no receipt yet, and waits for their receipts. */
+  publish({ publishes = [], observer }: PendingSettlement): Promise<PublishFailure | undefined> {
+    return this.#publishers.publishAll(publishes, observer);
   }
 
   /** Publishes the encoded messages in a transaction. Receipts from an earlier transaction are discarded. */

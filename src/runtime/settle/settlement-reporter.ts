@@ -30,9 +30,18 @@ export class SettlementReporter {
     this.#options = options;
   }
 
+  /**
+   * Tells the circuit breaker, once. A success must count before its acknowledgement is confirmed. Otherwise failures,
+   * which need no receipt, would appear to be consecutive.
+   */
+  countResult(pending: PendingSettlement): void {
+    if (!pending.isCounted) this.#options.deliveryPause?.settled(pending.settlement);
+    pending.isCounted = true;
+  }
+
   settled(record: DeliveryRecord, pending: PendingSettlement): void {
-    const { plugins, telemetry, logger, deliveryPause } = this.#options;
-    if (pending.byPerson !== true) deliveryPause?.settled(pending.settlement);
+    const { plugins, telemetry, logger } = this.#options;
+    this.countResult(pending);
     const level = levelOf(pending);
     const logged = logger.isEnabled?.(level) ?? true;
     const { observer } = pending;

@@ -32,6 +32,8 @@ import { isNonPersistent } from '../state/non-persistent-messages.js';
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
 import type { PendingSettlement } from '../state/pending-settlement.js';
 import { newSettlement } from '../state/pending-settlement.js';
+import type { Slots } from '../state/slots.js';
+import { AckGroups } from './ack-groups.js';
 import { CopyAcknowledgements } from './copy-acknowledgements.js';
 import type { DeadLetterPublisher } from './dead-letter-publisher.js';
 import type { FollowUps } from './follow-ups.js';
@@ -57,6 +59,7 @@ export interface SettlerOptions {
   readonly subscription: Subscription;
   readonly registry: DeliveryRegistry;
   readonly orderedNegativeAcks: OrderedNegativeAcks | undefined;
+  readonly slots: Slots;
   readonly followUps: FollowUps;
   /** Undefined for a handler without transactions. */
   readonly transactions: TransactionalSettlement | undefined;
@@ -73,10 +76,12 @@ export interface SettlerOptions {
 
 export class Settler {
   readonly #options: SettlerOptions;
+  readonly #acks: AckGroups;
   readonly #copies: CopyAcknowledgements;
 
   constructor(options: SettlerOptions) {
     this.#options = options;
+    this.#acks = new AckGroups(options.subscription, options.calls);
     this.#copies = new CopyAcknowledgements(options);
   }
 
@@ -101,24 +106,24 @@ export class Settler {
 
   /** Resumes a failed settlement. */
   async resume(record: DeliveryRecord): Promise<Disposition> {
-    record.begin(this.#options.clock.now());
+    record.beginSettlement(this.#options.clock.now());
     return record.pending === undefined ? GIVEN_BACK : this.#perform(record, record.pending);
   }
 
   /** Applies `deadLetter` to a blocked message that an operator skipped. */
   async skipBlocked(record: DeliveryRecord, { outcome, ...why }: FinalFailure): Promise<Disposition> {
     const { plan, clock } = this.#options;
-    record.begin(clock.now());
+    record.beginSettlement(clock.now());
     record.unblock();
     const settlement = settlementOfGivenUp(why, deadLetterChoice(plan, record.message));
-    const decided = { startedMs: clock.now(), observer: undefined, byPerson: true } as const;
+    const decided = { startedMs: clock.now(), observer: undefined, byOperator: true } as const;
     return this.#perform(record, newSettlement(outcome, settlement, decided));
   }
 
   /** Moves a waiting message to the retry topic to preserve its delay. On failure it is left for redelivery. */
   async republish(record: DeliveryRecord): Promise<void> {
     const { clock, registry } = this.#options;
-    record.begin(clock.now());
+    record.beginSettlement(clock.now());
     const delayMs = record.dueMs - clock.now();
     const outcome = defer(delayMs, 'the runtime is shutting down');
     const facts = { strategy: 'republish', delayMs, spendsAttempt: false, outage: undefined } as const;
@@ -133,8 +138,9 @@ export class Settler {
     this.#copies.add(id);
   }
 
-  /** Stops retrying acknowledgements of duplicates. */
+  /** Sends grouped acknowledgements and stops retrying those of duplicates. */
   close(): void {
+    this.#acks.flush();
     this.#copies.close();
   }
 
@@ -195,22 +201,46 @@ export class Settler {
     messages: readonly OutgoingMessage[],
   ): Promise<Disposition> {
     const { transactions, followUps } = this.#options;
+    // A transaction keeps its slot, so that `concurrency` also limits the open transactions.
     if (transactions !== undefined)
       return this.#transacted(record, pending, await transactions.perform(record, messages, pending));
-    const failure = await followUps.publish(record, messages, pending);
+    const failure =
+      (await followUps.encode(record, messages, pending)) ?? (await this.#publishEncoded(record, pending));
     return failure === undefined ? this.#acknowledge(record, pending) : this.#followUpFailed(record, pending, failure);
   }
 
+  async #publishEncoded(record: DeliveryRecord, pending: PendingSettlement): Promise<PublishFailure | undefined> {
+    const { followUps, slots } = this.#options;
+    const publishing = followUps.publish(pending);
+    if (!record.hasSlot) return publishing;
+    const [count, bytes] = [pending.publishes?.length ?? 0, retainedBytes(record, pending)];
+    let failure: PublishFailure | undefined;
+    try {
+      slots.publishSent(count, bytes);
+      failure = await publishing;
+      return failure;
+    } finally {
+      slots.publishEnded(count, bytes, failure === undefined);
+    }
+  }
+
   async #acknowledge(record: DeliveryRecord, pending: PendingSettlement): Promise<Disposition> {
-    const { calls, subscription, registry, reporter, telemetry, orderedNegativeAcks } = this.#options;
+    const { registry, reporter, telemetry, orderedNegativeAcks } = this.#options;
+    const slots = record.hasSlot ? this.#options.slots : undefined;
+    const bytes = retainedBytes(record, pending);
     const { id } = record.message;
+    reporter.countResult(pending);
     orderedNegativeAcks?.acknowledging(id);
     const observed = telemetry.startAcknowledge(pending.observer);
+    const receipt = this.#acks.add(id);
     try {
-      await calls.run('acknowledging', () => subscription.acknowledge([id]));
+      slots?.acknowledgementSent(bytes);
+      await receipt;
     } catch (error) {
       telemetry.failed(observed, toError(error));
       return this.#again(record, pending, 'acknowledging', { kind: 'passing', error: toError(error) });
+    } finally {
+      slots?.acknowledgementEnded(bytes);
     }
     telemetry.done(observed);
     registry.settled(record);
@@ -331,6 +361,10 @@ export class Settler {
     reporter.settlementFailed(record, pending, call, error, delayMs);
     return { kind: 'again', delayMs };
   }
+}
+
+function retainedBytes({ payloadBytes }: DeliveryRecord, { publishes }: PendingSettlement): number {
+  return publishes?.reduce((sum, { message }) => sum + (message.payload?.length ?? 0), payloadBytes) ?? payloadBytes;
 }
 
 /** An unreadable entry is never acknowledged without a dead letter. */

@@ -49,6 +49,7 @@ export class DeliveryRecord {
   #observer: RunObserver | undefined;
   #dueMs = 0;
   #needsRedeliveryRequest = false;
+  #hasSlot = false;
 
   /** @param brokerCounts whether the broker's redelivery count includes only failures. */
   constructor(message: ArrivedMessage, history: FailureHistory, brokerCounts = true) {
@@ -110,6 +111,11 @@ export class DeliveryRecord {
     return this.#dueMs;
   }
 
+  /** False for a settlement that no run started, such as a retry. */
+  get hasSlot(): boolean {
+    return this.#hasSlot;
+  }
+
   /** The id of the original message. Stable across attempts and retry topics. */
   get originId(): string {
     return this.message.letter?.originId ?? formatMessageId(this.message.id);
@@ -151,8 +157,17 @@ export class DeliveryRecord {
     return { handler, topic, messageId: formatMessageId(message.id), attempt };
   }
 
-  /** Marks the start of a run or settlement. */
-  begin(nowMs: number): void {
+  beginRun(nowMs: number): void {
+    this.#begin(nowMs, true);
+  }
+
+  /** Starts a settlement without a handler run. */
+  beginSettlement(nowMs: number): void {
+    this.#begin(nowMs, false);
+  }
+
+  #begin(nowMs: number, hasSlot: boolean): void {
+    this.#hasSlot = hasSlot;
     this.#state = 'running';
     this.#startedMs = nowMs;
     this.#observer = undefined;

@@ -11,8 +11,6 @@ import type { ArrivedMessage } from './arrived-message.js';
 export interface PendingSettlement {
   readonly outcome: Outcome;
   readonly settlement: Settlement;
-  /** Set if an operator triggered the settlement instead of a run. */
-  readonly byPerson?: true | undefined;
   /** When the run started, for the report. */
   readonly startedMs: number;
   readonly observer: RunObserver | undefined;
@@ -22,26 +20,33 @@ export interface PendingSettlement {
   transaction: AcknowledgedIn | undefined;
   /** The broker rejected the last publish. A drain does not wait for the retry. */
   refused: boolean;
+  /** Whether the circuit breaker has seen the result, or must not see it. */
+  isCounted: boolean;
   /** Why the last call failed. */
   stalledBy: StallCause | undefined;
   /** Number of failed calls, used for backoff. */
   failures: number;
 }
 
+interface SettlementOrigin extends Pick<PendingSettlement, 'startedMs' | 'observer'> {
+  /** Set if an operator triggered the settlement instead of a run. */
+  readonly byOperator?: true | undefined;
+}
+
 export function newSettlement(
   outcome: Outcome,
   settlement: Settlement,
-  { startedMs, observer, byPerson }: Pick<PendingSettlement, 'startedMs' | 'observer' | 'byPerson'>,
+  { startedMs, observer, byOperator }: SettlementOrigin,
 ): PendingSettlement {
   return {
     outcome,
     settlement,
-    byPerson,
     startedMs,
     observer,
     publishes: undefined,
     transaction: undefined,
     refused: false,
+    isCounted: byOperator === true,
     stalledBy: undefined,
     failures: 0,
   };

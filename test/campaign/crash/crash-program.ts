@@ -22,6 +22,7 @@ import {
 } from '../../../src/index.js';
 import type { Cut } from '../../../src/testing.js';
 import { AttemptMemory, CrashWorld, FAULTS, memoryAttemptStore } from '../../../src/testing.js';
+import { settlementWindowOf } from '../settlement-window.js';
 
 export const JOBS = 'jobs';
 export const WORKERS = 'workers';
@@ -95,7 +96,7 @@ export function crashProgram(seed: number): CrashProgram {
     seed,
     jobs,
     batched: random() < 0.3,
-    options: { ...pick(SHAPES), concurrency: pick([1, 2, 16]) },
+    options: { ...pick(SHAPES), concurrency: pick([1, 2, 16]), maxPendingSettlements: settlementWindowOf(seed) },
     recordsAttempts: random() < 0.3,
     isIdempotent: random() < 0.2,
     drainAfterMs: random() < 0.25 ? Math.floor(random() * 20_000) : undefined,

@@ -18,6 +18,7 @@ import { embedded } from '../../../src/embedded.js';
 import type { FaultName, FaultOptions, TestRuntime } from '../../../src/testing.js';
 import { testRuntime } from '../../../src/testing.js';
 import { scattered } from '../../support/seeded.js';
+import { settlementWindowOf } from '../settlement-window.js';
 
 interface Job {
   readonly n: number;
@@ -61,7 +62,14 @@ export async function runFaultProgram(seed: number, options: FaultShape): Promis
   const random = scattered(seed);
   const pick = <T>(list: readonly T[]): T => list[Math.floor(random() * list.length)] as T;
   const handle = (delivery: Delivery<Job>): Promise<Outcome> => book.handle(delivery);
-  const shared = { name: 'worker', source: jobs, subscription: 'work', redelivery, ...options } as const;
+  const shared = {
+    name: 'worker',
+    source: jobs,
+    subscription: 'work',
+    redelivery,
+    maxPendingSettlements: settlementWindowOf(seed),
+    ...options,
+  } as const;
   const takesMany = options.ordering === undefined && random() < 0.3;
   const worker = takesMany
     ? defineHandler({

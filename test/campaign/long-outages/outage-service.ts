@@ -5,6 +5,7 @@ import type { MemoryOutbox } from 'pulsework/testing';
 import type { WorkflowStore } from 'pulsework/workflow';
 import { Workflows, defineWorkflow } from 'pulsework/workflow';
 import { z } from 'zod';
+import { settlementWindowOf } from '../settlement-window.js';
 
 export const ROUTES = ['plain', 'ordered', 'transactional', 'poison', 'retry', 'direct', 'outbox', 'workflow'] as const;
 export type Route = (typeof ROUTES)[number];
@@ -23,21 +24,6 @@ const forward = defineWorkflow({
   run: (flow, n) => flow.publish(output('workflow'), n),
 });
 
-function handler(
-  route: Route,
-  handle: (n: number, attempt: number) => Outcome | Promise<Outcome>,
-  options: HandlerOptions = {},
-) {
-  return defineHandler({
-    ...options,
-    name: route,
-    source: topic<number>(`${route}-in`),
-    subscription: 'work',
-    deadLetterTopic: route === 'poison' ? 'poison-out' : 'unexpected',
-    handle: ({ payload, attempt }) => handle(payload, attempt),
-  });
-}
-
 export async function startWorker(parts: {
   transport: Transport;
   logger: Logger;
@@ -46,6 +32,22 @@ export async function startWorker(parts: {
   store: WorkflowStore;
 }): Promise<Runtime> {
   const { store, ...options } = parts;
+  const maxPendingSettlements = settlementWindowOf(Math.floor(parts.random() * 1_000));
+  function handler(
+    route: Route,
+    handle: (n: number, attempt: number) => Outcome | Promise<Outcome>,
+    own: HandlerOptions = {},
+  ) {
+    return defineHandler({
+      maxPendingSettlements,
+      ...own,
+      name: route,
+      source: topic<number>(`${route}-in`),
+      subscription: 'work',
+      deadLetterTopic: route === 'poison' ? 'poison-out' : 'unexpected',
+      handle: ({ payload, attempt }) => handle(payload, attempt),
+    });
+  }
   const runtime: Runtime = await Runtime.start({
     ...options,
     handlers: [

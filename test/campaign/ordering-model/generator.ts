@@ -2,6 +2,7 @@
 import { FAULTS } from '../../../src/testing.js';
 import { scattered } from '../../support/seeded.js';
 import type { Ending, Job, Mode, Program, Setting, Step } from './program.js';
+import { settlementWindowOf } from '../settlement-window.js';
 
 /** Pairs of keys that share a slot on the consistent ring (K-04), and two of their own. */
 const KEYS = ['key-107', 'key-411', 'key-12', 'key-540', 'A', 'B'] as const;
@@ -27,7 +28,7 @@ export function programOf(seed: number, mode: Mode): Program {
   for (let left = chances.whole(6, 30); left > 0; left--) {
     steps.push(stepOf(chances.oneOf(kinds), { chances, jobOf, hasMixedBatches }));
   }
-  return { setting, steps };
+  return { setting: { ...setting, maxPendingSettlements: settlementWindowOf(seed) }, steps };
 }
 
 function chancesOf(seed: number): Chances {

@@ -103,6 +103,7 @@ export class ModelProcess {
       handlers: [
         defineHandler({
           ...{ name: 'ledger', source: topic(SOURCE), subscription: SUBSCRIPTION, type: 'key-shared', ordering: 'key' },
+          maxPendingSettlements: this.#facts.setting.maxPendingSettlements,
           ...{ concurrency, maxLaneMessages, onDeadLetter: keyBlocks ? 'block-key' : 'continue' },
           orderedNegativeAck: mode === 'disabled' ? 'disabled' : 'best-effort',
           redelivery: { maxDeliveries, backoff: fixedBackoff(backoffMs) },

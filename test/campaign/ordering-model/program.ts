@@ -44,6 +44,7 @@ export interface Setting {
   readonly mode: Mode;
   readonly partitions: number;
   readonly concurrency: number;
+  readonly maxPendingSettlements?: number | undefined;
   readonly prefetch: number;
   readonly maxDeliveries: number;
   readonly backoffMs: number;

@@ -32,6 +32,8 @@ const everyOption = {
   concurrency: 3,
   ordering: 'key',
   prefetch: 7,
+  maxPendingSettlements: 9,
+  maxPendingSettlementBytes: 900,
   redelivery: { maxDeliveries: 4, backoff: fixedBackoff(5) },
   timeoutMs: 100,
   abandonAfterMs: 200,

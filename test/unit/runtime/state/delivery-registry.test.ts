@@ -55,7 +55,7 @@ describe('copies', () => {
     const record = admitNew(message(1));
     const copy = message(1, {}, 0, 2);
     expect(registry.admit(copy)).toEqual({ copyOf: 'alive', record });
-    record.begin(0);
+    record.beginRun(0);
     expect(registry.admit(copy)).toEqual({ copyOf: 'alive', record });
     expect(record.message).toBe(copy);
   });
@@ -131,7 +131,7 @@ describe('a lost connection', () => {
   it('drops what waits, keeps what runs, and lets held ids sleep until their copy comes', async () => {
     const waiting = admitNew(message(1));
     const running = admitNew(message(2));
-    running.begin(0);
+    running.beginRun(0);
     const held = admitNew(message(3));
     fail(held);
     registry.hold(held, clock.now() + 1_000);
@@ -166,8 +166,8 @@ describe('a lost connection', () => {
 describe('producer batches', () => {
   it('an entry is asked back only when none of its messages waits or runs', async () => {
     const [a, b] = [admitNew(inBatch(1, 0)), admitNew(inBatch(1, 1))];
-    a.begin(0);
-    b.begin(0);
+    a.beginRun(0);
+    b.beginRun(0);
     registry.hold(a, clock.now() + 100);
     await clock.advanceBy(1_000);
     expect(asked).toEqual([]);
@@ -178,7 +178,7 @@ describe('producer batches', () => {
 
   it('a message kept in place does not hold up its entry', async () => {
     const [a, b] = [admitNew(inBatch(1, 0)), admitNew(inBatch(1, 1))];
-    b.begin(0);
+    b.beginRun(0);
     registry.hold(a, clock.now() + 100);
     await clock.advanceBy(100);
     b.keep('kept');

@@ -1,0 +1,39 @@
+// Limits how long handlers keep starting within one turn of the event loop. Handlers that never wait for I/O would
+// otherwise delay timers, keep-alives and their own acknowledgements until the receiver queue is empty.
+import type { Clock } from '../../ports/clock.js';
+
+const SLICE_MS = 5;
+
+export class TimeSlice {
+  readonly #clock: Clock;
+  readonly #wake: () => void;
+  #startedMs: number;
+  #state: 'idle' | 'running' | 'over' = 'idle';
+
+  constructor(clock: Clock, wake: () => void) {
+    this.#clock = clock;
+    this.#wake = wake;
+    this.#startedMs = clock.now();
+  }
+
+  get isOver(): boolean {
+    return this.#state === 'over';
+  }
+
+  /** Whether another handler may start. If not, `wake` is called in the next turn. */
+  allows(nowMs: number): boolean {
+    if (this.#state === 'idle' && nowMs !== this.#startedMs) this.#start(nowMs);
+    else if (nowMs - this.#startedMs >= SLICE_MS) this.#state = 'over';
+    return !this.isOver;
+  }
+
+  #start(nowMs: number): void {
+    this.#state = 'running';
+    this.#startedMs = nowMs;
+    this.#clock.nextTurn(() => {
+      const wasOver = this.isOver;
+      this.#state = 'idle';
+      if (wasOver) this.#wake();
+    });
+  }
+}

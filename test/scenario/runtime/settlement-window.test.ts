@@ -1,0 +1,255 @@
+// Finished deliveries wait for their broker receipts in a bounded window, without a concurrency slot.
+import { describe, expect, it, onTestFinished } from 'vitest';
+import type { Clock, HandlerOptions, MessageId, Outcome, Runtime, RuntimeOptions, Transport } from 'pulsework';
+import { TransportError, defineHandler, minutes, retry, seconds, success, topic } from 'pulsework';
+import { EmbeddedBroker, embedded, memoryMetadataStore } from 'pulsework/embedded';
+import { subscriptionWith } from '../../../src/testing/faults/subscription-with.js';
+import { transportWith } from '../../support/fakes/transport-with.js';
+import { World } from '../../support/fixtures/runtime-world.js';
+
+const RECEIPT_MS = 10;
+const orders = topic<number>('orders');
+const refunds = topic<number>('refunds');
+const receipts = topic<number | string>('receipts');
+const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
+const done = (): Outcome => success();
+const forward = (value: number): Outcome => success(receipts.message(value));
+const lost = (): Error => new TransportError('CONNECTION_LOST', 'lost', { retriable: true });
+
+/** A worker whose acknowledgements and publishes take `RECEIPT_MS`. */
+class Worker {
+  readonly world = new World();
+  readonly clock = this.world.clock;
+  readonly broker = new EmbeddedBroker({ clock: this.clock, transactions: { store: memoryMetadataStore() } });
+  readonly runs: number[] = [];
+  readonly ackCalls: (readonly MessageId[])[] = [];
+  readonly stored: unknown[] = [];
+  publishing = 0;
+  mostPublishing = 0;
+  failsAck: (ids: readonly MessageId[]) => boolean = () => false;
+  failsPublish: (value: unknown) => boolean = () => false;
+  runtime!: Runtime;
+
+  /** Each payload has 10 bytes. */
+  async send(count: number, keys = count, name = 'orders'): Promise<this> {
+    for (const n of range(count))
+      await this.broker.publish(name, { payload: Buffer.from(`${n}`.padEnd(10)), key: `k${n % keys}`, properties: {} });
+    return this;
+  }
+
+  async start(
+    handle: (value: number) => Outcome | Promise<Outcome>,
+    options: HandlerOptions = {},
+    more: Partial<RuntimeOptions> = {},
+  ): Promise<void> {
+    onTestFinished(() => this.world.end());
+    const handler = defineHandler({
+      name: 'h',
+      source: [orders, refunds],
+      subscription: 's',
+      ...options,
+      handle: ({ payload }) => {
+        this.runs.push(payload);
+        return handle(payload);
+      },
+    });
+    this.runtime = await this.world.start({ transport: this.#transport(), handlers: [handler], ...more });
+    await this.clock.advanceBy(0);
+  }
+
+  backlog(name = 'orders'): number | undefined {
+    return this.broker.stats(name).subscriptions.get('s')?.backlog;
+  }
+
+  get health() {
+    return this.runtime.health()[0];
+  }
+
+  wait(ms: number): Promise<void> {
+    return new Promise((resolve) => void this.clock.setTimer(ms, resolve));
+  }
+
+  #transport(): Transport {
+    const inner = embedded({ broker: this.broker });
+    return transportWith(inner, {
+      newTransaction: (options) => inner.newTransaction(options),
+      subscribe: async (spec) => {
+        const subscription = await inner.subscribe(spec);
+        return subscriptionWith(subscription, {
+          acknowledge: async (ids, where) => {
+            this.ackCalls.push(ids);
+            await this.wait(RECEIPT_MS);
+            if (this.failsAck(ids)) throw lost();
+            await subscription.acknowledge(ids, where);
+          },
+        });
+      },
+      publisher: async (name, request) => {
+        const publisher = await inner.publisher(name, request);
+        return {
+          topic: name,
+          nextSequenceId: () => publisher.nextSequenceId(),
+          close: () => publisher.close(),
+          publish: async (message, sequenceId, where) => {
+            const value: unknown = JSON.parse(Buffer.from(message.payload ?? []).toString());
+            this.mostPublishing = Math.max(this.mostPublishing, ++this.publishing);
+            await this.wait(RECEIPT_MS);
+            this.publishing--;
+            if (this.failsPublish(value)) throw lost();
+            this.stored.push(value);
+            return publisher.publish(message, sequenceId, where);
+          },
+        };
+      },
+    });
+  }
+}
+
+describe('the settlement window', () => {
+  it.each<[HandlerOptions, number]>([
+    [{}, 1_016],
+    [{ type: 'failover' }, 1_001],
+    [{ concurrency: 2, maxPendingSettlements: 5 }, 7],
+    [{ concurrency: 2, maxPendingSettlements: 0 }, 2],
+    [{ concurrency: 1, maxPendingSettlementBytes: 45 }, 5],
+  ])('with %j lets %i messages finish before the first receipt', async (options, expected) => {
+    const worker = await new Worker().send(expected + 20);
+    await worker.start(done, options);
+    expect(worker.runs).toEqual(range(expected));
+    await worker.clock.advanceBy(seconds(1));
+    expect([worker.runs, worker.backlog()]).toEqual([range(expected + 20), 0]);
+  });
+
+  it('does not raise the number of running handlers', async () => {
+    const worker = await new Worker().send(30);
+    const slow = (): Promise<Outcome> => worker.wait(1).then(done);
+    await worker.start(slow, { concurrency: 3 });
+    await worker.clock.advanceBy(4);
+    expect(worker.runs).toHaveLength(15);
+    expect(worker.health).toMatchObject({ running: 3, pendingSettlements: 12 });
+  });
+
+  it('delays a drain until every receipt has arrived', async () => {
+    const worker = await new Worker().send(100);
+    await worker.start(done);
+    void worker.runtime.drain();
+    await worker.clock.advanceBy(RECEIPT_MS - 1);
+    expect([worker.runtime.state, worker.backlog()]).toEqual(['draining', 100]);
+    await worker.clock.advanceBy(1);
+    expect([worker.runtime.state, worker.backlog()]).toEqual(['closed', 0]);
+  });
+
+  it('runs other keys while the next message of a key waits for the receipt', async () => {
+    const worker = await new Worker().send(9, 3);
+    await worker.start(done, { type: 'key-shared', ordering: 'key', concurrency: 1 });
+    expect(worker.runs).toEqual(range(3));
+    await worker.clock.advanceBy(RECEIPT_MS);
+    expect(worker.runs).toEqual(range(6));
+  });
+
+  it('does not fill the lane of a single ordered partition', async () => {
+    const worker = await new Worker().send(30);
+    await worker.start(done, { type: 'failover', ordering: 'partition', maxLaneMessages: 5 });
+    await worker.clock.advanceBy(seconds(1));
+    expect(worker.runs).toEqual(range(30));
+    expect(worker.world.log.filter(({ level }) => level === 'warn')).toEqual([]);
+  });
+
+  it('does not open the circuit breaker for scattered failures', async () => {
+    const worker = await new Worker().send(1_000);
+    await worker.start((n) => (n % 5 === 4 ? retry('no') : success()), { deliveryPause: {} });
+    expect(worker.runs).toHaveLength(1_000);
+    expect(worker.health?.deliveryPause).toMatchObject({ state: 'closed', opened: 0 });
+  });
+
+  it('sends each acknowledgement before the next CPU-bound handler starts', async () => {
+    const worker = await new Worker().send(5);
+    let busyMs = 0;
+    const clock: Clock = {
+      now: () => worker.clock.now() + busyMs,
+      elapsedMs: () => worker.clock.elapsedMs(),
+      setTimer: (delayMs, run) => worker.clock.setTimer(delayMs, run),
+      nextTurn: (run) => worker.clock.nextTurn(run),
+    };
+    const compute = (): Outcome => {
+      busyMs += 100;
+      return success();
+    };
+    await worker.start(compute, {}, { clock });
+    // The first time slice starts once the clock has moved.
+    expect(worker.ackCalls.map(({ length }) => length)).toEqual([2, 1, 1, 1]);
+  });
+
+  it.each([-1, 1.5, Infinity])('rejects the size %d', async (maxPendingSettlements) => {
+    await expect(new Worker().start(done, { maxPendingSettlements })).rejects.toThrow(
+      '"maxPendingSettlements" must be',
+    );
+  });
+});
+
+describe('grouped acknowledgements', () => {
+  it('fail per topic, and every member is retried without running its handler again', async () => {
+    const worker = await new Worker().send(10);
+    await worker.send(10, 10, 'refunds');
+    worker.failsAck = (ids) => ids.some((id) => id.topic.endsWith('orders'));
+    await worker.start(done, { prefetch: 100 });
+    await worker.clock.advanceBy(RECEIPT_MS);
+    expect(worker.ackCalls.map(({ length }) => length)).toEqual([10, 10]);
+    expect([worker.backlog(), worker.backlog('refunds'), worker.health?.kept]).toEqual([10, 0, 10]);
+    worker.failsAck = () => false;
+    await worker.clock.advanceBy(seconds(5));
+    expect([worker.backlog(), worker.runs.length, worker.world.reports.length]).toEqual([0, 20, 20]);
+    expect(worker.health).toMatchObject({ running: 0, pendingSettlements: 0, kept: 0 });
+  });
+});
+
+describe('outgoing messages in the window', () => {
+  it('are bounded, and are stored before their input is acknowledged', async () => {
+    const worker = await new Worker().send(800);
+    await worker.start(forward);
+    for (let round = 0; round < 12; round++) {
+      await worker.clock.advanceBy(RECEIPT_MS);
+      expect(worker.ackCalls.flat().map(({ entryId }) => entryId)).toEqual(worker.stored);
+    }
+    expect(worker.backlog()).toBe(0);
+    expect(worker.mostPublishing).toBeGreaterThanOrEqual(256);
+    expect(worker.mostPublishing).toBeLessThanOrEqual(256 + 16);
+  });
+
+  it('count towards the byte limit', async () => {
+    const worker = await new Worker().send(100);
+    const large = (): Outcome => success(receipts.message('x'.repeat(1_000)));
+    await worker.start(large, { concurrency: 2, maxPendingSettlementBytes: 5_000 });
+    await worker.clock.advanceBy(seconds(2));
+    expect(worker.backlog()).toBe(0);
+    expect(worker.mostPublishing).toBeLessThanOrEqual(4 + 2);
+  });
+
+  it('stay in order with concurrency 1, even if a publish fails', async () => {
+    const worker = await new Worker().send(30);
+    const failing = new Set<unknown>([20]);
+    worker.failsPublish = (value) => failing.delete(value);
+    await worker.start(forward, { concurrency: 1 });
+    await worker.clock.advanceBy(seconds(5));
+    expect(worker.stored).toEqual(range(30));
+  });
+
+  it('pause the subscription when their destination goes down', async () => {
+    const worker = await new Worker().send(300);
+    worker.failsPublish = () => worker.stored.length >= 50;
+    await worker.start(forward);
+    await worker.clock.advanceBy(seconds(10));
+    expect(worker.health).toMatchObject({ state: 'degraded', pausedBy: ['outage'] });
+    expect(worker.runs.length).toBeLessThan(150);
+    worker.failsPublish = () => false;
+    await worker.clock.advanceBy(minutes(2));
+    expect([worker.runs, worker.backlog()]).toEqual([range(300), 0]);
+  });
+
+  it('open no more transactions than the concurrency', async () => {
+    const worker = await new Worker().send(40);
+    await worker.start(forward, { transactional: true, concurrency: 4 });
+    await worker.clock.advanceBy(seconds(5));
+    expect([worker.mostPublishing, worker.backlog()]).toEqual([4, 0]);
+  });
+});
