@@ -249,6 +249,7 @@ describe('log lines', () => {
       ],
     });
     await world.publish('orders', { id: 'a' });
+    await world.clock.advanceBy(0);
     await world.publish('orders', { id: 'b' }, { properties: { secret: 'not for logs' } });
     await world.clock.advanceBy(seconds(5));
     const lines = world.log.filter((line) => line.message.startsWith('delivery'));

@@ -108,7 +108,7 @@ class Worker {
 describe('the settlement window', () => {
   it.each<[HandlerOptions, number]>([
     [{}, 1_016],
-    [{ type: 'failover' }, 1_001],
+    [{ type: 'exclusive' }, 1_001],
     [{ concurrency: 2, maxPendingSettlements: 5 }, 7],
     [{ concurrency: 2, maxPendingSettlements: 0 }, 2],
     [{ concurrency: 1, maxPendingSettlementBytes: 45 }, 5],
@@ -149,7 +149,7 @@ describe('the settlement window', () => {
 
   it('does not fill the lane of a single ordered partition', async () => {
     const worker = await new Worker().send(30);
-    await worker.start(done, { type: 'failover', ordering: 'partition', maxLaneMessages: 5 });
+    await worker.start(done, { type: 'exclusive', ordering: 'partition', maxLaneMessages: 5 });
     await worker.clock.advanceBy(seconds(1));
     expect(worker.runs).toEqual(range(30));
     expect(worker.world.log.filter(({ level }) => level === 'warn')).toEqual([]);
