@@ -23,7 +23,8 @@ export async function createTopics(admin: PulsarAdmin): Promise<void> {
     await admin.call('POST', `/namespaces/${namespace}/deduplication`, deduplicates(namespace));
     for (const topic of [INPUT, ...PARTITIONED_OUTPUTS] as const) {
       await admin.createPartitionedTopic(fullName(namespace, topic), PARTITIONS);
-      await admin.createSubscription(fullName(namespace, topic), RETAIN);
+      // One call for the whole topic can fail with 409 when the broker forwards it to the partitions' owners.
+      for (const partition of partitionsOf(namespace, topic)) await admin.createSubscription(partition, RETAIN);
     }
     await admin.createSubscription(fullName(namespace, DEAD_LETTERS), RETAIN);
   }
