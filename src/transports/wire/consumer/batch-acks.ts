@@ -71,15 +71,15 @@ export class BatchAcks {
       entry.left = left;
     } else entry = new BatchEntry(position, left);
     if (gone !== undefined) entry.own.subtract(gone);
-    this.#elsewhere.delete(textOf(position));
+    if (this.#elsewhere.size > 0) this.#elsewhere.delete(textOf(position));
     this.#here.set(position, entry);
     return entry;
   }
 
   /** @throws PulseworkError MESSAGE_ID_INVALID for a message of a batch whose size is neither given nor known. */
   check(id: MessageId): void {
-    if (id.batchIndex < 0 || this.#find(id) !== undefined) return;
-    if (id.batchSize > id.batchIndex && id.batchSize <= MAX_BATCH_SIZE) return;
+    if (id.batchIndex < 0 || (id.batchSize > id.batchIndex && id.batchSize <= MAX_BATCH_SIZE)) return;
+    if (this.#find(id) !== undefined) return;
     const rule = `message id ${formatMessageId(id)} refers to a batched message and needs a valid batchSize, got ${id.batchSize}`;
     throw new PulseworkError('MESSAGE_ID_INVALID', rule);
   }
@@ -116,9 +116,9 @@ export class BatchAcks {
     return [{ ledgerId: id.ledgerId, entryId: id.entryId - 1 }, entry];
   }
 
-  /** Call when the broker has confirmed `items`. */
-  confirmed(items: Iterable<AckItem>): void {
-    for (const item of items) if (item instanceof BatchEntry && item.left.isEmpty) this.#forget(item);
+  /** Call when the broker has confirmed `item`. */
+  confirmed(item: AckItem): void {
+    if (item instanceof BatchEntry && item.left.isEmpty) this.#forget(item);
   }
 
   /** Call when an entry is returned to the broker, which may deliver it to another consumer. */
@@ -174,6 +174,7 @@ export class BatchAcks {
 
   #forget(entry: BatchEntry): void {
     if (this.#here.get(entry.position) === entry) this.#here.delete(entry.position);
+    if (this.#elsewhere.size === 0) return;
     if (this.#elsewhere.get(textOf(entry.position)) === entry) this.#elsewhere.delete(textOf(entry.position));
   }
 }

@@ -47,7 +47,7 @@ export class EntryAcks {
   confirmed(items: Iterable<AckItem>): void {
     for (const item of items) {
       if (item instanceof ChunkedMessage) this.chunked.confirmed(item);
-      else this.batches.confirmed([item]);
+      else this.batches.confirmed(item);
     }
   }
 

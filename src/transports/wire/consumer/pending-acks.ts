@@ -26,16 +26,19 @@ export class PendingAcks {
   /** Called with confirmed items before the callers' promises resolve. */
   readonly #confirmed: (items: Iterable<AckItem>) => void;
   readonly #clock: Clock;
+  readonly #atEndOfTurn: (run: () => void) => void;
   #open: Group | undefined;
   readonly #sent = new Set<Group>();
   #roundTripMs: number | undefined;
 
   constructor(
     clock: Clock,
+    atEndOfTurn: (run: () => void) => void,
     send: (type: AckType, ids: readonly MessageIdData[]) => Promise<unknown>,
     confirmed: (items: Iterable<AckItem>) => void,
   ) {
     this.#clock = clock;
+    this.#atEndOfTurn = atEndOfTurn;
     this.#send = send;
     this.#confirmed = confirmed;
   }
@@ -89,7 +92,7 @@ export class PendingAcks {
   #begin(): Group {
     const group = newGroup();
     this.#open = group;
-    this.#clock.nextTurn(() => {
+    this.#atEndOfTurn(() => {
       if (this.#open === group) this.flush();
     });
     return group;

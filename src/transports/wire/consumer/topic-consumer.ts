@@ -108,6 +108,7 @@ export class TopicConsumer implements ConsumerSide {
     });
     this.#acks = new PendingAcks(
       clock,
+      (run) => (this.#connection === undefined ? clock.nextTurn(run) : this.#connection.atEndOfTurn(run)),
       (type, ids) => this.#sendAcks(type, ids),
       (items) => this.#entryAcks.confirmed(items),
     );

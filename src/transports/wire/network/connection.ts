@@ -199,6 +199,11 @@ export class Connection {
     if (this.#reason === undefined) this.#writer.write(frame);
   }
 
+  /** Calls `send` just before this event loop turn's frames are written. It must not throw. */
+  atEndOfTurn(send: () => void): void {
+    this.#writer.atEndOfTurn(send);
+  }
+
   /** Writes buffered frames without waiting for the end of the event loop turn. */
   flush(): void {
     if (this.#reason === undefined) this.#writer.flush();

@@ -13,6 +13,7 @@ export class SocketWriter {
   #frames: Buffer[] = [];
   #bytes = 0;
   #scheduled = false;
+  #lastWriters: (() => void)[] = [];
 
   constructor(socket: Socket, clock: Clock) {
     this.#socket = socket;
@@ -23,13 +24,13 @@ export class SocketWriter {
     this.#frames.push(frame);
     this.#bytes += frame.length;
     if (this.#bytes >= MAX_GATHERED_BYTES) this.flush();
-    else if (!this.#scheduled) {
-      this.#scheduled = true;
-      this.#clock.nextTurn(() => {
-        this.#scheduled = false;
-        this.flush();
-      });
-    }
+    else this.#schedule();
+  }
+
+  /** Calls `write` at the end of this turn, in time for its frames to join the turn's socket write. */
+  atEndOfTurn(write: () => void): void {
+    this.#lastWriters.push(write);
+    this.#schedule();
   }
 
   flush(): void {
@@ -50,6 +51,17 @@ export class SocketWriter {
     }
     this.#writeTogether(small);
     this.#socket.uncork();
+  }
+
+  #schedule(): void {
+    if (this.#scheduled) return;
+    this.#scheduled = true;
+    this.#clock.nextTurn(() => {
+      for (const write of this.#lastWriters) write();
+      this.#lastWriters = [];
+      this.#scheduled = false;
+      this.flush();
+    });
   }
 
   #writeTogether(frames: readonly Buffer[]): void {
