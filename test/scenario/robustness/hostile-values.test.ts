@@ -92,7 +92,9 @@ describe('a handler', () => {
 
   it('with a rule for something that is no class is refused, by on() or at start', async () => {
     // `instanceof` throws on an arrow function: no message may meet such a rule.
-    expect(() => on((() => undefined) as never, () => poison('never'))).toThrow(/takes an error class first/);
+    expect(() => on((() => undefined) as never, () => poison('never'))).toThrow(
+      /the first argument must be an error class/,
+    );
     const forged = { errorClass: () => undefined, outcome: () => poison('never') } as never;
     const starting = survive(() => Promise.reject(new Error('x')), { onError: [forged] });
     await expect(starting).rejects.toMatchObject({ code: 'CONFIGURATION_INVALID' });

@@ -8,9 +8,13 @@ it.each(FAULT_SHAPES.map((shape, at) => ({ ...shape, seed: at + 1 })))(
   'an unkind broker loses nothing: $type, ordering $ordering, retry topic $retryTopic',
   { timeout: 60_000 },
   async ({ seed, ...shape }) => {
-    const { violations, counts } = await runFaultProgram(seed, shape);
+    // One seed may never draw a rare fault.
+    const first = await runFaultProgram(seed, shape);
+    const second = await runFaultProgram(seed + FAULT_SHAPES.length, shape);
+    const missed = ({ counts }: typeof first): string[] =>
+      Object.entries(counts).flatMap(([fault, count]) => (count === 0 ? [fault] : []));
 
-    expect(violations).toEqual([]);
-    expect(Object.entries(counts).filter(([, count]) => count === 0)).toEqual([]);
+    expect([...first.violations, ...second.violations]).toEqual([]);
+    expect(missed(first).filter((fault) => missed(second).includes(fault))).toEqual([]);
   },
 );
