@@ -1,13 +1,13 @@
 // A pure mapping from a handler's outcome to the settlement that the Settler performs. A test compares it with the
 // table in docs/reference/settlement.md.
-import type { DeadLetterCause, Failure } from './failure-report.js';
 import { MAX_DURATION_MS, minutes, seconds } from '../base/options.js';
-import type { OutgoingMessage } from '../message/topic.js';
-import type { Defer, DependencyDown, Outcome, Retry, RetryAfter } from './outcome.js';
-import type { RedeliveryPolicy } from './redelivery-policy.js';
-import { redeliveryDelayMs } from './redelivery-policy.js';
 import type { Ordering, SubscriptionType } from '../message/subscription-spec.js';
 import { redeliversSingly } from '../message/subscription-spec.js';
+import type { OutgoingMessage } from '../message/topic.js';
+import type { DeadLetterCause, Failure } from './failure-report.js';
+import type { Defer, DependencyDown, Outcome, Retry, RetryAfter, Success } from './outcome.js';
+import type { RedeliveryPolicy } from './redelivery-policy.js';
+import { redeliveryDelayMs } from './redelivery-policy.js';
 
 /**
  * How a message waits for its retry.
@@ -99,7 +99,7 @@ const MAX_KEY_SHARED_HOLD_MS = seconds(60);
 export function settlementFor(outcome: Outcome, facts: SettlementFacts): Settlement {
   switch (outcome.kind) {
     case 'success':
-      return { kind: 'acknowledge', messages: outcome.messages };
+      return settlementOfSuccess(outcome);
     case 'skip':
       return { kind: 'acknowledge', messages: [] };
     case 'retry':
@@ -114,6 +114,11 @@ export function settlementFor(outcome: Outcome, facts: SettlementFacts): Settlem
     case 'fatal':
       return { kind: 'leave', failure: outcome.failure };
   }
+}
+
+/** A success depends on no facts, so the hot path need not gather them. */
+export function settlementOfSuccess({ messages }: Success): Acknowledge {
+  return { kind: 'acknowledge', messages };
 }
 
 /** Delay before a recovery probe (`probes` is 0 for the first). At least 1 ms, to avoid a busy loop. */

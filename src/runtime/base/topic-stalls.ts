@@ -29,6 +29,10 @@ export class TopicStalls<Waiter> {
     this.#scope = scope;
   }
 
+  get isEmpty(): boolean {
+    return this.#byWaiter.size === 0;
+  }
+
   set(waiter: Waiter, { topic, error }: StallCause): void {
     const group = this.#byTopic.get(topic) ?? this.#addGroup(topic);
     group.slot.set(error);

@@ -54,7 +54,9 @@ export class HandlerInvoker {
   readonly #options: HandlerInvokerOptions;
   readonly #rules: OutcomeRules;
   readonly #batches: BatchCollector | undefined;
-  readonly #running: Set<HandlerRun> = new Set();
+  /** Asynchronous runs in progress. Reusing array positions is much cheaper than adding to and deleting from a Set. */
+  readonly #running: (HandlerRun | undefined)[] = [];
+  readonly #freePositions: number[] = [];
   #lastRunMs: number | undefined;
 
   constructor(options: HandlerInvokerOptions) {
@@ -93,7 +95,7 @@ export class HandlerInvoker {
 
   /** Aborts the signal of every running handler with `reason`. */
   interruptAll(reason: Error): void {
-    for (const run of this.#running) run.interrupt(reason);
+    for (const run of this.#running) run?.interrupt(reason);
     this.#batches?.interrupt(reason);
   }
 
@@ -135,13 +137,15 @@ export class HandlerInvoker {
 
   async #awaitOutcome(run: HandlerRun, result: PromiseLike<unknown>): Promise<RunResult> {
     let outcome: Outcome;
-    this.#running.add(run);
+    const position = this.#freePositions.pop() ?? this.#running.length;
+    this.#running[position] = run;
     try {
       outcome = this.#rules.ofResult(await result);
     } catch (error) {
       outcome = this.#outcomeOfError(run, error);
     }
-    this.#running.delete(run);
+    this.#running[position] = undefined;
+    this.#freePositions.push(position);
     const done = isDone(run, outcome);
     run.end();
     if (run.isInterruptedBy('DELIVERY_PUT_OFF')) return 'postponed';

@@ -47,6 +47,8 @@ export class Publishers {
     where?: InTransaction,
   ): Promise<PublishFailure | undefined> {
     const open = publishes.filter((publish) => publish.receipt === undefined);
+    const [first] = open;
+    if (first !== undefined && open.length === 1) return this.#publish(first, observer, where);
     for (const group of this.#groups(open, where)) {
       const results = await Promise.all(group.map((publish) => this.#publish(publish, observer, where)));
       const failures = results.filter((result) => result !== undefined);
@@ -69,11 +71,21 @@ export class Publishers {
     // A plugin may delay one message longer than the next.
     if (this.#plugins.wrapsPublish) return publishes.map((publish) => [publish]);
     // A transaction fails as a whole, so no message can overtake a failed one.
-    return publishes.length === 1 || where !== undefined ? [publishes] : splitAtRepeatedKeys(publishes);
+    return where !== undefined ? [publishes] : splitAtRepeatedKeys(publishes);
+  }
+
+  #publish(
+    publish: PendingPublish,
+    observer: RunObserver | undefined,
+    where: InTransaction | undefined,
+  ): Promise<PublishFailure | undefined> {
+    return this.#plugins.wrapsPublish
+      ? this.#publishWithPlugins(publish, observer, where)
+      : this.#send(publish, publish, observer, where);
   }
 
   /** The message must not count as sent if a plugin skips `next`, does not await it or swallows its error. */
-  async #publish(
+  async #publishWithPlugins(
     publish: PendingPublish,
     observer: RunObserver | undefined,
     where: InTransaction | undefined,

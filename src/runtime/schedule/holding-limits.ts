@@ -8,6 +8,10 @@ import type { ReadyDeliveries } from './ready-deliveries.js';
 
 /** Resume below this fraction of the limits, to avoid pausing for each message. */
 const RESUME_AT = 0.9;
+/** Enough to read past a typical producer batch of one key. */
+const READ_AHEAD_PER_SETTLEMENT = 128;
+/** Well below the broker's default limit of 50,000 unacknowledged messages per consumer. */
+const MAX_READ_AHEAD = 10_000;
 
 export interface HoldingLimitsOptions {
   readonly plan: HandlerPlan;
@@ -36,14 +40,32 @@ export class HoldingLimits {
     return lanes?.fullKey ?? ready.fullKey;
   }
 
+  /**
+   * Whether slots that the settlement window has freed should receive more messages. Those may only queue behind their
+   * keys, so reading ahead stops at half of each limit that would pause the subscription.
+   */
+  mayReadAhead(inWindow: number): boolean {
+    const { plan, lanes, ready } = this.#options;
+    const queued = (lanes?.waiting ?? 0) + ready.throttled;
+    if (queued === 0) return true;
+    if (lanes?.hasHalfFullLane === true || ready.throttled >= plan.maxLaneMessages / 2) return false;
+    return (
+      this.#bytes < plan.maxHeldBytes / 2 && queued < Math.min(inWindow * READ_AHEAD_PER_SETTLEMENT, MAX_READ_AHEAD)
+    );
+  }
+
+  get #bytes(): number {
+    const { kept, lanes, ready } = this.#options;
+    return kept.bytes + (lanes?.waitingBytes ?? 0) + ready.throttledBytes;
+  }
+
   /** Whether receiving must pause. @param waiting whether it is already paused. */
   mustWait(waiting: boolean): boolean {
-    const { plan, registry, kept, lanes, ready } = this.#options;
+    const { plan, registry, kept } = this.#options;
     const share = waiting ? RESUME_AT : 1;
     // With a retry topic, nacks exceed the limit only if republishing failed.
     const published = plan.retry !== undefined && !plan.delaysInClient;
     const held = published ? Math.max(0, registry.heldCount - plan.maxHeld) : registry.heldCount;
-    const bytes = kept.bytes + (lanes?.waitingBytes ?? 0) + ready.throttledBytes;
-    return held + kept.size >= plan.maxHeld * share || bytes >= plan.maxHeldBytes * share;
+    return held + kept.size >= plan.maxHeld * share || this.#bytes >= plan.maxHeldBytes * share;
   }
 }

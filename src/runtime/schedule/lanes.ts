@@ -3,12 +3,16 @@ import { orderKeyOf } from '../../core/message/message-key.js';
 import type { Ordering } from '../../core/message/subscription-spec.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 
+/** A lane counts as full until it drops below this fraction, to avoid pausing and resuming for each message. */
+const FULL_UNTIL = 0.9;
+
 export class Lanes {
   readonly #ordering: Exclude<Ordering, 'none'>;
   readonly #maxWaiting: number;
   /** The waiting records of each lane, excluding its head. */
   readonly #lanes = new Map<string, DeliveryRecord[]>();
-  #fullLanes = 0;
+  readonly #full: Set<string> = new Set();
+  readonly #halfFull: Set<string> = new Set();
   #waiting = 0;
   #waitingBytes = 0;
 
@@ -32,9 +36,11 @@ export class Lanes {
 
   /** The key of a full lane, if any. */
   get fullKey(): string | undefined {
-    if (this.#fullLanes === 0) return undefined;
-    for (const [key, { length }] of this.#lanes) if (length >= this.#maxWaiting) return key;
-    return undefined;
+    return this.#full.size === 0 ? undefined : [...this.#full][0];
+  }
+
+  get hasHalfFullLane(): boolean {
+    return this.#halfFull.size > 0;
   }
 
   waitingBehind(head: DeliveryRecord): number {
@@ -63,7 +69,7 @@ export class Lanes {
     }
     waiting.push(record);
     this.#count(record, 1);
-    if (waiting.length === this.#maxWaiting) this.#fullLanes++;
+    this.#resized(key, waiting.length);
     return false;
   }
 
@@ -72,8 +78,8 @@ export class Lanes {
     const key = this.keyOf(record);
     const waiting = key === undefined ? undefined : this.#lanes.get(key);
     if (key === undefined || waiting === undefined) return undefined;
-    if (waiting.length === this.#maxWaiting) this.#fullLanes--;
     const next = waiting.shift();
+    this.#resized(key, waiting.length);
     if (next === undefined) this.#lanes.delete(key);
     else this.#count(next, -1);
     return next;
@@ -95,10 +101,17 @@ export class Lanes {
     const taken = waiting.filter(matches);
     if (taken.length === 0) return taken;
     const kept = waiting.filter((record) => !matches(record));
-    if (waiting.length >= this.#maxWaiting && kept.length < this.#maxWaiting) this.#fullLanes--;
+    this.#resized(key, kept.length);
     this.#lanes.set(key, kept);
     for (const record of taken) this.#count(record, -1);
     return taken;
+  }
+
+  #resized(key: string, length: number): void {
+    if (length >= this.#maxWaiting) this.#full.add(key);
+    else if (length < this.#maxWaiting * FULL_UNTIL) this.#full.delete(key);
+    if (length >= this.#maxWaiting / 2) this.#halfFull.add(key);
+    else this.#halfFull.delete(key);
   }
 
   #count(record: DeliveryRecord, change: 1 | -1): void {

@@ -25,12 +25,12 @@ export class Pauses {
   }
 
   has(reason: PauseReason): boolean {
-    return this.#reasons.has(reason);
+    return this.any && this.#reasons.has(reason);
   }
 
   /** Whether messages that were already received must wait too. Other reasons only stop receiving. */
   get stopsRuns(): boolean {
-    return this.#reasons.has('operator') || this.#reasons.has('abandoned-runs');
+    return this.has('operator') || this.has('abandoned-runs');
   }
 
   get reasons(): readonly PauseReason[] {

@@ -97,11 +97,14 @@ export class Scheduler {
   /** Whether another message should be received. Pauses or resumes the subscription according to its limits. */
   wantsMessage(): boolean {
     const { slots, pauses, outage, deliveryPause } = this.#options;
-    const busy = this.#mayReadAhead() ? slots.occupied : slots.inProgress;
+    const busy = this.limits.mayReadAhead(slots.inWindow) ? slots.occupied : slots.inProgress;
     if (busy >= outage.maxInFlight || this.#slice.isOver) return false;
     if (deliveryPause?.mayTake(slots.unfinished + this.#ready.size) === false) return false;
-    pauses.set('held-full', this.limits.mustWait(pauses.has('held-full')));
-    pauses.set('lane-full', this.limits.fullKey !== undefined);
+    const isHeldFull = this.limits.mustWait(pauses.has('held-full'));
+    const isLaneFull = this.limits.fullKey !== undefined;
+    if (!isHeldFull && !isLaneFull && !pauses.any) return true;
+    pauses.set('held-full', isHeldFull);
+    pauses.set('lane-full', isLaneFull);
     return !pauses.any;
   }
 
@@ -130,7 +133,7 @@ export class Scheduler {
 
   /** Returns a delivery whose failed settlement is due for a retry. It needs no slot. */
   nextSettlement(): DeliveryRecord | undefined {
-    return this.#dueSettlements.shift();
+    return this.#dueSettlements.length === 0 ? undefined : this.#dueSettlements.shift();
   }
 
   /** Call before settling. The result shows whether a dependency has recovered. */
@@ -214,16 +217,6 @@ export class Scheduler {
   close(): void {
     this.#isClosed = true;
     for (const record of this.#kept.take(() => true)) this.#giveBack(record);
-  }
-
-  /**
-   * Whether a slot that the window has freed should receive another message. Once messages only queue behind their
-   * keys, receiving more would fill a lane and pause a healthy subscription.
-   */
-  #mayReadAhead(): boolean {
-    const { slots, plan } = this.#options;
-    const queued = (this.#lanes?.waiting ?? 0) + this.#ready.throttled;
-    return queued === 0 || queued < Math.min(slots.inWindow, plan.maxLaneMessages - 1);
   }
 
   #takeProbe(): DeliveryRecord | undefined {

@@ -30,6 +30,7 @@ export class StalledDeliveries {
   }
 
   delete(record: DeliveryRecord): void {
+    if (this.#stalls.isEmpty) return;
     this.#stalls.delete(record);
     this.#withOutput.delete(record);
   }

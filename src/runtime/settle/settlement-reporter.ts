@@ -149,6 +149,7 @@ const LINES: Readonly<Record<SettlementReport['settlement'], string>> = {
 
 /** Program bugs are always logged as errors. Other failures are errors only when they are final. */
 function levelOf({ settlement: { kind }, outcome }: PendingSettlement): Level {
+  if (outcome.kind === 'success') return 'debug';
   if (isProgramFault(failureOf(outcome)?.error)) return 'error';
   if (kind === 'redeliver' || outcome.kind === 'skip') return 'info';
   return kind === 'acknowledge' ? 'debug' : 'error';

@@ -16,7 +16,12 @@ import type {
   Settlement,
   SettlementFacts,
 } from '../../core/outcome/settlement.js';
-import { probeDelayMs, settlementFor, settlementOfGivenUp } from '../../core/outcome/settlement.js';
+import {
+  probeDelayMs,
+  settlementFor,
+  settlementOfGivenUp,
+  settlementOfSuccess,
+} from '../../core/outcome/settlement.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Subscription } from '../../ports/transport.js';
 import type { PortCalls } from '../base/port-calls.js';
@@ -145,6 +150,7 @@ export class Settler {
   }
 
   #decide(record: DeliveryRecord, outcome: Outcome): Settlement {
+    if (outcome.kind === 'success') return settlementOfSuccess(outcome);
     const { plan, clock, random, reporter, orderedNegativeAcks } = this.#options;
     const { policy, ordering, spec } = plan;
     const facts: SettlementFacts = {
@@ -153,10 +159,7 @@ export class Settler {
       type: spec.type,
       ordering,
       comesAgain: !isNonPersistent(record.message.id),
-      // Lazy, because only failed deliveries need it.
-      get brokerKeepsOrder() {
-        return plan.brokerMayKeepOrder && orderedNegativeAcks?.covers(record.message) === true;
-      },
+      brokerKeepsOrder: plan.brokerMayKeepOrder && orderedNegativeAcks?.covers(record.message) === true,
       republishes: plan.retry !== undefined && record.mayRepublish,
       heldFull: this.#options.limits.full,
       deadLetter: deadLetterChoice(plan, record.message),

@@ -123,7 +123,7 @@ export class DeliveryRecord {
 
   /** Full name of the original topic, without the partition suffix. */
   get originTopic(): string {
-    return this.message.letter?.originTopic ?? withoutPartition(this.message.id.topic);
+    return this.message.letter?.originTopic ?? topicOf(this.message.id.topic);
   }
 
   /**
@@ -280,4 +280,12 @@ export class DeliveryRecord {
   redeliveryRequested(): void {
     this.#needsRedeliveryRequest = false;
   }
+}
+
+let lastTopic = { partition: '', topic: '' };
+
+/** Consecutive messages usually come from the same partition, so the last result is cached. */
+function topicOf(partition: string): string {
+  if (partition !== lastTopic.partition) lastTopic = { partition, topic: withoutPartition(partition) };
+  return lastTopic.topic;
 }

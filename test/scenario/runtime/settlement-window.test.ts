@@ -155,6 +155,13 @@ describe('the settlement window', () => {
     expect(worker.world.log.filter(({ level }) => level === 'warn')).toEqual([]);
   });
 
+  it('keeps other keys fast while many messages wait behind a failed key', async () => {
+    const worker = await new Worker().send(100, 1);
+    await worker.send(200);
+    await worker.start((n) => (n === 0 ? retry('no') : success()), { type: 'exclusive', ordering: 'key' });
+    expect(worker.runs).toEqual(range(200));
+  });
+
   it('does not open the circuit breaker for scattered failures', async () => {
     const worker = await new Worker().send(1_000);
     await worker.start((n) => (n % 5 === 4 ? retry('no') : success()), { deliveryPause: {} });
