@@ -7,12 +7,13 @@ import type { PayloadOf } from '../../core/handler/handler-definition.js';
 import type { Topic } from '../../core/message/topic.js';
 import { isTopic } from '../../core/message/topic.js';
 import type { Outcome, Skip, Success } from '../../core/outcome/outcome.js';
-import { defer, dependencyDown, isOutcome, outcomeProblem, retry } from '../../core/outcome/outcome.js';
+import { defer, isOutcome, outcomeProblem, retry } from '../../core/outcome/outcome.js';
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import { outcomeOf, recordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { EffectAnswer, EffectStore, EffectTransaction } from '../../ports/effect-store.js';
 import { idempotencyKey } from './idempotency-key.js';
-import type { IdempotencyContext } from './idempotent.js';
+import type { GuardContext } from './idempotent.js';
+import { storeOutage } from './idempotent.js';
 import { enterOrigin, leaveOrigin } from './transaction-origins.js';
 
 export interface EffectsOptions<Tx extends object, P = unknown> {
@@ -30,14 +31,6 @@ export interface EffectsOptions<Tx extends object, P = unknown> {
    * @default `<subscription>/<handler>`
    */
   readonly scope?: string | undefined;
-}
-
-/** Services that the runtime provides to each run. */
-export interface EffectsContext extends IdempotencyContext {
-  /** The handler timeout excludes the time to begin and commit the transaction. */
-  readonly run: { readonly interruption: Error | undefined; limit(counts: boolean): void };
-  /** Applies the handler's error rules. Returns undefined if none matches. */
-  readonly ruled: (error: Error) => Outcome | undefined;
 }
 
 /** How long to wait for another run with the same key. Afterwards the message waits without a connection. */
@@ -123,15 +116,11 @@ export class Effects<Tx extends object = object, P = unknown> {
    * transaction is an outage, unless an error rule matches.
    * @throws the error from `next`, IDEMPOTENCY_KEY_INVALID, HANDLER_TIMED_OUT or STORE_*. Nothing is committed.
    */
-  async around(
-    delivery: Delivery<P>,
-    next: () => Outcome | Promise<Outcome>,
-    context: EffectsContext,
-  ): Promise<Outcome> {
+  async around(delivery: Delivery<P>, next: () => Outcome | Promise<Outcome>, context: GuardContext): Promise<Outcome> {
     const key = this.#keyOf(delivery);
     context.run.limit(false);
     const answer = await this.#begin(key, context).catch(toError);
-    if (answer instanceof Error) return this.#notBegun(answer, context);
+    if (answer instanceof Error) return storeOutage(this.#options.store, answer, context);
     if (answer.kind === 'recorded') return this.#recorded(answer.outcome, context);
     if (answer.kind === 'busy')
       return defer(
@@ -154,21 +143,16 @@ export class Effects<Tx extends object = object, P = unknown> {
     return idempotencyKey('effects()', { key, scope }, delivery);
   }
 
-  #recorded(outcome: RecordedOutcome, context: EffectsContext): Outcome {
+  #recorded(outcome: RecordedOutcome, context: GuardContext): Outcome {
     try {
       return outcomeOf(outcome);
     } catch (error) {
       // A newer version wrote the record. The message was processed and must not run again.
-      return this.#notBegun(toError(error), context);
+      return storeOutage(this.#options.store, toError(error), context);
     }
   }
 
-  #notBegun(error: Error, { run, ruled }: EffectsContext): Outcome {
-    if (run.interruption !== undefined) throw run.interruption;
-    return ruled(error) ?? dependencyDown(this.#options.store.name, { reason: error });
-  }
-
-  #begin(key: string, context: EffectsContext): Promise<EffectAnswer<Tx>> {
+  #begin(key: string, context: GuardContext): Promise<EffectAnswer<Tx>> {
     const { store, ttlMs } = this.#options;
     let late: Promise<EffectAnswer<Tx>> | undefined;
     const begin = (): Promise<EffectAnswer<Tx>> => (late = store.begin(key, { ttlMs, waitMs: LOCK_WAIT_MS }));
@@ -183,7 +167,7 @@ export class Effects<Tx extends object = object, P = unknown> {
     { tx }: EffectTransaction<Tx>,
     delivery: Delivery<P>,
     next: () => Outcome | Promise<Outcome>,
-    context: EffectsContext,
+    context: GuardContext,
   ): Promise<Outcome> {
     let messages = 0;
     enterOrigin(tx, { provenanceOf: (message) => context.provenanceOf(message, messages++) });
@@ -199,7 +183,7 @@ export class Effects<Tx extends object = object, P = unknown> {
   }
 
   /** Commits on success or skip, and rolls back otherwise. */
-  async #end(transaction: EffectTransaction<Tx>, outcome: Outcome, context: EffectsContext): Promise<Outcome> {
+  async #end(transaction: EffectTransaction<Tx>, outcome: Outcome, context: GuardContext): Promise<Outcome> {
     // The caller reports invalid outcomes.
     const isRight = isOutcome(outcome) && outcomeProblem(outcome) === undefined;
     if (!isRight || (outcome.kind !== 'success' && outcome.kind !== 'skip')) {
@@ -219,11 +203,7 @@ export class Effects<Tx extends object = object, P = unknown> {
   }
 
   /** @throws PulseworkError STORE_*: nothing is committed. */
-  async #commit(
-    transaction: EffectTransaction<Tx>,
-    outcome: Success | Skip,
-    context: EffectsContext,
-  ): Promise<Outcome> {
+  async #commit(transaction: EffectTransaction<Tx>, outcome: Success | Skip, context: GuardContext): Promise<Outcome> {
     try {
       await this.#call('committing', () => transaction.commit(recordedOutcome(outcome, [])), context);
       return outcome;
@@ -244,7 +224,7 @@ export class Effects<Tx extends object = object, P = unknown> {
   }
 
   /** Starts the rollback directly, so that the connection is released even after the runtime has closed. */
-  async #rollBack(transaction: EffectTransaction<Tx>, { calls }: EffectsContext): Promise<void> {
+  async #rollBack(transaction: EffectTransaction<Tx>, { calls }: GuardContext): Promise<void> {
     const ended = transaction.rollback();
     await calls.run('rolling back in the effect store', () => ended).catch(() => undefined);
   }
@@ -253,7 +233,7 @@ export class Effects<Tx extends object = object, P = unknown> {
   async #call<T>(
     doing: 'beginning a transaction' | 'committing',
     call: () => Promise<T>,
-    { calls, storeStalls }: EffectsContext,
+    { calls, storeStalls }: GuardContext,
   ): Promise<T> {
     const { store } = this.#options;
     try {

@@ -1,22 +1,29 @@
 // Deduplicates handler runs by key. The key is claimed before the run. A final outcome (success, skip, poison) must be
 // recorded before settlement, and is replayed for duplicates. Any other outcome releases the key.
 import { PulseworkError, describeValue, isRefusedForGood, toError } from '../../core/base/errors.js';
-import type { Delivery } from '../../core/handler/delivery.js';
-import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
-import type { PayloadOf } from '../../core/handler/handler-definition.js';
 import { OptionChecker, seconds } from '../../core/base/options.js';
+import type { Delivery } from '../../core/handler/delivery.js';
+import type { PayloadOf } from '../../core/handler/handler-definition.js';
+import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
+import { isTopic } from '../../core/message/topic.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
-import { defer, isOutcome, outcomeProblem, publishRefused, success } from '../../core/outcome/outcome.js';
+import {
+  defer,
+  dependencyDown,
+  isOutcome,
+  outcomeProblem,
+  publishRefused,
+  success,
+} from '../../core/outcome/outcome.js';
 import type { FinalOutcome, PreparedMessage } from '../../core/records/recorded-outcome.js';
 import { isFinal, outcomeOf, recordedOutcome } from '../../core/records/recorded-outcome.js';
-import { isTopic } from '../../core/message/topic.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { ClaimAnswer, IdempotencyStore } from '../../ports/idempotency-store.js';
 import type { Logger } from '../../ports/logger.js';
-import { idempotencyKey } from './idempotency-key.js';
 import type { Provenance } from '../base/message-encoder.js';
 import type { OperationStalls } from '../base/operation-stalls.js';
 import type { PortCalls } from '../base/port-calls.js';
+import { idempotencyKey } from './idempotency-key.js';
 
 export interface IdempotentOptions<P = unknown> {
   /**
@@ -59,6 +66,20 @@ export interface IdempotencyContext {
   readonly prepare: (message: OutgoingMessage, index: number) => Promise<PreparedMessage>;
   /** Returns the ids that link an outgoing message to its delivery. @throws PulseworkError PUBLISH_REFUSED */
   readonly provenanceOf: (message: OutgoingMessage, index: number) => Provenance;
+}
+
+/** Adds access to the run that `idempotent` or `effects` guards. */
+export interface GuardContext extends IdempotencyContext {
+  /** The handler timeout excludes the time to claim a key, or to begin and commit a transaction. */
+  readonly run: { readonly interruption: Error | undefined; limit(counts: boolean): void };
+  /** Applies the handler's error rules. Returns undefined if none matches. */
+  readonly ruled: (error: Error) => Outcome | undefined;
+}
+
+/** The outcome when a store fails before the handler has run. It uses no attempt, unless an error rule matches. */
+export function storeOutage(store: { readonly name: string }, error: Error, { run, ruled }: GuardContext): Outcome {
+  if (run.interruption !== undefined) throw run.interruption;
+  return ruled(error) ?? dependencyDown(store.name, { reason: error });
 }
 
 const DEFAULT_LEASE_MS = seconds(30);
@@ -136,24 +157,25 @@ export class Idempotency<P = unknown> {
   }
 
   /**
-   * Runs `next` unless the key is already recorded or claimed.
+   * Runs `next` unless the key is already recorded or claimed. A failure to claim the key is an outage.
    * @param next the handler with its error rules applied, so that their outcomes are recorded too. Called at most once.
    * @throws the error from `next`, IDEMPOTENCY_KEY_INVALID, STORE_FAILED, STORE_FULL, STORE_FORMAT_UNKNOWN or
    * IDEMPOTENCY_LEASE_LOST. The run then counts as failed.
    */
-  async around(
-    delivery: Delivery<P>,
-    next: () => Outcome | Promise<Outcome>,
-    context: IdempotencyContext,
-  ): Promise<Outcome> {
+  async around(delivery: Delivery<P>, next: () => Outcome | Promise<Outcome>, context: GuardContext): Promise<Outcome> {
     const claim = new ClaimedKey(
       idempotencyKey('idempotent()', this.#options, delivery),
       delivery,
       this.#options,
       context,
     );
-    const answer = await claim.take();
+    context.run.limit(false);
+    const answer = await claim.take().catch(toError);
+    // An unreadable record concerns only its own key.
+    if (answer instanceof PulseworkError && answer.code === 'STORE_FORMAT_UNKNOWN') throw answer;
+    if (answer instanceof Error) return storeOutage(this.#options.store, answer, context);
     if (answer.kind !== 'claimed') return answerOf(answer);
+    context.run.limit(true);
     try {
       // The run may have been interrupted while claiming the key.
       delivery.signal.throwIfAborted();
@@ -294,7 +316,7 @@ class ClaimedKey {
       if (doing === 'claiming' || doing === 'recording') this.#context.storeStalls?.failed(doing, cause);
       this.#log('error', `${doing} an idempotency key failed`, cause);
       if (cause instanceof PulseworkError && cause.code.startsWith('STORE_')) throw cause;
-      const message = `idempotency store ${describeValue(store.name)}: ${doing} the key failed; the run counts as failed`;
+      const message = `idempotency store ${describeValue(store.name)}: ${doing} the key failed; check that the store is reachable`;
       throw new PulseworkError('STORE_FAILED', message, { cause });
     }
   }

@@ -77,17 +77,17 @@ describe('a lease that was lost', () => {
 describe('a store that fails', () => {
   const failures = (): unknown[] => world.logged.filter(({ level }) => level === 'error').map(({ message }) => message);
 
-  it('at the claim: the handler does not run, the run fails, and it is world.logged at error', async () => {
+  it('at the claim: the handler does not run, the store is reported as down, and it is world.logged at error', async () => {
     world.store = brokenStore('claim', down);
 
-    await expect(world.run(() => expect.unreachable('it must not run'))).rejects.toMatchObject({
-      code: 'STORE_FAILED',
-      cause: { message: 'the database is down' },
+    await expect(world.run(() => expect.unreachable('it must not run'))).resolves.toMatchObject({
+      kind: 'dependency-down',
+      failure: { error: { code: 'STORE_FAILED', cause: { message: 'the database is down' } } },
     });
     expect(failures()).toEqual(['claiming an idempotency key failed']);
   });
 
-  it('by never answering: the run fails when the time for calls is over', async () => {
+  it('by never answering: the store is reported as down when the time for calls is over', async () => {
     world.store = brokenStore('claim', () => new Promise(() => undefined));
     const idempotency = idempotent({ key: () => 'order-1', store: world.store, ttlMs: TTL_MS });
     const limited = {
@@ -97,7 +97,10 @@ describe('a store that fails', () => {
     const result = idempotency.around(world.deliveryOf('x'), () => success(), limited).catch((error: unknown) => error);
     await world.clock.advanceBy(30_000);
 
-    expect(await result).toMatchObject({ code: 'STORE_FAILED', cause: { code: 'CALL_TIMED_OUT' } });
+    expect(await result).toMatchObject({
+      kind: 'dependency-down',
+      failure: { error: { code: 'STORE_FAILED', cause: { code: 'CALL_TIMED_OUT' } } },
+    });
   });
 
   it('at the record: no success, the key is freed, and it is world.logged at error', async () => {
@@ -166,7 +169,10 @@ describe('a store that fails', () => {
     void world.run(slowRun().next, { key: 'a' });
     await settlePromises();
 
-    await expect(world.run(() => success(), { key: 'b' })).rejects.toMatchObject({ code: 'STORE_FULL' });
+    await expect(world.run(() => success(), { key: 'b' })).resolves.toMatchObject({
+      kind: 'dependency-down',
+      failure: { error: { code: 'STORE_FULL' } },
+    });
     world.aborts.abort();
     await world.clock.advanceBy(LEASE_MS);
   });

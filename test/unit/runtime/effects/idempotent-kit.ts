@@ -4,7 +4,7 @@ import { idempotent, memoryIdempotencyStore } from 'pulsework';
 import { FakeClock } from 'pulsework/testing';
 import { expect } from 'vitest';
 import { PreparedMessage } from '../../../../src/core/records/recorded-outcome.js';
-import type { IdempotencyContext } from '../../../../src/runtime/effects/idempotent.js';
+import type { GuardContext } from '../../../../src/runtime/effects/idempotent.js';
 
 export const LEASE_MS = 3_000;
 export const TTL_MS = 60_000;
@@ -19,7 +19,7 @@ export class IdempotencyWorld {
   readonly logged: { readonly level: string; readonly message: string; readonly fields: LogFields | undefined }[] = [];
   aborts = new AbortController();
 
-  context(process = 'host/1'): IdempotencyContext {
+  context(process = 'host/1'): GuardContext {
     const log = (level: string) => (message: string, fields?: LogFields) =>
       void this.logged.push({ level, message, fields });
     return {
@@ -27,6 +27,8 @@ export class IdempotencyWorld {
       // Without time limits: their timers would hide those of the leases.
       calls: { run: (_what, call) => call() },
       logger: { debug: log('debug'), info: log('info'), warn: log('warn'), error: log('error') },
+      run: { interruption: undefined, limit: () => undefined },
+      ruled: () => undefined,
       processName: process,
       random: () => 0.5,
       provenanceOf: () => ({}),
