@@ -33,8 +33,8 @@ class RecentCount {
 }
 
 export interface PrefetchedTopic {
-  /** The shortest round trip to the topic's broker, or undefined if none was measured. */
-  readonly roundTripMs: number | undefined;
+  /** The recent round trip time to the topic's broker, or 0 if none was measured. */
+  readonly roundTripMs: number;
 }
 
 export class AdaptivePrefetch {
@@ -57,7 +57,7 @@ export class AdaptivePrefetch {
     let own = this.#byTopic.get(topic);
     if (own === undefined) this.#byTopic.set(topic, (own = new RecentCount()));
     const nowMs = this.#clock.elapsedMs();
-    const roundTripsMs = ROUND_TRIPS_PER_PERIOD * (topic.roundTripMs ?? 0);
+    const roundTripsMs = ROUND_TRIPS_PER_PERIOD * topic.roundTripMs;
     const periodMs = Math.min(Math.max(MIN_PERIOD_MS, roundTripsMs), MAX_PERIOD_MS);
     // Topics share one queue. Without an even share as its minimum, a topic could not catch up with a busier one.
     const wanted = Math.max(own.add(nowMs, periodMs), this.#total.add(nowMs, MIN_PERIOD_MS) / topicCount);

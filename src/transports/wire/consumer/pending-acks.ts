@@ -7,6 +7,8 @@ import type { MessageIdData } from '../protocol/message-metadata.js';
 
 /** The same per-command limit as in other clients. */
 const MAX_IDS = 1_000;
+/** The weight of the newest sample in the moving average. */
+const ROUND_TRIP_WEIGHT = 1 / 8;
 
 export type AckType = 'individual' | 'cumulative';
 
@@ -29,7 +31,7 @@ export class PendingAcks {
   readonly #atEndOfTurn: (run: () => void) => void;
   #open: Group | undefined;
   readonly #sent = new Set<Group>();
-  #roundTripMs: number | undefined;
+  #roundTripMs = 0;
 
   constructor(
     clock: Clock,
@@ -43,8 +45,8 @@ export class PendingAcks {
     this.#confirmed = confirmed;
   }
 
-  /** The shortest time that a receipt has taken. */
-  get roundTripMs(): number | undefined {
+  /** A moving average of the time that receipts take. It includes delays at a busy broker. */
+  get roundTripMs(): number {
     return this.#roundTripMs;
   }
 
@@ -103,7 +105,7 @@ export class PendingAcks {
     const sentMs = this.#clock.elapsedMs();
     void this.#send(type, idDataOfAll(group.items))
       .then(() => {
-        this.#roundTripMs = Math.min(this.#roundTripMs ?? Infinity, this.#clock.elapsedMs() - sentMs);
+        this.#roundTripMs += (this.#clock.elapsedMs() - sentMs - this.#roundTripMs) * ROUND_TRIP_WEIGHT;
         this.#confirmed(group.items);
       })
       .then(group.resolve, group.reject)

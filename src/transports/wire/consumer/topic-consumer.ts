@@ -141,7 +141,7 @@ export class TopicConsumer implements ConsumerSide {
     return this.#permits.queued;
   }
 
-  get roundTripMs(): number | undefined {
+  get roundTripMs(): number {
     return this.#acks.roundTripMs;
   }
 

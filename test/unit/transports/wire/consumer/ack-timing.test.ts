@@ -1,5 +1,7 @@
 // A handler that blocks the event loop delays acknowledgements by every turn that they need to reach the socket.
 import { expect, it, vi } from 'vitest';
+import { FakeClock } from '../../../../../src/testing.js';
+import { PendingAcks } from '../../../../../src/transports/wire/consumer/pending-acks.js';
 import { start } from './wire-consumer-kit.js';
 
 it('writes an acknowledgement at the end of the turn in which it was made', async () => {
@@ -16,4 +18,15 @@ it('writes an acknowledgement at the end of the turn in which it was made', asyn
   expect(callbacks).toEqual([]);
   await receipt;
   expect(all('ACK')).toMatchObject([{ messageId: [{ entryId: 7 }] }]);
+});
+
+it('follows the round trip time of a broker that turns slow', async () => {
+  const clock = new FakeClock();
+  let delayMs = 1;
+  const ignore = (): void => undefined;
+  const acks = new PendingAcks(clock, ignore, () => clock.advanceBy(delayMs), ignore);
+  await acks.addCumulative({ ledgerId: 1, entryId: 0 });
+  delayMs = 200;
+  for (let entryId = 1; entryId <= 40; entryId++) await acks.addCumulative({ ledgerId: 1, entryId });
+  expect(acks.roundTripMs).toBeCloseTo(200, -1);
 });
