@@ -16,7 +16,7 @@ export const DUMP_SCHEMA = 'released_schema';
 export const releaseFile = (name: string) => fileURLToPath(new URL(`${RELEASE}/${name}`, import.meta.url));
 
 export function archive(dir: string, database: Database): void {
-  const names = readdirSync(dir).filter((name) => !/(\.lock|-shm)$/.test(name));
+  const names = readdirSync(dir).filter((name) => !name.endsWith('-shm'));
   const files = names.map((name) => [name, readFileSync(join(dir, name), 'hex')]);
   writeFileSync(releaseFile(`${database}-data.json.gz`), gzipSync(JSON.stringify(files), { level: 9 }));
 }

@@ -139,7 +139,7 @@ const runtime = await Runtime.start({
 });
 const withAttemptFile = await Runtime.start({
   transport: embedded({ broker }),
-  attemptStore: fileAttemptStore({ path: join(dir, 'attempts') }),
+  attemptStore: fileAttemptStore({ path: join(dir, 'attempts'), takeOverFromOtherHosts: true }),
   handlers: [retrying('attempt-file')],
 });
 const pack = defineHandler({
