@@ -48,6 +48,7 @@ const METRICS = {
   'pulsework.outcomes': 6,
   'pulsework.run.oldest_age': 0,
   'pulsework.settlements': 6,
+  'pulsework.stalls': 0,
   'pulsework.subscription.backlog': 0,
   'pulsework.subscription.degraded': 0,
   'pulsework.subscription.paused': 0,

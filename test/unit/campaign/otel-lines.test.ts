@@ -5,5 +5,5 @@ import { runProgram } from '../../support/process/run-node.js';
 it('traces and measures a retry and a dead letter when the SDK is registered first, and says so when it is not', async () => {
   const run = await runProgram('test/campaign/otel-lines/otel-lines-program.mjs');
 
-  expect(run).toEqual({ stdout: `${process.version}: 13 spans, 20 metrics\n`, stderr: '', exit: 0 });
+  expect(run).toEqual({ stdout: `${process.version}: 13 spans, 21 metrics\n`, stderr: '', exit: 0 });
 });
