@@ -124,9 +124,20 @@ export class SettlementReporter {
 
   #log(level: Level, report: SettlementReport, { observer }: PendingSettlement): void {
     // Keys and properties are the users' data: they go to observers, not into every log line.
-    const { failure, id, key, properties, ...rest } = report;
+    // A logger without `isEnabled` gets a line per message, and copying with a rest pattern is slow.
+    const { failure, id } = report;
     const fields: LogFields = {
-      ...rest,
+      handler: report.handler,
+      subscription: report.subscription,
+      topic: report.topic,
+      topicTemplate: report.topicTemplate,
+      attempt: report.attempt,
+      outcome: report.outcome,
+      settlement: report.settlement,
+      strategy: report.strategy,
+      delayMs: report.delayMs,
+      cause: report.cause,
+      durationMs: report.durationMs,
       messageId: formatMessageId(id),
       reason: failure?.reason,
       error: failure?.error,
