@@ -7,7 +7,7 @@ import { Runtime, defineHandler, success, topic } from '../../src/index.js';
 import type { HandlerOptions } from '../../src/index.js';
 import { WireClient, wire } from '../../src/wire.js';
 import type { Round } from './round.js';
-import { Order, SILENT } from './setup.js';
+import { Order, QUIET } from './setup.js';
 
 /** Reads a topic with a new subscription until the round is over. */
 export type Consume = (serviceUrl: string, topicName: string, round: Round) => Promise<void>;
@@ -82,7 +82,7 @@ export function handler(options: Pick<HandlerOptions, 'type' | 'ordering'>, { pu
         return publishes ? success(output.message(payload)) : success();
       },
     });
-    const runtime = await Runtime.start({ transport: wire({ serviceUrl }), handlers: [definition], logger: SILENT });
+    const runtime = await Runtime.start({ transport: wire({ serviceUrl }), handlers: [definition], logger: QUIET });
     await round.result;
     await runtime.drain();
   };

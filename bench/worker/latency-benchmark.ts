@@ -10,7 +10,7 @@ import { quantile } from '../harness/statistics.js';
 import type { Benchmark, Measurement } from '../harness/variant.js';
 import { prepareBroker, requiredVariable } from '../wire/wire-broker.js';
 import { newTopic } from '../wire/wire-load.js';
-import { SILENT, serviceUrlOf } from './setup.js';
+import { QUIET, serviceUrlOf } from './setup.js';
 
 type Build = typeof core & { readonly wire: typeof wire };
 
@@ -54,7 +54,7 @@ async function measure(build: Build): Promise<Measurement> {
     },
   });
   const transport = build.wire({ serviceUrl });
-  const runtime = await build.Runtime.start({ transport, handlers: [handler], logger: SILENT });
+  const runtime = await build.Runtime.start({ transport, handlers: [handler], logger: QUIET });
   const client = new WireClient({ serviceUrl });
   const publisher = await client.publisher(name, { batching: false });
   const publish = (): Promise<unknown> =>

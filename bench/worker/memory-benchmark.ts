@@ -5,7 +5,7 @@ import { Runtime, defineHandler, success, topic } from '../../src/index.js';
 import { wire } from '../../src/wire.js';
 import type { Benchmark, Measurement } from '../harness/variant.js';
 import { prepareBroker } from '../wire/wire-broker.js';
-import { Order, SILENT, prepareBacklog, serviceUrlOf, topicOf } from './setup.js';
+import { Order, QUIET, prepareBacklog, serviceUrlOf, topicOf } from './setup.js';
 import type { Backlog } from './setup.js';
 
 const SMALL: Backlog = { messages: 100_000, batched: true, keyed: false };
@@ -41,7 +41,7 @@ async function measure(backlog: Backlog): Promise<Measurement> {
     },
   });
   const transport = wire({ serviceUrl: serviceUrlOf(0) });
-  const runtime = await Runtime.start({ transport, handlers: [handler], logger: SILENT });
+  const runtime = await Runtime.start({ transport, handlers: [handler], logger: QUIET });
   while (samples.length < SAMPLES) await sleep(100);
   await runtime.drain();
   return {

@@ -1,6 +1,7 @@
 // The topics and links of the worker benchmarks. The parent creates each one once, and the variants find it in the
 // environment.
 import { z } from 'zod';
+import { consoleLogger } from '../../src/index.js';
 import { WireClient } from '../../src/wire.js';
 import { requiredVariable } from '../wire/wire-broker.js';
 import { newTopic } from '../wire/wire-load.js';
@@ -8,9 +9,8 @@ import { startDelayedLink } from './delayed-link.js';
 
 export const Order = z.object({ id: z.string(), cents: z.number(), note: z.string() });
 
-export const SILENT = { debug: ignore, info: ignore, warn: ignore, error: ignore };
-
-function ignore(): void {}
+/** The default logger, without its start and shutdown lines. */
+export const QUIET = consoleLogger({ level: 'warn' });
 
 export interface Backlog {
   readonly messages: number;

@@ -5,7 +5,7 @@ import { wire } from '../../src/wire.js';
 import type { Benchmark, Measurement } from '../harness/variant.js';
 import { prepareBroker } from '../wire/wire-broker.js';
 import { newTopic } from '../wire/wire-load.js';
-import { Order, SILENT, publishOrders, serviceUrlOf } from './setup.js';
+import { Order, QUIET, publishOrders, serviceUrlOf } from './setup.js';
 
 const WORKERS = 4;
 const JOBS = { messages: 400, batched: false, keyed: false };
@@ -45,5 +45,5 @@ function start(topicName: string, worker: { jobs: number }): Promise<Runtime> {
       return success();
     },
   });
-  return Runtime.start({ transport: wire({ serviceUrl: serviceUrlOf(0) }), handlers: [handler], logger: SILENT });
+  return Runtime.start({ transport: wire({ serviceUrl: serviceUrlOf(0) }), handlers: [handler], logger: QUIET });
 }

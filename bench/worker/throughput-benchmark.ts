@@ -32,7 +32,8 @@ function benchmarkOf(batched: boolean, eachWayMs: number): Benchmark {
   return {
     name: `worker/${batched ? 'batched' : 'unbatched'}/${eachWayMs}ms`,
     processes: 1,
-    rounds: 5,
+    // The 1 ms cells give the headline ratios. Fewer rounds elsewhere keep the whole run short.
+    rounds: eachWayMs === 1 ? 5 : 3,
     prepare: async () => {
       const missing = await prepareBroker();
       if (missing === undefined) await Promise.all([prepareLink(eachWayMs), ...[plain, keyed].map(prepareBacklog)]);
