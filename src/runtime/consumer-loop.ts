@@ -88,8 +88,9 @@ export class ConsumerLoop {
 
   /** Stops receiving and releases deliveries that have not started. Resolves when all others are settled. */
   drain(): Promise<void> {
-    const { receiver, scheduler } = this.#options;
+    const { receiver, scheduler, settler } = this.#options;
     receiver.stop();
+    settler.drain();
     for (const record of scheduler.drain()) void this.#republish(record);
     const drained = new Promise<void>((resolve) => (this.#onDrained = resolve));
     this.wake();

@@ -15,6 +15,7 @@ export class AckGroups {
   readonly #subscription: Subscription;
   readonly #calls: PortCalls;
   #byTopic: Map<string, Group> = new Map();
+  #isDraining = false;
 
   constructor(subscription: Subscription, calls: PortCalls) {
     this.#subscription = subscription;
@@ -25,10 +26,17 @@ export class AckGroups {
   add(id: MessageId): Promise<void> {
     const group = this.#byTopic.get(id.topic) ?? this.#open(id.topic);
     group.ids.push(id);
+    if (this.#isDraining) this.#flush();
     return group.receipt;
   }
 
-  flush(): void {
+  /** Stops delaying acknowledgements. Another runtime that shares the transport may be about to close it. */
+  drain(): void {
+    this.#isDraining = true;
+    this.#flush();
+  }
+
+  #flush(): void {
     const groups = this.#byTopic;
     this.#byTopic = new Map();
     for (const { ids, resolve } of groups.values())
@@ -36,7 +44,7 @@ export class AckGroups {
   }
 
   #open(topic: string): Group {
-    if (this.#byTopic.size === 0) afterMicrotasks(() => this.flush());
+    if (this.#byTopic.size === 0) afterMicrotasks(() => this.#flush());
     let resolve!: Group['resolve'];
     const receipt = new Promise<void>((resolveReceipt) => (resolve = resolveReceipt));
     const group: Group = { ids: [], receipt, resolve };

@@ -143,9 +143,13 @@ export class Settler {
     this.#copies.add(id);
   }
 
-  /** Sends grouped acknowledgements and stops retrying those of duplicates. */
+  /** Sends acknowledgements at once from now on. */
+  drain(): void {
+    this.#acks.drain();
+  }
+
+  /** Stops retrying acknowledgements of duplicates. */
   close(): void {
-    this.#acks.flush();
     this.#copies.close();
   }
 

@@ -195,6 +195,23 @@ describe('the settlement window', () => {
 });
 
 describe('grouped acknowledgements', () => {
+  it('are sent when a drain starts, before another runtime closes a shared transport', async () => {
+    const world = new World();
+    const transport = embedded({ broker: world.broker });
+    const runtimes: Runtime[] = [];
+    const handle = (): Outcome => {
+      queueMicrotask(() => runtimes.forEach((runtime) => void runtime.drain()));
+      return success();
+    };
+    for (const source of [orders, refunds]) {
+      const handlers = [defineHandler({ name: 'h', source, subscription: 's', handle })];
+      runtimes.push(await world.start({ transport, handlers, telemetry: undefined }));
+    }
+    await world.publish('orders', 1);
+    await world.clock.advanceBy(seconds(1));
+    expect([runtimes.map(({ state }) => state), world.backlog('orders', 's')]).toEqual([['closed', 'closed'], 0]);
+  });
+
   it('fail per topic, and every member is retried without running its handler again', async () => {
     const worker = await new Worker().send(10);
     await worker.send(10, 10, 'refunds');
