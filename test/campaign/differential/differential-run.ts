@@ -1,4 +1,5 @@
 // One program on the embedded broker and on a real one, step by step, until they differ or it ends.
+import { randomUUID } from 'node:crypto';
 import { differences, areConnected } from './comparison.js';
 import type { Action } from './actions.js';
 import { embeddedWorld } from './embedded-world.js';
@@ -31,7 +32,7 @@ export async function differenceOf(
   pulsar: SharedPulsar,
   patienceMs: number,
 ): Promise<Difference | undefined> {
-  const topic = pulsar.newTopic('differential');
+  const topic = await newTopic(pulsar);
   const { batchIndexAck } = await brokerBehaviour(pulsar.admin);
   const performed = await onEmbedded(program, topic, batchIndexAck);
   try {
@@ -86,4 +87,16 @@ async function onPulsar(
 /** The lines of a report. */
 export function differenceText(program: Program, { at, found }: Difference): readonly string[] {
   return [`${stepText(program.steps[at]!)}: ${found.join('; ')}`, `the program: ${programText(program)}`];
+}
+
+/**
+ * By default Pulsar persists a cursor at most once a second, so the ledgers that a seek still finds depend on timing. This
+ * topic persists every acknowledgement, as the embedded broker does.
+ */
+async function newTopic({ admin }: SharedPulsar): Promise<string> {
+  const namespace = `public/differential-${randomUUID()}`;
+  const oneBookie = { bookkeeperEnsemble: 1, bookkeeperWriteQuorum: 1, bookkeeperAckQuorum: 1 };
+  await admin.call('PUT', `/namespaces/${namespace}`, {});
+  await admin.call('POST', `/namespaces/${namespace}/persistence`, { ...oneBookie, managedLedgerMaxMarkDeleteRate: 0 });
+  return `persistent://${namespace}/topic`;
 }
