@@ -79,9 +79,12 @@ const allBooked = new Promise<void>((resolve) => {
 });
 for (const { transfers } of [plain, transactional]) {
   // Transactions also work outside handlers: all transfers are published or none.
-  await runtime.transaction(async (transaction) => {
-    for (const transfer of TRANSFERS) await transaction.publisher(transfers).publish(transfer);
-  });
+  await runtime.transaction(
+    async (transaction) => {
+      for (const transfer of TRANSFERS) await transaction.publisher(transfers).publish(transfer);
+    },
+    { timeoutMs: 60_000 }, // The first transaction in a namespace waits for the broker to create system topics.
+  );
 }
 await Promise.race([allBooked, runtime.closed]);
 await runtime.drain();
