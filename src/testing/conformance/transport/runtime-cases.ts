@@ -239,7 +239,8 @@ const others: readonly ConformanceCase[] = [
     needs: ['producer-batches'],
     async run(world) {
       const topic = await world.newTopic();
-      await world.publishBatch(topic, json('fine'), json('poison'), json('again'), json('fine'));
+      // The retried message is last, so that the whole redelivered batch has arrived before the drain starts.
+      await world.publishBatch(topic, json('fine'), json('poison'), json('fine'), json('again'));
       const runs: string[] = [];
       const handle = ({ payload, attempt }: Delivery): Outcome => {
         runs.push(`${String(payload)}${attempt}`);
