@@ -4,6 +4,8 @@ import type { TestSpecification } from 'vitest/node';
 import { BaseSequencer } from 'vitest/node';
 
 const LONGEST = [
+  'integration/cluster.test.ts',
+  'compat/install.test.ts',
   'own-broker-transactions.test.ts',
   'own-broker.test.ts',
   'own-broker-tuned.test.ts',
