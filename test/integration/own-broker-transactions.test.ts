@@ -211,8 +211,12 @@ describe('transactions', PATIENT, () => {
     await expect(other.commit()).rejects.toMatchObject({ code: 'TRANSACTION_ABORTED' });
     await one.commit();
 
-    const ended = { code: 'TRANSACTION_ENDED' };
-    await expect(raw.coordinators.commit(one.id)).rejects.toMatchObject(ended);
+    // Once the coordinator has forgotten a transaction, it cannot say whether it was committed.
+    const expectForgotten = (id: typeof one.id) =>
+      expect
+        .poll(() => raw.coordinators.commit(id).catch((error: unknown) => error), { timeout: 30_000 })
+        .toMatchObject({ code: 'TRANSACTION_OUTCOME_UNKNOWN' });
+    await expectForgotten(one.id);
     await raw.coordinators.commit(long.id);
     // Adding a topic succeeds for as long as the transaction is open.
     const isOpen = () =>
@@ -221,7 +225,8 @@ describe('transactions', PATIENT, () => {
         () => false,
       );
     expect(await eventually(isOpen, (open) => !open)).toBe(false);
-    await expect(raw.coordinators.commit(short.id)).rejects.toMatchObject(ended);
+    await expect(raw.coordinators.commit(short.id)).rejects.toThrow();
+    await expectForgotten(short.id);
     await Promise.all([short, long].map((each) => each.close()));
   });
 });
