@@ -144,7 +144,7 @@ describe('a failing store', () => {
     const worker = await start(world, { handlers: [defineHandler({ ...BILLING, idempotent: once })] });
     const free = fillDisk(store, method);
     await world.publish('orders', 1);
-    await worker.expectStall('storage', 'no space left');
+    await worker.expectStall('storage', 'no space left', ...(method === 'claim' ? ['paused'] : []));
     free();
     await worker.expectRecovery();
     expect(world.backlog('orders', 's')).toBe(0);
