@@ -187,13 +187,18 @@ const forEachType: readonly ConformanceCase[] = forTypes(
   (type) => ({
     title: `${type}: the first consumer after a time without any finds what is left once, whatever was asked back`,
     rules: ['S-06: the first consumer of an empty subscription finds a fresh state: nothing replayed twice'],
-    needs: ['redelivery-count'],
+    needs: ['redelivery-count', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
       const texts = ['a', 'b', 'c', 'd', 'e', 'f'];
       await world.publish(topic, ...texts);
       const first = await world.subscribe(topic, { type, prefetch: 1 });
       const [a, b] = await first.take(2);
+      // A read that is still in progress at the close would reach the next consumer as an extra copy.
+      await world.eventually(
+        async () => (await world.figures(topic)).unacknowledged > 2,
+        'the next message is prefetched',
+      );
       await first.redeliver(a, b);
       await first.close();
       const second = await world.subscribe(topic, { type });
