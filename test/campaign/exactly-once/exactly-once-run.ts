@@ -93,6 +93,7 @@ class ExactlyOnceRun {
       await admin.createTopic(topic);
       await admin.createSubscription(topic, subscription);
     }
+    await this.#initialiseTransactionBuffers();
     await this.#publish();
     await Promise.all(Array.from({ length: processes }, () => this.#start()));
     const steps = kills + brokerKills;
@@ -168,6 +169,20 @@ class ExactlyOnceRun {
     const said = ends.map(({ told: lines, errors }) => `${lines.at(-1) ?? 'nothing'}\n${errors}`);
     const stats = JSON.stringify(subscriptions[WORKERS]);
     return `only ${told} of ${count} settlements within ${WORK_LIMIT_MS} ms: ${stats}\n${said.join('\n')}`;
+  }
+
+  /** On Pulsar 4.0.7, a topic can reject all transactional writes until it is unloaded if the first ones are concurrent. */
+  async #initialiseTransactionBuffers(): Promise<void> {
+    const client = new WireClient({ serviceUrl: this.#broker.serviceUrl });
+    for (const topic of [this.#settings.results, this.#settings.journal]) {
+      const publisher = await client.publisher(topic);
+      const transaction = await client.newTransaction();
+      await publisher.publish({ payload: Buffer.from('-1'), properties: {} }, publisher.nextSequenceId(), {
+        transaction,
+      });
+      await transaction.abort();
+    }
+    await client.close();
   }
 
   async #publish(): Promise<void> {
