@@ -84,7 +84,7 @@ function errorLines({ errorRules, outageRules }: Explained): readonly string[] {
     ...outageRules.map(({ dependency, errors }) =>
       errors.length > 0
         ? `${dependency} is down: ${errors.join(', ')}`
-        : `pauses while another handler reports that ${dependency} is down`,
+        : `this handler pauses while another handler reports that ${dependency} is down`,
     ),
     'every other error is retried',
   ];
@@ -92,7 +92,10 @@ function errorLines({ errorRules, outageRules }: Explained): readonly string[] {
 
 function deliveriesLine({ maxDeliveries, timeoutMs, abandonAfterMs, ackTimeoutMs }: Explained): string {
   const most = `${maxDeliveries} at most`;
-  const asked = ackTimeoutMs === undefined ? '' : `; redelivered after an ack timeout of ${durationText(ackTimeoutMs)}`;
+  const asked =
+    ackTimeoutMs === undefined
+      ? ''
+      : `; the message is redelivered after an ack timeout of ${durationText(ackTimeoutMs)}`;
   if (timeoutMs === undefined) return `${most}, no handler timeout${asked}`;
   return `${most}, handler timeout ${durationText(timeoutMs)}, abandoned after another ${durationText(abandonAfterMs)}${asked}`;
 }
@@ -159,21 +162,23 @@ function strategiesLine(explained: HandlerExplanation): string {
 }
 
 function deferralsLine({ retryLetters, longestHoldMs }: Explained): string {
-  if (retryLetters.length === 0) return 'kept in memory';
-  return `kept in memory; if longer than ${durationText(longestHoldMs)}, sent to ${retryLetters.join(', ')}`;
+  if (retryLetters.length === 0) return 'a deferred message waits in memory';
+  return `a deferred message waits in memory; if its delay exceeds ${durationText(longestHoldMs)}, it is sent to ${retryLetters.join(', ')}`;
 }
 
 function delayLine({ delayedDelivery, type, ordering, keptByBroker }: Explained): string {
   const single = redeliversSingly(type);
   if (keptByBroker === 'none')
     return delayedDelivery === 'client'
-      ? 'kept in memory until due'
-      : 'ignored: brokers do not delay messages on non-persistent topics';
+      ? 'the worker keeps a delayed message in memory until it is due'
+      : 'the delivery time is ignored, because brokers do not delay messages on non-persistent topics';
   if (delayedDelivery === 'client')
-    return single && ordering === 'none' ? 'delayed nack until due' : 'kept in memory until due';
+    return single && ordering === 'none'
+      ? 'the worker keeps the id of a delayed message and nacks it when it is due'
+      : 'the worker keeps a delayed message in memory until it is due';
   return single
-    ? 'kept by the broker until due'
-    : `ignored: brokers do not delay messages on subscription type ${type}`;
+    ? 'the broker keeps a delayed message until it is due'
+    : `the delivery time is ignored, because brokers do not delay messages on subscription type ${type}`;
 }
 
 function limitLine({ maxHeld, retryLetters, delayedDelivery }: Explained): string {
@@ -188,7 +193,10 @@ function givenUpLines(explained: Explained): string[] {
   const lines = deadLetterLines(explained);
   return explained.onDeadLetter === 'continue'
     ? lines
-    : ['stays unacknowledged and blocks its key until you call release() or skip(); after skip():', ...lines];
+    : [
+        'the message stays unacknowledged and blocks its key until you call release() or skip(); after skip():',
+        ...lines,
+      ];
 }
 
 function deadLetterLines({
@@ -197,19 +205,23 @@ function deadLetterLines({
   deadLetterSubscription,
   onDeadLetterRefused,
 }: Explained): string[] {
-  if (deadLetter === 'skip') return ['acknowledged without a dead letter: the message is dropped'];
-  if (deadLetter === 'block') return ['kept unacknowledged until a restart, no dead letter'];
+  if (deadLetter === 'skip') return ['the message is acknowledged and dropped without a dead letter'];
+  if (deadLetter === 'block')
+    return ['the message is not dead-lettered and stays unacknowledged until the worker restarts'];
   const kept =
     deadLetterSubscription === undefined
-      ? 'no initial subscription is created'
-      : `kept for subscription ${deadLetterSubscription}`;
+      ? 'where no initial subscription is created'
+      : `where it is retained for subscription ${deadLetterSubscription}`;
   const rule =
     typeof onDeadLetterRefused === 'object'
       ? `goes to ${onDeadLetterRefused.fallbackTopic}`
       : { hold: 'is retried, and the original stays unacknowledged', function: 'is passed to onDeadLetterRefused' }[
           onDeadLetterRefused
         ];
-  return [`dead letter to ${deadLetters.join(', ')}, ${kept}`, `a permanently rejected dead letter ${rule}`];
+  return [
+    `the message is dead-lettered to ${deadLetters.join(', ')}, ${kept}`,
+    `a permanently rejected dead letter ${rule}`,
+  ];
 }
 
 function worstCaseLine({ worstCaseMs, timeoutMs, maxDeliveries, waits }: Explained): string {
@@ -218,7 +230,7 @@ function worstCaseLine({ worstCaseMs, timeoutMs, maxDeliveries, waits }: Explain
     ...(waits.length > 0 || worstCaseMs > 0 ? [durationText(worstCaseMs)] : []),
     ...(timeoutMs === undefined ? [`the time of ${counted(maxDeliveries, 'run')}`] : []),
   ];
-  return `at most ${parts.join(' and ')} after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome`;
+  return `the last attempt ends at most ${parts.join(' and ')} after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome`;
 }
 
 function rangeText({ minMs, maxMs }: Pick<WaitExplanation, 'minMs' | 'maxMs'>): string {

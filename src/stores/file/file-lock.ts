@@ -62,9 +62,11 @@ function holderOf(
   const match = /^(.*)-(\d+)$/.exec(lock.slice(`${path}.lock-`.length));
   const [host, processId] = [match?.[1] ?? 'unknown', Number(match?.[2] ?? 0)];
   if (host === processes.host)
-    return processes.isAlive(processId) ? `process ${processId} has it open; close it there first` : undefined;
+    return processes.isAlive(processId)
+      ? `process ${processId} has the store open; close the store in that process first`
+      : undefined;
   if (takeOverFromOtherHosts) return undefined;
-  return `process ${processId} on host ${host} had it open; if that host is gone, delete ${lock} or set takeOverFromOtherHosts`;
+  return `process ${processId} on host ${host} holds the lock on the store; if that process is no longer running, delete ${lock} or set takeOverFromOtherHosts`;
 }
 
 function locked(path: string, holder: string): PulseworkError {

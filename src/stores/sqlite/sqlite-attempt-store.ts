@@ -147,13 +147,17 @@ export class SqliteAttemptStore implements AttemptStore {
     const { host, processId, token } = holder;
     if (host !== processes.host) {
       if (takeOverFromOtherHosts) return;
-      throw this.#locked(`process ${processId} on host ${host} had it open; if it is gone, set takeOverFromOtherHosts`);
+      throw this.#locked(
+        `process ${processId} on host ${host} holds the lock on the store; if that process is no longer running, set takeOverFromOtherHosts`,
+      );
     }
     if (processId === processes.processId) {
-      if (heldHere.has(token)) throw this.#locked('already open in this process; reuse the existing store instance');
+      if (heldHere.has(token))
+        throw this.#locked('the store is already open in this process; reuse the existing store instance');
       return;
     }
-    if (processes.isAlive(processId)) throw this.#locked(`process ${processId} has it open; close it there first`);
+    if (processes.isAlive(processId))
+      throw this.#locked(`process ${processId} has the store open; close the store in that process first`);
   }
 
   #locked(holder: string): PulseworkError {

@@ -77,7 +77,7 @@ export class RecordingTelemetry implements Telemetry {
   }
 
   startRun(start: RunStart): RunObserver {
-    this.#check(`a run of ${start.handler}`);
+    this.#check(`a call of handler ${start.handler}`);
     const run = new Run(start, this.problems);
     this.runs.push(run.record);
     return run;
@@ -90,7 +90,7 @@ export class RecordingTelemetry implements Telemetry {
       runs: deliveries.map((start) => this.startRun(start)),
       within: (run) => run(),
       ended: () => {
-        if (ended) this.problems.push('a batch ended twice');
+        if (ended) this.problems.push('the runtime reported the end of one batch handler call twice');
         ended = true;
       },
     };
@@ -102,7 +102,8 @@ export class RecordingTelemetry implements Telemetry {
     const of = run instanceof Run ? run.record : undefined;
     (of?.published ?? this.published).push(published);
     const end = (how: RecordedPublish['end']): void => {
-      if (published.end !== 'sending') this.problems.push(`a publish to ${topic} ended twice`);
+      if (published.end !== 'sending')
+        this.problems.push(`the runtime reported the result of one publish to ${topic} twice`);
       published.end = how;
     };
     const runId = of === undefined ? 'outside' : `${formatMessageId(of.start.id)}#${of.start.attempt}`;
@@ -122,7 +123,7 @@ export class RecordingTelemetry implements Telemetry {
   }
 
   #check(what: string): void {
-    if (this.#started === 0) this.problems.push(`${what} was reported while no runtime was running`);
+    if (this.#started === 0) this.problems.push(`${what} was reported to telemetry while no runtime was running`);
   }
 }
 
@@ -146,7 +147,7 @@ class Run implements RunObserver {
   startAcknowledge(): CallObserver {
     let ended = false;
     const end = (): void => {
-      if (ended) this.#problems.push('an acknowledgement ended twice');
+      if (ended) this.#problems.push('the runtime reported the result of one acknowledgement twice');
       ended = true;
     };
     return { done: end, failed: end };
@@ -155,7 +156,8 @@ class Run implements RunObserver {
   startTransaction(call: TransactionCall): CallObserver {
     const ends: string[] = [];
     const end = (how: string): void => {
-      if (ends.push(how) > 1) this.#problems.push(`${call} of a transaction ended twice`);
+      if (ends.push(how) > 1)
+        this.#problems.push(`the runtime reported the result of one transaction's "${call}" call twice`);
       this.record.transactionCalls.push(how);
     };
     return { done: () => end(call), failed: () => end(`${call} failed`) };
@@ -167,7 +169,10 @@ class Run implements RunObserver {
   }
 
   settlementFailed(call: string): void {
-    if (this.record.end !== 'running') this.#problems.push(`${call} failed after the run was ${this.record.end}`);
+    if (this.record.end !== 'running')
+      this.#problems.push(
+        `the runtime reported a failed "${call}" call for a delivery that was already ${this.record.end}`,
+      );
     this.record.failedCalls.push(call);
   }
 
@@ -178,7 +183,9 @@ class Run implements RunObserver {
   #end(how: 'settled' | 'dropped'): void {
     const { start, end } = this.record;
     if (end !== 'running')
-      this.#problems.push(`run ${start.attempt} of ${formatMessageId(start.id)} ended twice: ${end}, then ${how}`);
+      this.#problems.push(
+        `the runtime reported the end of attempt ${start.attempt} of message ${formatMessageId(start.id)} twice: first as ${end}, then as ${how}`,
+      );
     this.record.end = how;
   }
 }

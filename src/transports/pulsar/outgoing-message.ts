@@ -52,7 +52,7 @@ export function officialMessageOf(
 function dataOf(topic: string, payload: Uint8Array | null): Buffer {
   if (payload !== null) return Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
   throw notSupported(
-    `message for "${topic}" has a null payload, which "pulsar-client" would publish as an empty one; use pulsework/wire`,
+    `message for topic "${topic}" has a null payload, which "pulsar-client" would publish as an empty payload; use pulsework/wire`,
   );
 }
 
@@ -72,7 +72,7 @@ function propertiesOf(topic: string, { properties, deliverAtMs }: EncodedMessage
 function keyOf(topic: string, key: MessageKey): string {
   if (typeof key !== 'string')
     throw notSupported(
-      `message for "${topic}" has a binary key, which "pulsar-client" does not support; use a string key or pulsework/wire`,
+      `message for topic "${topic}" has a binary key, which "pulsar-client" does not support; use a string key or pulsework/wire`,
     );
   if (key.includes(NUL)) throw hasNul(topic, 'its key');
   return key;
@@ -84,7 +84,7 @@ function orderingKeyOf(topic: string, bytes: Uint8Array): string {
     text = strictUtf8.decode(bytes);
   } catch {
     throw notSupported(
-      `message for "${topic}" has an ordering key that is not valid UTF-8, which "pulsar-client" does not support; use pulsework/wire`,
+      `message for topic "${topic}" has an ordering key that is not valid UTF-8, which "pulsar-client" does not support; use pulsework/wire`,
     );
   }
   if (text.includes(NUL)) throw hasNul(topic, 'its ordering key');
@@ -93,7 +93,7 @@ function orderingKeyOf(topic: string, bytes: Uint8Array): string {
 
 function hasNul(topic: string, what: string): TransportError {
   return notSupported(
-    `message for "${topic}": ${what} contains a NUL character, at which "pulsar-client" would truncate it`,
+    `message for topic "${topic}": ${what} contains a NUL character, and "pulsar-client" would drop the text after that character; remove the character or use pulsework/wire`,
   );
 }
 
@@ -101,7 +101,7 @@ function hasNul(topic: string, what: string): TransportError {
 function timeOf(topic: string, what: string, epochMs: number): number {
   if (Number.isSafeInteger(epochMs) && epochMs >= 0) return epochMs;
   throw notSupported(
-    `message for "${topic}" has ${describeValue(epochMs)} as its ${what}, which must be a non-negative integer`,
+    `the ${what} of a message for topic "${topic}" must be a non-negative integer in epoch milliseconds, got ${describeValue(epochMs)}`,
   );
 }
 
@@ -111,11 +111,12 @@ function checkSize(topic: string, message: OfficialOutgoingMessage, limit: numbe
   const properties = Object.entries(message.properties);
   for (const [name, value] of properties) metadata += utf8Length(name) + utf8Length(value);
   const bytes = message.data.length + metadata;
-  if (bytes > limit) throw tooLarge(`message for "${topic}" has ${bytes} bytes, but "maxMessageBytes" is ${limit}`);
+  if (bytes > limit)
+    throw tooLarge(`message for topic "${topic}" has ${bytes} bytes, but "maxMessageBytes" is ${limit}`);
   metadata += properties.length * PROPERTY_OVERHEAD_BYTES;
   if (metadata <= MAX_METADATA_BYTES) return;
-  const text = `message for "${topic}" has ${metadata} bytes of keys and properties, but "pulsar-client" supports at most ${MAX_METADATA_BYTES}`;
-  throw tooLarge(`${text}; reduce them or use pulsework/wire`);
+  const text = `message for topic "${topic}" has ${metadata} bytes of keys and properties, but "pulsar-client" supports at most ${MAX_METADATA_BYTES}`;
+  throw tooLarge(`${text}; shorten the keys and properties or use pulsework/wire`);
 }
 
 function tooLarge(text: string): TransportError {

@@ -354,11 +354,15 @@ describe('explain', () => {
 
   it('does not promise that a broker keeps messages on Exclusive and Failover', () => {
     for (const type of ['exclusive', 'failover'] as const)
-      expect(linesOf({ type, delayedDelivery: 'broker' })).not.toContain('kept by the broker until due');
+      expect(linesOf({ type, delayedDelivery: 'broker' })).not.toContain(
+        'the broker keeps a delayed message until it is due',
+      );
   });
 
   it('says that only the id waits where this process delays on Shared', () => {
-    expect(linesOf({ delayedDelivery: 'client' })).toMatch(/deliverAt +delayed nack until due/);
+    expect(linesOf({ delayedDelivery: 'client' })).toMatch(
+      /deliverAt +the worker keeps the id of a delayed message and nacks it when it is due/,
+    );
   });
 
   it('says that the subscription pauses at its limit where this process delays, retry letter topic or not', () => {

@@ -37,7 +37,7 @@ describe.each(['file', 'sqlite'] as const)('attempts in a store of kind %s', (ki
     const holder = await processes.churning(place(), 20);
     await expect(attemptStoreAt(place()).open()).rejects.toMatchObject({
       code: 'STORE_LOCKED',
-      message: expect.stringContaining(`process ${holder.pid} has it open`) as string,
+      message: expect.stringContaining(`process ${holder.pid} has the store open`) as string,
     });
     await processes.kill(holder);
 

@@ -284,7 +284,7 @@ describe('its lock', () => {
 
     await expect(newStore().open()).rejects.toMatchObject({
       code: 'STORE_LOCKED',
-      message: expect.stringContaining(`process ${process.ppid} has it open`) as string,
+      message: expect.stringContaining(`process ${process.ppid} has the store open`) as string,
     });
     expect(await locks()).toEqual([`attempts.log.lock-${hostname()}-${process.ppid}`]);
   });
@@ -294,7 +294,7 @@ describe('its lock', () => {
 
     await expect(newStore().open()).rejects.toMatchObject({
       code: 'STORE_LOCKED',
-      message: expect.stringContaining('host pod-a had it open') as string,
+      message: expect.stringContaining('host pod-a holds the lock on the store') as string,
     });
     await expect(newStore({ takeOverFromOtherHosts: true }).open()).resolves.toBeDefined();
     expect(await locks()).toEqual([`attempts.log.lock-${hostname()}-${process.pid}`]);

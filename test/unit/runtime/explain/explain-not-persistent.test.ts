@@ -31,8 +31,12 @@ describe('of topics that are not persistent', () => {
     const worker = explained(fleeting);
     expect(worker).toMatchObject({ keptByBroker: 'none', waits: [{ strategies: ['local'] }] });
     expect(line('waits', worker)).toBe('after delivery 1: 1 s, kept in memory');
-    expect(line('deliverAt', worker)).toBe('ignored: brokers do not delay messages on non-persistent topics');
-    expect(line('deliverAt', explained(fleeting, { delayedDelivery: 'client' }))).toBe('kept in memory until due');
+    expect(line('deliverAt', worker)).toBe(
+      'the delivery time is ignored, because brokers do not delay messages on non-persistent topics',
+    );
+    expect(line('deliverAt', explained(fleeting, { delayedDelivery: 'client' }))).toBe(
+      'the worker keeps a delayed message in memory until it is due',
+    );
     expect(consequences(worker)).toEqual(['the message is lost because the broker does not store it']);
   });
 

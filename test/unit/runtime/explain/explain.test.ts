@@ -58,12 +58,12 @@ describe('the text', () => {
                       after delivery 7: 1 min 4 s, delayed nack
                       after delivery 8: 2 min 8 s, delayed nack
                       after delivery 9: 4 min 16 s, delayed nack
-        deferrals     kept in memory
-        deliverAt     kept by the broker until due
+        deferrals     a deferred message waits in memory
+        deliverAt     the broker keeps a delayed message until it is due
         limit         1000 messages may wait for a retry or delay in this worker; at that limit, the subscription pauses
-        last failure  dead letter to persistent://public/default/jobs-workers-DLQ, kept for subscription workers
+        last failure  the message is dead-lettered to persistent://public/default/jobs-workers-DLQ, where it is retained for subscription workers
                       a permanently rejected dead letter is retried, and the original stays unacknowledged
-                      at most 8 min 31 s and the time of 10 runs after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome
+                      the last attempt ends at most 8 min 31 s and the time of 10 runs after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome
         if the process crashes
           before the handler runs:
             the message is redelivered without using an attempt
@@ -104,17 +104,17 @@ describe('the text', () => {
         order         none: messages of one key go to one process at a time, where up to 16 run at a time and later messages overtake a failed one
         errors        onError has rules for TypeError
                       the database is down: RangeError, SyntaxError
-                      pauses while another handler reports that the bank is down
+                      this handler pauses while another handler reports that the bank is down
                       every other error is retried
-        deliveries    4 at most, handler timeout 30 s, abandoned after another 5 s; redelivered after an ack timeout of 1 min
+        deliveries    4 at most, handler timeout 30 s, abandoned after another 5 s; the message is redelivered after an ack timeout of 1 min
         waits         after delivery 1: 1 min, delayed nack
                       after deliveries 2 to 3: 2 min, sent to the retry topic
-        deferrals     kept in memory; if longer than 1 min, sent to persistent://public/default/jobs-workers-RETRY
-        deliverAt     kept by the broker until due
+        deferrals     a deferred message waits in memory; if its delay exceeds 1 min, it is sent to persistent://public/default/jobs-workers-RETRY
+        deliverAt     the broker keeps a delayed message until it is due
         limit         1000 messages may wait for a retry or delay in this worker; at that limit, all further retries go to the retry topic
-        last failure  dead letter to persistent://public/default/jobs-workers-DLQ, kept for subscription workers
+        last failure  the message is dead-lettered to persistent://public/default/jobs-workers-DLQ, where it is retained for subscription workers
                       a permanently rejected dead letter goes to persistent://public/default/too-large
-                      at most 7 min 20 s after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome
+                      the last attempt ends at most 7 min 20 s after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome
         if the process crashes
           before the handler runs:
             the message is redelivered without using an attempt
@@ -155,13 +155,13 @@ describe('the text', () => {
         errors        every error is retried
         deliveries    1 at most, no handler timeout
         waits         none: a message is delivered once
-        deferrals     kept in memory
-        deliverAt     kept in memory until due
+        deferrals     a deferred message waits in memory
+        deliverAt     the worker keeps a delayed message in memory until it is due
         limit         1000 messages may wait for a retry or delay in this worker; at that limit, the subscription pauses
-        last failure  stays unacknowledged and blocks its key until you call release() or skip(); after skip():
-                      dead letter to persistent://public/default/jobs-workers-DLQ, kept for subscription workers
+        last failure  the message stays unacknowledged and blocks its key until you call release() or skip(); after skip():
+                      the message is dead-lettered to persistent://public/default/jobs-workers-DLQ, where it is retained for subscription workers
                       a permanently rejected dead letter is retried, and the original stays unacknowledged
-                      at most the time of 1 run after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome
+                      the last attempt ends at most the time of 1 run after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome
         if the process crashes
           before the handler runs:
             the message is redelivered without using an attempt

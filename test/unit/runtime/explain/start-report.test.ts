@@ -43,9 +43,9 @@ describe('the start-up report', () => {
     ]);
     expect(lines[3]?.fields).toMatchInlineSnapshot(`
       {
-        "deferrals": "kept in memory",
+        "deferrals": "a deferred message waits in memory",
         "delayedDelivery": "broker",
-        "givenUp": "acknowledged without a dead letter: the message is dropped",
+        "givenUp": "the message is acknowledged and dropped without a dead letter",
         "handler": "once",
         "maxDeliveries": 1,
         "ordering": "none",
