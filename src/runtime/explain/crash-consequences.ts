@@ -50,7 +50,7 @@ function attemptsKnown({ spec, ordering, retry, brokerMayKeepOrder }: HandlerPla
 
 function duringRun(recordsAttempts: boolean): string {
   return recordsAttempts
-    ? 'the message is retried alone; only a crash while it runs alone counts as an attempt, and after the last attempt it fails permanently with cause process-died'
+    ? 'interrupted messages are retried one at a time, so only the message that causes the crash uses up attempts; after its last attempt, that message fails permanently with cause process-died'
     : 'the message is retried without counting the crash, so a message that crashes the worker causes a crash loop';
 }
 
@@ -75,9 +75,8 @@ function followUps({ publishes, transactional }: HandlerPlan): CrashConsequence 
 function republished(): readonly CrashConsequence[] {
   return [
     {
-      stage: 'after its retry letter was published, before the acknowledgement',
-      consequence:
-        'the message is duplicated: the original is redelivered at once, and the retry letter runs when it is due',
+      stage: 'after the message was copied to the retry topic, before the acknowledgement',
+      consequence: 'the message is duplicated: the original is redelivered at once, and the copy runs when it is due',
     },
     {
       stage: 'while it waits in the retry letter topic',

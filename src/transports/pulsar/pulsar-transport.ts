@@ -33,8 +33,8 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
 
 /** The addon ignores encryption settings on a `Client`, and nothing shows whether the user passed any. */
 const SUPPLIED_CLIENT_WARNING =
-  'the "client" option does not enable end-to-end encryption: Pulsework sets no encryption keys on producers. ' +
-  'Connection errors and discarded corrupt entries appear only in the log of that client; use "serviceUrl" to see them here';
+  'passing your own "client" has two limits. It does not enable end-to-end encryption, even if the client has encryption keys. ' +
+  'Connection errors and discarded corrupt entries appear only in the log of that client; pass "serviceUrl" instead to see them in the Pulsework log';
 
 /**
  * Creates a transport on `pulsar-client`, an optional peer dependency. It loads and connects on first use.

@@ -126,8 +126,8 @@ describe('the text', () => {
             the message is redelivered at once, skipping the remaining delay, and the broker has not counted the last failure
           while waiting in memory:
             the message is redelivered at once, skipping the remaining delay
-          after its retry letter was published, before the acknowledgement:
-            the message is duplicated: the original is redelivered at once, and the retry letter runs when it is due
+          after the message was copied to the retry topic, before the acknowledgement:
+            the message is duplicated: the original is redelivered at once, and the copy runs when it is due
           while it waits in the retry letter topic:
             no effect: the broker stores the delay and the attempt count
           after its dead letter was published, before the acknowledgement:
@@ -288,7 +288,7 @@ describe('explain', () => {
 
     expect(changed).toMatchInlineSnapshot(`
       [
-        "the message is retried alone; only a crash while it runs alone counts as an attempt, and after the last attempt it fails permanently with cause process-died",
+        "interrupted messages are retried one at a time, so only the message that causes the crash uses up attempts; after its last attempt, that message fails permanently with cause process-died",
         "the message is redelivered at once and waits until the retry time in the attempt store",
         "the message is redelivered at once and waits until the retry time in the attempt store",
         "continues from the attempt store",
