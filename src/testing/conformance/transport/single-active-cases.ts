@@ -20,6 +20,8 @@ const rewinds: readonly ConformanceCase[] = forTypes(
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type });
       const [, , c] = await subscription.take(3);
+      // Let pending reads finish. This case does not test a rewind during a read.
+      await world.elapse(200);
       await subscription.redeliver(c);
       expectEqual(countsOf(await subscription.expectTexts('a', 'b', 'c')), [0, 0, 0], 'redelivery counts');
       await subscription.expectQuiet();
