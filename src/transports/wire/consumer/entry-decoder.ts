@@ -35,7 +35,7 @@ export type DecodedEntry =
   /** Intact but unsupported: encrypted, or in an unknown codec or format. */
   | { readonly kind: 'unreadable'; readonly charged: number; readonly reason: string }
   /** Damaged after it was published. Without metadata, `charged` is an estimate. */
-  | { readonly kind: 'corrupt'; readonly charged: number; readonly hasMetadata: boolean; readonly reason: string };
+  | { readonly kind: 'corrupt'; readonly charged: number; readonly reason: string };
 
 export interface EntryPlace {
   readonly topic: string;
@@ -85,7 +85,7 @@ function corrupt({ ackSet }: CommandBody<'MESSAGE'>, section: Buffer, reason: st
   const salvaged = decodeEntry(section, false);
   const size = 'reason' in salvaged ? 0 : (salvaged.metadata.numMessagesInBatch ?? 1);
   const hasMetadata = size >= 1 && size <= MAX_BATCH_SIZE;
-  return { kind: 'corrupt', charged: hasMetadata ? new AckSet(size, ackSet).count : 1, hasMetadata, reason };
+  return { kind: 'corrupt', charged: hasMetadata ? new AckSet(size, ackSet).count : 1, reason };
 }
 
 /** The whole entry as one message with its stored payload. If even the metadata is unreadable, the payload includes it. */

@@ -98,7 +98,7 @@ export class EntryIntake {
       case 'unreadable':
         return this.#cannotRead(arrival, entry.reason);
       case 'corrupt':
-        return this.#corrupt(arrival, entry);
+        return this.#corrupt(arrival, entry.reason);
     }
   }
 
@@ -141,12 +141,12 @@ export class EntryIntake {
     return { kind: 'hand-on', messages: [message] };
   }
 
-  #corrupt(arrival: Arrival, { reason, hasMetadata }: Extract<DecodedEntry, { kind: 'corrupt' }>): Verdict {
+  #corrupt(arrival: Arrival, reason: string): Verdict {
     const { topic, spec, logger } = this.#parts;
     const { position } = arrival;
-    // On Key_Shared, later messages of the key would overtake a single redelivery. Without metadata the permits charged are
-    // unknown: a Shared consumer corrects them from the broker's statistics, and the others start from zero.
-    const resubscribes = spec.type === 'key-shared' || (!hasMetadata && spec.type !== 'shared');
+    // On Key_Shared, later messages of the key would overtake a single redelivery. On Exclusive and Failover, the broker
+    // can lose a rewind that follows a delivery this closely, and would then never resend the entry.
+    const resubscribes = spec.type !== 'shared';
     const again = topic.startsWith('persistent:') && this.#suspects.arrivedCorrupt(position, !resubscribes);
     if (!again) return this.#cannotRead(arrival, reason);
     logger?.error(`${this.#unreadable.nameOf(position)} is corrupt and is requested again: ${reason}`);

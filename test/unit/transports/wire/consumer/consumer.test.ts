@@ -47,13 +47,14 @@ describe('entries that cannot be handed on', () => {
 
   it('on Exclusive a wrong checksum brings everything again, in order', async () => {
     const { deliver, subscription, server } = await startSubscription({ type: 'exclusive' });
-    deliver(0, corrupt('a'), { consumerEpoch: 0 });
-    deliver(1, section('b'), { consumerEpoch: 0 });
-    const asked = await server.command('REDELIVER_UNACKNOWLEDGED_MESSAGES');
-    deliver(0, section('a'), { consumerEpoch: 1 });
-    deliver(1, section('b'), { consumerEpoch: 1 });
+    const connected = connectedAgain(subscription);
+    deliver(0, corrupt('a'));
+    deliver(1, section('b'));
+    await connected;
+    deliver(0, section('a'));
+    deliver(1, section('b'));
 
-    expect(asked).toEqual({ consumerId: expect.any(Number) as number, consumerEpoch: 1 });
+    expect(server.received.map(({ name }) => name)).not.toContain('REDELIVER_UNACKNOWLEDGED_MESSAGES');
     expect(await receiveTexts(subscription, 2)).toEqual(['a', 'b']);
   });
 
