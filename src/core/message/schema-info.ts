@@ -1,0 +1,33 @@
+// A schema as Pulsar's registry stores it.
+
+/** Plain JSON data, so that it can be stored with an outbox message. */
+export interface SchemaInfo {
+  /** `avro`, `json`, `protobuf`, `protobuf-native`, `string`, `int64`, `key-value`, ... */
+  readonly type: string;
+  /** JSON for record types and empty for primitive types. For `key-value`, the binary definition in base64. */
+  readonly definition: string;
+  readonly properties?: Readonly<Record<string, string>> | undefined;
+}
+
+const identities: WeakMap<SchemaInfo, string> = new WeakMap();
+
+/** Equal for schemas that a broker treats as the same version. */
+export function schemaIdentity(schema: SchemaInfo): string {
+  let identity = identities.get(schema);
+  if (identity === undefined) identities.set(schema, (identity = `${schema.type} ${schema.definition}`));
+  return identity;
+}
+
+/** The definition as it is sent to a broker. */
+export function definitionBytes({ type, definition }: SchemaInfo): Buffer {
+  return Buffer.from(definition, encodingOf(type));
+}
+
+/** The inverse of `definitionBytes`. */
+export function definitionText(type: string, bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString(encodingOf(type));
+}
+
+function encodingOf(type: string): BufferEncoding {
+  return type === 'key-value' ? 'base64' : 'utf8';
+}
