@@ -2,6 +2,7 @@
 // be called concurrently.
 import type { EncodedMessage, ReceivedMessage } from '../core/message/message.js';
 import type { MessageId } from '../core/message/message-id.js';
+import type { SchemaInfo } from '../core/message/schema-info.js';
 import type { SubscriptionSpec } from '../core/message/subscription-spec.js';
 import type { Clock } from './clock.js';
 import type { Logger } from './logger.js';
@@ -51,6 +52,14 @@ export interface Transport {
    * runtime uses this for warnings at start and ignores errors.
    */
   isTopicMissing?(topic: string): Promise<boolean>;
+  /** Whether producers and consumers can declare this schema. A transport without this method supports none. */
+  supportsSchema?(schema: SchemaInfo): boolean;
+  /**
+   * Fetches a schema of a topic, or undefined if there is none. A transport with this method sets `schemaVersion` on
+   * received messages.
+   * @param version the `schemaVersion` of a message. Without it, the latest schema is returned.
+   */
+  schemaOf?(topic: string, version?: string): Promise<SchemaInfo | undefined>;
   /** The runtime calls this once, before it opens anything, to receive the transport's log lines and stalls. */
   observe?(observer: TransportObserver): void;
   /** Closes everything that is still open, subscriptions included. Calling it twice is allowed. */
@@ -98,6 +107,8 @@ export interface PublisherRequest {
    * @default none
    */
   readonly initialSubscription?: string | undefined;
+  /** Registered for the topic, or rejected with SCHEMA_INCOMPATIBLE. Every message carries its version. @default none */
+  readonly schema?: SchemaInfo | undefined;
   /**
    * Must be unique among the topic's connected producers, or opening fails with PRODUCER_BUSY (S-45). A deduplicating
    * broker drops sequence ids at or below the last one stored for this name, even after reopening (S-44).

@@ -1,6 +1,7 @@
 // Message options, and the encoded messages that transports send and receive.
 import type { MessageId } from './message-id.js';
 import type { MessageProperties } from './properties.js';
+import type { SchemaInfo } from './schema-info.js';
 
 /** A string or binary key. It determines ordering and the partition. */
 export type MessageKey = string | Uint8Array;
@@ -28,6 +29,8 @@ export interface MessageOptions {
 export interface EncodedMessage {
   /** `null` is Pulsar's null value, which differs from an empty payload. */
   readonly payload: Uint8Array | null;
+  /** The schema that the payload was written with. The runtime passes it to the transport in `PublisherRequest`. */
+  readonly schema?: SchemaInfo | undefined;
   readonly key?: MessageKey | undefined;
   readonly orderingKey?: Uint8Array | undefined;
   readonly properties: MessageProperties;
@@ -38,6 +41,8 @@ export interface EncodedMessage {
 /** A received message, before decoding. */
 export interface ReceivedMessage extends EncodedMessage {
   readonly id: MessageId;
+  /** The version of the writer's schema, in hexadecimal; see `Transport.schemaOf`. @default written without a schema */
+  readonly schemaVersion?: string | undefined;
   /** The publish time set by the producer or broker, in epoch milliseconds. */
   readonly publishTimeMs: number;
   /** The broker's count: redelivery requests it saw for the entry (A-16 to A-19). 0 on the first delivery. */
