@@ -90,7 +90,7 @@ export interface SettlementFacts {
 const PROBE_MIN_MS = 1_000;
 const PROBE_MAX_MS = 60_000;
 
-/** Longer delays use the retry topic, if any, because an unacknowledged message pins the backlog. */
+/** Longer deferrals use the retry topic, if any, because an unacknowledged message pins the backlog. */
 const MAX_HOLD_MS = minutes(10);
 /** On Key_Shared a held message keeps its hash with this consumer when others join. */
 const MAX_KEY_SHARED_HOLD_MS = seconds(60);
@@ -137,7 +137,7 @@ function failedRun(outcome: Retry | RetryAfter, facts: SettlementFacts): Settlem
     outcome.kind === 'retry-after'
       ? outcome.delayMs
       : redeliveryDelayMs(policyOf(outcome, facts), facts.attempt, facts.random);
-  const strategy = redeliveryStrategy(delayMs, facts);
+  const strategy = redeliveryStrategy(facts);
   return { kind: 'redeliver', strategy, delayMs, spendsAttempt: true, failure, outage: undefined };
 }
 
@@ -161,24 +161,25 @@ export function settlementOfGivenUp(
 
 export type StrategyFacts = Pick<
   SettlementFacts,
-  'type' | 'ordering' | 'comesAgain' | 'brokerKeepsOrder' | 'republishes' | 'heldFull'
+  'type' | 'ordering' | 'comesAgain' | 'brokerKeepsOrder' | 'republishes'
 >;
 
 /**
+ * A retry topic takes every retry, so that its delay and attempt count survive the worker.
  * Broker redelivery raises the redelivery count and lets later messages overtake. Exclusive and Failover therefore
  * retry in memory, as do ordered handlers unless the broker preserves order.
  */
-export function redeliveryStrategy(delayMs: number, facts: StrategyFacts): RedeliveryStrategy {
-  if (isPublishedAgain(delayMs, facts)) return 'republish';
+export function redeliveryStrategy(facts: StrategyFacts): RedeliveryStrategy {
+  if (facts.republishes) return 'republish';
   const orderHolds = facts.ordering === 'none' || facts.brokerKeepsOrder;
   return facts.comesAgain && redeliversSingly(facts.type) && orderHolds ? 'hold' : 'local';
 }
 
-function isPublishedAgain(delayMs: number, { type, republishes, heldFull }: StrategyFacts): boolean {
+function isPublishedAgain(delayMs: number, { type, republishes, heldFull }: SettlementFacts): boolean {
   return republishes && (heldFull || delayMs > longestHoldMs(type));
 }
 
-/** Longer delays use the retry topic, if there is one. */
+/** Longer deferrals use the retry topic, if there is one. */
 export function longestHoldMs(type: SubscriptionType): number {
   return type === 'key-shared' ? MAX_KEY_SHARED_HOLD_MS : MAX_HOLD_MS;
 }

@@ -181,12 +181,8 @@ function delayLine({ delayedDelivery, type, ordering, keptByBroker }: Explained)
     : `the delivery time is ignored, because brokers do not delay messages on subscription type ${type}`;
 }
 
-function limitLine({ maxHeld, retryLetters, delayedDelivery }: Explained): string {
-  const beyond =
-    retryLetters.length === 0 || delayedDelivery === 'client'
-      ? 'the subscription pauses'
-      : 'all further retries go to the retry topic';
-  return `${counted(maxHeld, 'message')} may wait for a retry or delay in this worker; at that limit, ${beyond}`;
+function limitLine({ maxHeld }: Explained): string {
+  return `${counted(maxHeld, 'message')} may wait for a retry or delay in this worker; at that limit, the subscription pauses`;
 }
 
 function givenUpLines(explained: Explained): string[] {

@@ -53,7 +53,7 @@ export interface HandlerExplanation extends TopologyEntry {
   readonly keptByBroker: 'all' | 'some' | 'none';
   /** The delay before each retry, up to the first 1,000. */
   readonly waits: readonly WaitExplanation[];
-  /** Delays above this many milliseconds use the retry topic, if there is one. */
+  /** Deferrals above this many milliseconds use the retry topic, if there is one. */
   readonly longestHoldMs: number;
   /** Maximum number of deliveries that wait for a retry in this process. */
   readonly maxHeld: number;

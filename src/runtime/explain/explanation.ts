@@ -66,7 +66,7 @@ export function explainHandler(plan: HandlerPlan, facts: ExplanationFacts): Hand
 
 function waitsOf({ policy, spec, ordering, retry, brokerMayKeepOrder }: HandlerPlan): readonly WaitExplanation[] {
   const where = { type: spec.type, ordering, brokerKeepsOrder: brokerMayKeepOrder };
-  const facts = { ...where, republishes: retry !== undefined, heldFull: false };
+  const facts = { ...where, republishes: retry !== undefined };
   const kinds = COMES_AGAIN[nonPersistentTopics(spec)].map((comesAgain) => ({ ...facts, comesAgain }));
   const count = Math.min(policy.maxDeliveries - 1, MAX_WAITS);
   return Array.from({ length: count }, (_, i) => waitAfter(i + 1, policy, kinds));
@@ -76,8 +76,7 @@ function waitsOf({ policy, spec, ordering, retry, brokerMayKeepOrder }: HandlerP
 function waitAfter(afterDelivery: number, policy: RedeliveryPolicy, kinds: readonly StrategyFacts[]): WaitExplanation {
   const between = ({ backoff }: Pick<RedeliveryPolicy, 'backoff'>, policyFailure?: string): WaitExplanation => {
     const ends = [LOWEST, HIGHEST].map((random) => redeliveryDelayMs({ ...policy, backoff }, afterDelivery, random));
-    const all = ends.flatMap((delayMs) => kinds.map((facts) => redeliveryStrategy(delayMs, facts)));
-    const strategies = [...new Set(all)];
+    const strategies = [...new Set(kinds.map(redeliveryStrategy))];
     return { afterDelivery, minMs: Math.min(...ends), maxMs: Math.max(...ends), strategies, policyFailure };
   };
   try {

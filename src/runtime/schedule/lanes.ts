@@ -13,11 +13,18 @@ export class Lanes {
   readonly #lanes = new Map<string, DeliveryRecord[]>();
   readonly #full: Set<string> = new Set();
   readonly #halfFull: Set<string> = new Set();
+  readonly #maxDelayed: number;
+  /** Lanes whose head has had to wait. Pausing for them would stop all other keys for as long as the head fails. */
+  readonly #delayed: Set<string> = new Set();
   #waiting = 0;
   #waitingBytes = 0;
 
-  /** @param maxWaiting messages behind a head at which its lane is full. */
-  constructor(ordering: Exclude<Ordering, 'none'>, maxWaiting: number) {
+  /**
+   * @param maxWaiting messages behind a head at which its lane is full.
+   * @param maxDelayed the same limit behind a delayed head.
+   */
+  constructor(ordering: Exclude<Ordering, 'none'>, maxWaiting: number, maxDelayed: number = maxWaiting) {
+    this.#maxDelayed = maxDelayed;
     this.#ordering = ordering;
     this.#maxWaiting = maxWaiting;
   }
@@ -73,12 +80,21 @@ export class Lanes {
     return false;
   }
 
+  /** Call when the head of a lane starts to wait for a retry, a delay or an operator. */
+  delay(head: DeliveryRecord): void {
+    const key = this.keyOf(head);
+    if (key === undefined) return;
+    this.#delayed.add(key);
+    this.#resized(key, this.waitingBehind(head));
+  }
+
   /** Removes the settled head and returns the new head, if any. */
   leave(record: DeliveryRecord): DeliveryRecord | undefined {
     const key = this.keyOf(record);
     const waiting = key === undefined ? undefined : this.#lanes.get(key);
     if (key === undefined || waiting === undefined) return undefined;
     const next = waiting.shift();
+    if (this.#delayed.size > 0) this.#delayed.delete(key);
     this.#resized(key, waiting.length);
     if (next === undefined) this.#lanes.delete(key);
     else this.#count(next, -1);
@@ -108,8 +124,9 @@ export class Lanes {
   }
 
   #resized(key: string, length: number): void {
-    if (length >= this.#maxWaiting) this.#full.add(key);
-    else if (length < this.#maxWaiting * FULL_UNTIL) this.#full.delete(key);
+    const max = this.#delayed.size > 0 && this.#delayed.has(key) ? this.#maxDelayed : this.#maxWaiting;
+    if (length >= max) this.#full.add(key);
+    else if (length < max * FULL_UNTIL) this.#full.delete(key);
     if (length >= this.#maxWaiting / 2) this.#halfFull.add(key);
     else this.#halfFull.delete(key);
   }

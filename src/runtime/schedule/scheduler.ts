@@ -24,8 +24,6 @@ import type { StalledDeliveries } from './stalled-deliveries.js';
 import type { StartGate } from './start-gate.js';
 import { TimeSlice } from './time-slice.js';
 
-/** During shutdown, shorter delays are not worth publishing to the retry topic. */
-const MIN_REPUBLISH_DELAY_MS = 10_000;
 /** How long to wait for a redelivery after the message's transaction has timed out. */
 const REDELIVERY_WAIT_MS = 30_000;
 
@@ -65,19 +63,27 @@ export class Scheduler {
   #isClosed = false;
 
   constructor(options: SchedulerOptions) {
-    const { plan, registry, clock, logger, wake } = options;
+    const { plan, clock, logger, wake } = options;
     this.#options = options;
-    this.#lanes = plan.ordering === 'none' ? undefined : new Lanes(plan.ordering, plan.maxLaneMessages);
+    this.#lanes =
+      plan.ordering === 'none'
+        ? undefined
+        : new Lanes(plan.ordering, plan.maxLaneMessages, plan.maxDelayedLaneMessages);
     this.#ready = new ReadyDeliveries({ plan, clock, logger, onTime: wake });
     this.#kept = new KeptDeliveries(clock, (record) => this.#due(record));
     this.#slice = new TimeSlice(clock, wake);
-    this.limits = new HoldingLimits({ plan, registry, kept: this.#kept, lanes: this.#lanes, ready: this.#ready });
+    this.limits = new HoldingLimits({ ...options, kept: this.#kept, lanes: this.#lanes, ready: this.#ready });
     this.blockedKeys = new BlockedKeys(this.#lanes, this.#kept);
   }
 
   /** Whether a drain has nothing left to wait for. */
   get isIdle(): boolean {
     return this.#options.slots.inProgress === 0 && !this.#kept.unsettled;
+  }
+
+  /** Whether a delivery waits only for a slot or its quota. */
+  get hasReady(): boolean {
+    return this.#ready.size + this.#ready.throttled > 0;
   }
 
   health(): SchedulerHealth {
@@ -196,14 +202,11 @@ export class Scheduler {
     wake();
   }
 
-  /** Releases deliveries that have not started. @returns those whose long delay should move to the retry topic. */
+  /** Releases deliveries that have not started. @returns those whose delay should move to the retry topic. */
   drain(): readonly DeliveryRecord[] {
     const { plan, registry, gate, clock } = this.#options;
     gate.drain();
-    const delayed = this.#kept.take(({ pending, state, dueMs }) => {
-      const isLong = dueMs - clock.now() > MIN_REPUBLISH_DELAY_MS && dueMs !== Infinity;
-      return plan.retry !== undefined && pending === undefined && state !== 'returning' && isLong;
-    });
+    const delayed = plan.retry === undefined ? [] : this.#kept.take((record) => record.needsRetryLetter(clock.now()));
     const released = [
       ...this.#ready.remove(() => true),
       ...(this.#lanes?.removeWaiting(() => true) ?? []),
@@ -266,6 +269,7 @@ export class Scheduler {
     if (this.#isClosed || (gate.isDraining && state !== 'unsettled')) return this.#giveBack(record);
     if (!record.outlivesConnection && !connections.has(record.message)) return this.#suspend(record);
     this.#kept.add(record);
+    this.#lanes?.delay(record);
     if (stalledBy === undefined) stalled.delete(record);
     else stalled.set(record, stalledBy);
     registry.resting(record);

@@ -151,6 +151,16 @@ export class DeliveryRecord {
     return this.#state === 'returning' && !this.#needsRedeliveryRequest;
   }
 
+  /**
+   * Whether returning the waiting message to the broker would repeat its producer batch, or lose a delay that only this
+   * worker knows. The delay of an outage probe may be lost.
+   */
+  needsRetryLetter(nowMs: number): boolean {
+    if (this.#state !== 'kept' || this.#pending !== undefined || this.#dueMs === Infinity) return false;
+    const { id, letter, deliverAtMs = 0 } = this.#message;
+    return id.batchSize > 1 || (this.#probes === 0 && this.#dueMs > Math.max(nowMs, letter?.dueMs ?? 0, deliverAtMs));
+  }
+
   /** Fields for every log line about the message. */
   lineFields(handler: string): LogFields {
     const { message, originTopic: topic, attempt } = this;
@@ -184,6 +194,10 @@ export class DeliveryRecord {
 
   keep(state: KeptState): void {
     this.#state = state;
+    // A payload may be a view of a socket buffer or a producer batch, which `maxHeldBytes` does not count.
+    const { payload } = this.#message;
+    if (payload && payload.buffer.byteLength > 2 * payload.length)
+      this.#message = { ...this.#message, payload: Buffer.from(new Uint8Array(payload).buffer) };
   }
 
   requeue(): void {

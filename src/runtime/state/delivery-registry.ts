@@ -51,7 +51,7 @@ export interface DeliveryRegistryOptions {
 }
 
 export class DeliveryRegistry {
-  readonly histories = new FailureHistories();
+  readonly histories: FailureHistories = new FailureHistories((id) => this.isUnsettled(id));
   readonly #clock: Clock;
   readonly #brokerCounts: boolean;
   readonly #isConnected: (message: ArrivedMessage) => boolean;

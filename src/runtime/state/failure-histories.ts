@@ -1,5 +1,6 @@
 // Counts failures per message across redeliveries, because brokers lose their counts (unload, Exclusive, partly
-// acknowledged batches). Another worker may have settled the message since. Only recent entries are kept.
+// acknowledged batches). Old entries are evicted, because another worker may have settled them, but never while
+// the message still waits in this worker.
 import { EntryMap } from '../../core/message/entry-map.js';
 import type { EntryPosition, MessageId } from '../../core/message/message-id.js';
 
@@ -13,26 +14,33 @@ export interface FailureHistory {
 
 export const NO_FAILURES: FailureHistory = { failures: 0, firstFailureMs: undefined, uncounted: 0 };
 
-/** At 10,000 entries the older half is evicted. Those messages fall back to the broker's count. */
-const MAX_PER_GENERATION = 5_000;
+/** A broker's default limit of unacknowledged messages per consumer. Evicted messages fall back to the broker's count. */
+const MAX_PER_GENERATION = 50_000;
+
+interface Remembered {
+  readonly id: MessageId;
+  readonly history: FailureHistory;
+}
 
 export class FailureHistories {
+  readonly #isWaiting: (id: MessageId) => boolean;
   /** Two generations allow eviction without tracking age. */
-  #current = new EntryMap<FailureHistory>();
-  #previous = new EntryMap<FailureHistory>();
+  #current = new EntryMap<Remembered>();
+  #previous = new EntryMap<Remembered>();
+
+  constructor(isWaiting: (id: MessageId) => boolean) {
+    this.#isWaiting = isWaiting;
+  }
 
   get(id: MessageId): FailureHistory {
     if (this.#isEmpty) return NO_FAILURES;
     const key = keyOf(id);
-    return this.#current.get(key) ?? this.#previous.get(key) ?? NO_FAILURES;
+    return (this.#current.get(key) ?? this.#previous.get(key))?.history ?? NO_FAILURES;
   }
 
   remember(id: MessageId, history: FailureHistory): void {
-    if (this.#current.size >= MAX_PER_GENERATION) {
-      this.#previous = this.#current;
-      this.#current = new EntryMap<FailureHistory>();
-    }
-    this.#current.set(keyOf(id), history);
+    if (this.#current.size >= MAX_PER_GENERATION) this.#evict();
+    this.#current.set(keyOf(id), { id, history });
   }
 
   forget(id: MessageId): void {
@@ -45,6 +53,13 @@ export class FailureHistories {
   clear(): void {
     this.#current.clear();
     this.#previous.clear();
+  }
+
+  #evict(): void {
+    for (const [key, old] of this.#previous.entries())
+      if (!this.#current.has(key) && this.#isWaiting(old.id)) this.#current.set(key, old);
+    this.#previous = this.#current;
+    this.#current = new EntryMap<Remembered>();
   }
 
   get #isEmpty(): boolean {

@@ -11,8 +11,8 @@ export interface SuspendedDelivery {
   readonly kept: RetryState | undefined;
 }
 
-/** Above this limit the oldest entry is evicted and loses its delay. */
-const MAX_SUSPENDED = 10_000;
+/** A broker's default limit of unacknowledged messages per consumer. Above it, the oldest entry is evicted and loses its delay. */
+const MAX_SUSPENDED = 50_000;
 
 export class SuspendedDeliveries {
   readonly #byMessage = new Map<string, SuspendedDelivery>();

@@ -1,8 +1,8 @@
-// Cases for retry topics. One message occupies the only `maxHeld` slot, so the next retry goes to the retry topic.
+// Cases for retry topics.
 import { fixedBackoff } from '../../../core/outcome/backoff.js';
 import { formatMessageId } from '../../../core/message/message-id.js';
 import type { Outcome } from '../../../core/outcome/outcome.js';
-import { retry, retryAfter, success } from '../../../core/outcome/outcome.js';
+import { retry, success } from '../../../core/outcome/outcome.js';
 import { retryTopicName } from '../../../core/message/topic-name.js';
 import type { ConformanceCase } from './conformance-case.js';
 import { forTypes } from './conformance-case.js';
@@ -13,23 +13,15 @@ import { SUBSCRIPTION, WatchedHandler, json } from './watched-handler.js';
 import type { Handle, WatchedHandlerOptions } from './watched-handler.js';
 
 const DELAY_MS = 700;
-/** Long enough to use a delayed nack, even on Key_Shared. */
-const BLOCKED_MS = 50_000;
 
-/** Starts a handler whose only delayed-nack slot is occupied, so that its next retry is republished. */
-async function startBlocked(
+function startWithRetryTopic(
   world: ConformanceWorld,
   topic: string,
   options: WatchedHandlerOptions,
   handle: Handle,
 ): Promise<WatchedHandler> {
   const redelivery = { maxDeliveries: 3, backoff: fixedBackoff(DELAY_MS) };
-  const outcomeOf: Handle = (delivery) => (delivery.payload === 'blocker' ? retryAfter(BLOCKED_MS) : handle(delivery));
-  const blocked = { maxHeld: 1, retryTopic: true, redelivery, ...options };
-  const handler = await WatchedHandler.start(world, topic, blocked, outcomeOf);
-  await world.publish(topic, json('blocker', { key: 'blocker' }));
-  await world.eventually(() => handler.waiting === 1, 'the maxHeld limit is reached');
-  return handler;
+  return WatchedHandler.start(world, topic, { retryTopic: true, redelivery, ...options }, handle);
 }
 
 const failTwice: Handle = ({ attempt }): Outcome => (attempt < 3 ? retry('not yet') : success());
@@ -46,14 +38,14 @@ const cases: readonly ConformanceCase[] = forTypes(
     needs: ['delayed-delivery'],
     async run(world) {
       const topic = await world.newTopic();
-      const handler = await startBlocked(world, topic, { type }, failTwice);
+      const handler = await startWithRetryTopic(world, topic, { type }, failTwice);
       const properties = { tenant: 'acme' };
       const [id] = await world.publish(topic, json('a', { key: 'k', eventTimeMs: 9_000, properties }));
       await handler.until('a3');
       await handler.drain();
-      handler.expectRuns('blocker1', 'a1', 'a2', 'a3');
+      handler.expectRuns('a1', 'a2', 'a3');
       const originId = id === undefined ? 'unknown' : formatMessageId(id);
-      for (const { name, delivery } of handler.runs.slice(1)) {
+      for (const { name, delivery } of handler.runs) {
         const { originId: origin, topic: from, key, eventTimeMs, properties: seen, redeliveryCount } = delivery;
         expectEqual([origin, from, key, eventTimeMs, redeliveryCount], [originId, topic, 'k', 9_000, 0], name);
         expectEqual({ ...seen }, properties, `the properties of ${name}`);
@@ -82,7 +74,7 @@ const cases: readonly ConformanceCase[] = forTypes(
         subscription: 'desk',
         type: 'exclusive',
       });
-      const handler = await startBlocked(world, topic, { type }, failTwice);
+      const handler = await startWithRetryTopic(world, topic, { type }, failTwice);
       const [id] = await world.publish(topic, json('a', { properties: { tenant: 'acme' } }));
       const letters = await desk.take(2);
       await handler.until('a3');
@@ -127,7 +119,7 @@ const cases: readonly ConformanceCase[] = forTypes(
       const topic = await world.newTopic();
       const watched = new WatchedCalls(await world.newTransport(), retryTopicName(topic, SUBSCRIPTION));
       watched.failing = true;
-      const handler = await startBlocked(world, topic, { type, transport: watched.transport }, ({ attempt }) =>
+      const handler = await startWithRetryTopic(world, topic, { type, transport: watched.transport }, ({ attempt }) =>
         attempt === 1 ? retry() : success(),
       );
       await world.publish(topic, json('a'));
@@ -138,7 +130,7 @@ const cases: readonly ConformanceCase[] = forTypes(
       await handler.drain();
       const done = watched.calls.filter((call) => call !== 'failed');
       expectEqual(done, ['published', 'acknowledged', 'acknowledged'], 'the calls that succeeded');
-      handler.expectRuns('blocker1', 'a1', 'a2');
+      handler.expectRuns('a1', 'a2');
     },
   }),
   (type) => ({
@@ -150,11 +142,11 @@ const cases: readonly ConformanceCase[] = forTypes(
     needs: ['delayed-delivery'],
     async run(world) {
       const topic = await world.newTopic();
-      const handler = await startBlocked(world, topic, { type }, () => retry('never'));
+      const handler = await startWithRetryTopic(world, topic, { type }, () => retry('never'));
       const [id] = await world.publish(topic, json('a'));
       await handler.until('a3');
       await handler.drain();
-      handler.expectRuns('blocker1', 'a1', 'a2', 'a3');
+      handler.expectRuns('a1', 'a2', 'a3');
       const letters = await world.readDeadLetters(topic, SUBSCRIPTION);
       const { REAL_TOPIC, ORIGIN_MESSAGE_ID } = letters[0]?.properties ?? {};
       const origin = [topic, id === undefined ? 'unknown' : formatMessageId(id)];

@@ -146,11 +146,11 @@ describe('the strategy', () => {
     ['exclusive', 'none', 'local'],
     ['failover', 'none', 'local'],
   ] as const)('on %s with ordering %s is %s', (type, ordering, strategy) => {
-    expect(redeliveryStrategy(3_600_000, facts({ type, ordering }))).toBe(strategy);
+    expect(redeliveryStrategy(facts({ type, ordering }))).toBe(strategy);
   });
 
   it('of what the broker does not send again is in place', () => {
-    expect(redeliveryStrategy(3_600_000, facts({ comesAgain: false }))).toBe('local');
+    expect(redeliveryStrategy(facts({ comesAgain: false }))).toBe('local');
   });
 
   it.each([
@@ -160,7 +160,7 @@ describe('the strategy', () => {
     ['key-shared', 60_001, false, 'republish'],
     ['shared', 1, true, 'republish'],
   ] as const)('on %s with a retry letter topic, %i ms and full: %s, is %s', (type, delayMs, heldFull, strategy) => {
-    expect(redeliveryStrategy(delayMs, facts({ type, republishes: true, heldFull }))).toBe(strategy);
+    expect(redeliveryStrategy(facts({ type, republishes: true, heldFull }))).toBe(strategy);
   });
 
   it('of a long defer is republish where that is allowed, and in place elsewhere', () => {

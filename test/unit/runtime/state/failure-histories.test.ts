@@ -16,7 +16,7 @@ const failed = (times: number) => afterFailure(NO_FAILURES, times, 1_000);
 
 describe('histories of failures', () => {
   it('are of one message: another entry, partition or place in a batch has its own', () => {
-    const histories = new FailureHistories();
+    const histories = new FailureHistories(() => false);
     const all = [
       id(1),
       id(2),
@@ -34,9 +34,9 @@ describe('histories of failures', () => {
   });
 
   it('are the newest of a message, however long ago the one before was', () => {
-    const histories = new FailureHistories();
+    const histories = new FailureHistories(() => false);
     histories.remember(id(0), failed(1));
-    for (let entry = 1; entry <= 5_000; entry++) histories.remember(id(entry), failed(1));
+    for (let entry = 1; entry <= 50_000; entry++) histories.remember(id(entry), failed(1));
     histories.remember(id(0), failed(2));
     expect(histories.get(id(0)).failures).toBe(2);
 
@@ -44,12 +44,13 @@ describe('histories of failures', () => {
     expect(histories.get(id(0))).toBe(NO_FAILURES);
   });
 
-  it('of the newest 5,000 messages are kept, of those before the newest 10,000 none', () => {
-    const histories = new FailureHistories();
-    const count = 23_456;
+  it('are evicted when old, unless the message is still waiting', () => {
+    const histories = new FailureHistories(({ entryId }) => entryId === 0);
+    const count = 160_000;
     for (let entry = 0; entry < count; entry++) histories.remember(id(entry), failed(1));
     const kept = Array.from({ length: count }, (_, entry) => histories.get(id(entry)).failures);
-    expect(kept.slice(-5_000)).not.toContain(0);
-    expect(kept.slice(0, -10_000)).not.toContain(1);
+    expect(kept[0]).toBe(1);
+    expect(kept.slice(-50_000)).not.toContain(0);
+    expect(kept.slice(1, -100_000)).not.toContain(1);
   });
 });
