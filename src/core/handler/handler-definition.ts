@@ -169,14 +169,15 @@ export interface HandlerOptions {
   /** The action when the broker permanently rejects a dead letter. @default 'hold' */
   readonly onDeadLetterRefused?: RefusalChoice | ((refusal: DeadLetterRefusal) => RefusalDecision) | undefined;
   /**
-   * Uses a retry topic for delays over 10 minutes (1 minute on Key_Shared) and for retries beyond `maxHeld`. Pass a
+   * Uses a retry topic for retries and long deferrals, so that delays and attempt counts survive a restart. Pass a
    * name, or `true` for `<topic>-<subscription>-RETRY`. Requires Shared or Key_Shared without `ordering`.
    * @default false
    */
   readonly retryTopic?: boolean | string | undefined;
   /**
    * Requests redelivery after a run has taken this many milliseconds, so that another consumer can take over. The run
-   * continues. Must be at least 1,000 (A-01) and above `timeoutMs`. Requires Shared or Key_Shared without `ordering`.
+   * continues, but each timeout counts towards `maxDeliveries`.
+   * Must be at least 1,000 (A-01) and above `timeoutMs`. Requires Shared or Key_Shared without `ordering`.
    * @default none
    */
   readonly ackTimeoutMs?: number | undefined;
@@ -188,11 +189,15 @@ export interface HandlerOptions {
    * waits in memory for the remaining time. @default 'auto'
    */
   readonly delayedDelivery?: DelayedDelivery | undefined;
-  /** Maximum unacknowledged deliveries waiting for a due time. The subscription pauses at the limit. @default 1000 */
+  /** Maximum unacknowledged deliveries waiting for a due time. The subscription pauses at the limit. @default 40000 */
   readonly maxHeld?: number | undefined;
   /** Maximum payload bytes of deliveries waiting in memory. @default 64 MiB */
   readonly maxHeldBytes?: number | undefined;
-  /** Maximum queued messages per key, with `ordering` or `fairness`. @default 1000 */
+  /**
+   * Maximum queued messages per key, with `ordering` or `fairness`. Unless it is set, the queue behind a failed or
+   * delayed message may grow further.
+   * @default 1000
+   */
   readonly maxLaneMessages?: number | undefined;
   /**
    * Concurrency and rate quotas per key or tenant. Messages over quota wait while others continue.

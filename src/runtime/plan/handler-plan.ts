@@ -85,6 +85,8 @@ export interface HandlerPlan {
   readonly maxHeld: number;
   readonly maxHeldBytes: number;
   readonly maxLaneMessages: number;
+  /** Replaces `maxLaneMessages` while the first message of the key waits for a retry, a delay or an operator. */
+  readonly maxDelayedLaneMessages: number;
   /** Per-key quotas, if any. */
   readonly fairness: FairnessOptions | undefined;
   /** The circuit breaker policy, if any. */
@@ -126,7 +128,7 @@ export const DEFAULT_HANDLER_OPTIONS = {
   onDeadLetterRefused: 'hold',
   retryTopic: false,
   delayedDelivery: 'auto',
-  maxHeld: 1_000,
+  maxHeld: 40_000,
   maxHeldBytes: 64 * 1024 * 1024,
   maxLaneMessages: 1_000,
 } as const satisfies HandlerOptions;
@@ -193,6 +195,7 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
     maxHeld: options.maxHeld,
     maxHeldBytes: options.maxHeldBytes,
     maxLaneMessages: options.maxLaneMessages,
+    maxDelayedLaneMessages: definition.options.maxLaneMessages ?? Infinity,
     ...sharingOf(options),
     redact: options.redact,
   };
