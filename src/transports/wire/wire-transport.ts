@@ -22,8 +22,8 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
   'transactions',
 ]);
 
-/** No batching delay, to keep latency low. Batches are per key, because any subscription may be Key_Shared. */
-const PUBLISHER_OPTIONS = { batching: { maxDelayMs: 0, byKey: true } } as const;
+/** One entry per message, because the broker dispatches and redelivers whole entries. */
+const PUBLISHER_OPTIONS = { batching: false } as const;
 /** For dead letters and retry letters that exceed the broker's size limit. */
 const CHUNKING_OPTIONS = { batching: false, chunking: true, compression: 'zlib' } as const;
 
