@@ -170,3 +170,5 @@ export type {
   RefusedRow,
 } from './ports/outbox-store.js';
 export type { OutboxRecord } from './core/records/outbox-record.js';
+export type { ConsumerOptions } from './core/message/consumer-options.js';
+export type { ProducerBatching, ProducerOptions } from './core/message/producer-options.js';

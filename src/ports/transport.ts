@@ -1,5 +1,7 @@
 // The runtime's interface to a broker. These comments are the contract that the conformance suite checks. Methods may
 // be called concurrently.
+import type { ConsumerOptions } from '../core/message/consumer-options.js';
+import type { ProducerOptions } from '../core/message/producer-options.js';
 import type { EncodedMessage, ReceivedMessage } from '../core/message/message.js';
 import type { MessageId } from '../core/message/message-id.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
@@ -60,6 +62,8 @@ export interface Transport {
    * @param version the `schemaVersion` of a message. Without it, the latest schema is returned.
    */
   schemaOf?(topic: string, version?: string): Promise<SchemaInfo | undefined>;
+  /** One sentence with a remedy for each option that cannot be applied. A transport without this method supports none. */
+  unsupportedOptions?(options: ProducerOptions & ConsumerOptions): readonly string[];
   /** The runtime calls this once, before it opens anything, to receive the transport's log lines and stalls. */
   observe?(observer: TransportObserver): void;
   /** Closes everything that is still open, subscriptions included. Calling it twice is allowed. */
@@ -100,7 +104,7 @@ export interface Stall {
   readonly subscription?: string | undefined;
 }
 
-export interface PublisherRequest {
+export interface PublisherRequest extends ProducerOptions {
   /**
    * A subscription to create at the earliest position before the publisher opens, so that the broker retains the
    * messages (D-19). An existing subscription is unchanged. A client without this feature opens and closes a consumer.

@@ -1,4 +1,5 @@
 // Message options, and the encoded messages that transports send and receive.
+import type { ProducerOptions } from './producer-options.js';
 import type { MessageId } from './message-id.js';
 import type { MessageProperties } from './properties.js';
 import type { SchemaInfo } from './schema-info.js';
@@ -31,6 +32,11 @@ export interface EncodedMessage {
   readonly payload: Uint8Array | null;
   /** The schema that the payload was written with. The runtime passes it to the transport in `PublisherRequest`. */
   readonly schema?: SchemaInfo | undefined;
+  /**
+   * The producer to publish with; the runtime passes it on in `PublisherRequest`. A transport that decrypts a message sets
+   * `encryptWith` here, so that dead letters and retry letters are encrypted again.
+   */
+  readonly producer?: ProducerOptions | undefined;
   readonly key?: MessageKey | undefined;
   readonly orderingKey?: Uint8Array | undefined;
   readonly properties: MessageProperties;
