@@ -56,8 +56,15 @@ export class DuplicateFilter {
     if (this.#expected.size > MAX_EXPECTED && oldest !== undefined) this.#expected.delete(oldest);
   }
 
-  /** The receiver queue was discarded. A later delivery means that the broker has no acknowledgement. */
+  /** Whether this worker requested a redelivery while the entry was running. */
+  isExpected(id: MessageId): boolean {
+    return this.#findExpected(id) !== undefined;
+  }
+
+  /** A cursor reset looks like any other disconnect, so messages that arrive afterwards must run. */
   connectionLost(lost: string): void {
+    this.#current.clear();
+    this.#previous.clear();
     for (const [key, { topic }] of this.#expected) if (topic === lost) this.#expected.delete(key);
   }
 
