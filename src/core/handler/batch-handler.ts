@@ -36,7 +36,7 @@ export type BatchOutcome = Outcome | readonly Outcome[];
 /**
  * Handles a batch. A single outcome for the batch must not carry messages, because they would be published once per
  * delivery. Deliveries without an outcome are retried. If there are too many outcomes, all deliveries are retried. A
- * thrown error applies to every delivery.
+ * batch that throws is split in halves, which run again until each failing delivery is alone.
  */
 export type BatchHandlerFunction<P> = (deliveries: readonly Delivery<P>[]) => BatchOutcome | Promise<BatchOutcome>;
 

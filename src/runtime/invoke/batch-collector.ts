@@ -1,5 +1,5 @@
 // Groups concurrent deliveries into calls of a batch handler. To the HandlerInvoker it looks like an ordinary handler. Each
-// delivery gets its own outcome and is settled separately.
+// delivery gets its own outcome and is settled separately. A batch that throws is halved until the failing deliveries are alone.
 import type { BatchHandlerFunction, BatchLimits } from '../../core/handler/batch-handler.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { PulseworkError, containRejection, describeValue } from '../../core/base/errors.js';
@@ -20,6 +20,10 @@ export interface BatchCollectorOptions {
   readonly mayStart: (delivery: Delivery) => boolean;
   /** Calls the batch handler for these deliveries. */
   readonly around: (deliveries: readonly Delivery[], run: () => Promise<unknown>) => Promise<unknown>;
+  /** Whether one message may have caused the error, so that the batch should be split. @default never */
+  readonly splitsOn?: (error: unknown) => boolean;
+  /** Called for each delivery of a batch that is split. */
+  readonly onSplit?: (delivery: Delivery) => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -43,6 +47,8 @@ export class BatchCollector {
   readonly #options: BatchCollectorOptions;
   /** Oldest first. */
   readonly #waiting: WaitingMember[] = [];
+  /** The halves of batches that threw. They run before new batches. */
+  readonly #halves: (readonly WaitingMember[])[] = [];
   #waitingBytes = 0;
   #running = 0;
   #flushing = false;
@@ -73,16 +79,18 @@ export class BatchCollector {
   /** Rejects every delivery that has not started. */
   interrupt(reason: Error): void {
     this.#waitingBytes = 0;
-    for (const { reject } of this.#waiting.splice(0)) reject(reason);
+    for (const { reject } of [...this.#halves.splice(0).flat(), ...this.#waiting.splice(0)]) reject(reason);
   }
 
   close(): void {
     this.#timer?.cancel();
     this.#waiting.length = 0;
+    this.#halves.length = 0;
   }
 
   #startDue(): void {
-    while (this.#running < this.#options.concurrency && this.#isDue()) void this.#start(this.#take());
+    while (this.#running < this.#options.concurrency && (this.#halves.length > 0 || this.#isDue()))
+      void this.#start(this.#halves.shift() ?? this.#take());
     this.#setTimer();
   }
 
@@ -144,9 +152,25 @@ export class BatchCollector {
     try {
       this.#answer(members, await this.#handle(members));
     } catch (error) {
-      for (const { reject } of members) reject(error);
+      this.#threw(members, error);
     }
     batch.end();
+  }
+
+  /** The halves run within the same attempt. An interrupted run cannot continue, because its signal has aborted. */
+  #threw(members: readonly WaitingMember[], error: unknown): void {
+    const { splitsOn, onSplit } = this.#options;
+    const mayContinue = ({ run }: WaitingMember): boolean => run.begun && run.interruption === undefined;
+    const splits = members.length > 1 && members.some(mayContinue) && splitsOn?.(error) === true;
+    for (const member of members) if (!splits || !mayContinue(member)) member.reject(error);
+    if (!splits) return;
+    const again = members.filter(mayContinue);
+    for (const { delivery, run } of again) {
+      onSplit?.(delivery);
+      run.collect();
+    }
+    const middle = Math.ceil(again.length / 2);
+    this.#halves.unshift(again.slice(0, middle), again.slice(middle));
   }
 
   /** A pause or disconnect may have occurred since the delivery joined. */
