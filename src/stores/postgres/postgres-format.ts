@@ -4,7 +4,7 @@ import type { PostgresQuerier } from './postgres-client.js';
 
 /**
  * Migration n upgrades version n to n + 1; version 0 is an empty schema. Unqualified names resolve to that schema.
- * Never edit a released migration; append a new one.
+ * Never edit a released migration. A new one locks older releases out, so prefer `ADDITIONS`.
  */
 export const MIGRATIONS: readonly string[] = [
   `CREATE TABLE idempotency (
@@ -116,6 +116,18 @@ export const MIGRATIONS: readonly string[] = [
    CREATE INDEX workflow_outgoing_workflow ON workflow_outgoing (workflow, seq);`,
 ];
 
+/**
+ * Changes that older releases can ignore, such as a table, an index or a column with a default. They are counted apart
+ * from the format version, which allows a rolling deploy and a rollback. They run after all migrations. Only append.
+ */
+export const ADDITIONS: readonly string[] = [];
+
+/** How many migrations and additions a schema has. */
+interface Format {
+  readonly version: number;
+  readonly additions: number;
+}
+
 /** How long to wait for another process's migration. */
 const LOCK_TIMEOUT = '30s';
 
@@ -130,15 +142,18 @@ export async function migrate(
   schema: string,
   name: string,
   migrations: readonly string[] = MIGRATIONS,
+  additions: readonly string[] = ADDITIONS,
 ): Promise<void> {
-  if ((await checkedVersion(client, schema, name, migrations)) === migrations.length) return;
+  const seen = await checkedFormat(client, schema, name, migrations);
+  if (seen.version === migrations.length && seen.additions >= additions.length) return;
   // Statements must see what other processes committed while this one waited for the lock.
   await client.query('BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE');
   try {
     await client.query(`SET LOCAL lock_timeout = '${LOCK_TIMEOUT}'`);
     await client.query('SELECT pg_advisory_xact_lock(hashtext($1))', [`pulsework migrations of ${schema}`]);
-    const version = await checkedVersion(client, schema, name, migrations);
-    if (version < migrations.length) await applyMigrations(client, schema, version, migrations);
+    const found = await checkedFormat(client, schema, name, migrations);
+    if (found.version < migrations.length) await applyMigrations(client, schema, found.version, migrations);
+    if (found.additions < additions.length) await applyAdditions(client, schema, found.additions, additions);
     await client.query('COMMIT');
   } catch (error) {
     await client.query('ROLLBACK').catch(() => undefined);
@@ -168,32 +183,39 @@ async function applyMigrations(
   await client.query('UPDATE format SET version = $1', [migrations.length]);
 }
 
-/** Returns the version, or 0 for an empty schema. Rejects another application's schema before any write. */
-async function checkedVersion(
+async function applyAdditions(client: PostgresQuerier, schema: string, applied: number, additions: readonly string[]): Promise<void> {
+  await client.query(`SET LOCAL search_path = ${quotedName(schema)}`);
+  for (const addition of additions.slice(applied)) await client.query(addition);
+  await client.query('ALTER TABLE format ADD COLUMN IF NOT EXISTS additions integer');
+  await client.query('UPDATE format SET additions = $1', [additions.length]);
+}
+
+/** Returns version 0 for an empty schema. Rejects another application's schema before any write. */
+async function checkedFormat(
   client: PostgresQuerier,
   schema: string,
   name: string,
   migrations: readonly string[],
-): Promise<number> {
+): Promise<Format> {
   const { rows } = await client.query(
     `SELECT relname AS name FROM pg_catalog.pg_class JOIN pg_catalog.pg_namespace ON relnamespace = pg_namespace.oid
      WHERE nspname = $1 AND relkind IN ('r', 'p', 'v', 'm', 'S', 'f')`,
     [schema],
   );
-  if (rows.length === 0) return 0;
+  if (rows.length === 0) return { version: 0, additions: 0 };
   if (!rows.some((row) => row['name'] === 'format'))
-    throw unknownFormat(name, 'the schema contains tables that Pulsework did not create');
-  const found = await client.query(`SELECT version FROM ${quotedName(schema)}.format`);
+    throw unknownFormat(name, 'the schema contains tables that Pulsework did not create; set another "schema"');
+  const found = await client.query(`SELECT * FROM ${quotedName(schema)}.format`);
   const version = Number(found.rows[0]?.['version']);
-  if (!Number.isInteger(version)) throw unknownFormat(name, 'the "format" table was not created by Pulsework');
+  if (!Number.isInteger(version)) throw unknownFormat(name, 'the "format" table was not created by Pulsework; set another "schema"');
   if (version > migrations.length)
     throw unknownFormat(
       name,
-      `it has format version ${version}, but this Pulsework release supports up to version ${migrations.length}`,
+      `it has format version ${version}, but this Pulsework release supports up to version ${migrations.length}; upgrade Pulsework on this worker`,
     );
-  return version;
+  return { version, additions: Number(found.rows[0]?.['additions'] ?? 0) };
 }
 
 function unknownFormat(name: string, rule: string): PulseworkError {
-  return new PulseworkError('STORE_FORMAT_UNKNOWN', `store "${name}": ${rule}; set another "schema"`);
+  return new PulseworkError('STORE_FORMAT_UNKNOWN', `store "${name}": ${rule}`);
 }

@@ -6,8 +6,8 @@ import type { SqliteConnection } from './sqlite-driver.js';
 const APPLICATION_ID = 0x50756c73;
 
 /**
- * Migration n upgrades version n to n + 1; version 0 is an empty file. Never edit a released migration; append a new
- * one.
+ * Migration n upgrades version n to n + 1; version 0 is an empty file. Never edit a released migration. A new one
+ * locks older releases out, so prefer `ADDITIONS`.
  */
 export const MIGRATIONS: readonly string[] = [
   `CREATE TABLE metadata_entry (
@@ -59,6 +59,24 @@ export const MIGRATIONS: readonly string[] = [
    ) WITHOUT ROWID;`,
 ];
 
+/**
+ * Changes that older releases can ignore, such as a table or an index, by unique name. They are recorded apart from the
+ * format version, which allows a rolling deploy and a rollback. They run in order, after all migrations.
+ */
+export type Additions = Readonly<Record<string, string>>;
+
+const ADDITIONS: Additions = {};
+
+/** Applies the additions that the database lacks. Call it in a transaction. */
+export function applyAdditions(connection: SqliteConnection, additions: Additions): void {
+  for (const [name, sql] of Object.entries(additions)) {
+    connection.exec('CREATE TABLE IF NOT EXISTS pulsework_addition (name TEXT NOT NULL PRIMARY KEY) WITHOUT ROWID');
+    if (connection.prepare('SELECT 1 FROM pulsework_addition WHERE name = ?').get(name) !== undefined) continue;
+    connection.exec(sql);
+    connection.prepare('INSERT INTO pulsework_addition VALUES (?)').run(name);
+  }
+}
+
 /** Detects, creates and migrates Pulsework's tables in a database. */
 export interface SqliteFormat {
   /** Checks the format without writing. @throws PulseworkError STORE_FORMAT_UNKNOWN */
@@ -71,10 +89,10 @@ export interface SqliteFormat {
 }
 
 /** The format of a dedicated Pulsework file. */
-export function fileFormat(migrations: readonly string[] = MIGRATIONS): SqliteFormat {
+export function fileFormat(migrations: readonly string[] = MIGRATIONS, additions: Additions = ADDITIONS): SqliteFormat {
   return {
     check: (connection, name) => checkFormat(connection, name, migrations),
-    migrate: (connection, name) => migrate(connection, name, migrations),
+    migrate: (connection, name) => {migrate(connection, name, migrations); applyAdditions(connection, additions);},
   };
 }
 
@@ -84,12 +102,12 @@ function checkFormat(connection: SqliteConnection, name: string, migrations: rea
   if (applicationId !== APPLICATION_ID) {
     const isEmpty = connection.prepare('SELECT 1 FROM sqlite_schema LIMIT 1').get() === undefined;
     if (!isEmpty || applicationId !== 0 || version !== 0)
-      throw unknownFormat(name, 'the database was not created by Pulsework');
+      throw unknownFormat(name, 'the database was not created by Pulsework; use another path, or move the file away to start with an empty store');
   }
   if (version > migrations.length)
     throw unknownFormat(
       name,
-      `it has format version ${version}, but this Pulsework release supports up to version ${migrations.length}`,
+      `it has format version ${version}, but this Pulsework release supports up to version ${migrations.length}; upgrade Pulsework on this worker`,
     );
 }
 
@@ -110,6 +128,5 @@ function formatOf(connection: SqliteConnection): { readonly applicationId: numbe
 }
 
 function unknownFormat(name: string, rule: string): PulseworkError {
-  const remedy = 'use another path, or move the file away to start with an empty store';
-  return new PulseworkError('STORE_FORMAT_UNKNOWN', `store "${name}": ${rule}; ${remedy}`);
+  return new PulseworkError('STORE_FORMAT_UNKNOWN', `store "${name}": ${rule}`);
 }

@@ -2,9 +2,10 @@
 // `user_version` belongs to the database's owner.
 import { PulseworkError } from '../../core/base/errors.js';
 import type { SqliteConnection } from './sqlite-driver.js';
-import type { SqliteFormat } from './sqlite-format.js';
+import { applyAdditions } from './sqlite-format.js';
+import type { Additions, SqliteFormat } from './sqlite-format.js';
 
-/** Migration n upgrades version n to n + 1. Never edit a released migration; append a new one. */
+/** Migration n upgrades version n to n + 1. Never edit a released migration, and prefer `TABLE_ADDITIONS` to a new one. */
 export const TABLE_MIGRATIONS: readonly string[] = [
   `CREATE TABLE pulsework_idempotency (
      key TEXT NOT NULL PRIMARY KEY,
@@ -109,16 +110,19 @@ export const TABLE_MIGRATIONS: readonly string[] = [
    CREATE INDEX pulsework_workflow_outgoing_key ON pulsework_workflow_outgoing (key, seq);`,
 ];
 
+const TABLE_ADDITIONS: Additions = {};
+
 /** Leaves all other tables untouched. */
-export function tablesFormat(migrations: readonly string[] = TABLE_MIGRATIONS): SqliteFormat {
+export function tablesFormat(migrations: readonly string[] = TABLE_MIGRATIONS, additions: Additions = TABLE_ADDITIONS): SqliteFormat {
   return {
     check: (connection, name) => void checkedVersion(connection, name, migrations.length),
     migrate: (connection, name) => {
       const version = checkedVersion(connection, name, migrations.length);
-      if (version === migrations.length) return;
+      if (version < migrations.length) {
       if (version === 0) connection.exec('CREATE TABLE pulsework_format (version INTEGER NOT NULL)');
       for (const migration of migrations.slice(version)) connection.exec(migration);
-      connection.exec(`DELETE FROM pulsework_format; INSERT INTO pulsework_format VALUES (${migrations.length})`);
+      connection.exec(`DELETE FROM pulsework_format; INSERT INTO pulsework_format VALUES (${migrations.length})`);}
+applyAdditions(connection, additions);
     },
   };
 }
@@ -128,7 +132,7 @@ function checkedVersion(connection: SqliteConnection, name: string, newest: numb
   const version = versionOf(connection);
   if (version <= newest) return version;
   const rule = `its tables have format version ${version}, but this Pulsework release supports up to version ${newest}`;
-  const remedy = 'upgrade Pulsework or use another database';
+  const remedy = 'upgrade Pulsework on this worker';
   throw new PulseworkError('STORE_FORMAT_UNKNOWN', `store "${name}": ${rule}; ${remedy}`);
 }
 
