@@ -33,6 +33,13 @@ export interface DeliveryRegistryOptions {
   readonly clock: Clock;
   /** How long a copy of an acknowledged message is recognised, milliseconds. */
   readonly duplicateWindowMs: number;
+  /**
+   * False without acknowledgement receipts. Such a client can also miss the disconnect of a cursor reset, so only
+   * requested copies count as duplicates. @default true
+   */
+  readonly confirmsAcks?: boolean | undefined;
+  /** If true, a batch in progress remembers its committed messages across a disconnect. @default false */
+  readonly isTransactional?: boolean | undefined;
   /** Asks the broker for redelivery of these entries. */
   readonly redeliver: (ids: readonly MessageId[]) => Promise<void>;
   /** Whether the message's connection is still open. @default always true */
@@ -56,6 +63,8 @@ export class DeliveryRegistry {
   readonly #brokerCounts: boolean;
   readonly #isConnected: (message: ArrivedMessage) => boolean;
   readonly #holdsAgain: (message: ArrivedMessage) => boolean;
+  readonly #confirmsAcks: boolean;
+  readonly #isTransactional: boolean;
   readonly #duplicates: DuplicateFilter;
   readonly #tracker: NegativeAckTracker;
   /** A record for each unbatched message and an entry for each batch. */
@@ -69,7 +78,9 @@ export class DeliveryRegistry {
     this.#brokerCounts = options.brokerCounts ?? true;
     this.#isConnected = options.isConnected ?? (() => true);
     this.#holdsAgain = options.holdsAgain ?? (() => true);
-    this.#duplicates = new DuplicateFilter(options.clock, options.duplicateWindowMs);
+    this.#confirmsAcks = options.confirmsAcks ?? true;
+    this.#isTransactional = options.isTransactional ?? false;
+    this.#duplicates = new DuplicateFilter(options.clock, this.#confirmsAcks ? options.duplicateWindowMs : 0);
     this.#tracker = new NegativeAckTracker({
       clock: options.clock,
       redeliver: (ids) => {
@@ -108,6 +119,11 @@ export class DeliveryRegistry {
     return oldestMs === Infinity ? undefined : oldestMs;
   }
 
+  /** The producer batches that are not known to be fully acknowledged. */
+  batches(): readonly BatchEntry[] {
+    return this.#live.values().filter((known) => known instanceof BatchEntry);
+  }
+
   admit(message: ArrivedMessage): Arrival {
     const known = this.#live.get(message.id);
     if (known === undefined) return this.#admitUnknown(message);
@@ -129,14 +145,14 @@ export class DeliveryRegistry {
     this.histories.forget(id);
     const known = this.#live.get(id);
     if (known instanceof BatchEntry) {
-      known.records.delete(id.batchIndex);
+      if (!known.remove(record)) return;
       known.holds.delete(id.batchIndex);
       known.done.add(id.batchIndex);
       if (!known.complete) return this.#afterRun(known);
       this.#quietBatches.delete(known);
     }
     this.#live.delete(id);
-    this.#duplicates.acknowledged(id);
+    if (!(known instanceof BatchEntry && known.hasEarlierAcks)) this.#duplicates.acknowledged(id);
   }
 
   /** Drops the payload and schedules a nack for `dueMs`. */
@@ -195,8 +211,7 @@ export class DeliveryRegistry {
     if (record.history !== NO_FAILURES) this.histories.remember(id, record.history);
     const known = this.#live.get(id);
     if (known instanceof BatchEntry) {
-      known.records.delete(id.batchIndex);
-      this.#afterRun(known);
+      if (known.remove(record)) this.#afterRun(known);
     } else if (known === record) {
       this.#live.delete(id);
     }
@@ -204,8 +219,12 @@ export class DeliveryRegistry {
 
   /** Drops queued messages of `topic` and suspends its delayed nacks, because the broker redelivers them all. */
   connectionLost(topic: string): void {
-    for (const known of this.#live.values())
-      if (known instanceof BatchEntry) known.askWhenQuiet &&= known.id.topic !== topic;
+    for (const batch of this.batches()) {
+      if (batch.id.topic !== topic) continue;
+      const isInProgress = batch.records.size > 0 || batch.hasSuspended;
+      if (!this.#isTransactional || !isInProgress) batch.connectionLost();
+      batch.askWhenQuiet = batch.hasSuspended = false;
+    }
     for (const record of [...this.#records()]) {
       if (record.message.id.topic !== topic) continue;
       record.redeliveryRequested();
@@ -221,8 +240,11 @@ export class DeliveryRegistry {
   /** Drops the payload after a disconnect, but remembers the retry state. */
   suspend(record: DeliveryRecord): void {
     const { history, probes, pending, blockedBy, dueMs } = record;
+    const { id, connection } = record.message;
+    const known = this.#live.get(id);
+    if (known instanceof BatchEntry) known.hasSuspended = true;
     this.giveBack(record);
-    this.#suspended.add(record.message.id, { dueMs, kept: { history, probes, pending, blockedBy } });
+    this.#suspended.add(id, { connection, dueMs, kept: { history, probes, pending, blockedBy } });
   }
 
   close(): void {
@@ -281,7 +303,11 @@ export class DeliveryRegistry {
     const index = message.id.batchIndex;
     // A message seen for the first time may have been in the receiver queue, so it is not a redelivery.
     if (batch.hasSeen(index)) this.#answered(message.id);
-    if (batch.done.has(index)) return COPY_OF_ACKNOWLEDGED;
+    if (batch.done.has(index)) {
+      const isCopy = this.#confirmsAcks || this.#duplicates.isExpected(message.id);
+      if (isCopy && !batch.wasDoneEarlier(index)) return COPY_OF_ACKNOWLEDGED;
+      batch.repeatFrom(index, (later) => !later.outlivesConnection && !this.#isConnected(later.message));
+    }
     const record = batch.records.get(index);
     if (record !== undefined) return adopt(record, message);
     const dueMs = batch.holds.get(index);
@@ -295,12 +321,16 @@ export class DeliveryRegistry {
 
   #newRecord(message: ArrivedMessage, suspended: SuspendedDelivery | undefined): DeliveryRecord {
     const record = new DeliveryRecord(message, this.histories.get(message.id), this.#brokerCounts);
-    if (suspended !== undefined) record.restore(suspended.dueMs, suspended.kept);
+    if (suspended === undefined) return record;
+    record.restore(suspended.dueMs, suspended.kept);
+    // The message did not return on the next connection. Another worker may have settled it before a cursor reset.
+    if (message.connection > (suspended.connection ?? Infinity) + 1) record.discardSettlement();
     return record;
   }
 
   #newInBatch(batch: BatchEntry, message: ArrivedMessage, suspended: SuspendedDelivery | undefined): DeliveryRecord {
     const record = this.#newRecord(message, suspended);
+    if (batch.isRepeating) record.discardSettlement();
     batch.records.set(message.id.batchIndex, record);
     this.#quietBatches.delete(batch);
     return record;

@@ -5,6 +5,8 @@ import { formatMessageId } from '../../core/message/message-id.js';
 import type { RetryState } from './delivery-record.js';
 
 export interface SuspendedDelivery {
+  /** The connection that delivered an in-memory retry. */
+  readonly connection?: number;
   /** Epoch milliseconds. */
   readonly dueMs: number;
   /** The state of an in-memory retry. Undefined for a delayed nack. */
