@@ -64,7 +64,7 @@ export class HandlerInvoker {
     const guard = plan.idempotent ?? plan.effects;
     this.#options = options;
     this.#rules = new OutcomeRules(plan);
-    this.#batches = plan.batch && newCollector(plan.batch, options);
+    this.#batches = plan.batch && newCollector(plan.batch, this.#rules, options);
 
     // From the innermost layer to the outermost.
     let handle: Handle = plugins.wrapHandler(handlerOf(plan, this.#batches));
@@ -232,7 +232,7 @@ function withBatchTiming(step: Step, { plan, telemetry, clock }: HandlerInvokerO
   };
 }
 
-function newCollector(limits: BatchLimits, options: HandlerInvokerOptions): BatchCollector {
+function newCollector(limits: BatchLimits, rules: OutcomeRules, options: HandlerInvokerOptions): BatchCollector {
   const { plan, telemetry, gate, clock, logger } = options;
   return new BatchCollector({
     name: plan.name,
@@ -240,6 +240,12 @@ function newCollector(limits: BatchLimits, options: HandlerInvokerOptions): Batc
     limits,
     concurrency: plan.concurrency,
     mayStart: (delivery) => gate.mayJoinBatch(RunDelivery.partsOf(delivery).record),
+    splitsOn: (error) => !['dependency-down', 'defer', 'fatal'].includes(rules.ofError(error).kind),
+    onSplit: (delivery) => {
+      const { record } = RunDelivery.partsOf(delivery);
+      telemetry.dropped(record.observer);
+      record.observe(undefined);
+    },
     around: (deliveries, run) => {
       const records = deliveries.map((delivery) => RunDelivery.partsOf(delivery).record);
       const runs = (): Promise<unknown> => telemetry.aroundBatch(plan, records, run);
