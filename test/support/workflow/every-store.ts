@@ -1,0 +1,69 @@
+// Runs a workflow test on the memory, SQLite and PostgreSQL stores, in real time. Use it in test/postgres.
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { RuntimeOptions } from 'pulsework';
+import { Runtime } from 'pulsework';
+import { EmbeddedBroker, embedded } from 'pulsework/embedded';
+import { postgresWorkflowStore } from 'pulsework/postgres';
+import { sqliteWorkflowStore } from 'pulsework/sqlite';
+import type { WorkflowHandle, WorkflowStore, WorkflowsOptions } from 'pulsework/workflow';
+import { Workflows, memoryWorkflowStore } from 'pulsework/workflow';
+import { describe, expect } from 'vitest';
+import { test } from '../servers/postgres/postgres-test.js';
+
+type WorkerOptions = Partial<WorkflowsOptions & Pick<RuntimeOptions, 'handlers' | 'transport'>>;
+
+/** `expect.poll` with a timeout that only guards against hangs. */
+export const eventually = <T>(read: () => T) => expect.poll(read, { timeout: 60_000, interval: 20 });
+
+/** Workers that share one broker and one database. */
+export class Fleet {
+  readonly broker = new EmbeddedBroker();
+  /** The warnings and errors of all workers. */
+  readonly logs: string[] = [];
+  readonly newStore: () => WorkflowStore;
+  readonly #runtimes: Runtime[] = [];
+
+  constructor(newStore: () => WorkflowStore) {
+    this.newStore = newStore;
+  }
+
+  async worker(definitions: WorkflowsOptions['definitions'], options: WorkerOptions = {}) {
+    const { handlers = [], transport = embedded({ broker: this.broker }), store = this.newStore(), ...rest } = options;
+    const log = (message: string): void => void this.logs.push(message);
+    const logger = { debug: () => undefined, info: () => undefined, warn: log, error: log };
+    const runtime = await Runtime.start({ transport, handlers, logger });
+    this.#runtimes.push(runtime);
+    return { runtime, store, workflows: await Workflows.start({ runtime, store, definitions, ...rest }) };
+  }
+
+  /** Resolves once the workflow waits for the step, sleep or signal `name`. */
+  async waitsFor(handle: Pick<WorkflowHandle, 'describe'>, name: string): Promise<void> {
+    await eventually(async () => (await handle.describe())?.waits.map((wait) => wait.name)).toContain(name);
+  }
+
+  async run(body: (fleet: Fleet) => Promise<void>): Promise<void> {
+    try {
+      await body(this);
+    } finally {
+      await Promise.all(this.#runtimes.map((runtime) => runtime.close()));
+    }
+  }
+}
+
+export function onEveryStore(title: string, body: (fleet: Fleet) => Promise<void>): void {
+  describe(title, () => {
+    test('memory', () => {
+      const store = memoryWorkflowStore();
+      return new Fleet(() => store).run(body);
+    });
+    test('SQLite', ({ onTestFinished }) => {
+      const dir = mkdtempSync(join(tmpdir(), 'pulsework-workflows-'));
+      onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+      return new Fleet(() => sqliteWorkflowStore({ path: join(dir, 'workflows.db') })).run(body);
+    });
+    test('PostgreSQL', ({ postgres }) =>
+      new Fleet(() => postgresWorkflowStore({ pool: postgres.pool, schema: postgres.schema })).run(body));
+  });
+}
