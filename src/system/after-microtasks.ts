@@ -1,8 +1,12 @@
 // Defers work until no promise callback is left to run, without waiting for I/O or timers.
 import { nextTick } from 'node:process';
+import { callbackify } from 'node:util';
+
+/** Jest may have faked `nextTick` already, which adds a `clock` to it. `callbackify` still reaches the real one. */
+const realNextTick: (run: () => void) => void = 'clock' in nextTick ? callbackify(() => Promise.resolve()) : nextTick;
 
 /** No time passes, so this works with any `Clock`. */
 export function afterMicrotasks(run: () => void): void {
   // A tick that is queued from a microtask waits for the whole microtask queue.
-  void Promise.resolve(run).then(nextTick);
+  void Promise.resolve(run).then(realNextTick);
 }

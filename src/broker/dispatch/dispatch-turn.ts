@@ -1,5 +1,6 @@
 // Defers and coalesces broker work. A publish returns before its effects run, and many publishes trigger one dispatch.
 import type { Dispatcher } from './dispatcher.js';
+import { inMicrotask } from '../../core/base/microtask.js';
 
 export class Turn {
   #dispatchers = new Set<Pick<Dispatcher, 'dispatch'>>();
@@ -24,7 +25,7 @@ export class Turn {
   #ensureScheduled(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
-    queueMicrotask(this.#run);
+    inMicrotask(this.#run);
   }
 
   #runAll(): void {

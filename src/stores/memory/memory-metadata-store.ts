@@ -21,6 +21,7 @@ import type {
   SequenceWatch,
 } from '../../ports/metadata-store.js';
 import { SortedList } from './sorted-list.js';
+import { inMicrotask } from '../../core/base/microtask.js';
 
 interface StoredEntry {
   readonly value: Uint8Array;
@@ -204,7 +205,7 @@ class MemoryWatch implements SequenceWatch {
   notify(): void {
     if (this.#isCalling) return;
     this.#isCalling = true;
-    queueMicrotask(() => {
+    inMicrotask(() => {
       this.#isCalling = false;
       if (!this.#isClosed) this.#onNewer();
     });

@@ -4,6 +4,7 @@ import type { Clock, Timer } from '../../ports/clock.js';
 import type { SequenceWatch } from '../../ports/metadata-store.js';
 import type { MetadataStatements } from './metadata-statements.js';
 import type { SqliteValue } from './sqlite-driver.js';
+import { inMicrotask } from '../../core/base/microtask.js';
 
 export interface SequenceWatchesOptions {
   readonly clock: Clock;
@@ -105,7 +106,7 @@ export class SequenceWatches {
   #call(watch: Watch): void {
     if (watch.isCalling) return;
     watch.isCalling = true;
-    queueMicrotask(() => {
+    inMicrotask(() => {
       watch.isCalling = false;
       if (this.#watches.has(watch)) watch.onNewer();
     });

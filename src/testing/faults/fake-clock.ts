@@ -1,7 +1,7 @@
 // A clock that advances only when a test tells it to. Timers run in due order, and promises settle between timers.
 import { OptionChecker, minutes } from '../../core/base/options.js';
 import type { Clock, Timer } from '../../ports/clock.js';
-import { systemClock } from '../../system/system-clock.js';
+import { realMillisecond, realTurn } from '../../system/real-turns.js';
 
 interface FakeTimer {
   readonly dueMs: number;
@@ -131,14 +131,7 @@ export class FakeClock implements Clock {
   }
 }
 
-/** Lets pending I/O make progress. */
-function realMillisecond(): Promise<void> {
-  return new Promise((resolve) => {
-    systemClock.setTimer(1, resolve);
-  });
-}
-
 /** Waits for all promises that can settle without timers or I/O. */
 export function settlePromises(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve));
+  return realTurn();
 }

@@ -11,6 +11,7 @@ import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { ChunkedMessages } from './chunked-messages.js';
 import { TopicLink } from './topic-link.js';
 import type { LinkOwner } from './topic-link.js';
+import { inMicrotask } from '../../core/base/microtask.js';
 
 /** The delay between reconnect attempts when another consumer took over the subscription after a disconnect. */
 const RECONNECT_DELAY_MS = 1_000;
@@ -169,7 +170,7 @@ export class TopicAttachment implements LinkOwner {
   /** Handling the delivery calls the broker, which is still dispatching. */
   #defer(call: (link: TopicLink) => void): void {
     const link = this.#link;
-    queueMicrotask(() => {
+    inMicrotask(() => {
       if (link === undefined || link !== this.#link) return;
       try {
         call(link);
