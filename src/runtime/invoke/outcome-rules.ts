@@ -5,6 +5,7 @@ import type { Outcome } from '../../core/outcome/outcome.js';
 import { dependencyDown, isOutcome, outcomeProblem, retry } from '../../core/outcome/outcome.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import { outageBehind } from '../base/publish-failure.js';
+import { hasErrorClass } from '../../core/base/error-class.js';
 
 export class OutcomeRules {
   readonly #plan: Pick<HandlerPlan, 'name' | 'ordering' | 'onError' | 'outage'>;
@@ -31,7 +32,7 @@ export class OutcomeRules {
   /** The outcome of the first matching rule, if any. */
   ruled(error: Error): Outcome | undefined {
     try {
-      const rule = this.#plan.onError.find(({ errorClass }) => error instanceof errorClass);
+      const rule = this.#plan.onError.find(({ errorClass }) => hasErrorClass(error, errorClass));
       if (rule === undefined) return this.#outageOf(error);
       const outcome: unknown = rule.outcome(error as never);
       if (this.#problemOf(outcome) === undefined) return outcome as Outcome;
@@ -44,7 +45,7 @@ export class OutcomeRules {
   }
 
   #outageOf(error: Error): Outcome | undefined {
-    const rule = this.#plan.outage.find(({ errors }) => errors.some((errorClass) => error instanceof errorClass));
+    const rule = this.#plan.outage.find(({ errors }) => errors.some((errorClass) => hasErrorClass(error, errorClass)));
     if (rule === undefined) return publishOutageOf(error);
     return dependencyDown(rule.dependency, { retryAfterMs: rule.retryAfterMs, reason: error });
   }

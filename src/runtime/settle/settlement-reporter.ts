@@ -13,6 +13,7 @@ import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { PendingSettlement } from '../state/pending-settlement.js';
 import type { PluginHost } from '../hooks/plugin-host.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
+import { hasErrorClass } from '../../core/base/error-class.js';
 
 export interface SettlementReporterOptions {
   readonly plan: HandlerPlan;
@@ -177,10 +178,10 @@ const PROGRAM_FAULTS: readonly unknown[] = [
 function isProgramFault(error: Error | undefined): boolean {
   if (error instanceof PulseworkError) return PROGRAM_FAULTS.includes(error.code);
   return (
-    error instanceof TypeError ||
-    error instanceof ReferenceError ||
-    error instanceof RangeError ||
-    error instanceof SyntaxError
+    hasErrorClass(error, TypeError) ||
+    hasErrorClass(error, ReferenceError) ||
+    hasErrorClass(error, RangeError) ||
+    hasErrorClass(error, SyntaxError)
   );
 }
 

@@ -1,6 +1,6 @@
 // Publishes outgoing messages and acknowledges their source in one transaction. A failure before the acknowledgement is
 // sent (`TransportError.sent`) retries the same outcome in a new transaction. After that, an abort causes redelivery.
-import { TransportError, containRejection, toError } from '../../core/base/errors.js';
+import { TransportError, containRejection, toError, isError } from '../../core/base/errors.js';
 import type { ErrorCode } from '../../core/base/errors.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
 import { redeliversSingly } from '../../core/message/subscription-spec.js';
@@ -67,7 +67,7 @@ export class TransactionalSettlement {
     if (unreadable !== undefined) return { kind: 'not-published', failure: unreadable };
 
     const transaction = await this.#begin(pending);
-    if (transaction instanceof Error) return { kind: 'again', call: WORDS.begin, error: transaction };
+    if (isError(transaction)) return { kind: 'again', call: WORDS.begin, error: transaction };
 
     const failure = await this.#options.followUps.publishIn(transaction, pending);
     if (failure !== undefined) {

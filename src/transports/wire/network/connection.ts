@@ -1,7 +1,7 @@
 // One TCP or TLS connection to a broker or proxy. Handles the handshake, keep-alive and requests, and routes incoming
 // commands to producers and consumers. It never reopens; the pool creates a replacement.
 import type { Socket } from 'node:net';
-import { PulseworkError, isClosed, isRefusedForGood, toError } from '../../../core/base/errors.js';
+import { PulseworkError, isClosed, isRefusedForGood, toError, isError } from '../../../core/base/errors.js';
 import { VERSION } from '../../../core/base/version.js';
 import { credentialsOf, withoutSecrets } from '../authentication/credentials.js';
 import type { Credentials } from '../authentication/credentials.js';
@@ -180,7 +180,7 @@ export class Connection {
         },
       });
       const answer = await Promise.race([connected, this.closed]);
-      if (answer instanceof Error) throw answer;
+      if (isError(answer)) throw answer;
       this.#established(answer);
     } catch (error) {
       this.close(error instanceof PulseworkError ? error : connectionLost(toError(error).message, error));
@@ -278,7 +278,7 @@ export class Connection {
   async #credentials(): Promise<Credentials> {
     const credentials = credentialsOf(this.#options.authentication, this.#closing.signal);
     const first = await Promise.race([credentials, this.closed]);
-    if (first instanceof Error) throw first;
+    if (isError(first)) throw first;
     this.#secret = Buffer.from(first.authData ?? []).toString();
     return first;
   }
