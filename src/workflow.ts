@@ -74,3 +74,4 @@ export type {
   WorkflowWrite,
   WriteAnswer,
 } from './ports/workflow-store.js';
+export { WorkflowsRef } from './workflow/workflows-ref.js';

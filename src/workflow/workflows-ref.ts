@@ -1,0 +1,16 @@
+// Gives services access to the workflow API, which is started after them.
+import type { Clock } from '../ports/clock.js';
+import { LateReference } from '../runtime/base/late-reference.js';
+import type { Workflows } from './workflows.js';
+
+/**
+ * An injectable reference to the workflow API. `get` waits until `set` is called.
+ * @example
+ * const workflows = await ref.get();
+ * await workflows.start(checkout, { id: 'order-1', input });
+ */
+export class WorkflowsRef extends LateReference<Workflows> {
+  constructor(options: { readonly clock?: Clock | undefined } = {}) {
+    super('WorkflowsRef', options.clock);
+  }
+}
