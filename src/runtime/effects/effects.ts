@@ -1,6 +1,6 @@
 // The transactional inbox. Commits a handler's database writes, outbox messages and deduplication record in one
 // transaction. A duplicate finds the record and is only acknowledged.
-import { PulseworkError, describeValue, toError } from '../../core/base/errors.js';
+import { PulseworkError, describeValue, toError, isError } from '../../core/base/errors.js';
 import { OptionChecker, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { PayloadOf } from '../../core/handler/handler-definition.js';
@@ -15,6 +15,7 @@ import { idempotencyKey } from './idempotency-key.js';
 import type { GuardContext } from './idempotent.js';
 import { storeOutage } from './idempotent.js';
 import { enterOrigin, leaveOrigin } from './transaction-origins.js';
+import { stableEffectStore } from './stable-scope.js';
 
 export interface EffectsOptions<Tx extends object, P = unknown> {
   /** The handler's database: `postgresEffects({ pool })` or `sqliteEffects({ database })`. */
@@ -85,7 +86,7 @@ export class Effects<Tx extends object = object, P = unknown> {
   /** The topics that `key` supports. Undefined means any topic. */
   readonly topics: readonly string[] | undefined;
   readonly #options: EffectsOptions<Tx, P>;
-  readonly #running = new WeakMap<object, Tx>();
+  #running = new WeakMap<object, Tx>();
 
   constructor(options: EffectsOptions<Tx, P>, topics?: readonly string[]) {
     this.#options = options;
@@ -95,6 +96,15 @@ export class Effects<Tx extends object = object, P = unknown> {
   /** The runtime opens this store at startup. */
   get store(): Pick<EffectStore<Tx>, 'name' | 'open'> {
     return this.#options.store;
+  }
+
+  /** Replaces the default scope for a minified class. @internal */
+  withStableScope(scope: string): Effects<Tx, P> {
+    if (this.#options.scope !== undefined) return this;
+    const copy = new Effects({ ...this.#options, store: stableEffectStore(this.#options.store, scope) }, this.topics);
+    // The handler calls `transaction` on the original.
+    copy.#running = this.#running;
+    return copy;
   }
 
   /**
@@ -120,7 +130,7 @@ export class Effects<Tx extends object = object, P = unknown> {
     const key = this.#keyOf(delivery);
     context.run.limit(false);
     const answer = await this.#begin(key, context).catch(toError);
-    if (answer instanceof Error) return storeOutage(this.#options.store, answer, context);
+    if (isError(answer)) return storeOutage(this.#options.store, answer, context);
     if (answer.kind === 'recorded') return this.#recorded(answer.outcome, context);
     if (answer.kind === 'busy')
       return defer(

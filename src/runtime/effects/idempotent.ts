@@ -1,6 +1,6 @@
 // Deduplicates handler runs by key. The key is claimed before the run. A final outcome (success, skip, poison) must be
 // recorded before settlement, and is replayed for duplicates. Any other outcome releases the key.
-import { PulseworkError, describeValue, isRefusedForGood, toError } from '../../core/base/errors.js';
+import { PulseworkError, describeValue, isRefusedForGood, toError, isError } from '../../core/base/errors.js';
 import { OptionChecker, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { PayloadOf } from '../../core/handler/handler-definition.js';
@@ -24,6 +24,7 @@ import type { Provenance } from '../base/message-encoder.js';
 import type { OperationStalls } from '../base/operation-stalls.js';
 import type { PortCalls } from '../base/port-calls.js';
 import { idempotencyKey } from './idempotency-key.js';
+import { stableIdempotencyStore } from './stable-scope.js';
 
 export interface IdempotentOptions<P = unknown> {
   /**
@@ -156,6 +157,15 @@ export class Idempotency<P = unknown> {
     return topicsOf(this.#source).map(({ name }) => name);
   }
 
+  /** Replaces the default scope for a minified class. @internal */
+  withStableScope(scope: string): Idempotency<P> {
+    if (this.#options.scope !== undefined) return this;
+    return new Idempotency(
+      { ...this.#options, store: stableIdempotencyStore(this.#options.store, scope) },
+      this.#source,
+    );
+  }
+
   /**
    * Runs `next` unless the key is already recorded or claimed. A failure to claim the key is an outage.
    * @param next the handler with its error rules applied, so that their outcomes are recorded too. Called at most once.
@@ -173,7 +183,7 @@ export class Idempotency<P = unknown> {
     const answer = await claim.take().catch(toError);
     // An unreadable record concerns only its own key.
     if (answer instanceof PulseworkError && answer.code === 'STORE_FORMAT_UNKNOWN') throw answer;
-    if (answer instanceof Error) return storeOutage(this.#options.store, answer, context);
+    if (isError(answer)) return storeOutage(this.#options.store, answer, context);
     if (answer.kind !== 'claimed') return answerOf(answer);
     context.run.limit(true);
     try {

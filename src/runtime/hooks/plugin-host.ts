@@ -62,8 +62,8 @@ export class PluginHost {
   }
 
   /** `run` inside every `aroundHandler`, the first plugin outermost. Without such plugins it is `run` itself. */
-  wrapHandler(run: Run): Run {
-    return this.#plugins.reduceRight<Run>((inner, plugin) => {
+  wrapHandler(run: Run, attached: readonly Plugin[] = []): Run {
+    return [...this.#plugins, ...attached].reduceRight<Run>((inner, plugin) => {
       const around = plugin.aroundHandler?.bind(plugin);
       if (around === undefined) return inner;
       return async (delivery) => {

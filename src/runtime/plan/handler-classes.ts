@@ -8,8 +8,13 @@ import type {
 } from '../../core/handler/handler-definition.js';
 import { HANDLER_CLASS } from '../../core/handler/handler-definition.js';
 import { PulseworkError, describeValue } from '../../core/base/errors.js';
-import { withoutAbsent } from '../../core/base/options.js';
+import { withoutAbsent, OptionChecker } from '../../core/base/options.js';
 import { isTopic } from '../../core/message/topic.js';
+import type { Logger } from '../../ports/logger.js';
+import type { Plugin } from '../../ports/plugin.js';
+import type { MessageScope } from './message-scope.js';
+import { RunScope } from './message-scope.js';
+import { looksMinified, withStableKeys } from './minified-classes.js';
 
 /** The class passed to a resolver, typed so that `new handlerClass(bank)` compiles. It may be abstract. */
 // oxlint-disable-next-line typescript/no-explicit-any -- only the resolver knows the constructor parameters
@@ -24,17 +29,41 @@ export type HandlerResolver =
   | ((handlerClass: ResolvableClass) => object | Promise<object>)
   | {
       resolve(handlerClass: ResolvableClass): object | Promise<object>;
+      /** Creates the instance for one run of a message-scoped class. @default `resolve` */
+      resolveScoped?(handlerClass: ResolvableClass, scope: MessageScope): object | Promise<object>;
+      /**
+       * Called at startup, unless the class declares `scope: 'singleton'`. Returns true if the class needs an instance
+       * per message. Throwing fails startup.
+       * @param declared whether the class declares `scope: 'message'`, which applies regardless of the result.
+       */
+      isScoped?(handlerClass: ResolvableClass, declared: boolean): boolean | Promise<boolean>;
       /** Called once, after everything that could use an instance is closed. */
       close?(): void | Promise<void>;
     };
 
-/** The handlers of one class. Call `bind` before running them. */
+/** The handlers of one class. Call `resolve` or `bind` before running them. */
 export interface ClassHandlers {
   readonly handlerClass: HandlerClass;
   readonly definitions: readonly HandlerDefinition[];
   /** Binds the handlers to `instance`. @throws PulseworkError START_FAILED if a method is missing. */
   bind(instance: object): void;
+  /** Binds the handlers to a single instance, or to an instance per run if the class is message-scoped. */
+  resolve(resolver: Resolver, logger: Logger): Promise<void>;
 }
+
+/** A `HandlerResolver` with its defaults. */
+export interface Resolver {
+  resolve(handlerClass: HandlerClass): object | Promise<object>;
+  resolveScoped(handlerClass: HandlerClass, scope: MessageScope): object | Promise<object>;
+  isScoped(handlerClass: HandlerClass, declared: boolean): Promise<boolean>;
+  close(): Promise<void>;
+}
+
+/** The options of `@Handler`. */
+type ClassOptions = NonNullable<HandlerClassDefinition['defaults']> & {
+  readonly name?: string | undefined;
+  readonly scope?: 'singleton' | 'message' | undefined;
+};
 
 /** Reads and validates the decorator metadata of a class. @param at its index in `handlers`. */
 export function readHandlerClass(
@@ -72,17 +101,29 @@ export function readHandlerClass(
   }
   if (left.methods.length === 0)
     return failed(`class ${name}: no method has @Subscribe; add it to at least one method`);
-  return { handlers: bindable(handlerClass as unknown as HandlerClass, left), problems: [] };
+  const options: ClassOptions = { ...left.defaults };
+  const check = new OptionChecker(`class ${name}`);
+  check.nonEmptyString('name', options.name);
+  check.oneOf('scope', options.scope, ['singleton', 'message']);
+  return {
+    handlers: bindable(handlerClass as unknown as HandlerClass, options, left.methods),
+    problems: check.problems,
+  };
 }
 
 /** Normalises a resolver. The default calls `new`. */
-export function resolverOf(resolver: HandlerResolver | undefined): {
-  resolve(handlerClass: HandlerClass): object | Promise<object>;
-  close(): Promise<void>;
-} {
-  const resolve = typeof resolver === 'object' ? resolver.resolve.bind(resolver) : (resolver ?? ((c) => new c()));
-  const close = typeof resolver === 'object' ? resolver.close?.bind(resolver) : undefined;
-  return { resolve: (handlerClass) => resolve(handlerClass as ResolvableClass), close: async () => close?.() };
+export function resolverOf(given: HandlerResolver = (handlerClass) => new handlerClass()): Resolver {
+  const resolver = typeof given === 'object' ? given : { resolve: given };
+  return {
+    resolve: (handlerClass: ResolvableClass) => resolver.resolve(handlerClass),
+    resolveScoped: (handlerClass: ResolvableClass, scope) =>
+      resolver.resolveScoped === undefined
+        ? resolver.resolve(handlerClass)
+        : resolver.resolveScoped(handlerClass, scope),
+    isScoped: async (handlerClass: ResolvableClass, declared) =>
+      (await resolver.isScoped?.(handlerClass, declared)) === true || declared,
+    close: async () => resolver.close?.(),
+  };
 }
 
 function argumentsText(count: number): string {
@@ -93,38 +134,53 @@ function failed(problem: string): { readonly handlers: undefined; readonly probl
   return { handlers: undefined, problems: [problem] };
 }
 
-type Method = (delivery: unknown) => unknown;
+type Instance = Record<string | symbol, (input: unknown) => unknown>;
 
-function bindable(handlerClass: HandlerClass, left: HandlerClassDefinition): ClassHandlers {
-  let instance: Record<string | symbol, unknown> = {};
-  const definitions = left.methods.map((method) => {
-    const handle = (delivery: unknown): unknown =>
-      (instance as Record<string | symbol, Method>)[method.method]?.(delivery);
-    return methodDefinition(nameOf(handlerClass, method, left.methods), left.defaults ?? {}, method, handle);
+function bindable(handlerClass: HandlerClass, options: ClassOptions, methods: readonly HandlerMethod[]): ClassHandlers {
+  const { name, scope, ...defaults } = options;
+  const isMinified = name === undefined && looksMinified(handlerClass.name);
+  let instance: Instance = {};
+  let callScoped: ((method: string | symbol, input: unknown) => Promise<unknown>) | undefined;
+  const definitions = methods.map((each) => {
+    const { method } = each;
+    const handle = (input: unknown): unknown =>
+      callScoped === undefined ? instance[method]?.(input) : callScoped(method, input);
+    const definition = methodDefinition(nameOf(name ?? handlerClass.name, each, methods), defaults, each, handle);
+    return isMinified ? withStableKeys(definition, method) : definition;
   });
-  return {
-    handlerClass,
-    definitions,
-    bind: (resolved) => {
-      if (typeof (resolved as unknown) !== 'object' || (resolved as unknown) === null) {
-        throw new PulseworkError(
-          'START_FAILED',
-          `class ${handlerClass.name}: "resolve" must return an instance of the class, got ${describeValue(resolved)}`,
-        );
-      }
-      instance = resolved as typeof instance;
-      for (const { method } of left.methods) checkMethod(handlerClass, instance, method);
-    },
+  const bind = (resolved: object): void => {
+    instance = checkedInstance(handlerClass, resolved, methods);
   };
+  const resolve = async (resolver: Resolver, logger: Logger): Promise<void> => {
+    if (scope === 'singleton' || !(await resolver.isScoped(handlerClass, scope === 'message')))
+      return bind(await resolver.resolve(handlerClass));
+    callScoped = async (method, input) => {
+      const run = new RunScope(input);
+      try {
+        const resolved = run.use(await resolver.resolveScoped(handlerClass, run));
+        return await checkedInstance(handlerClass, resolved, methods)[method]?.(input);
+      } finally {
+        await run.dispose(logger);
+      }
+    };
+  };
+  return { handlerClass, definitions, bind, resolve };
+}
+
+function checkedInstance(handlerClass: HandlerClass, resolved: unknown, methods: readonly HandlerMethod[]): Instance {
+  if (typeof resolved !== 'object' || resolved === null) {
+    throw new PulseworkError(
+      'START_FAILED',
+      `class ${handlerClass.name}: "resolve" must return an instance of the class, got ${describeValue(resolved)}`,
+    );
+  }
+  for (const { method } of methods) checkMethod(handlerClass, resolved as Instance, method);
+  return resolved as Instance;
 }
 
 /** `Class.method`, plus the source if the method has several subscriptions. */
-function nameOf(
-  handlerClass: HandlerClass,
-  { method, source }: HandlerMethod,
-  methods: readonly HandlerMethod[],
-): string {
-  const name = `${handlerClass.name}.${String(method)}`;
+function nameOf(className: string, { method, source }: HandlerMethod, methods: readonly HandlerMethod[]): string {
+  const name = `${className}.${String(method)}`;
   if (methods.filter((other) => other.method === method).length === 1) return name;
   return `${name}@${typeof source === 'string' ? source : isTopic(source) ? source.name : 'several'}`;
 }
@@ -155,9 +211,25 @@ function methodDefinition(
     payload,
     codec,
     batch,
-    options: { ...shared, ...withoutAbsent(own), redelivery: merged(shared.redelivery, own.redelivery) },
+    options: {
+      ...shared,
+      ...withoutAbsent(own),
+      ...mergedPlugins(shared, own),
+      redelivery: merged(shared.redelivery, own.redelivery),
+    },
     handle: handle as HandlerFunction<never>,
   };
+}
+
+/** The plugins of the class wrap those of the method. A method's plugin replaces a class plugin with the same name. */
+function mergedPlugins(
+  { plugins: shared }: { readonly plugins?: unknown },
+  { plugins: own }: { readonly plugins?: unknown },
+): object {
+  if (shared === undefined || !Array.isArray(own)) return {};
+  if (!Array.isArray(shared)) return { plugins: shared };
+  const names = own.map((plugin?: Plugin) => plugin?.name);
+  return { plugins: shared.filter((plugin?: Plugin) => !names.includes(plugin?.name)).concat(own) };
 }
 
 /** Method options override class options. A non-object is passed through for validation to report. */

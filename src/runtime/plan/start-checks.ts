@@ -13,6 +13,7 @@ import { checkConflicts, checkLetterLoops, checkNames, checkPatternConflicts } f
 import { orderPlugins } from './plugin-order.js';
 import type { ResolvedRuntimeOptions, RuntimeOptions } from './runtime-options.js';
 import { resolveRuntimeOptions, runtimeOptionProblems } from './runtime-options.js';
+import { attachPlugins } from './handler-plugins.js';
 
 /** The validated startup configuration. */
 export interface StartPlan {
@@ -50,8 +51,9 @@ export function planStart(given: RuntimeOptions): StartPlan {
   problems.push(...handlersProblems);
   const { ordered, problems: pluginProblems } = orderPlugins(options.plugins);
   problems.push(...pluginProblems);
+  const attached = attachPlugins(plans, ordered, problems);
   if (problems.length > 0) throw new ConfigurationError(problems);
-  return { options, plans, classes, plugins: ordered, fullName, context };
+  return { options, ...attached, classes, fullName, context };
 }
 
 /**

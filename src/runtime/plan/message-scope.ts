@@ -1,0 +1,54 @@
+// The lifetime of the objects that a resolver creates for one handler run.
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import type { Delivery } from '../../core/handler/delivery.js';
+import type { Logger } from '../../ports/logger.js';
+
+/** One run of a message-scoped handler class. Each retry and each batch has its own scope. */
+export interface MessageScope {
+  /** @throws PulseworkError ILLEGAL_STATE in a batch handler. Use `batch` there. */
+  readonly delivery: Delivery;
+  /** The deliveries of a batch handler. Undefined for other handlers. */
+  readonly batch: readonly Delivery[] | undefined;
+  /**
+   * Returns `service`, and calls its `Symbol.asyncDispose` or `Symbol.dispose` method after the run, if it has one.
+   * Services are disposed once, in reverse order.
+   */
+  use<T>(service: T): T;
+}
+
+export class RunScope implements MessageScope {
+  readonly batch: readonly Delivery[] | undefined;
+  readonly #input: unknown;
+  /** Undefined after the run. A factory that outlives it must not accumulate services here. */
+  #services: Set<unknown> | undefined = new Set();
+
+  /** @param input the argument of the handler method. */
+  constructor(input: unknown) {
+    this.#input = input;
+    this.batch = Array.isArray(input) ? input : undefined;
+  }
+
+  get delivery(): Delivery {
+    if (this.batch === undefined) return this.#input as Delivery;
+    throw new PulseworkError('ILLEGAL_STATE', 'a batch handler has no single delivery; use "batch" of the scope');
+  }
+
+  use<T>(service: T): T {
+    this.#services?.add(service);
+    return service;
+  }
+
+  /** Failures are only logged, because a retry would repeat work that is already done. */
+  async dispose(logger: Logger): Promise<void> {
+    const services = [...(this.#services ?? [])];
+    this.#services = undefined;
+    for (const service of services.reverse() as (Partial<AsyncDisposable & Disposable> | undefined)[]) {
+      try {
+        await (service?.[Symbol.asyncDispose] ?? service?.[Symbol.dispose])?.call(service);
+      } catch (error) {
+        const { handler, originId: messageId } = this.batch?.[0] ?? this.delivery;
+        logger.error('disposing a message-scoped service failed', { handler, messageId, error: toError(error) });
+      }
+    }
+  }
+}
