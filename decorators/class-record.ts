@@ -4,11 +4,32 @@ import type { HandlerClassDefinition, HandlerMethod } from '../src/index.js';
 
 const EMPTY: HandlerClassDefinition = { defaults: undefined, methods: [] };
 
-export function recordDefaults(handlerClass: object, defaults: HandlerClassDefinition['defaults']): void {
-  leave(handlerClass, { defaults, methods: recordOf(handlerClass).methods });
+// A standard method decorator cannot reach its class, only a metadata object that it shares with the class decorator.
+// TypeScript creates that object only if this symbol exists. esbuild and Babel fall back to the same registered symbol.
+const METADATA = ((Symbol as { metadata?: symbol }).metadata ??= Symbol.for('Symbol.metadata'));
+
+/** @param metadata the class's metadata object, with standard decorators. */
+export function recordDefaults(
+  handlerClass: object,
+  defaults: HandlerClassDefinition['defaults'],
+  metadata: object | undefined,
+): void {
+  const standard = recordOf(metadata ?? null).methods;
+  const others = recordOf(handlerClass).methods.filter(
+    (known) => !standard.some(({ method }) => method === known.method),
+  );
+  leave(handlerClass, { defaults, methods: [...others, ...standard] });
 }
 
-/** Replaces inherited metadata for the method. Several decorators on one method accumulate. */
+/** Whether the class or an ancestor has `@Handler` or `@Subscribe`. */
+export function isDecorated(candidate: object): boolean {
+  return recordOf(candidate) !== EMPTY || recordOf(Reflect.get(candidate, METADATA) as object | null) !== EMPTY;
+}
+
+/**
+ * Replaces inherited metadata for the method. Several decorators on one method accumulate.
+ * @param handlerClass the class or its metadata object. Both inherit from the parent's.
+ */
 export function recordMethod(handlerClass: object, added: HandlerMethod): void {
   const inherited = recordOf(Reflect.getPrototypeOf(handlerClass)).methods;
   const kept = recordOf(handlerClass).methods.filter(

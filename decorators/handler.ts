@@ -6,6 +6,13 @@ import { recordDefaults } from './class-record.js';
 export interface HandlerClassDefaults extends HandlerOptions {
   /** The subscription name for methods that do not set their own. */
   readonly subscription?: string | undefined;
+  /** Replaces the class name in handler names. Set it if a bundler renames classes. @default the class name */
+  readonly name?: string | undefined;
+  /**
+   * `message` creates an instance for each run and disposes it afterwards.
+   * @default 'singleton', unless the class depends on a request-scoped service of Inversify or NestJS
+   */
+  readonly scope?: 'singleton' | 'message' | undefined;
 }
 
 /**
@@ -13,7 +20,7 @@ export interface HandlerClassDefaults extends HandlerOptions {
  * together. A subclass inherits handler methods but needs its own `@Handler`, so that class-level subscriptions and
  * limits are never inherited by accident.
  *
- * Requires `"experimentalDecorators": true` in tsconfig.json. `emitDecoratorMetadata` is not needed.
+ * Works with standard decorators and with `experimentalDecorators`. `emitDecoratorMetadata` is not needed.
  *
  * @example
  * ```ts
@@ -28,5 +35,5 @@ export interface HandlerClassDefaults extends HandlerOptions {
  * ```
  */
 export function Handler(defaults: HandlerClassDefaults = {}): (handlerClass: HandlerClass) => void {
-  return (handlerClass) => recordDefaults(handlerClass, defaults);
+  return (handlerClass, context?: ClassDecoratorContext) => recordDefaults(handlerClass, defaults, context?.metadata);
 }

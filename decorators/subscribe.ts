@@ -47,44 +47,63 @@ export type BatchMethodDecorator<Payload> = <Method extends BatchHandlerFunction
   descriptor: TypedPropertyDescriptor<Method>,
 ) => void;
 
+/** The signature that the compiler uses without `experimentalDecorators`. */
+type StandardDecorator<Method> = (
+  method: Method,
+  context: { readonly kind: 'method'; readonly static: false; readonly private: false },
+) => void;
+
+type SingleDecorator<Payload> = StandardDecorator<HandlerFunction<Payload>> & HandlerMethodDecorator<Payload>;
+type BatchDecorator<Payload> = StandardDecorator<BatchHandlerFunction<Payload>> & BatchMethodDecorator<Payload>;
+
 /**
  * Subscribes a method to `source`: a topic, an array of topics, a topic name or `{ pattern }`. The payload type comes
  * from the topics. For a name or pattern it comes from the `payload` schema, or is `unknown` without one. With `batch`,
  * the method receives an array of deliveries. Each `@Subscribe` on a method creates a separate handler. See `Handler`
  * for an example.
- * @throws ConfigurationError if it is not applied to a method, or `experimentalDecorators` is off
+ * @throws ConfigurationError if it is not applied to a public instance method
  */
 export function Subscribe<Schema extends StandardSchemaV1>(
   source: string | { readonly pattern: RegExp },
   options: BatchSubscribeOptions & SourcePayload<Schema> & { readonly payload: Schema },
-): BatchMethodDecorator<StandardSchemaV1.InferOutput<Schema>>;
+): BatchDecorator<StandardSchemaV1.InferOutput<Schema>>;
 export function Subscribe<const S extends Source, T = unknown>(
   source: S,
   options: BatchSubscribeOptions & SourceCodec<T>,
-): BatchMethodDecorator<PayloadOf<S, T>>;
+): BatchDecorator<PayloadOf<S, T>>;
 export function Subscribe<Schema extends StandardSchemaV1>(
   source: string | { readonly pattern: RegExp },
   options: SingleOptions & SourcePayload<Schema> & { readonly payload: Schema },
-): HandlerMethodDecorator<StandardSchemaV1.InferOutput<Schema>>;
+): SingleDecorator<StandardSchemaV1.InferOutput<Schema>>;
 // The most common overload is last, because the compiler reports that one when none matches.
 export function Subscribe<const S extends Source, T = unknown>(
   source: S,
   options?: SingleOptions & SourceCodec<T>,
-): HandlerMethodDecorator<PayloadOf<S, T>>;
+): SingleDecorator<PayloadOf<S, T>>;
 export function Subscribe(
   source: Source,
   options: SubscribeOptions & SourcePayload = {},
-): HandlerMethodDecorator<never> & BatchMethodDecorator<never> {
-  return (prototype: object, method: string | symbol, descriptor: unknown) => {
-    // Without `experimentalDecorators` the compiler passes two arguments, and neither is the class or method name.
+): SingleDecorator<never> & BatchDecorator<never> {
+  return (target: object, method: string | symbol | object, descriptor?: unknown) => {
+    if (typeof method === 'object') {
+      const context = method as ClassMemberDecoratorContext;
+      return recordMethod(metadataOf(context), { method: context.name, source, options });
+    }
     if (descriptor === undefined) throw notOnMethod(method);
-    recordMethod(typeof prototype === 'function' ? prototype : prototype.constructor, { method, source, options });
+    recordMethod(typeof target === 'function' ? target : target.constructor, { method, source, options });
   };
+}
+
+function metadataOf(context: ClassMemberDecoratorContext): object {
+  if (context.kind !== 'method' || context.static || context.private) throw notOnMethod(context.name);
+  const { metadata } = context as { readonly metadata?: object };
+  if (metadata !== undefined) return metadata;
+  throw new ConfigurationError([
+    '@Subscribe received no decorator metadata; compile with TypeScript 5.2 or newer, or set "experimentalDecorators": true',
+  ]);
 }
 
 function notOnMethod(method: unknown): ConfigurationError {
   const place = typeof method === 'string' ? ` on ${JSON.stringify(method)}` : '';
-  return new ConfigurationError([
-    `@Subscribe${place} must be on a method and compiled as a legacy decorator: set "experimentalDecorators": true in the tsconfig.json that includes the file, or use defineHandler(); tsx reads the tsconfig.json of the folder it is started in, or the one given with --tsconfig`,
-  ]);
+  return new ConfigurationError([`@Subscribe${place} must be on a public instance method`]);
 }

@@ -215,7 +215,7 @@ it('keeps two classes with one parent apart', () => {
   expect(sourcesOf(Two).map(([method]) => method)).toEqual(['charge', 'refund', 'two']);
 });
 
-it('refuses a call that is not a legacy method decorator, and says how to compile', () => {
+it('rejects a standard decorator call without metadata, and says how to compile', () => {
   const asStandardDecorator = Subscribe(orders) as unknown as (method: object, context: object) => void;
   const method = (): Outcome => success();
 

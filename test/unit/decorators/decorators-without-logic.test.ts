@@ -62,6 +62,7 @@ const everyOption = {
   fairness: { by: ({ properties }) => properties['tenant'], maxConcurrent: 2, ratePerSecond: 14 },
   deliveryPause: { windowSize: 15 },
   redact: [/secret/],
+  plugins: [{ name: 'audit' }],
 } as const satisfies Required<HandlerOptions>;
 
 @Handler({ subscription: 'billing' })
