@@ -141,6 +141,8 @@ export { Runtime } from './runtime/runtime.js';
 export type { DrainReport } from './runtime/runtime.js';
 export type { RuntimeState } from './runtime/base/lifecycle.js';
 export type { RuntimeTransaction, TransactionWork } from './runtime/publish/runtime-transactions.js';
+export type { MessageScope } from './runtime/plan/message-scope.js';
+export { RuntimeRef } from './runtime/runtime-ref.js';
 export type { RuntimeOptions } from './runtime/plan/runtime-options.js';
 export type { SubscriptionHandle } from './runtime/subscription-handle.js';
 export type { TopicPublisher } from './runtime/publish/topic-publisher.js';

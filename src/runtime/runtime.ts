@@ -286,7 +286,7 @@ export class Runtime {
     const problems: string[] = [];
     for (const handlers of this.#plan.classes) {
       try {
-        handlers.bind(await this.#resolver.resolve(handlers.handlerClass));
+        await handlers.resolve(this.#resolver, this.#plan.options.logger);
       } catch (error) {
         if (error instanceof ConfigurationError) problems.push(...error.problems);
         else throw startFailed(`class ${handlers.handlerClass.name} could not be resolved`, error);

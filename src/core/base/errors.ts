@@ -1,4 +1,5 @@
 // Error classes and their stable codes. A test compares `ERROR_CODES` with docs/reference/errors.md.
+import { hasErrorClass } from './error-class.js';
 
 /** Every code an error of this library can carry, with its meaning in one sentence. */
 export const ERROR_CODES = {
@@ -156,7 +157,7 @@ function isPromise(value: unknown): value is Promise<unknown> {
 /** `instanceof` runs user code for proxies, and that code may throw. */
 export function isError(value: unknown): value is Error {
   try {
-    return value instanceof Error;
+    return hasErrorClass(value, Error);
   } catch {
     return false;
   }

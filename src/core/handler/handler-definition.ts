@@ -212,6 +212,15 @@ export interface HandlerOptions {
   readonly deliveryPause?: DeliveryPauseOptions | undefined;
   /** Applied to reason, message and stack on dead letters. @default nothing is redacted */
   readonly redact?: Redact | undefined;
+  /** Plugins for this handler only. They run inside the runtime's plugins. @default none */
+  readonly plugins?: readonly HandlerPlugin[] | undefined;
+}
+
+/** Any `Plugin` without `aroundPublish`. To use hooks that are not listed here, declare the object as a `Plugin`. */
+export interface HandlerPlugin {
+  readonly name: string;
+  readonly after?: readonly string[] | undefined;
+  aroundHandler?(delivery: Delivery, next: () => Outcome | Promise<Outcome>): Outcome | Promise<Outcome>;
 }
 
 export const HANDLER_OPTION_NAMES = [
@@ -247,6 +256,7 @@ export const HANDLER_OPTION_NAMES = [
   'fairness',
   'deliveryPause',
   'redact',
+  'plugins',
 ] as const satisfies readonly (keyof HandlerOptions)[];
 
 /** Handles one delivery. It must return an outcome. */

@@ -92,6 +92,7 @@ export interface HandlerPlan {
   /** The circuit breaker policy, if any. */
   readonly deliveryPause: DeliveryPausePolicy | undefined;
   readonly redact: Redact | undefined;
+  readonly plugins: HandlerOptions['plugins'];
 }
 
 /** A handler's retry topic and its subscription. */
@@ -198,6 +199,7 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
     maxDelayedLaneMessages: definition.options.maxLaneMessages ?? Infinity,
     ...sharingOf(options),
     redact: options.redact,
+    plugins: options.plugins,
   };
 }
 
