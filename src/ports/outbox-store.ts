@@ -46,6 +46,10 @@ export interface OutboxStore<Tx = never> {
    * @throws PulseworkError STORE_FORMAT_UNKNOWN, STORE_NOT_WRITABLE, STORE_LOCKED, STORE_FAILED.
    */
   open(): Promise<void>;
+  /** Called after `open` when a runtime starts. Rejects if this store could never run the relay safely. */
+  checkRelay?(): Promise<void>;
+  /** Whether `tx` is a connection pool, which would commit the rows immediately. `outbox.add` then logs a warning. */
+  isPool?(tx: Tx): boolean;
   /**
    * Inserts the rows in order, as part of `tx`. Returns a promise only for an asynchronous database.
    * @throws the database's error unchanged, because the user owns the transaction.
@@ -82,6 +86,8 @@ export interface OutboxLead {
    */
   claim(options: {
     readonly limit: number;
+    /** Stop after the row with which payloads and headers reach this size. */
+    readonly maxBytes?: number | undefined;
     readonly exceptTopics: readonly string[];
     readonly nowMs: number;
   }): Promise<readonly ClaimedRow[]>;
