@@ -6,6 +6,7 @@ import { sourceText } from '../core/message/subscription-spec.js';
 import type { Topic } from '../core/message/topic.js';
 import type { TransactionalOptions } from '../core/handler/transactional-options.js';
 import { takesFrom } from '../core/message/topic-pattern.js';
+import { redactedError } from '../core/outcome/redacted-error.js';
 import type { OutboxHealth, RuntimeControl, StallHealth, SubscriptionHealth } from '../ports/runtime-view.js';
 import type { Subscription } from '../ports/transport.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
@@ -317,7 +318,10 @@ export class Runtime {
     ];
     for (const [kind, store] of places)
       try {
-        await this.#calls.run(`opening the ${kind}`, () => store.open());
+        await this.#calls.run(`opening the ${kind}`, async () => {
+          await store.open();
+          if ('checkRelay' in store) await store.checkRelay?.();
+        });
       } catch (error) {
         throw startFailed(`${kind} ${store.name}`, error);
       }
@@ -343,7 +347,7 @@ export class Runtime {
       warnAboutDestinations(plan, options);
       return new SubscriptionRunner(plan, subscription, {
         ...shared,
-        onFatal: (error) => this.#stopFor(plan.name, error),
+        onFatal: (error) => this.#stopFor(plan.name, redactedError(error, plan.redact)),
       });
     } catch (error) {
       // Close a subscription that opens after a timeout or cancellation.

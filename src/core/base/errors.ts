@@ -176,9 +176,17 @@ export function describeValue(value: unknown): string {
   return text.length > 80 ? `${text.slice(0, 77)}...` : text;
 }
 
+/** Masks the credentials in a URL or a connection string. */
+function withoutCredentials(text: string): string {
+  return text
+    .slice(0, 4_096)
+    .replace(/(?<!persistent):\/\/.*@/s, '://[redacted]@')
+    .replace(/(password|secret|token)=.*/is, '$1=[redacted]');
+}
+
 function rawDescription(value: unknown): string {
   try {
-    if (typeof value === 'string') return JSON.stringify(value);
+    if (typeof value === 'string') return JSON.stringify(withoutCredentials(value));
     if (typeof value === 'function') return value.name === '' ? 'a function' : `function ${value.name}`;
     if (Array.isArray(value)) return `an array of ${value.length}`;
     if (value instanceof Date && Number.isNaN(value.getTime())) return 'an invalid Date';
