@@ -24,7 +24,7 @@ export const jsonCodec: Codec = {
     if (text === undefined) throw new TypeError('undefined, a function or a symbol cannot be encoded as JSON');
     return encoder.encode(text);
   },
-  decode: (bytes) => JSON.parse(decoder.decode(bytes)) as unknown,
+  decode: (bytes) => parseJson(decoder.decode(bytes)),
 };
 
 /** UTF-8 text. */
@@ -48,3 +48,12 @@ export const bytesCodec: Codec<Uint8Array> = {
   },
   decode: (bytes) => bytes,
 };
+
+/** Some errors from `JSON.parse` quote the input. Errors are logged, and payloads must not be. */
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    throw String(error).includes('"') ? new SyntaxError('Unexpected token: the payload is not valid JSON') : error;
+  }
+}
