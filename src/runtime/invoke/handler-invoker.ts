@@ -67,7 +67,7 @@ export class HandlerInvoker {
     this.#batches = plan.batch && newCollector(plan.batch, this.#rules, options);
 
     // From the innermost layer to the outermost.
-    let handle: Handle = plugins.wrapHandler(handlerOf(plan, this.#batches));
+    let handle: Handle = plugins.wrapHandler(handlerOf(plan, this.#batches), plan.plugins);
     if (options.currentDelivery) handle = withContext(handle);
     if (guard !== undefined) handle = this.#withIdempotency(handle, guard);
     let call: Call = withDecoding(handle, plan);
