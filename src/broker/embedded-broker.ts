@@ -42,6 +42,7 @@ import type { BrokerTransactionOptions } from './transactions/broker-transaction
 import type { PendingAckStoreProvider } from './transactions/pending-ack-store.js';
 import { Turn } from './dispatch/dispatch-turn.js';
 import { isNonPersistentName, nonPersistentSink } from './topics/non-persistent-topic.js';
+import { SchemaRegistry } from './topics/schema-registry.js';
 
 export interface EmbeddedBrokerOptions extends BrokerOptions {
   readonly clock: Clock;
@@ -61,6 +62,8 @@ export interface EmbeddedBrokerOptions extends BrokerOptions {
 export class EmbeddedBroker {
   readonly options: ResolvedBrokerOptions;
   readonly clock: Clock;
+  /** The schema versions of each topic. */
+  readonly schemas: SchemaRegistry = new SchemaRegistry();
   readonly #store: BrokerStore;
   /** Undefined if transactions are disabled. */
   readonly transactions: BrokerTransactions | undefined;
@@ -190,6 +193,7 @@ export class EmbeddedBroker {
   deleteTopic(name: string, options: ForceOption = {}): void {
     checkForce('deleteTopic', options);
     this.#topics.delete(this.fullName(name), options.force === true);
+    this.schemas.delete(this.fullName(name));
   }
 
   /**
@@ -361,6 +365,7 @@ export class EmbeddedBroker {
     this.#lastProducerId = this.#ledgerIds.next();
     this.#ownProducerName = `embedded-broker-${this.#lastProducerId}`;
     this.#registry.restore(stored);
+    this.schemas.restore(stored);
   }
 
   async #closeTransactions(): Promise<void> {
@@ -372,6 +377,7 @@ export class EmbeddedBroker {
   #route(name: string, message: EncodedMessage): BrokerTopic {
     const topic = this.#topics.route(name, message);
     if (topic.producers.isExclusive) throw producerBusy(`topic "${topic.name}" has an existing exclusive producer`);
+    if (message.schema !== undefined) this.schemas.register(topic.name, message.schema);
     return topic;
   }
 

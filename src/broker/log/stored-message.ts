@@ -3,6 +3,7 @@ import type { EncodedMessage, MessageKey } from '../../core/message/message.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import { NO_PROPERTIES, copyProperties } from '../../core/message/properties.js';
 import type { BytePool } from '../base/byte-pool.js';
+import type { SchemaInfo } from '../../core/message/schema-info.js';
 
 /** Keeps the payload as an offset into a pool block. An array per message would take a third of a backlog's memory. */
 export class StoredMessage implements EncodedMessage {
@@ -11,11 +12,15 @@ export class StoredMessage implements EncodedMessage {
   readonly properties: MessageProperties;
   readonly eventTimeMs: number | undefined;
   readonly deliverAtMs: number | undefined;
+  readonly schema: SchemaInfo | undefined;
   readonly #block: Uint8Array | null;
   readonly #offset: number;
   readonly #length: number;
 
-  constructor({ payload, key, orderingKey, properties, eventTimeMs, deliverAtMs }: EncodedMessage, pool: BytePool) {
+  constructor(
+    { payload, schema, key, orderingKey, properties, eventTimeMs, deliverAtMs }: EncodedMessage,
+    pool: BytePool,
+  ) {
     const placed = payload === null ? undefined : pool.place(payload);
     this.#block = placed?.block ?? null;
     this.#offset = placed?.offset ?? 0;
@@ -23,6 +28,7 @@ export class StoredMessage implements EncodedMessage {
     this.key = key === undefined || typeof key === 'string' ? key : pool.copy(key);
     this.orderingKey = orderingKey === undefined ? undefined : pool.copy(orderingKey);
     this.properties = storedProperties(properties);
+    this.schema = schema;
     this.eventTimeMs = eventTimeMs;
     this.deliverAtMs = deliverAtMs;
   }

@@ -1,4 +1,6 @@
 // Payload serialization. A codec must be pure.
+import type { EncodedMessage, MessageKey } from './message.js';
+import type { SchemaInfo } from './schema-info.js';
 
 /** Converts payloads to and from bytes. `T` is the payload type of a topic without a schema. */
 export interface Codec<T = unknown> {
@@ -8,6 +10,37 @@ export interface Codec<T = unknown> {
   encode(value: T): Uint8Array;
   /** @throws when the bytes cannot be read: the delivery is then dead-lettered as `undecodable`. */
   decode(bytes: Uint8Array): T;
+  /** Set by codecs that use a Pulsar schema. */
+  readonly pulsar?: SchemaBinding<T> | undefined;
+  /** Whether `encode` works like `JSON.stringify`. Publishing then checks for values that JSON does not preserve. */
+  readonly writesPlainJson?: boolean | undefined;
+}
+
+export type EncodedPayload = Pick<EncodedMessage, 'payload' | 'key' | 'schema'>;
+
+/** Returns null for a tombstone. @throws if the payload cannot be read. */
+export type SchemaDecoder<T> = (payload: Uint8Array | null, key?: MessageKey) => T | null;
+
+/** Connects a codec to Pulsar's schema registry. */
+export interface SchemaBinding<T> {
+  /** Declared by producers and consumers. Undefined if the codec follows the topic's schema. */
+  readonly schema: SchemaInfo | undefined;
+  /** Whether decoding without the writer's schema could return wrong values. */
+  readonly needsWriterSchema: boolean;
+  /**
+   * Called for every message, so it should cache.
+   * @param writer undefined for a message without a schema.
+   * @throws if payloads of this schema cannot be read.
+   */
+  decoderFor(writer: SchemaInfo | undefined): SchemaDecoder<T>;
+  /** Replaces `encode` if a part of the value is stored as the message key. */
+  encodeWithKey?(value: T): EncodedPayload;
+}
+
+/** Decodes a message with the schema that it was written with. @throws if it cannot be read. */
+export function decodeMessage<T>(codec: Codec<T>, { payload, key, schema }: EncodedPayload): T | null {
+  if (codec.pulsar !== undefined) return codec.pulsar.decoderFor(schema)(payload, key);
+  return payload === null ? null : codec.decode(payload);
 }
 
 const encoder = new TextEncoder();
@@ -19,6 +52,7 @@ const exactDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 /** UTF-8 JSON, the default codec. Cannot encode a top-level `undefined` or cyclic values. */
 export const jsonCodec: Codec = {
   name: 'json',
+  writesPlainJson: true,
   encode(value) {
     const text = JSON.stringify(value) as string | undefined;
     if (text === undefined) throw new TypeError('undefined, a function or a symbol cannot be encoded as JSON');

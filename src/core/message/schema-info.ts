@@ -31,3 +31,11 @@ export function definitionText(type: string, bytes: Uint8Array): string {
 function encodingOf(type: string): BufferEncoding {
   return type === 'key-value' ? 'base64' : 'utf8';
 }
+
+/** Holds the original schema, as JSON, of a dead letter or retry letter whose topic rejected that schema. */
+export const SCHEMA_PROPERTY = 'pulsework-schema';
+
+export function isSchemaInfo(value: unknown): value is SchemaInfo {
+  const { type, definition } = (value ?? {}) as Partial<SchemaInfo>;
+  return typeof type === 'string' && typeof definition === 'string';
+}

@@ -5,6 +5,8 @@ import { jsonCodec } from './codec.js';
 import { describeValue } from '../base/errors.js';
 import type { MessageOptions } from './message.js';
 import { OptionChecker } from '../base/options.js';
+import type { ProducerOptions } from './producer-options.js';
+import { checkProducerOptions } from './producer-options.js';
 
 /** A message to publish, created by `topic(...).message(payload, options)`. */
 export interface OutgoingMessage {
@@ -21,8 +23,14 @@ export interface OutgoingMessage {
 export interface TopicOptions<S extends StandardSchemaV1 = StandardSchemaV1> {
   /** Any Standard Schema (zod, valibot, arktype, ...). Checked when a message is published and when it arrives. @default unchecked */
   readonly payload?: S | undefined;
-  /** @default jsonCodec */
+  /** The payload format, which may include a Pulsar schema. @default jsonCodec */
   readonly codec?: Codec | undefined;
+  /** `output` publishes the validator's result, with defaults applied and unknown fields stripped. @default 'input' */
+  readonly encode?: 'input' | 'output' | undefined;
+  /** Whether a `null` payload is Pulsar's null value, which skips the codec and the validator. @default false */
+  readonly tombstones?: boolean | undefined;
+  /** Settings of the producers that publish to this topic. @default those of the transport */
+  readonly producer?: ProducerOptions | undefined;
 }
 
 /** A declared topic. Publishers pass `In` and handlers receive `Out`; they differ if the schema transforms. */
@@ -32,10 +40,27 @@ export interface Topic<In, Out = unknown> {
   readonly name: string;
   readonly schema: StandardSchemaV1<unknown, Out> | undefined;
   readonly codec: Codec;
+  readonly encode?: 'input' | 'output' | undefined;
+  readonly tombstones?: boolean | undefined;
+  readonly producer?: ProducerOptions | undefined;
   /** Creates a message for this topic without sending it. Pass it to `success()` to publish it. */
   message(payload: In, options?: MessageOptions): OutgoingMessage;
 }
 
+type CodecOptions<T> = Omit<TopicOptions, 'payload' | 'codec' | 'encode'> & {
+  readonly payload?: undefined;
+  readonly codec?: Codec<T> | undefined;
+};
+
+/** Declares a topic whose payloads may be tombstones. */
+export function topic<T = unknown>(
+  name: string,
+  options: CodecOptions<T> & { readonly tombstones: true },
+): Topic<T | null, T | null>;
+export function topic<S extends StandardSchemaV1>(
+  name: string,
+  options: TopicOptions<S> & { readonly tombstones: true },
+): Topic<StandardSchemaV1.InferInput<S> | null, StandardSchemaV1.InferOutput<S> | null>;
 /**
  * Declares a topic. The payload type is inferred from the schema, or else from the codec: `Uint8Array` for
  * `bytesCodec`, `string` for `textCodec`, otherwise `unknown`.
@@ -44,10 +69,7 @@ export interface Topic<In, Out = unknown> {
  * @example
  * const orders = topic('orders', { payload: z.object({ id: z.string() }) });
  */
-export function topic<T = unknown>(
-  name: string,
-  options?: { readonly payload?: undefined; readonly codec?: Codec<T> | undefined },
-): Topic<T, T>;
+export function topic<T = unknown>(name: string, options?: CodecOptions<T>): Topic<T, T>;
 export function topic<S extends StandardSchemaV1>(
   name: string,
   options: TopicOptions<S>,
@@ -59,6 +81,9 @@ export function topic(name: string, options: TopicOptions = {}): Topic<unknown> 
     name,
     schema: options.payload,
     codec: options.codec ?? jsonCodec,
+    encode: options.encode,
+    tombstones: options.tombstones,
+    producer: options.producer,
     message: (payload, messageOptions = {}) => ({ topic: made, payload, options: messageOptions }),
   };
   return made;
@@ -71,7 +96,10 @@ function checkTopicOptions(name: string, options: TopicOptions): void {
   if (isSchema(options)) check.problem('pass the schema as an option: topic(name, { payload: schema })');
   else if (check.object('options', options, '{ payload: schema }')) {
     const { payload: schema, codec } = options as { payload?: unknown; codec?: unknown };
-    check.unknownOptions(options, ['payload', 'codec']);
+    check.unknownOptions(options, ['payload', 'codec', 'encode', 'tombstones', 'producer']);
+    check.oneOf('encode', options['encode'], ['input', 'output']);
+    check.boolean('tombstones', options['tombstones']);
+    checkProducerOptions(options['producer'], check);
     check.methods('codec', codec, ['encode', 'decode'], 'e.g. jsonCodec');
     if (schema !== undefined && !isSchema(schema)) {
       check.problem(`"payload" must be a Standard Schema (zod, valibot, arktype, ...), got ${describeValue(schema)}`);

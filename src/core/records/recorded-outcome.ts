@@ -10,6 +10,8 @@ import type { Outcome, Poison, Skip, Success } from '../outcome/outcome.js';
 import { poison, skip, success } from '../outcome/outcome.js';
 import { copyProperties } from '../message/properties.js';
 import { topic } from '../message/topic.js';
+import type { SchemaInfo } from '../message/schema-info.js';
+import type { ProducerOptions } from '../message/producer-options.js';
 
 /** Outcomes after which the message is not retried. */
 export type FinalOutcome = Success | Skip | Poison;
@@ -31,6 +33,8 @@ export interface RecordedMessage {
   readonly topic: string;
   /** Base64; null for Pulsar's null value. */
   readonly payload: string | null;
+  readonly producer?: ProducerOptions | undefined;
+  readonly schema?: SchemaInfo | undefined;
   readonly key?: string | { readonly base64: string } | undefined;
   readonly orderingKey?: string | undefined;
   readonly properties: Readonly<Record<string, string>>;
@@ -114,6 +118,8 @@ export function recordedMessage({ topic: { name }, message }: PreparedMessage): 
   return {
     topic: name,
     payload: payload === null ? null : base64(payload),
+    ...(message.producer === undefined ? {} : { producer: message.producer }),
+    ...(message.schema === undefined ? {} : { schema: message.schema }),
     ...(key === undefined ? {} : { key: typeof key === 'string' ? key : { base64: base64(key) } }),
     ...(orderingKey === undefined ? {} : { orderingKey: base64(orderingKey) }),
     // Copy key by key, because a property may be named `__proto__`.
@@ -128,6 +134,8 @@ export function preparedMessage(recorded: RecordedMessage): PreparedMessage {
   const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = recorded;
   return new PreparedMessage(recorded.topic, {
     payload: payload === null ? null : bytes(payload),
+    producer: recorded.producer,
+    schema: recorded.schema,
     key: keyOf(key),
     orderingKey: orderingKey === undefined ? undefined : bytes(orderingKey),
     properties: copyProperties(properties),

@@ -1,12 +1,14 @@
 // Validates and encodes outgoing messages. Invalid messages are rejected before anything is sent.
-import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { PulseworkError, describeValue, toError } from '../../core/base/errors.js';
+import { describeValue } from '../../core/base/errors.js';
 import type { EncodedMessage, MessageOptions } from '../../core/message/message.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { copyProperties, propertyProblems } from '../../core/message/properties.js';
 import type { Clock } from '../../ports/clock.js';
-import { isPromiseLike, issuesText } from './payload.js';
+import type { EncodedPayload } from '../../core/message/codec.js';
+import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
+import type { Audience } from './payload-encoder.js';
+import { encodePayload, publishRefused } from './payload-encoder.js';
 
 const OPTION_NAMES = [
   'key',
@@ -32,8 +34,9 @@ export async function encodeMessage(
   outgoing: OutgoingMessage,
   clock: Clock,
   provenance: Provenance = {},
+  audience?: Audience,
 ): Promise<EncodedMessage> {
-  return encodeMessageNow(outgoing, clock, provenance);
+  return encodeMessageNow(outgoing, clock, provenance, audience);
 }
 
 /** Like `encodeMessage`, but returns and throws synchronously unless the schema is asynchronous. */
@@ -41,55 +44,40 @@ export function encodeMessageNow(
   outgoing: OutgoingMessage,
   clock: Clock,
   provenance: Provenance = {},
+  audience?: Audience,
 ): EncodedMessage | Promise<EncodedMessage> {
   const { topic, options } = outgoing;
   const problems = optionProblems(options);
-  if (problems.length > 0) throw refused(topic.name, problems.join('; '));
-  const payload = encodePayload(outgoing);
+  if (problems.length > 0) throw publishRefused(topic.name, problems.join('; '));
+  const payload = encodePayload(outgoing, audience);
   if (payload instanceof Promise) return payload.then((bytes) => encoded(bytes, outgoing, clock, provenance));
   return encoded(payload, outgoing, clock, provenance);
 }
 
 function encoded(
-  payload: Uint8Array,
-  { options }: OutgoingMessage,
+  { payload, key }: EncodedPayload,
+  { topic, options }: OutgoingMessage,
   clock: Clock,
   provenance: Provenance,
 ): EncodedMessage {
   const properties = copyProperties(options.properties);
+  // Properties that are forwarded from a retry letter must not describe the new payload.
+  if (SCHEMA_PROPERTY in properties) Reflect.deleteProperty(properties, SCHEMA_PROPERTY);
   const correlationId = options.correlationId ?? provenance.correlationId;
   if (provenance.messageId !== undefined) properties['pulsework-message-id'] = provenance.messageId;
   if (correlationId !== undefined) properties['pulsework-correlation-id'] = correlationId;
   if (provenance.causationId !== undefined) properties['pulsework-causation-id'] = provenance.causationId;
   return {
     payload,
-    key: options.key,
+    schema: topic.codec.pulsar?.schema,
+    producer: topic.producer,
+    key: key ?? options.key,
     orderingKey: options.orderingKey,
     properties,
     eventTimeMs: options.eventTime?.getTime(),
     deliverAtMs:
       options.deliverAfterMs === undefined ? options.deliverAt?.getTime() : clock.now() + options.deliverAfterMs,
   };
-}
-
-function encodePayload(outgoing: OutgoingMessage): Uint8Array | Promise<Uint8Array> {
-  const { topic, payload } = outgoing;
-  const result = topic.schema?.['~standard'].validate(payload);
-  if (isPromiseLike(result)) return Promise.resolve(result).then((checked) => bytesOf(outgoing, checked));
-  return bytesOf(outgoing, result);
-}
-
-function bytesOf(
-  { topic, payload }: OutgoingMessage,
-  result: StandardSchemaV1.Result<unknown> | undefined,
-): Uint8Array {
-  if (result?.issues !== undefined)
-    throw refused(topic.name, `payload does not match its schema: ${issuesText(result.issues)}`);
-  try {
-    return topic.codec.encode(payload);
-  } catch (error) {
-    throw refused(topic.name, `payload cannot be encoded as ${topic.codec.name}: ${toError(error).message}`, error);
-  }
 }
 
 function optionProblems(options: MessageOptions): readonly string[] {
@@ -118,8 +106,4 @@ function optionProblems(options: MessageOptions): readonly string[] {
     check.problem('set "deliverAt" or "deliverAfterMs", not both');
   check.nonEmptyString('correlationId', options.correlationId);
   return [...check.problems, ...propertyProblems(options.properties)];
-}
-
-function refused(topic: string, rule: string, cause?: unknown): PulseworkError {
-  return new PulseworkError('PUBLISH_REFUSED', `message for topic ${JSON.stringify(topic)}: ${rule}`, { cause });
 }

@@ -2,12 +2,15 @@
 // schema is a program error and propagates.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { PulseworkError, containRejection, toError } from '../../core/base/errors.js';
-import type { Codec } from '../../core/message/codec.js';
+import type { Codec, EncodedPayload } from '../../core/message/codec.js';
+import { decodeMessage, jsonCodec } from '../../core/message/codec.js';
+import { RoundedPayload, roundedIntegers } from './rounded-integers.js';
 
 /** How payloads of one topic are read. */
 export interface PayloadReader {
   readonly codec: Codec;
   readonly schema: StandardSchemaV1 | undefined;
+  readonly tombstones?: boolean | undefined;
 }
 
 /** Keeps the failure reason on a dead letter short. */
@@ -22,21 +25,44 @@ export class Undecodable {
   }
 }
 
-/** Returns the validated payload or an Undecodable. Returns a promise only if the schema is asynchronous. */
-export function readPayload(bytes: Uint8Array | null, reader: PayloadReader): unknown {
-  let value: unknown = null;
-  if (bytes !== null) {
-    try {
-      value = reader.codec.decode(bytes);
-      containRejection(value);
-      if (isPromiseLike(value)) throw new TypeError('a codec must decode synchronously, but it returned a promise');
-    } catch (error) {
-      return new Undecodable(`payload is not valid ${reader.codec.name}: ${toError(error).message}`, error);
-    }
+/** Returns the validated payload, a RoundedPayload or an Undecodable. Returns a promise only if the schema does. */
+export function decodePayload(message: EncodedPayload, { codec, schema, tombstones }: PayloadReader): unknown {
+  const { payload: bytes } = message;
+  let value: unknown;
+  try {
+    value = decodeMessage(codec, message);
+    containRejection(value);
+    if (isPromiseLike(value)) throw new TypeError('a codec must decode synchronously, but it returned a promise');
+  } catch (error) {
+    return new Undecodable(`payload is not valid ${codec.name}: ${toError(error).message}`, error);
   }
-  if (reader.schema === undefined) return value;
-  const result = reader.schema['~standard'].validate(value);
-  return isPromiseLike(result) ? Promise.resolve(result).then(checked) : checked(result);
+  if (value === null && tombstones === true) return null;
+  const rounded = codec === jsonCodec && bytes !== null ? roundedIntegers(value, bytes) : undefined;
+  if (rounded === undefined) return validate(value, schema);
+  return andThen(validate(value, schema), (payload) =>
+    payload instanceof Undecodable
+      ? payload
+      : new RoundedPayload(payload, { ...rounded, altered: () => validNow(validate(rounded.altered(), schema)) }),
+  );
+}
+
+/** Like `decodePayload`, for bytes without a writer's schema. */
+export function readPayload(payload: Uint8Array | null, reader: PayloadReader): unknown {
+  return andThen(decodePayload({ payload }, reader), (read) => (read instanceof RoundedPayload ? read.payload : read));
+}
+
+function validate(value: unknown, schema: StandardSchemaV1 | undefined): unknown {
+  return schema === undefined ? value : andThen(schema['~standard'].validate(value), checked);
+}
+
+function validNow(result: unknown): unknown {
+  containRejection(result);
+  return result instanceof Undecodable || isPromiseLike(result) ? undefined : result;
+}
+
+/** Like `then`, but synchronous for a plain value. */
+export function andThen<T, R>(value: T | PromiseLike<T>, next: (value: T) => R): R | Promise<R> {
+  return isPromiseLike(value) ? Promise.resolve(value).then(next) : next(value);
 }
 
 /** A schema may return any thenable. */

@@ -4,6 +4,7 @@ import type { EncodedMessage, MessageKey } from '../../core/message/message.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import { NO_PROPERTIES } from '../../core/message/properties.js';
 import type { StoredEntry } from '../../ports/broker-store.js';
+import type { SchemaInfo } from '../../core/message/schema-info.js';
 
 const BATCH = 1;
 const CHUNK = 2;
@@ -16,6 +17,8 @@ const ORDERING_KEY = 8;
 const PROPERTIES = 16;
 const EVENT_TIME = 32;
 const DELIVER_AT = 64;
+/** JSON, or an empty string for the same schema as the last one in the block. */
+const SCHEMA = 128;
 
 const FIRST_BYTES = 1_024;
 
@@ -23,6 +26,7 @@ const FIRST_BYTES = 1_024;
 export class EntryWriter {
   #bytes = Buffer.allocUnsafe(FIRST_BYTES);
   #length = 0;
+  #lastSchema: SchemaInfo | undefined;
 
   get length(): number {
     return this.#length;
@@ -54,7 +58,12 @@ export class EntryWriter {
 
   #message(message: EncodedMessage): void {
     const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = message;
-    this.#byte(flagsOf(message));
+    const { schema } = message;
+    this.#byte(flagsOf(message) | (schema === undefined ? 0 : SCHEMA));
+    if (schema !== undefined) {
+      this.#text(schema === this.#lastSchema ? '' : JSON.stringify(schema));
+      this.#lastSchema = schema;
+    }
     if (eventTimeMs !== undefined) this.#number(eventTimeMs);
     if (deliverAtMs !== undefined) this.#number(deliverAtMs);
     if (typeof key === 'string') this.#text(key);
@@ -140,6 +149,13 @@ export function entriesOf(block: Uint8Array, names: TextPool): readonly StoredEn
 /** Interns strings, because thousands of entries share a producer name. */
 export class TextPool {
   readonly #texts = new Map<string, string>();
+  readonly #schemas: Map<string, SchemaInfo> = new Map();
+
+  schema(json: string): SchemaInfo {
+    const schema = this.#schemas.get(json) ?? (JSON.parse(json) as SchemaInfo);
+    this.#schemas.set(json, schema);
+    return schema;
+  }
 
   one(text: string): string {
     const known = this.#texts.get(text);
@@ -150,6 +166,7 @@ export class TextPool {
 
 /** Creates the payload view on demand. A stored view per message would be a third of a backlog's memory. */
 class BlockMessage implements EncodedMessage {
+  schema: SchemaInfo | undefined;
   key: MessageKey | undefined;
   orderingKey: Uint8Array | undefined;
   properties: MessageProperties = NO_PROPERTIES;
@@ -177,6 +194,7 @@ class EntryReader {
   readonly #bytes: Buffer;
   readonly #names: TextPool;
   #at = 0;
+  #lastSchema: SchemaInfo | undefined;
 
   constructor(block: Uint8Array, names: TextPool) {
     this.#bytes = Buffer.from(block.buffer, block.byteOffset, block.length);
@@ -205,8 +223,13 @@ class EntryReader {
   }
 
   #message(): EncodedMessage {
-    const flags = this.#byte(127);
+    const flags = this.#byte(255);
     const message = new BlockMessage(this.#bytes);
+    if ((flags & SCHEMA) !== 0) {
+      const json = this.#text();
+      if (json !== '') this.#lastSchema = this.#names.schema(json);
+      message.schema = this.#lastSchema;
+    }
     if ((flags & EVENT_TIME) !== 0) message.eventTimeMs = this.#number();
     if ((flags & DELIVER_AT) !== 0) message.deliverAtMs = this.#number();
     if ((flags & TEXT_KEY) !== 0) message.key = this.#text();

@@ -4,6 +4,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { InTransaction, Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { Publisher, PublisherRequest, Subscription, Transport, TransportObserver } from '../../ports/transport.js';
 import { subscriptionWith } from './subscription-with.js';
+import type { SchemaInfo } from '../../core/message/schema-info.js';
 
 /**
  * How the call fails:
@@ -58,6 +59,7 @@ export interface FaultPlan {
 const LATE_MS = 5_000;
 
 export class FaultyTransport implements Transport {
+  readonly schemaOf?: NonNullable<Transport['schemaOf']>;
   readonly #inner: Transport;
   readonly #plan: FaultPlan;
   #counted = 0;
@@ -66,6 +68,7 @@ export class FaultyTransport implements Transport {
 
   constructor(inner: Transport, plan: FaultPlan) {
     this.#inner = inner;
+    if (inner.schemaOf !== undefined) this.schemaOf = inner.schemaOf.bind(inner);
     this.#plan = plan;
   }
 
@@ -80,6 +83,10 @@ export class FaultyTransport implements Transport {
   }
   get maxMessageBytes(): number {
     return this.#inner.maxMessageBytes;
+  }
+
+  supportsSchema(schema: SchemaInfo): boolean {
+    return this.#inner.supportsSchema?.(schema) === true;
   }
 
   /** The number of calls counted so far. */

@@ -1,6 +1,6 @@
 // Exposes outcomes, dead letters and messages to tests, decoded with the codecs of their handlers.
-import type { Codec } from '../../core/message/codec.js';
-import { jsonCodec } from '../../core/message/codec.js';
+import type { Codec, EncodedPayload } from '../../core/message/codec.js';
+import { decodeMessage, jsonCodec } from '../../core/message/codec.js';
 import type { DeadLetterCause } from '../../core/outcome/failure-report.js';
 import { ConfigurationError } from '../../core/base/errors.js';
 import type { EncodedMessage, MessageKey } from '../../core/message/message.js';
@@ -47,7 +47,7 @@ export class TestReading {
 
   outcome(report: SettlementReport): TestOutcome {
     const message = this.#record.find(report.id);
-    return { ...report, payload: message && read(message.payload, this.codecOf(report.topic)) };
+    return { ...report, payload: message && read(message, this.codecOf(report.topic)) };
   }
 
   /** @param topic The full topic name, as in the methods below. @throws ConfigurationError */
@@ -72,8 +72,8 @@ export class TestReading {
         topic,
         'nothing was published to it and no handler subscribes or publishes to it',
       );
-    return (messages ?? []).map(({ payload, key, properties }) => ({
-      payload: read(payload, codec ?? this.codecOf(topic)),
+    return (messages ?? []).map(({ payload, key, schema, properties }) => ({
+      payload: read({ payload, key, schema }, codec ?? this.codecOf(topic)),
       key,
       properties,
     }));
@@ -88,7 +88,7 @@ export class TestReading {
   #deadLetter(topic: string, letter: RecordedMessage): TestDeadLetter {
     const { properties } = letter;
     return {
-      payload: read(letter.payload, this.codecOf(topic)),
+      payload: read(letter, this.codecOf(topic)),
       key: letter.key,
       properties: (this.#originalOf(properties) ?? letter).properties,
       reason: properties['pulsework-reason'] ?? '',
@@ -126,12 +126,11 @@ function isLetterOf(properties: MessageProperties, { name, spec }: HandlerPlan, 
   return properties['pulsework-handler'] === name && (from === topic || !takesFrom(spec, from));
 }
 
-function read(payload: Uint8Array | null, codec: Codec): unknown {
-  if (payload === null) return null;
+function read({ payload, key, schema }: EncodedPayload, codec: Codec): unknown {
   try {
     // Decode a copy, so that a test cannot modify the broker's data.
-    return codec.decode(payload.slice());
+    return decodeMessage(codec, { payload: payload?.slice() ?? null, key, schema });
   } catch {
-    return new TextDecoder().decode(payload);
+    return payload && new TextDecoder().decode(payload);
   }
 }

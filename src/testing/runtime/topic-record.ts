@@ -6,7 +6,7 @@ import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 
-export interface RecordedMessage extends Pick<EncodedMessage, 'payload' | 'key' | 'properties'> {
+export interface RecordedMessage extends Pick<EncodedMessage, 'payload' | 'key' | 'schema' | 'properties'> {
   /** The order in which the broker stored the message, across all topics. */
   readonly order: number;
 }
@@ -67,11 +67,11 @@ export class TopicRecord implements BrokerStore {
     this.#noteOne(address.topic, whole);
   }
 
-  #noteOne(partition: string, { payload, key, properties }: EncodedMessage): void {
+  #noteOne(partition: string, { payload, key, schema, properties }: EncodedMessage): void {
     const topic = withoutPartition(partition);
     const messages = this.#topics.get(topic) ?? [];
     this.#topics.set(topic, messages);
-    messages.push({ payload, key, properties, order: this.#stored++ });
+    messages.push({ payload, key, schema, properties, order: this.#stored++ });
   }
 
   /** @returns The reassembled message, if this is the last chunk and all earlier chunks were stored in order. */
@@ -87,8 +87,8 @@ export class TopicRecord implements BrokerStore {
   }
 }
 
-function fieldsOf({ key, orderingKey, properties, eventTimeMs, deliverAtMs }: EncodedMessage) {
-  return { key, orderingKey, properties, eventTimeMs, deliverAtMs };
+function fieldsOf({ schema, key, orderingKey, properties, eventTimeMs, deliverAtMs }: EncodedMessage) {
+  return { schema, key, orderingKey, properties, eventTimeMs, deliverAtMs };
 }
 
 function keyOf({ topic, ledgerId, entryId }: EntryAddress): string {

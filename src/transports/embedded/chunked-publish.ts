@@ -29,7 +29,7 @@ export async function publishInChunks(
   // Publish all chunks synchronously, so that this producer's other messages cannot interleave.
   const publishing = Array.from({ length: count }, (_, index) => {
     const piece = payload.subarray(index * room, (index + 1) * room);
-    const part = { payload: piece, key, orderingKey, properties, eventTimeMs, deliverAtMs };
+    const part = { payload: piece, schema: copy.schema, key, orderingKey, properties, eventTimeMs, deliverAtMs };
     return producer.publish(part, sequenceId, { uuid, index, count, totalBytes }, transaction);
   });
   const ids = await Promise.all(publishing);

@@ -231,6 +231,7 @@ export class TopicLink implements ConsumerSink {
       payload: payload === null ? null : this.#pool.copy(payload),
       key: message.key instanceof Uint8Array ? this.#pool.copy(message.key) : message.key,
       orderingKey: message.orderingKey && this.#pool.copy(message.orderingKey),
+      schema: message.schema,
       properties: message.properties,
       eventTimeMs: message.eventTimeMs,
       deliverAtMs: message.deliverAtMs,

@@ -1,9 +1,12 @@
 // Registers and fetches topic schemas. The application encodes and decodes payloads itself.
-import { describeValue } from '../../../core/base/errors.js';
+import { describeValue, toError } from '../../../core/base/errors.js';
 import type { OptionChecker } from '../../../core/base/options.js';
 import type { Connection } from '../network/connection.js';
 import type { SchemaData } from '../protocol/schema-commands.js';
 import { SERVER_ERROR, connectionLost, serverError } from '../network/server-errors.js';
+import type { SchemaInfo } from '../../../core/message/schema-info.js';
+import { definitionBytes, definitionText, isSchemaInfo } from '../../../core/message/schema-info.js';
+import { parseAvro } from '../../../core/message/avro-schema.js';
 
 /** Indexed by the protocol's schema type. */
 const TYPES = [
@@ -26,14 +29,17 @@ export type WireSchema =
 export interface TopicSchema {
   /** `json`, `string`, `avro`, ... */
   readonly type: string;
-  /** The record definition as JSON for `json` and `avro`. Empty for primitive types. */
+  /** The record definition as JSON for `json` and `avro`. Empty for primitive types. Base64 for `key-value`. */
   readonly definition: string;
+  /** Omitted if there are none. */
+  readonly properties?: Readonly<Record<string, string>> | undefined;
   /** The schema version, as carried in messages. The first version is eight zero bytes. */
   readonly version: Uint8Array;
 }
 
 export function checkSchema(value: unknown, check: OptionChecker): void {
   if (value === undefined || !check.object('schema', value, "{ type: 'json', schema }")) return;
+  if (isSchemaInfo(value)) return checkSchemaInfo(value, check);
   const { type, schema } = value;
   check.unknownOptions(value, ['type', 'schema'], 'schema.');
   check.required(value, { type: 'one of bytes, string, json' }, 'schema.');
@@ -46,25 +52,46 @@ export function checkSchema(value: unknown, check: OptionChecker): void {
   if (type !== 'json' && schema !== undefined) check.problem('"schema.schema" is only allowed with the type "json"');
 }
 
+function checkSchemaInfo({ type, definition }: SchemaInfo, check: OptionChecker): void {
+  check.oneOf('schema.type', type, TYPES);
+  try {
+    if (type === 'avro') parseAvro(JSON.parse(definition));
+  } catch (error) {
+    check.problem(`"schema.definition" must be an Avro schema: ${toError(error).message}`);
+  }
+}
+
 /** Converts a validated schema for PRODUCER and SUBSCRIBE. */
-export function schemaData(schema: WireSchema | undefined): SchemaData | undefined {
+export function schemaData(schema: WireSchema | SchemaInfo | undefined): SchemaData | undefined {
   if (schema === undefined || schema.type === 'bytes') return undefined;
-  if (schema.type === 'string') return { name: 'String', schemaData: Buffer.alloc(0), type: NUMBERS.string };
+  if (isSchemaInfo(schema)) {
+    const properties = Object.entries(schema.properties ?? {}).map(([key, value]) => ({ key, value }));
+    return { name: '', schemaData: definitionBytes(schema), type: TYPES.indexOf(schema.type), properties };
+  }
+  if (schema.type !== 'json') return { name: 'String', schemaData: Buffer.alloc(0), type: NUMBERS.string };
   return { name: 'JSON', schemaData: Buffer.from(definitionOf(schema.schema) ?? ''), type: NUMBERS.json };
 }
 
-/** The newest schema of a topic; undefined when it has none. @param topic full name. @throws TransportError */
-export async function fetchSchema(connection: Connection, topic: string): Promise<TopicSchema | undefined> {
-  const answer = await connection.request('GET_SCHEMA', { topic }, topic);
+/** A version (in hexadecimal) of a topic's schema, by default the latest. @param topic full name. @throws TransportError */
+export async function fetchSchema(
+  connection: Connection,
+  topic: string,
+  version?: string,
+): Promise<TopicSchema | undefined> {
+  const wanted = version === undefined ? undefined : Buffer.from(version, 'hex');
+  const answer = await connection.request('GET_SCHEMA', { topic, schemaVersion: wanted }, topic);
   if (answer.name !== 'GET_SCHEMA_RESPONSE')
     throw connectionLost(`GET_SCHEMA of ${topic}: unexpected response ${answer.name}`);
   const { errorCode, errorMessage, schema, schemaVersion } = answer.body;
   if (errorCode === SERVER_ERROR.topicNotFound) return undefined;
   if (errorCode !== undefined) throw serverError(`GET_SCHEMA of ${topic}`, errorCode, errorMessage);
   if (schema === undefined) return undefined;
+  const type = TYPES[schema.type] ?? `type ${schema.type}`;
+  const properties = (schema.properties ?? []).map(({ key, value }) => [key, value] as const);
   return {
-    type: TYPES[schema.type] ?? `type ${schema.type}`,
-    definition: Buffer.from(schema.schemaData).toString('utf8'),
+    type,
+    definition: definitionText(type, schema.schemaData),
+    ...(properties.length > 0 && { properties: Object.fromEntries(properties) }),
     version: Uint8Array.from(schemaVersion ?? []),
   };
 }

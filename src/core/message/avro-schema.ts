@@ -1,0 +1,163 @@
+// Parses Avro definitions and applies Avro's resolution rules. Pulsar also describes JSON and Protobuf payloads in Avro.
+
+const PRIMITIVES = ['null', 'boolean', 'int', 'long', 'float', 'double', 'bytes', 'string'] as const;
+
+interface Annotated {
+  /** The full name of a named type, otherwise the type. Unique within a union. */
+  readonly name: string;
+  readonly logicalType?: string | undefined;
+  readonly scale?: number | undefined;
+  readonly precision?: number | undefined;
+  /** Whether a `long` is read as a number instead of a bigint. */
+  readonly asNumber?: boolean | undefined;
+}
+
+export interface AvroField {
+  readonly name: string;
+  readonly aliases: readonly string[];
+  readonly type: AvroType;
+  /** In Avro's JSON notation. Undefined if the field has no default. */
+  readonly default: unknown;
+  /** Whether null is read as a missing property. */
+  readonly omitNull: boolean;
+}
+
+export type AvroRecord = Annotated & { readonly type: 'record'; readonly fields: AvroField[] };
+
+/** Names are resolved, so a recursive type is a cyclic object. */
+export type AvroType =
+  | AvroRecord
+  | (Annotated & { readonly type: (typeof PRIMITIVES)[number] })
+  | (Annotated & { readonly type: 'enum'; readonly symbols: readonly string[]; readonly default: string | undefined })
+  | (Annotated & { readonly type: 'fixed'; readonly size: number })
+  | (Annotated & { readonly type: 'array' | 'map'; readonly items: AvroType })
+  | (Annotated & { readonly type: 'union'; readonly branches: readonly AvroType[] });
+
+interface Declaration extends Partial<Annotated> {
+  readonly type?: unknown;
+  readonly namespace?: string;
+  readonly fields?: readonly (Partial<Omit<AvroField, 'type'>> & { readonly type?: unknown })[];
+  readonly symbols?: readonly string[];
+  readonly default?: string;
+  readonly size?: number;
+  readonly items?: unknown;
+  readonly values?: unknown;
+}
+
+/** @param definition parsed JSON. @throws TypeError if it is not an Avro schema. */
+export function parseAvro(definition: unknown, namespace = '', named = new Map<string, AvroType>()): AvroType {
+  const parse = (inner: unknown): AvroType => parseAvro(inner, namespace, named);
+  if (Array.isArray(definition)) return { type: 'union', name: 'union', branches: definition.map(parse) };
+  const declared = (typeof definition === 'string' ? { type: definition } : (definition ?? {})) as Declaration;
+  const { type, logicalType, scale, precision, asNumber } = declared;
+  const primitive = PRIMITIVES.find((name) => name === type);
+  if (primitive !== undefined) return { type: primitive, name: primitive, logicalType, scale, precision, asNumber };
+  if (type === 'array') return { type, name: type, items: parse(declared.items) };
+  if (type === 'map') return { type, name: type, items: parse(declared.values) };
+  if (type === 'record' || type === 'enum' || type === 'fixed') return parseNamed(declared, namespace, named);
+  const known = named.get(`${namespace}.${String(type)}`) ?? named.get(String(type));
+  if (known === undefined) throw new TypeError(`unknown Avro type ${JSON.stringify(type)}`);
+  return known;
+}
+
+function parseNamed(declared: Declaration, outer: string, named: Map<string, AvroType>): AvroType {
+  const { type, symbols, size, fields, logicalType, scale, precision } = declared;
+  const name = fullName(declared, outer);
+  const keep = <T extends AvroType>(parsed: T): T => {
+    named.set(name, parsed);
+    return parsed;
+  };
+  if (type === 'enum' && symbols !== undefined)
+    return keep({ type, name, symbols: symbols.map(checkedName), default: declared.default });
+  if (type === 'fixed' && size !== undefined) return keep({ type, name, size, logicalType, scale, precision });
+  if (type !== 'record' || fields === undefined)
+    throw new TypeError(`the Avro type ${name} lacks its "fields", "symbols" or "size"`);
+  const record = keep<AvroRecord>({ type, name, fields: [] });
+  const namespace = name.split('.').slice(0, -1).join('.');
+  for (const field of fields) {
+    record.fields.push({
+      name: checkedName(field.name),
+      aliases: field.aliases ?? [],
+      type: parseAvro(field.type, namespace, named),
+      default: field.default,
+      omitNull: field.omitNull === true,
+    });
+  }
+  return record;
+}
+
+function fullName({ name = '', namespace }: Declaration, outer: string): string {
+  checkedName(shortName(name));
+  const prefix = namespace ?? outer;
+  return name.includes('.') || prefix === '' ? name : `${prefix}.${name}`;
+}
+
+/** Java accepts any Unicode letter. */
+export function isAvroName(name: unknown): name is string {
+  return typeof name === 'string' && name !== '__proto__' && /^[\p{L}_][\p{L}\d_$]*$/u.test(name);
+}
+
+function checkedName(name: unknown): string {
+  if (!isAvroName(name)) throw new TypeError(`${JSON.stringify(name)} is not a valid Avro name`);
+  return name;
+}
+
+function shortName(name: string): string {
+  return name.slice(name.lastIndexOf('.') + 1);
+}
+
+const PROMOTIONS: Readonly<Record<string, readonly string[]>> = {
+  int: ['long', 'float', 'double'],
+  long: ['float', 'double'],
+  float: ['double'],
+  string: ['bytes'],
+  bytes: ['string'],
+};
+
+export function branchesOf(type: AvroType): readonly AvroType[] {
+  return type.type === 'union' ? type.branches : [type];
+}
+
+/** The type or union branch of `reader` that reads a value of `writer`, which is not a union. */
+export function readingType(writer: AvroType, reader: AvroType): AvroType | undefined {
+  const branches = branchesOf(reader);
+  const alike = branches.filter(({ type }) => type === writer.type);
+  // Outside a union, Java ignores type names too.
+  if (reader.type !== 'union' && alike.length === 1) return reader;
+  return (
+    alike.find(({ name }) => name === writer.name) ??
+    alike.find(({ name }) => shortName(name) === shortName(writer.name)) ??
+    branches.find(({ type }) => PROMOTIONS[writer.type]?.includes(type))
+  );
+}
+
+/** The index of the writer's field that fills a field of the reader, or -1. */
+export function writtenField({ fields }: AvroRecord, { name, aliases }: AvroField): number {
+  const index = fields.findIndex((field) => field.name === name);
+  return index >= 0 ? index : fields.findIndex((field) => aliases.includes(field.name));
+}
+
+/** The reasons why `reader` cannot read every value of `writer`. */
+export function resolutionProblems(writer: AvroType, reader: AvroType): string[] {
+  const visited = new Set<string>();
+  const ofRecord = (from: AvroRecord, to: AvroRecord, path: string): string[] => {
+    if (visited.has(`${from.name} ${to.name}`)) return [];
+    visited.add(`${from.name} ${to.name}`);
+    return to.fields.flatMap((field) => {
+      const written = from.fields[writtenField(from, field)];
+      if (written !== undefined) return visit(written.type, field.type, `${path}.${field.name}`);
+      return field.default === undefined ? [`${path}.${field.name} is not written and has no default`] : [];
+    });
+  };
+  const visit = (from: AvroType, wanted: AvroType, path: string): string[] => {
+    if (from.type === 'union') return from.branches.flatMap((branch) => visit(branch, wanted, path));
+    const to = readingType(from, wanted);
+    if (to === undefined) return [`${path} may be written as ${from.name}, which cannot be read as ${wanted.name}`];
+    if ('fields' in from && 'fields' in to) return ofRecord(from, to, path);
+    if ('items' in from && 'items' in to) return visit(from.items, to.items, path);
+    if ('size' in from && 'size' in to && from.size !== to.size) return [`${path} has a different size`];
+    if (from.type !== 'enum' || to.type !== 'enum' || to.default !== undefined) return [];
+    return from.symbols.filter((one) => !to.symbols.includes(one)).map((one) => `${path} lacks the symbol ${one}`);
+  };
+  return visit(writer, reader, shortName(reader.name));
+}

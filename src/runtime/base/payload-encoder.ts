@@ -1,0 +1,114 @@
+// Validates and encodes an outgoing payload, and checks that it can be read back.
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import { bytesCodec, textCodec } from '../../core/message/codec.js';
+import type { EncodedPayload } from '../../core/message/codec.js';
+import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
+import type { Logger } from '../../ports/logger.js';
+import type { JsonChange } from './json-changes.js';
+import { changeText, jsonChanges } from './json-changes.js';
+import type { PayloadReader } from './payload.js';
+import { Undecodable, andThen, isPromiseLike, issuesText, decodePayload } from './payload.js';
+
+/** The runtime on whose behalf a message is encoded. */
+export interface Audience {
+  readonly logger: Logger;
+  /** How each of its handlers reads the topic. @param topic the name that was passed to `topic()`. */
+  readersOf(topic: string): readonly PayloadReader[];
+}
+
+type Encoding = EncodedPayload | Promise<EncodedPayload>;
+
+const TOMBSTONE: EncodedPayload = { payload: null };
+const OUTPUT_CHANGED =
+  'the output of the validator is not valid as its input; remove the transform or "encode: output"';
+const MAX_TOPICS_WARNED = 1_000;
+const warnedTopics: WeakMap<Audience, Set<string>> = new WeakMap();
+
+/** Returns a promise only if a validator does. @throws PulseworkError PUBLISH_REFUSED */
+export function encodePayload(outgoing: OutgoingMessage, audience: Audience | undefined): Encoding {
+  const { topic, payload } = outgoing;
+  if (payload === null && topic.tombstones === true) return TOMBSTONE;
+  const result = topic.schema?.['~standard'].validate(payload) ?? { value: payload };
+  if (isPromiseLike(result)) return Promise.resolve(result).then((late) => encodeValid(outgoing, late, audience));
+  return encodeValid(outgoing, result, audience);
+}
+
+function encodeValid(
+  outgoing: OutgoingMessage,
+  result: StandardSchemaV1.Result<unknown>,
+  audience: Audience | undefined,
+): Encoding {
+  const { topic } = outgoing;
+  if (result.issues !== undefined)
+    throw publishRefused(topic.name, `payload does not match its schema: ${issuesText(result.issues)}`);
+  const value = topic.encode === 'output' ? result.value : outgoing.payload;
+  const encoded = encode(outgoing, value);
+  const changes = topic.codec.writesPlainJson === true ? jsonChanges(value) : undefined;
+  // A field that the validator strips was never meant to arrive.
+  const lost = changes?.find(({ isLost, path }) => isLost && valueAt(result.value, path) !== undefined);
+  if (lost !== undefined) throw publishRefused(topic.name, changeText(lost));
+  if (audience === undefined || (changes === undefined && topic.encode !== 'output')) return encoded;
+  return checkReadable(topic, encoded, changes ?? [], audience);
+}
+
+function encode({ topic: { name, codec }, options }: OutgoingMessage, value: unknown): EncodedPayload {
+  // These codecs have no other way to write null.
+  if (value === null && options.key !== undefined && (codec === textCodec || codec === bytesCodec)) return TOMBSTONE;
+  try {
+    if (codec.pulsar?.encodeWithKey === undefined) return { payload: codec.encode(value) };
+    if (options.key !== undefined) throw new TypeError('the message key comes from the payload; omit the "key" option');
+    return codec.pulsar.encodeWithKey(value);
+  } catch (error) {
+    throw publishRefused(name, `payload cannot be encoded as ${codec.name}: ${toError(error).message}`, error);
+  }
+}
+
+/** Rejects a payload that a local handler would dead-letter. Other consumers may read it, so they only cause a warning. */
+function checkReadable(
+  topic: Topic<never>,
+  encoded: EncodedPayload,
+  changes: readonly JsonChange[],
+  audience: Audience,
+): Encoding {
+  const message = { ...encoded, schema: topic.codec.pulsar?.schema };
+  const readers = audience.readersOf(topic.name);
+  const reading = [topic, ...readers].map((reader) => tryReading(message, reader));
+  return andThen(reading.some(isPromiseLike) ? Promise.all(reading) : reading, ([own, ...handlers]) => {
+    const problem = (): string =>
+      changes.length > 0 ? changes.slice(0, 3).map(changeText).join('; ') : OUTPUT_CHANGED;
+    // If the topic's own validator reads the payload back, a stricter handler rejects it for another reason.
+    const isIntact = topic.schema !== undefined && !(own instanceof Undecodable);
+    if (isIntact && !changes.some(({ isLost }) => isLost)) return encoded;
+    const [first] = handlers;
+    if (!isIntact && first instanceof Undecodable && handlers.every((read) => read instanceof Undecodable))
+      throw publishRefused(topic.name, `${problem()}. Its handler could not read it: ${first.error.message}`);
+    warnOnce(audience, topic.name, problem);
+    return encoded;
+  });
+}
+
+/** A validator that throws is a fault of its handler, and says nothing about the payload. */
+function tryReading(message: EncodedPayload, reader: PayloadReader): unknown {
+  try {
+    const read = decodePayload(message, reader);
+    return read instanceof Promise ? read.catch(() => undefined) : read;
+  } catch {
+    return undefined;
+  }
+}
+
+function warnOnce(audience: Audience, topic: string, problem: () => string): void {
+  const warned = warnedTopics.get(audience) ?? new Set();
+  if (warned.has(topic) || warned.size >= MAX_TOPICS_WARNED) return;
+  warnedTopics.set(audience, warned.add(topic));
+  audience.logger.warn('consumers will not receive this payload as it was published', { topic, problem: problem() });
+}
+
+function valueAt(root: unknown, path: JsonChange['path']): unknown {
+  return path.reduce((value, key) => (value as Record<string, unknown> | null | undefined)?.[key], root);
+}
+
+export function publishRefused(topic: string, rule: string, cause?: unknown): PulseworkError {
+  return new PulseworkError('PUBLISH_REFUSED', `message for topic ${JSON.stringify(topic)}: ${rule}`, { cause });
+}

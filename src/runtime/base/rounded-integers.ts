@@ -1,0 +1,86 @@
+// Detects integers that JSON.parse has rounded, so that they are reported and never used to deduplicate.
+import type { Delivery } from '../../core/handler/delivery.js';
+
+export const LOSSLESS_ADVICE = 'use losslessJsonCodec from pulsework/schemas, which reads such integers as bigint';
+
+export interface RoundedIntegers {
+  /** The path of the first integer that lost digits. */
+  readonly field: string;
+  readonly values: readonly number[];
+  /** The decoded JSON, with a different number in place of each rounded one. */
+  readonly altered: () => unknown;
+}
+
+/** Matches strings too, so that digits inside them are skipped. */
+const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+const MAX_DEPTH = 200;
+
+/** @param value the result of parsing `bytes`. */
+export function roundedIntegers(value: unknown, bytes: Uint8Array): RoundedIntegers | undefined {
+  if (pathOf(value, isUnsafe, 0) === undefined) return undefined;
+  const values: number[] = [];
+  const altered = new TextDecoder().decode(bytes).replace(TOKEN, (token) => {
+    if (!/^-?\d{16,}$/.test(token) || String(Number(token)) === token) return token;
+    values.push(Number(token));
+    return JSON.stringify(Math.round(Number(token) * 0.999_999_937));
+  });
+  if (values.length === 0) return undefined;
+  const field = `payload${pathOf(value, (number) => number === values[0], 0) ?? ''}`;
+  return { field, values, altered: () => JSON.parse(altered) as unknown };
+}
+
+function isUnsafe(number: number): boolean {
+  return Math.abs(number) > Number.MAX_SAFE_INTEGER;
+}
+
+/** Runs for every JSON message, and allocates nothing unless a number matches. */
+function pathOf(value: unknown, matches: (number: number) => boolean, depth: number): string | undefined {
+  if (typeof value === 'number') return matches(value) ? '' : undefined;
+  if (typeof value !== 'object' || value === null) return undefined;
+  if (depth > MAX_DEPTH) return '';
+  if (Array.isArray(value)) {
+    for (const item of value) {
+      const path = pathOf(item, matches, depth + 1);
+      if (path !== undefined) return `[]${path}`;
+    }
+    return undefined;
+  }
+  for (const key in value) {
+    const path = pathOf((value as Record<string, unknown>)[key], matches, depth + 1);
+    if (path !== undefined) return `.${key}${path}`;
+  }
+  return undefined;
+}
+
+/** A payload that lost digits. Its `altered` validates too, and returns undefined unless that succeeds at once. */
+export class RoundedPayload {
+  readonly payload: unknown;
+  readonly integers: RoundedIntegers;
+
+  constructor(payload: unknown, integers: RoundedIntegers) {
+    this.payload = payload;
+    this.integers = integers;
+  }
+}
+
+/**
+ * Whether a key is derived from a rounded integer. Computing it again from the altered payload also detects a hashed id.
+ */
+export function usesRoundedInteger<P>(
+  delivery: Delivery<P>,
+  { values, altered }: RoundedIntegers,
+  keyOf: (delivery: Delivery<P>) => string,
+): boolean {
+  const key = keyOf(delivery);
+  try {
+    const payload = altered();
+    const get = (target: Delivery<P>, name: keyof Delivery): unknown => (name === 'payload' ? payload : target[name]);
+    if (payload !== undefined) return keyOf(new Proxy(delivery, { get })) !== key;
+  } catch {
+    // The key function rejects the altered payload, so only the text of the key can tell.
+  }
+  return values.some((value) => key.includes(String(value)));
+}
+
+/** The deliveries whose payload lost digits. */
+export const roundedDeliveries: WeakMap<object, RoundedIntegers> = new WeakMap();

@@ -1,0 +1,65 @@
+// Finds the schema that a received message was written with. Each version is fetched once.
+import type { ReceivedMessage } from '../../core/message/message.js';
+import type { SchemaInfo } from '../../core/message/schema-info.js';
+import { SCHEMA_PROPERTY, isSchemaInfo } from '../../core/message/schema-info.js';
+import { withoutPartition } from '../../core/message/topic-name.js';
+import type { Transport } from '../../ports/transport.js';
+
+/** Undefined if the message has no schema, and `deleted` if the registry no longer has its version. */
+export type WriterSchema = SchemaInfo | undefined | 'deleted';
+
+interface TopicVersions {
+  readonly connection: number;
+  readonly versions: Map<string, WriterSchema | Promise<WriterSchema>>;
+}
+
+/** Bounds the cache of a pattern subscription whose topics come and go. */
+const MAX_TOPICS = 10_000;
+
+/** Serves one subscription. */
+export class WriterSchemas {
+  readonly #registry: Pick<Transport, 'schemaOf'>;
+  readonly #topics: Map<string, TopicVersions> = new Map();
+
+  constructor(registry: Pick<Transport, 'schemaOf'>) {
+    this.#registry = registry;
+  }
+
+  /** Returns a promise only if the schema is not cached. A failed lookup rejects and is not cached. */
+  of(message: ReceivedMessage): WriterSchema | Promise<WriterSchema> {
+    const { id, schema, schemaVersion: version, properties } = message;
+    if (message.unreadable !== undefined) return undefined;
+    const original = properties[SCHEMA_PROPERTY];
+    if (original !== undefined) return parseSchema(original);
+    if (schema !== undefined || version === undefined) return schema;
+    const versions = this.#versionsOf(message);
+    const known = versions.get(version);
+    if (known !== undefined) return known;
+    const lookup = this.#registry.schemaOf?.(withoutPartition(id.topic), version).then((found) => found ?? 'deleted');
+    versions.set(version, lookup);
+    lookup?.then(
+      (found) => versions.set(version, found),
+      () => versions.delete(version),
+    );
+    return lookup;
+  }
+
+  /** A reconnect empties the cache, because a topic that is deleted and created again reuses version numbers. */
+  #versionsOf({ id: { topic }, connection }: ReceivedMessage): TopicVersions['versions'] {
+    let known = this.#topics.get(topic);
+    if (known?.connection !== connection) {
+      if (this.#topics.size >= MAX_TOPICS) this.#topics.clear();
+      this.#topics.set(topic, (known = { connection, versions: new Map() }));
+    }
+    return known.versions;
+  }
+}
+
+function parseSchema(text: string): SchemaInfo | undefined {
+  try {
+    const schema: unknown = JSON.parse(text);
+    return isSchemaInfo(schema) ? schema : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,133 @@
+// Checks at start that a handler can read its sources and publish to its declared outputs, given their Pulsar schemas.
+import { endsWithin } from '../../core/base/ends-within.js';
+import { PulseworkError, TransportError, toError } from '../../core/base/errors.js';
+import type { Codec } from '../../core/message/codec.js';
+import { jsonCodec, textCodec } from '../../core/message/codec.js';
+import { keyValueParts } from '../../core/message/key-value-schema.js';
+import type { SchemaInfo } from '../../core/message/schema-info.js';
+import { schemaIdentity } from '../../core/message/schema-info.js';
+import type { Subscription, Transport } from '../../ports/transport.js';
+import type { HandlerPlan } from './handler-plan.js';
+import type { ResolvedRuntimeOptions } from './runtime-options.js';
+
+type Services = Pick<ResolvedRuntimeOptions, 'transport' | 'logger' | 'clock'>;
+
+/** An unavailable output topic or registry must not prevent the start. */
+const CHECK_TIMEOUT_MS = 5_000;
+const EVOLVE =
+  'declare the schema that "pulsar-admin schemas get" shows, and give every added or removed field a default';
+const CODECS: Readonly<Record<string, string>> = {
+  avro: 'avroCodec() from pulsework/avro',
+  json: 'jsonSchemaCodec() from pulsework/schemas',
+  protobuf: 'protobufCodec() from pulsework/protobuf',
+  'protobuf-native': 'protobufNativeCodec() from pulsework/protobuf',
+  'key-value': 'keyValueCodec() from pulsework/schemas',
+};
+
+/**
+ * Checks the schemas, then subscribes.
+ * @param subscribe receives the schema to declare to the broker, if all sources have the same one.
+ * @throws TransportError NOT_SUPPORTED or SCHEMA_INCOMPATIBLE, with the remedy.
+ */
+export async function subscribeWithSchema(
+  plan: HandlerPlan,
+  services: Services,
+  subscribe: (schema: SchemaInfo | undefined) => Promise<Subscription>,
+): Promise<Subscription> {
+  checkSupport(plan, services.transport);
+  await checkTopics(plan, services);
+  const schemas = [...plan.readers.values()].map(({ codec }) => codec.pulsar?.schema);
+  const isShared = new Set(schemas.map((schema) => schema && schemaIdentity(schema))).size === 1;
+  try {
+    return await subscribe(isShared ? schemas[0] : undefined);
+  } catch (error) {
+    if (!isIncompatible(error)) throw error;
+    const upload = 'if the topic is in use without a schema, add one with "pulsar-admin schemas upload"';
+    throw incompatible(`${error.message}; ${EVOLVE}; ${upload}`, error);
+  }
+}
+
+function checkSupport({ readers, patternReader, outputCodecs }: HandlerPlan, transport: Transport): void {
+  const reading = [...readers.values(), patternReader].flatMap((reader) => reader?.codec ?? []);
+  const unsupported = (what: string): TransportError =>
+    new TransportError('NOT_SUPPORTED', `the ${transport.name} transport ${what}; use wire() from pulsework/wire`, {
+      retriable: false,
+    });
+  for (const { pulsar } of [...reading, ...outputCodecs.values()])
+    if (pulsar?.schema !== undefined && transport.supportsSchema?.(pulsar.schema) !== true)
+      throw unsupported(`does not support ${pulsar.schema.type} schemas`);
+  for (const { name, pulsar } of reading)
+    if (pulsar?.needsWriterSchema === true && transport.schemaOf === undefined)
+      throw unsupported(`cannot fetch the writer's schema, which the ${name} codec needs`);
+}
+
+async function checkTopics({ readers, outputCodecs }: HandlerPlan, services: Services): Promise<void> {
+  const problems: string[] = [];
+  const checks = [
+    ...[...readers].map(([topic, { codec }]) => sourceProblem(topic, codec, services)),
+    ...[...outputCodecs].map(([topic, codec]) => outputProblem(topic, codec, services.transport)),
+  ].map(async (check) => {
+    const problem = await check;
+    if (problem !== undefined) problems.push(problem);
+  });
+  await endsWithin(services.clock, Promise.allSettled(checks), CHECK_TIMEOUT_MS);
+  if (problems.length > 0) throw incompatible(problems.join('; '));
+}
+
+async function sourceProblem(
+  topic: string,
+  codec: Codec,
+  { transport, logger }: Services,
+): Promise<string | undefined> {
+  // A custom codec may understand any format.
+  if (codec.pulsar === undefined && codec !== jsonCodec && codec !== textCodec) return undefined;
+  const schema = await transport.schemaOf?.(topic);
+  if (schema === undefined) return undefined;
+  const problem = `the ${codec.name} codec cannot read the ${schema.type} schema of ${topic}`;
+  if (codec === jsonCodec && schema.type === 'string')
+    logger.warn('topic has a string schema; unless its strings are JSON, use stringCodec from pulsework/schemas', {
+      topic,
+    });
+  if (codec.pulsar === undefined) return mayBeText(schema) ? undefined : `${problem}; ${remedy(codec, schema)}`;
+  try {
+    codec.pulsar.decoderFor(schema);
+    return undefined;
+  } catch (error) {
+    return `${problem}: ${toError(error).message}; ${remedy(codec, schema)}`;
+  }
+}
+
+/** Only the broker knows the topic's compatibility strategy and whether it enforces schemas, so a producer is opened. */
+async function outputProblem(topic: string, codec: Codec, transport: Transport): Promise<string | undefined> {
+  const schema = codec.pulsar?.schema;
+  const registered = await transport.schemaOf?.(topic);
+  if (schema === undefined && registered === undefined) return undefined;
+  try {
+    await (await transport.publisher(topic, { schema })).close();
+    return undefined;
+  } catch (error) {
+    if (!isIncompatible(error)) return undefined;
+    return `cannot publish to ${topic} with the ${codec.name} codec: ${error.message}; ${remedy(codec, registered)}`;
+  }
+}
+
+function mayBeText(schema: SchemaInfo): boolean {
+  if (schema.type !== 'key-value') return ['json', 'string', 'bytes', 'external'].includes(schema.type);
+  const { value, isSeparated } = keyValueParts(schema);
+  return isSeparated && mayBeText(value);
+}
+
+function remedy(codec: Codec, registered: SchemaInfo | undefined): string {
+  if (registered === undefined || registered.type === codec.pulsar?.schema?.type) return EVOLVE;
+  const { type } = registered;
+  const other = /^(string|boolean|int\d+|float|double)$/.test(type) ? `${type}Codec` : 'autoCodec()';
+  return `set the topic's "codec" to ${CODECS[type] ?? `${other} from pulsework/schemas`}`;
+}
+
+function isIncompatible(error: unknown): error is PulseworkError {
+  return error instanceof PulseworkError && error.code === 'SCHEMA_INCOMPATIBLE';
+}
+
+function incompatible(message: string, cause?: unknown): TransportError {
+  return new TransportError('SCHEMA_INCOMPATIBLE', message, { retriable: false, cause });
+}

@@ -1,0 +1,34 @@
+// Attaches the writer's schema to received messages. A failed lookup fails `receive`, which the receiver reports as a stall
+// and retries. The message waits here meanwhile, so it keeps its place and uses no attempt.
+import { PulseworkError, isClosed, toError } from '../../core/base/errors.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
+import type { Subscription } from '../../ports/transport.js';
+import type { WriterSchemas } from '../base/writer-schemas.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+
+type Source = Pick<Subscription, 'receive'>;
+
+/** Returns `source` itself unless the handler has a schema codec. */
+export function withWriterSchemas(source: Source, plan: HandlerPlan, schemas: WriterSchemas): Source {
+  const readers = [...plan.readers.values(), plan.patternReader];
+  if (readers.every((reader) => reader?.codec.pulsar === undefined)) return source;
+  let waiting: ReceivedMessage | undefined;
+  return {
+    async receive(signal) {
+      const message = (waiting ??= await source.receive(signal));
+      if (message === undefined || signal.aborted) return undefined;
+      const found = schemas.of(message);
+      const schema = found instanceof Promise ? await found.catch((error: unknown) => failed(message, error)) : found;
+      waiting = undefined;
+      if (schema !== 'deleted') return schema === message.schema ? message : { ...message, schema };
+      return { ...message, unreadable: `its schema version 0x${message.schemaVersion} was deleted from the registry` };
+    },
+  };
+}
+
+function failed({ id }: ReceivedMessage, thrown: unknown): never {
+  const cause = toError(thrown);
+  if (isClosed(cause)) throw cause;
+  const code = cause instanceof PulseworkError ? cause.code : 'BROKER_ERROR';
+  throw new PulseworkError(code, `cannot fetch the schema of ${id.topic}: ${cause.message}`, { cause });
+}

@@ -1,0 +1,73 @@
+// Publishes dead letters and retry letters with the schema of the original message, so that typed consumers can read them.
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import { copyProperties } from '../../core/message/properties.js';
+import type { SchemaInfo } from '../../core/message/schema-info.js';
+import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
+import type { RunObserver } from '../../ports/telemetry.js';
+import type { Transport } from '../../ports/transport.js';
+import type { PublishFailure } from '../base/publish-failure.js';
+import type { WriterSchemas } from '../base/writer-schemas.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+import type { Publishers } from '../publish/publishers.js';
+import type { DeliveryRecord } from '../state/delivery-record.js';
+import type { PendingPublish } from '../state/pending-settlement.js';
+
+export interface LetterSenderParts {
+  readonly plan: HandlerPlan;
+  readonly publishers: Publishers;
+  readonly registry: Pick<Transport, 'schemaOf'>;
+  readonly schemas: WriterSchemas;
+}
+
+export class LetterSender {
+  readonly #parts: LetterSenderParts;
+
+  constructor(parts: LetterSenderParts) {
+    this.#parts = parts;
+  }
+
+  /**
+   * A letter must be stored even if its topic rejects the schema. It is then sent without one or, if the topic requires
+   * one, under the topic's own. In both cases a property holds the original schema.
+   */
+  async send(
+    letter: PendingPublish,
+    record: DeliveryRecord,
+    observer: RunObserver | undefined,
+  ): Promise<PublishFailure | undefined> {
+    const { publishers, registry } = this.#parts;
+    const { topic, message } = letter;
+    const sendAs = async (schema: SchemaInfo | undefined, properties = message.properties) => {
+      const attempt: PendingPublish = { ...letter, message: { ...message, schema, properties } };
+      const failure = await publishers.publishPlain(attempt, observer);
+      letter.receipt = attempt.receipt;
+      return failure;
+    };
+    try {
+      const original = await this.#schemaOf(record);
+      let failure = await sendAs(original);
+      if (!rejectsSchema(failure)) return failure;
+      const properties = copyProperties(message.properties);
+      properties[SCHEMA_PROPERTY] = JSON.stringify(original ?? null);
+      if (original !== undefined) failure = await sendAs(undefined, properties);
+      const required = rejectsSchema(failure) ? await registry.schemaOf?.(topic) : undefined;
+      return required === undefined ? failure : await sendAs(required, properties);
+    } catch (error) {
+      // Only lookups throw, and a failed lookup is never the fault of the message.
+      return { kind: 'passing', error: toError(error), topic };
+    }
+  }
+
+  async #schemaOf({ message, originTopic }: DeliveryRecord): Promise<SchemaInfo | undefined> {
+    const { plan, registry, schemas } = this.#parts;
+    // Without a registry, the handler's schema is the best guess: the broker accepted it as compatible.
+    if (registry.schemaOf === undefined)
+      return (plan.patternReader ?? plan.readers.get(originTopic))?.codec.pulsar?.schema;
+    const schema = await schemas.of(message);
+    return schema === 'deleted' ? undefined : schema;
+  }
+}
+
+function rejectsSchema(failure: PublishFailure | undefined): boolean {
+  return failure?.error instanceof PulseworkError && failure.error.code === 'SCHEMA_INCOMPATIBLE';
+}
