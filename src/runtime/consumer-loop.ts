@@ -1,6 +1,7 @@
 // The delivery pipeline of one subscription: receive, schedule, invoke, settle. The stages return values to this
 // coordinator. When a timer or a broker event gives them new work, they call `wake`.
 import type { MessageKey } from '../core/message/message.js';
+import type { BatchDrain } from './batch-drain.js';
 import type { Attempt, AttemptRecorder } from './invoke/attempt-recorder.js';
 import type { Invoke } from './invoke/handler-invoker.js';
 import type { Receiver } from './receive/receiver.js';
@@ -17,6 +18,7 @@ export interface ConsumerLoopOptions {
   readonly settler: Settler;
   /** Undefined without an AttemptStore. */
   readonly attempts: AttemptRecorder | undefined;
+  readonly drainBatches: (deadlineMs: number) => BatchDrain;
   /** Called when a handler returns `fatal`. */
   readonly onFatal: (error: Error) => void;
 }
@@ -27,6 +29,8 @@ export class ConsumerLoop {
   #hasWork = false;
   /** Settlements in progress that no handler run started, such as retries. They hold no slot. */
   #detached = 0;
+  /** Set during the first phase of a shutdown. */
+  #batchDrain: BatchDrain | undefined;
   #onDrained: (() => void) | undefined;
 
   constructor(options: ConsumerLoopOptions) {
@@ -46,20 +50,27 @@ export class ConsumerLoop {
     } finally {
       this.#isAwake = false;
     }
-    if (this.#onDrained !== undefined && this.#detached === 0 && this.#options.scheduler.isIdle) this.#onDrained();
+    if (this.#onDrained === undefined) return;
+    if (this.#batchDrain?.continues() === false) this.stopStarting();
+    else if (this.#batchDrain === undefined && this.#detached === 0 && this.#options.scheduler.isIdle)
+      this.#onDrained();
   }
 
   #receiveAndSchedule(): void {
     const { receiver, scheduler, settler } = this.#options;
+    if (receiver.arrivedId !== undefined) this.#batchDrain?.received(receiver.arrivedId);
     const arrival = receiver.take();
     if (arrival instanceof DeliveryRecord) scheduler.add(arrival);
     else if (arrival !== undefined) settler.acknowledgeAgain(arrival.duplicateId);
 
     for (let due = scheduler.nextSettlement(); due !== undefined; due = scheduler.nextSettlement())
       void this.#settleDetached(due, settler.resume(due));
-    for (let record = scheduler.next(); record !== undefined; record = scheduler.next()) void this.#deliver(record);
+    for (let record = scheduler.next(); record !== undefined; record = scheduler.next()) {
+      if (this.#batchDrain?.includes(record.message.id) === false) this.#leave(record);
+      else void this.#deliver(record);
+    }
 
-    if (receiver.isReady && scheduler.wantsMessage()) receiver.request();
+    if (receiver.isReady && scheduler.wantsMessage() && this.#batchDrain?.wantsMessage() !== false) receiver.request();
   }
 
   /** Invokes the handler and settles its outcome. A step is awaited only if it is asynchronous. Never rejects. */
@@ -86,15 +97,24 @@ export class ConsumerLoop {
     this.#complete(record, disposition);
   }
 
-  /** Stops receiving and releases deliveries that have not started. Resolves when all others are settled. */
-  drain(): Promise<void> {
-    const { receiver, scheduler, settler } = this.#options;
-    receiver.stop();
-    settler.drain();
-    for (const record of scheduler.drain()) void this.#republish(record);
+  /** Finishes started producer batches, then calls `stopStarting`. Resolves when all started deliveries are settled. */
+  drain(deadlineMs: number = Infinity): Promise<void> {
     const drained = new Promise<void>((resolve) => (this.#onDrained = resolve));
-    this.wake();
+    this.#options.settler.drain();
+    this.#batchDrain = this.#options.drainBatches(deadlineMs);
+    if (!this.#batchDrain.continues()) this.stopStarting();
     return drained;
+  }
+
+  /** Ends the first phase of `drain`: stops receiving and releases the deliveries that have not started. */
+  stopStarting(): void {
+    const { receiver, scheduler } = this.#options;
+    if (this.#batchDrain === undefined) return;
+    this.#batchDrain.end();
+    this.#batchDrain = undefined;
+    receiver.stop();
+    for (const record of scheduler.drain()) void this.#republish(record);
+    this.wake();
   }
 
   /** Retries the message that blocks `key` with a reset attempt count. @returns false if the key is not blocked. */
@@ -137,6 +157,12 @@ export class ConsumerLoop {
     this.wake();
   }
 
+  /** Leaves a scheduled delivery for the next worker. Its key stays blocked. */
+  #leave(record: DeliveryRecord): void {
+    this.#options.scheduler.release(record);
+    this.#complete(record, this.#options.settler.leave(record));
+  }
+
   #complete(record: DeliveryRecord, disposition: Disposition): void {
     const { scheduler, settler, onFatal } = this.#options;
     try {
@@ -145,7 +171,11 @@ export class ConsumerLoop {
       // A transport threw from an ordered nack.
       scheduler.complete(record, settler.internalError(record, error));
     }
-    if (disposition.kind === 'left' && disposition.fatal !== undefined) onFatal(disposition.fatal);
+    this.#batchDrain?.completed(record, disposition);
+    if (disposition.kind === 'left' && disposition.fatal !== undefined) {
+      onFatal(disposition.fatal);
+      this.stopStarting();
+    }
     this.wake();
   }
 }

@@ -7,6 +7,7 @@ import type { Subscription } from '../ports/transport.js';
 import { AckTimeoutTracker } from '../redelivery/ack-timeout-tracker.js';
 import type { StallRegistry } from '../system/stall-registry.js';
 import type { PortCalls } from './base/port-calls.js';
+import { BatchDrain } from './batch-drain.js';
 import { ConsumerLoop } from './consumer-loop.js';
 import { HandlerLog } from './hooks/handler-log.js';
 import type { PluginHost } from './hooks/plugin-host.js';
@@ -104,6 +105,7 @@ export function createPipeline(plan: HandlerPlan, subscription: Subscription, co
     invoke: invoker.invoke,
     settler,
     attempts: store && new AttemptRecorder({ ...shared, store, stalls: shared.stalls.attemptStore }),
+    drainBatches: (deadlineMs) => new BatchDrain({ ...shared, receiver, scheduler }, deadlineMs),
     onFatal: context.onFatal,
   });
   return { ...shared, receiver, scheduler, invoker, settler, loop };
@@ -125,6 +127,8 @@ function createShared(services: Services): Shared {
   const registry = new DeliveryRegistry({
     clock,
     duplicateWindowMs,
+    confirmsAcks: transport.capabilities.has('ack-receipts'),
+    isTransactional: plan.transactional !== undefined,
     brokerCounts: plan.ackTimeoutMs === undefined && plan.transactional === undefined,
     isConnected: (message) => connections.has(message),
     holdsAgain: (message) => plan.ordering === 'none' || orderedNegativeAcks?.failedBefore(message) === true,

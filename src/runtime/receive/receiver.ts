@@ -1,6 +1,7 @@
 // The first stage of the pipeline. Receives one message at a time, drops stale and duplicate messages, and delays
 // messages that arrive before their delivery time.
 import type { MessageId } from '../../core/message/message-id.js';
+import { sameEntry } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { redeliversSingly } from '../../core/message/subscription-spec.js';
 import type { Clock } from '../../ports/clock.js';
@@ -40,6 +41,8 @@ export class Receiver {
   readonly #signal: AbortSignal = this.#stop.signal;
   readonly #localIds: NonPersistentIds | undefined;
   readonly #mixedEntries: MixedEntries | undefined;
+  /** The latest message of each topic, if more of its producer batch may follow. */
+  readonly #midBatch: Map<string, ReceivedMessage> = new Map();
   #arrived: ReceivedMessage | undefined;
   #isReceiving = false;
   #isStopped = false;
@@ -67,6 +70,17 @@ export class Receiver {
   /** Whether the transport closed the subscription unexpectedly. */
   get hasEnded(): boolean {
     return this.#hasEnded;
+  }
+
+  /** The id of the message that `take` admits next, if it has arrived. */
+  get arrivedId(): MessageId | undefined {
+    return this.#arrived?.id;
+  }
+
+  /** Whether more messages of this producer batch may follow. A topic delivers them one after the other. */
+  isInside(batch: MessageId): boolean {
+    const latest = this.#midBatch.get(batch.topic);
+    return latest !== undefined && sameEntry(latest.id, batch) && this.#options.connections.has(latest);
   }
 
   /** Asks the transport for the next message. Calls `wake` when it can be taken. */
@@ -118,8 +132,11 @@ export class Receiver {
   #admit(message: ReceivedMessage): Admitted | undefined {
     const { connections, registry } = this.#options;
     if (connections.isOutdated(message)) return undefined;
+    const { topic, batchIndex, batchSize } = message.id;
+    if (batchIndex + 1 < batchSize) this.#midBatch.set(topic, message);
+    else if (this.#midBatch.size > 0) this.#midBatch.delete(topic);
     this.#mixedEntries?.arrived(message);
-    if (this.#warnsOfBatches && message.id.batchSize > 1) this.#warnOfBatches(message);
+    if (this.#warnsOfBatches && batchSize > 1) this.#warnOfBatches(message);
     const arrival = registry.admit(this.#localIds?.assign(message) ?? message);
     if (arrival instanceof DeliveryRecord) return this.#admitNew(arrival, message);
     if (arrival.copyOf === 'acknowledged') return { duplicateId: message.id };
@@ -154,7 +171,8 @@ export class Receiver {
       return record;
     }
     record.delayUntil(Math.max(record.dueMs, dueMs));
-    if (!redeliversSingly(plan.spec.type) || plan.ordering !== 'none' || letter !== undefined) return record;
+    if (!redeliversSingly(plan.spec.type) || id.batchSize > 1 || plan.ordering !== 'none' || letter !== undefined)
+      return record;
     registry.defer(record, record.dueMs);
     return undefined;
   }
@@ -163,7 +181,7 @@ export class Receiver {
   #warnOfBatches({ id }: ReceivedMessage): void {
     this.#warnsOfBatches = false;
     this.#options.logger.warn(
-      'transactional handler received a producer batch, which can stay in the backlog after a restart; set acknowledgmentAtBatchIndexLevelEnabled=true on the brokers or turn off producer batching',
+      'transactional handler received a producer batch, which can stay in the backlog after a crash or an aborted transaction; set acknowledgmentAtBatchIndexLevelEnabled=true on the brokers or turn off producer batching',
       { handler: this.#options.plan.name, topic: id.topic },
     );
   }

@@ -94,11 +94,16 @@ export class Settler {
   settle(record: DeliveryRecord, result: RunResult): Disposition | Promise<Disposition> {
     if (typeof result !== 'string')
       return this.#perform(record, newSettlement(result, this.#decide(record, result), record));
-    const { telemetry, reporter, registry } = this.#options;
+    const { telemetry, reporter } = this.#options;
     telemetry.dropped(record.observer);
     if (result === 'postponed') return NOT_NOW;
     reporter.interrupted(record);
-    registry.giveBack(record);
+    return this.leave(record);
+  }
+
+  /** Leaves the message for redelivery after the subscription closes. */
+  leave(record: DeliveryRecord): Disposition {
+    this.#options.registry.giveBack(record);
     return GIVEN_BACK;
   }
 
@@ -162,7 +167,7 @@ export class Settler {
       policy,
       type: spec.type,
       ordering,
-      comesAgain: !isNonPersistent(record.message.id),
+      comesAgain: isRedeliveredAlone(record.message.id),
       brokerKeepsOrder: plan.brokerMayKeepOrder && orderedNegativeAcks?.covers(record.message) === true,
       republishes: plan.retry !== undefined && record.mayRepublish,
       heldFull: this.#options.limits.full,
@@ -310,7 +315,7 @@ export class Settler {
     if (failure.kind === 'passing') return this.#again(record, pending, 'publishing the retry letter', failure);
     reporter.callFailed('publishing the retry letter', record.message.id, failure.error, undefined);
     record.retryLetterRejected();
-    const strategy = settlement.spendsAttempt && !isNonPersistent(record.message.id) ? 'hold' : 'local';
+    const strategy = settlement.spendsAttempt && isRedeliveredAlone(record.message.id) ? 'hold' : 'local';
     return this.#redeliver(record, pending, { ...settlement, strategy });
   }
 
@@ -368,6 +373,11 @@ export class Settler {
     reporter.settlementFailed(record, pending, call, error, delayMs);
     return { kind: 'again', delayMs };
   }
+}
+
+/** A nack would also redeliver the other messages of a producer batch, possibly to another worker. */
+function isRedeliveredAlone(id: MessageId): boolean {
+  return id.batchSize <= 1 && !isNonPersistent(id);
 }
 
 function retainedBytes({ payloadBytes }: DeliveryRecord, { publishes }: PendingSettlement): number {

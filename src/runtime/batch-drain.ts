@@ -1,0 +1,165 @@
+// The first phase of a graceful shutdown: finishes the producer batches that have started. By default, a broker forgets
+// the acknowledgements of an unfinished batch, so the next worker would repeat its messages.
+import { EntryMap } from '../core/message/entry-map.js';
+import type { MessageId } from '../core/message/message-id.js';
+import type { Clock, Timer } from '../ports/clock.js';
+import type { Logger } from '../ports/logger.js';
+import type { HandlerPlan } from './plan/handler-plan.js';
+import type { Receiver } from './receive/receiver.js';
+import type { Pauses } from './schedule/pauses.js';
+import type { Scheduler } from './schedule/scheduler.js';
+import type { BatchEntry } from './state/batch-entry.js';
+import type { DeliveryRecord } from './state/delivery-record.js';
+import type { DeliveryRegistry } from './state/delivery-registry.js';
+import type { Disposition } from './state/disposition.js';
+import type { Slots } from './state/slots.js';
+
+/** No run starts after this share of the deadline, so that the last runs can be settled. */
+const DEADLINE_SHARE = 0.9;
+/** Short, because other workers cannot receive this worker's prefetched messages and keys in the meantime. */
+const MAX_RETRY_WAIT_MS = 5_000;
+/** The rest of a batch is already in the client. If nothing arrives for this long, the batch has no more messages. */
+const RECEIVE_WAIT_MS = 500;
+
+export interface BatchDrainOptions {
+  readonly plan: HandlerPlan;
+  readonly registry: DeliveryRegistry;
+  readonly receiver: Receiver;
+  readonly scheduler: Scheduler;
+  readonly slots: Slots;
+  readonly pauses: Pauses;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly wake: () => void;
+}
+
+export class BatchDrain {
+  readonly #options: BatchDrainOptions;
+  readonly #started: readonly BatchEntry[];
+  /** The started batches that can still be finished. */
+  readonly #open: Set<BatchEntry>;
+  readonly #abandoned: Set<BatchEntry> = new Set();
+  readonly #byPosition: EntryMap<BatchEntry> = new EntryMap();
+  /** The open batches whose last message has not been received, by topic. */
+  readonly #arriving: Map<string, BatchEntry> = new Map();
+  readonly #lastStartMs: number;
+  readonly #lastRetryMs: number;
+  readonly #deadline: Timer | undefined;
+  #receiveTimeout: Timer | undefined;
+  #longestRunMs = 0;
+
+  /** @param deadlineMs the time left for the whole shutdown. */
+  constructor(options: BatchDrainOptions, deadlineMs: number) {
+    const { registry, receiver, clock, wake } = options;
+    const budgetMs = Math.floor(deadlineMs * DEADLINE_SHARE);
+    this.#options = options;
+    this.#lastStartMs = clock.now() + budgetMs;
+    this.#lastRetryMs = clock.now() + Math.min(budgetMs, MAX_RETRY_WAIT_MS);
+    this.#started = registry.batches().filter((batch) => batch.hasStarted);
+    this.#open = new Set(this.#started);
+    for (const batch of this.#started) {
+      this.#byPosition.set(batch.id, batch);
+      if (receiver.isInside(batch.id)) this.#arriving.set(batch.id.topic, batch);
+      if ([...batch.records.values()].some((record) => this.#waitsTooLong(record))) this.#abandon(batch);
+    }
+    this.#deadline = budgetMs === Infinity || this.#open.size === 0 ? undefined : clock.setTimer(budgetMs, wake);
+  }
+
+  /** Whether the transport may still hold messages of an open batch. */
+  wantsMessage(): boolean {
+    for (const [topic, { id }] of this.#arriving)
+      if (!this.#options.receiver.isInside(id)) this.#arriving.delete(topic);
+    return this.#arriving.size > 0;
+  }
+
+  /** Whether the delivery may run. All others are left for the next worker. */
+  includes(id: MessageId): boolean {
+    const batch = this.#byPosition.get(id);
+    return batch !== undefined && this.#open.has(batch) && this.#hasTime;
+  }
+
+  /** Call when a message arrives from the transport. */
+  received(id: MessageId): void {
+    if (!this.#arriving.has(id.topic)) return;
+    this.#receiveTimeout?.cancel();
+    this.#receiveTimeout = undefined;
+  }
+
+  /** Call after the scheduler has acted on the result of a run or settlement. */
+  completed(record: DeliveryRecord, { kind }: Disposition): void {
+    const batch = this.#byPosition.get(record.message.id);
+    if (batch === undefined) return;
+    this.#longestRunMs = Math.max(this.#longestRunMs, this.#options.clock.now() - record.startedMs);
+    if (kind === 'left' || this.#waitsTooLong(record)) this.#abandon(batch);
+  }
+
+  /** Whether waiting can still finish a batch. Call after starting all work that is possible now. */
+  continues(): boolean {
+    const { pauses, receiver, slots, scheduler, plan } = this.#options;
+    if (!this.#hasTime || pauses.stopsRuns) return false;
+    if (this.wantsMessage() && !pauses.any && !receiver.hasEnded) {
+      if (!receiver.isReady) this.#limitReceive();
+      return true;
+    }
+    const isWorking = slots.inProgress > 0 || (scheduler.hasReady && !pauses.has('outage'));
+    for (const batch of this.#open) {
+      if (batch.records.size === 0 && this.#arriving.get(batch.id.topic) !== batch) this.#open.delete(batch);
+      // With a retry topic, the second phase moves the waiting retries there.
+      for (const { state } of batch.records.values())
+        if (state === 'waiting' ? isWorking : state !== 'kept' || plan.retry === undefined) return true;
+    }
+    return false;
+  }
+
+  /** Warns about the finished messages that the next worker may repeat. */
+  end(): void {
+    const { plan, logger, receiver } = this.#options;
+    this.#deadline?.cancel();
+    this.#receiveTimeout?.cancel();
+    const isLeft = ({ state, dueMs }: DeliveryRecord): boolean =>
+      state === 'waiting' || (state === 'kept' && (plan.retry === undefined || dueMs === Infinity));
+    const unfinished = this.#started.filter(
+      (batch) =>
+        (this.#arriving.has(batch.id.topic) && receiver.isInside(batch.id)) ||
+        this.#abandoned.has(batch) ||
+        [...batch.records.values()].some(isLeft),
+    );
+    const messages = unfinished.reduce((sum, { done }) => sum + done.size, 0);
+    if (messages === 0) return;
+    logger.warn(
+      'shutting down with unfinished producer batches, whose finished messages may run again; set "retryTopic", raise "drainDeadlineMs" or enable batch index acknowledgement on the brokers',
+      { handler: plan.name, batches: unfinished.length, messages },
+    );
+  }
+
+  get #hasTime(): boolean {
+    return this.#options.clock.now() + this.#longestRunMs < this.#lastStartMs;
+  }
+
+  #waitsTooLong({ state, dueMs }: DeliveryRecord): boolean {
+    if (state === 'kept' && this.#options.plan.retry !== undefined) return dueMs === Infinity;
+    return (state === 'kept' || state === 'unsettled' || state === 'returning') && dueMs > this.#lastRetryMs;
+  }
+
+  /** The batch is redelivered anyway, so running more of it would only add repeats. */
+  #abandon(batch: BatchEntry): void {
+    this.#open.delete(batch);
+    this.#abandoned.add(batch);
+    if (this.#arriving.get(batch.id.topic) === batch) this.#arriving.delete(batch.id.topic);
+  }
+
+  /** The official client does not report batch sizes, and a redelivered batch can lack its last message. */
+  #limitReceive(): void {
+    const { clock, wake } = this.#options;
+    if (this.#receiveTimeout !== undefined) return;
+    // After a blocked event loop, timers fire before a message that is already waiting.
+    const timeout: Timer = clock.setTimer(RECEIVE_WAIT_MS, () =>
+      clock.nextTurn(() => {
+        if (this.#receiveTimeout !== timeout) return;
+        this.#arriving.clear();
+        wake();
+      }),
+    );
+    this.#receiveTimeout = timeout;
+  }
+}
