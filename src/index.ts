@@ -20,7 +20,8 @@ export type { DeadLetterCause, Failure } from './core/outcome/failure-report.js'
 export { topic } from './core/message/topic.js';
 export type { OutgoingMessage, Topic, TopicOptions } from './core/message/topic.js';
 export { bytesCodec, jsonCodec, textCodec } from './core/message/codec.js';
-export type { Codec } from './core/message/codec.js';
+export type { Codec, SchemaBinding } from './core/message/codec.js';
+export type { SchemaInfo } from './core/message/schema-info.js';
 export type { EncodedMessage, MessageKey, MessageOptions, ReceivedMessage } from './core/message/message.js';
 export type { MessageProperties } from './core/message/properties.js';
 export type { Delivery } from './core/handler/delivery.js';

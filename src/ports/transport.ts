@@ -57,8 +57,8 @@ export interface Transport {
   /** Whether producers and consumers can declare this schema. A transport without this method supports none. */
   supportsSchema?(schema: SchemaInfo): boolean;
   /**
-   * Fetches a schema of a topic, or undefined if there is none. A transport with this method sets `schemaVersion` on
-   * received messages.
+   * Fetches a schema of a topic, or undefined if there is none. A transport with this method sets `schemaVersion` or
+   * `schema` on received messages.
    * @param version the `schemaVersion` of a message. Without it, the latest schema is returned.
    */
   schemaOf?(topic: string, version?: string): Promise<SchemaInfo | undefined>;

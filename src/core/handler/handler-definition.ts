@@ -193,6 +193,8 @@ export interface HandlerOptions {
   readonly maxHeld?: number | undefined;
   /** Maximum payload bytes of deliveries waiting in memory. @default 64 MiB */
   readonly maxHeldBytes?: number | undefined;
+  /** A larger payload is dead-lettered as `undecodable`, before it is decoded or validated. @default no limit */
+  readonly maxPayloadBytes?: number | undefined;
   /**
    * Maximum queued messages per key, with `ordering` or `fairness`. Unless it is set, the queue behind a failed or
    * delayed message may grow further.
@@ -252,6 +254,7 @@ export const HANDLER_OPTION_NAMES = [
   'delayedDelivery',
   'maxHeld',
   'maxHeldBytes',
+  'maxPayloadBytes',
   'maxLaneMessages',
   'fairness',
   'deliveryPause',

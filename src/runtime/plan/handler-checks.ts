@@ -173,6 +173,7 @@ function checkOptions(options: HandlerOptions, place: HandlerPlace, check: Optio
   check.durationMs('abandonAfterMs', options.abandonAfterMs);
   check.positiveInteger('maxHeld', options.maxHeld);
   check.positiveInteger('maxHeldBytes', options.maxHeldBytes);
+  check.positiveInteger('maxPayloadBytes', options.maxPayloadBytes);
   check.positiveInteger('maxLaneMessages', options.maxLaneMessages);
   check.nonEmptyString('deadLetterTopic', options.deadLetterTopic);
   check.durationMs('ackTimeoutMs', options.ackTimeoutMs, { minMs: MIN_ACK_TIMEOUT_MS });

@@ -14,6 +14,7 @@ import type {
 import { patternOf } from '../../core/handler/handler-definition.js';
 import type { TransactionalPlan } from '../../core/handler/transactional-options.js';
 import { resolveTransactional } from '../../core/handler/transactional-options.js';
+import type { Codec } from '../../core/message/codec.js';
 import { jsonCodec } from '../../core/message/codec.js';
 import type { Ordering, SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import { redeliversSingly } from '../../core/message/subscription-spec.js';
@@ -44,6 +45,9 @@ export interface HandlerPlan {
   readonly topicTemplate: string | undefined;
   /** Reads payloads from topics that match the pattern. */
   readonly patternReader: PayloadReader | undefined;
+  readonly maxPayloadBytes: number | undefined;
+  /** The codecs of the topics in `publishes`, by full name. */
+  readonly outputCodecs: ReadonlyMap<string, Codec>;
   /** A BatchHandlerFunction where there is a `batch`. */
   readonly handle: HandlerFunction<never> | BatchHandlerFunction<never>;
   /** Maximum number of concurrent runs, or of batches for a batch handler. */
@@ -182,6 +186,7 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
     onError: options.onError,
     outage: options.outage.map((rule: OutageRule) => ({ ...rule, errors: rule.errors ?? [] })),
     ...guardsOf(options),
+    ...payloadRulesOf(options, fullName),
     transactional: resolveTransactional(options.transactional),
     publishes: options.publishes && new Set(options.publishes.map((topic) => fullName(topic.name))),
     deadLetter: options.deadLetter,
@@ -205,6 +210,13 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
 
 function sharingOf({ fairness, deliveryPause }: HandlerOptions): Pick<HandlerPlan, 'fairness' | 'deliveryPause'> {
   return { fairness, deliveryPause: deliveryPause && resolveDeliveryPause(deliveryPause) };
+}
+
+function payloadRulesOf(
+  { maxPayloadBytes, publishes = [] }: HandlerOptions,
+  fullName: PlanContext['fullName'],
+): Pick<HandlerPlan, 'maxPayloadBytes' | 'outputCodecs'> {
+  return { maxPayloadBytes, outputCodecs: new Map(publishes.map(({ name, codec }) => [fullName(name), codec])) };
 }
 
 function guardsOf({ idempotent, effects }: HandlerOptions): Pick<HandlerPlan, 'idempotent' | 'effects'> {
@@ -249,7 +261,7 @@ function readersOf(
   if (typeof source === 'string') readers.set(fullName(source), payloadReader({ codec, payload }));
   const topics = isTopic(source) ? [source] : Array.isArray(source) ? source : [];
   for (const topic of topics.filter(isTopic))
-    readers.set(fullName(topic.name), { codec: topic.codec, schema: topic.schema });
+    readers.set(fullName(topic.name), { codec: topic.codec, schema: topic.schema, tombstones: topic.tombstones });
   return readers;
 }
 
