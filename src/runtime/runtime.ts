@@ -387,7 +387,7 @@ export class Runtime {
     this.#telemetry.drain();
     const handled = Promise.all([
       this.#plugins.drain(),
-      ...this.#runners.map((runner) => runner.drain()),
+      ...this.#runners.map((runner) => runner.drain(deadlineMs)),
       ...this.#extensions.map((extension) => extension.drain()),
     ]);
     // Drain the relay last, so that it can still publish messages from the final handlers.

@@ -76,15 +76,16 @@ export class SubscriptionRunner {
     };
   }
 
-  /** Stops receiving. Resolves when all runs and settlements have finished. */
-  drain(): Promise<void> {
-    this.#drained ??= this.#pipeline.loop.drain();
+  /** Finishes started producer batches and stops receiving. Resolves when all runs and settlements have finished. */
+  drain(deadlineMs: number): Promise<void> {
+    this.#drained ??= this.#pipeline.loop.drain(deadlineMs);
     this.#pipeline.invoker.flush();
     return this.#drained;
   }
 
   /** Aborts the signal of every running handler with `reason`. */
   interrupt(reason: Error): void {
+    this.#pipeline.loop.stopStarting();
     this.#pipeline.invoker.interruptAll(reason);
   }
 
