@@ -35,6 +35,8 @@ export interface BlockedKey {
   readonly messageId: string;
   readonly cause: DeadLetterCause;
   readonly reason: string;
+  /** True if the key waits for a timed-out handler that is still running. `cause` does not apply then. */
+  readonly stillRunning?: boolean | undefined;
   /** Messages queued in this process behind the failed message. */
   readonly waiting: number;
 }

@@ -6,10 +6,11 @@ export interface SubscriptionHandle {
   /** Stops receiving messages and starting handlers until `resume()`. Running handlers continue. */
   pause(): void;
   resume(): void;
-  /** Lists the keys that `onDeadLetter: 'block-key'` has blocked in this process. */
+  /** Lists the keys that `onDeadLetter: 'block-key'` or a timed-out handler has blocked in this process. */
   blockedKeys(): readonly BlockedKey[];
   /**
-   * Retries the message that blocks `key`, with its attempt count reset.
+   * Retries the message that blocks `key`, with its attempt count reset. If a timed-out handler blocks the key, stops
+   * waiting for that handler.
    * @param key a key from `blockedKeys()`.
    * @returns false if the key is not blocked.
    * @throws ConfigurationError for an invalid key.

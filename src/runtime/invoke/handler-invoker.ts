@@ -8,7 +8,6 @@ import type { Outcome } from '../../core/outcome/outcome.js';
 import { retry, undecodable } from '../../core/outcome/outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
-import type { AckTimeoutTracker } from '../../redelivery/ack-timeout-tracker.js';
 import { withCurrentDelivery } from '../../system/current-delivery.js';
 import type { PayloadReader } from '../base/payload.js';
 import { Undecodable, isPromiseLike, readPayload } from '../base/payload.js';
@@ -19,6 +18,7 @@ import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { RunResult } from '../state/disposition.js';
+import type { AckTimeouts } from './ack-timeouts.js';
 import { BatchCollector } from './batch-collector.js';
 import { HandlerRun, RunDelivery } from './handler-run.js';
 import { OutcomeRules } from './outcome-rules.js';
@@ -39,7 +39,7 @@ export interface HandlerInvokerOptions {
   /** Undefined without `timeoutMs`. */
   readonly timeouts: RunTimeouts | undefined;
   /** Undefined without `ackTimeoutMs`. */
-  readonly ackTimeouts: AckTimeoutTracker | undefined;
+  readonly ackTimeouts: AckTimeouts | undefined;
   /** Whether `currentDelivery()` works inside handlers. */
   readonly currentDelivery: boolean;
   readonly clock: Clock;
@@ -74,7 +74,7 @@ export class HandlerInvoker {
     if (telemetry.observesRuns && plan.batch === undefined) call = withTracing(call, options);
     let step: Step = this.#withOutcomeRules(call);
     if (timeouts !== undefined) step = withTimeout(step, timeouts);
-    if (ackTimeouts !== undefined) step = withAckTimeout(step, ackTimeouts);
+    if (ackTimeouts !== undefined) step = withTimeout(step, ackTimeouts);
     if (plan.batch !== undefined) step = withBatchTiming(step, options);
 
     this.invoke = (record) => {
@@ -195,23 +195,10 @@ function withTracing(call: Call, { plan, telemetry }: HandlerInvokerOptions): Ca
   };
 }
 
-function withTimeout(step: Step, timeouts: RunTimeouts): Step {
+function withTimeout(step: Step, timeouts: RunTimeouts | AckTimeouts): Step {
   return (record, run) => {
     const result = step(record, run);
     return result instanceof Promise ? timeouts.limit(record, run, result) : result;
-  };
-}
-
-/** Time spent waiting for a batch does not count towards the ack timeout. */
-function withAckTimeout(step: Step, tracker: AckTimeoutTracker): Step {
-  return (record, run) => {
-    const { message } = record;
-    tracker.add(message);
-    run.whenCollecting((collecting) => (collecting ? tracker.remove(message.id) : tracker.add(message)));
-    const result = step(record, run);
-    if (result instanceof Promise) return result.finally(() => tracker.remove(message.id));
-    tracker.remove(message.id);
-    return result;
   };
 }
 

@@ -42,6 +42,7 @@ export class RunTimeouts {
       let isCounted = false;
       let deadline: Deadline | undefined;
       const abandon = (): void => {
+        record.abandonRun(running);
         isCounted = run.giveUp();
         if (isCounted) this.#reportAbandoned(record);
         resolve(retry(this.#timeoutError()));

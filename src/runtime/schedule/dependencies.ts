@@ -4,6 +4,10 @@
 export interface DependencyWatcher {
   /** One of the dependencies it watches went down or came back. */
   dependenciesChanged(): void;
+  /** The probe keeps failing, so another message should test the dependency. */
+  trialDue(dependency: string): void;
+  /** Another message succeeded while the probe was failing. */
+  trialSucceeded(dependency: string): void;
 }
 
 export class Dependencies {
@@ -37,7 +41,11 @@ export class Dependencies {
     this.#tell(dependency);
   }
 
+  watchersOf(dependency: string): Iterable<DependencyWatcher> {
+    return this.#watchers.get(dependency) ?? [];
+  }
+
   #tell(dependency: string): void {
-    for (const watcher of this.#watchers.get(dependency) ?? []) watcher.dependenciesChanged();
+    for (const watcher of this.watchersOf(dependency)) watcher.dependenciesChanged();
   }
 }

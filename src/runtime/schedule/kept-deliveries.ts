@@ -34,15 +34,23 @@ export class KeptDeliveries {
     return [...this.#records.keys()].filter(({ blockedBy }) => blockedBy !== undefined);
   }
 
-  /** Keeps `record` until its `dueMs`. */
-  add(record: DeliveryRecord): void {
-    const delayMs = Math.max(0, record.dueMs - this.#clock.now());
+  /** Keeps `record` until `dueMs`. */
+  add(record: DeliveryRecord, dueMs: number = record.dueMs): void {
+    const delayMs = Math.max(0, dueMs - this.#clock.now());
     const due = (): void => {
       this.remove(record);
       this.#onDue(record);
     };
     this.#records.set(record, delayMs === Infinity ? undefined : this.#clock.setTimer(delayMs, due));
     this.#bytes += record.payloadBytes;
+  }
+
+  /** Ends the wait of a record early. */
+  expedite(record: DeliveryRecord): void {
+    if (!this.#records.has(record)) return;
+    this.remove(record);
+    record.delayUntil(this.#clock.now());
+    this.add(record);
   }
 
   take(matches: (record: DeliveryRecord) => boolean): DeliveryRecord[] {

@@ -1,8 +1,11 @@
 // Pauses a subscription while a dependency is down. One delivery per dependency is retried as a probe, without using
 // attempts. Any outcome other than `dependencyDown` resumes the subscription gradually.
+// The probe itself may be the cause, so each failed probe is followed by a trial with a different message.
 import type { Outcome } from '../../core/outcome/outcome.js';
+import { retry } from '../../core/outcome/outcome.js';
 import type { Dependencies, DependencyWatcher } from './dependencies.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
+import { OutageSuspects } from './outage-suspects.js';
 import type { Pauses } from './pauses.js';
 
 export interface OutageOptions {
@@ -10,6 +13,8 @@ export interface OutageOptions {
   readonly dependencies: Dependencies;
   /** Dependencies from the handler's rules. It pauses when any handler reports one of them down. */
   readonly names: readonly string[];
+  /** The dependencies among `names` whose errors the handler recognises. */
+  readonly detected: readonly string[];
   /** The concurrency limit without an outage. */
   readonly maxInFlight: number;
   /** Runs may start again. */
@@ -22,12 +27,20 @@ export class Outage implements DependencyWatcher {
   readonly #needed = new Set<string>();
   /** This subscription's probes, by dependency. */
   readonly #probes = new Map<string, DeliveryRecord>();
+  /** A handler that cannot report an outage runs no trial, because a failure would use up an attempt. */
+  readonly #detected: Set<string>;
+  readonly #suspects: OutageSuspects = new OutageSuspects();
+  /** Failed probes since the last trial began. */
+  #trialsDue = 0;
+  #trial: DeliveryRecord | undefined;
+  #onOverruled: ((probe: DeliveryRecord) => void) | undefined;
   #limit: number;
   #isDown = false;
   #isOutputStalled = false;
 
   constructor(options: OutageOptions) {
     this.#options = options;
+    this.#detected = new Set(options.detected);
     this.#limit = options.maxInFlight;
     for (const name of options.names) {
       this.#needed.add(name);
@@ -53,9 +66,43 @@ export class Outage implements DependencyWatcher {
     return this.#limit;
   }
 
+  get wantsTrial(): boolean {
+    return this.#trialsDue > 0 && this.#trial?.state !== 'running';
+  }
+
+  /** Prefers a message that has not reported the outage, unless none arrived between two probes. */
+  suitsTrial(record: DeliveryRecord): boolean {
+    return record.probes === 0 || this.#trialsDue > 1;
+  }
+
+  beginTrial(record: DeliveryRecord): void {
+    this.#trial = record;
+    this.#setTrialsDue(0);
+  }
+
+  /** `retryNow` is called for a waiting probe after a successful trial. Its next result shows whether it is at fault. */
+  onOverruled(retryNow: (probe: DeliveryRecord) => void): void {
+    this.#onOverruled = retryNow;
+  }
+
+  trialDue(dependency: string): void {
+    if (!this.#detected.has(dependency) || this.#trial?.state === 'running') return;
+    this.#setTrialsDue(this.#trialsDue + 1);
+    this.#options.wake();
+  }
+
+  trialSucceeded(dependency: string): void {
+    const probe = this.#probes.get(dependency);
+    this.#suspects.otherMessageSucceeded(probe?.state === 'running' ? [probe] : []);
+    if (probe === undefined) return;
+    this.#onOverruled?.(probe);
+    this.end(probe);
+  }
+
+  /** Whether the record may run during the outage, as a probe or a trial. */
   isProbe(record: DeliveryRecord): boolean {
     for (const probe of this.#probes.values()) if (probe === record) return true;
-    return false;
+    return record === this.#trial;
   }
 
   /** Reports an outage. The first record to report it is the probe for as long as it stays in memory. */
@@ -63,11 +110,15 @@ export class Outage implements DependencyWatcher {
     if (record.state !== 'kept') return this.end(record);
     const { dependencies, pauses } = this.#options;
     this.#needed.add(dependency);
+    this.#detected.add(dependency);
+    this.#suspects.reported(record);
     dependencies.watch(dependency, this);
     // A subscription that cannot run handlers cannot probe.
     if (!pauses.stopsRuns && dependencies.wentDown(dependency, this)) this.#probes.set(dependency, record);
     // Another subscription may probe it already.
     this.dependenciesChanged();
+    if (record.probes > 1 && this.#probes.get(dependency) === record)
+      for (const watcher of dependencies.watchersOf(dependency)) watcher.trialDue(dependency);
   }
 
   /** Releases the probes of a paused subscription, so that another can take over. */
@@ -78,12 +129,16 @@ export class Outage implements DependencyWatcher {
     }
   }
 
-  /** Records an outcome. The outcome of a probe shows whether its dependency has recovered. */
-  probed(record: DeliveryRecord, outcome: Outcome): void {
+  /** Learns from an outcome whether a dependency has recovered. Turns an outage that the message caused into a retry. */
+  judge(record: DeliveryRecord, outcome: Outcome): Outcome {
     const down = outcome.kind === 'dependency-down' ? outcome.dependency : undefined;
     if (down === undefined && this.#limit < this.#options.maxInFlight)
       this.#limit = Math.min(this.#limit * 2, this.#options.maxInFlight);
+    if (record === this.#trial) this.#endTrial(outcome);
+    if (record.probes > 0 && outcome.kind === 'success') this.#suspects.clear();
     if (this.#probes.size > 0) this.#endProbes(record, down);
+    if (outcome.kind !== 'dependency-down' || outcome.scope === 'key' || this.#isDown) return outcome;
+    return this.#suspects.isAtFault(record) ? retry(outcome.failure.error ?? outcome.failure.reason) : outcome;
   }
 
   /** Stops using the record as a probe, because another worker may now own it. */
@@ -104,8 +159,24 @@ export class Outage implements DependencyWatcher {
     this.#isDown = isDown;
     this.#options.pauses.set('outage', isDown || this.#isOutputStalled);
     if (isDown) return;
+    this.#trial = undefined;
+    this.#setTrialsDue(0);
     this.#limit = 1;
     this.#options.wake();
+  }
+
+  #endTrial({ kind }: Outcome): void {
+    this.#trial = undefined;
+    // These messages may not have reached the dependency.
+    if (kind === 'skip' || kind === 'poison') this.#setTrialsDue(1);
+    if (kind !== 'success') return;
+    for (const dependency of this.#dependenciesDown())
+      for (const watcher of this.#options.dependencies.watchersOf(dependency)) watcher.trialSucceeded(dependency);
+  }
+
+  #setTrialsDue(count: number): void {
+    this.#trialsDue = count;
+    this.#options.pauses.awaitTrial(count > 0);
   }
 
   #endProbes(record: DeliveryRecord, except: string | undefined): void {

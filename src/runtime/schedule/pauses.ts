@@ -13,6 +13,8 @@ export class Pauses {
   readonly #handler: string;
   readonly #logger: Logger;
   readonly #target: PauseTarget;
+  #awaitsTrial = false;
+  #stopsReceiving = false;
 
   constructor(handler: string, logger: Logger, target: PauseTarget) {
     this.#handler = handler;
@@ -22,6 +24,16 @@ export class Pauses {
 
   get any(): boolean {
     return this.#reasons.size > 0;
+  }
+
+  get stopsReceiving(): boolean {
+    return this.#stopsReceiving;
+  }
+
+  /** While set, an outage alone does not stop receiving, because a new message is needed to test the dependency. */
+  awaitTrial(on: boolean): void {
+    this.#awaitsTrial = on;
+    this.#updateTarget();
   }
 
   has(reason: PauseReason): boolean {
@@ -45,8 +57,15 @@ export class Pauses {
     if (on) this.#logger.warn('subscription paused', { handler: this.#handler, reason });
     else this.#logger.info('pause ended', { handler: this.#handler, reason, stillPaused: this.reasons });
     this.#target.changed(reason, on);
-    if (on && this.#reasons.size === 1) this.#target.pause();
-    if (!on && this.#reasons.size === 0) this.#target.resume();
+    this.#updateTarget();
     return true;
+  }
+
+  #updateTarget(): void {
+    const stops = this.#reasons.size > (this.#awaitsTrial && this.has('outage') ? 1 : 0);
+    if (stops === this.#stopsReceiving) return;
+    this.#stopsReceiving = stops;
+    if (stops) this.#target.pause();
+    else this.#target.resume();
   }
 }

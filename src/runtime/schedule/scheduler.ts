@@ -74,6 +74,7 @@ export class Scheduler {
     this.#slice = new TimeSlice(clock, wake);
     this.limits = new HoldingLimits({ ...options, kept: this.#kept, lanes: this.#lanes, ready: this.#ready });
     this.blockedKeys = new BlockedKeys(this.#lanes, this.#kept);
+    options.outage.onOverruled((probe) => this.#kept.expedite(probe));
   }
 
   /** Whether a drain has nothing left to wait for. */
@@ -93,7 +94,7 @@ export class Scheduler {
       running,
       pendingSettlements: slots.inProgress - running,
       kept: this.#kept.size,
-      blocked: this.#kept.blocked.length,
+      blocked: this.blockedKeys.size,
       waitingKeys: this.#lanes?.blocked ?? 0,
       fullKey: this.limits.fullKey,
       throttled: this.#ready.throttled,
@@ -111,7 +112,7 @@ export class Scheduler {
     if (!isHeldFull && !isLaneFull && !pauses.any) return true;
     pauses.set('held-full', isHeldFull);
     pauses.set('lane-full', isLaneFull);
-    return !pauses.any;
+    return !pauses.stopsReceiving;
   }
 
   /** Queues a new delivery, or a delivery whose awaited redelivery has arrived. */
@@ -122,7 +123,7 @@ export class Scheduler {
     } else if (this.#lanes?.enter(record) ?? true) this.#proceed(record);
   }
 
-  /** Returns the next delivery to invoke and gives it a slot. While a dependency is down, only its probe runs. */
+  /** Returns the next delivery to invoke and gives it a slot. While a dependency is down, only probes and trials run. */
   next(): DeliveryRecord | undefined {
     const { slots, outage, pauses, stalled, clock } = this.#options;
     outage.setOutputStalled(stalled.mustPause);
@@ -142,9 +143,10 @@ export class Scheduler {
     return this.#dueSettlements.length === 0 ? undefined : this.#dueSettlements.shift();
   }
 
-  /** Call before settling. The result shows whether a dependency has recovered. */
-  invoked(record: DeliveryRecord, result: RunResult): void {
-    if (typeof result !== 'string') this.#options.outage.probed(record, result);
+  /** Call before settling. @returns the result to settle, which differs if a reported outage is the message's fault. */
+  invoked(record: DeliveryRecord, result: RunResult): RunResult {
+    this.blockedKeys.invoked(record);
+    return typeof result === 'string' ? result : this.#options.outage.judge(record, result);
   }
 
   /** Frees the slot and the quota that `next` assigned. */
@@ -223,7 +225,12 @@ export class Scheduler {
   }
 
   #takeProbe(): DeliveryRecord | undefined {
-    return this.#ready.takeFirst((record) => this.#options.outage.isProbe(record));
+    const { outage } = this.#options;
+    const probe = this.#ready.takeFirst((record) => outage.isProbe(record));
+    if (probe !== undefined || !outage.wantsTrial) return probe;
+    const trial = this.#ready.takeFirst((record) => outage.suitsTrial(record));
+    if (trial !== undefined) outage.beginTrial(trial);
+    return trial;
   }
 
   /** The record is first in its lane. Run it, or resume a delay that began before a disconnect. */
@@ -232,7 +239,7 @@ export class Scheduler {
     if (record.blockedBy !== undefined) this.#nackInOrder(record);
     if (record.pending !== undefined) this.#keep(record, 'unsettled');
     else if (record.dueMs > 0 && record.dueMs > this.#options.clock.now()) this.#keep(record, 'kept');
-    else this.#ready.add(record);
+    else if (!this.blockedKeys.holdBack(record)) this.#ready.add(record);
   }
 
   #leaveLane(record: DeliveryRecord): void {
@@ -285,6 +292,7 @@ export class Scheduler {
   }
 
   #requeue(record: DeliveryRecord): void {
+    if (this.blockedKeys.holdBack(record)) return;
     record.requeue();
     this.#ready.add(record);
   }

@@ -50,6 +50,7 @@ export class DeliveryRecord {
   #dueMs = 0;
   #needsRedeliveryRequest = false;
   #hasSlot = false;
+  #abandonedRun: Promise<unknown> | undefined;
 
   /** @param brokerCounts whether the broker's redelivery count includes only failures. */
   constructor(message: ArrivedMessage, history: FailureHistory, brokerCounts = true) {
@@ -131,9 +132,9 @@ export class DeliveryRecord {
    * count is ignored for a producer batch, where it may reflect other messages.
    */
   get attempt(): number {
-    const { id, redeliveryCount } = this.message;
+    const { id, redeliveryCount, letter } = this.message;
     const { failures, uncounted } = this.history;
-    const counted = !this.#brokerCounts || id.batchSize > 1 ? 0 : redeliveryCount - uncounted;
+    const counted = !this.#brokerCounts || id.batchSize > 1 ? 0 : (letter?.attempts ?? 0) + redeliveryCount - uncounted;
     return Math.max(counted, failures) + 1;
   }
 
@@ -188,6 +189,17 @@ export class DeliveryRecord {
     this.#startedMs = nowMs;
   }
 
+  /** The run timed out, but its code is still executing until `ended` resolves. */
+  abandonRun(ended: Promise<unknown>): void {
+    this.#abandonedRun = ended;
+  }
+
+  takeAbandonedRun(): Promise<unknown> | undefined {
+    const ended = this.#abandonedRun;
+    this.#abandonedRun = undefined;
+    return ended;
+  }
+
   observe(observer: RunObserver | undefined): void {
     this.#observer = observer;
   }
@@ -228,7 +240,7 @@ export class DeliveryRecord {
     this.#blockedBy = retry.blockedBy;
   }
 
-  /** Raises the number of failures to the count in the attempt store. */
+  /** Raises the number of failures to a count from the attempt store or from ack timeouts. */
   restoreAttempts(failures: number): void {
     if (failures > this.#history.failures) this.#history = { ...this.#history, failures };
   }

@@ -44,7 +44,7 @@ export interface DeliveryRegistryOptions {
   readonly redeliver: (ids: readonly MessageId[]) => Promise<void>;
   /** Whether the message's connection is still open. @default always true */
   readonly isConnected?: ((message: ArrivedMessage) => boolean) | undefined;
-  /** False if ack timeouts or transactions can raise the redelivery count without a failure. @default true */
+  /** False if transactions can raise the redelivery count without a failure. @default true */
   readonly brokerCounts?: boolean | undefined;
   /**
    * Whether a delayed nack may resume after a reconnect. Otherwise the message waits in memory.
@@ -175,12 +175,9 @@ export class DeliveryRegistry {
     if (known instanceof BatchEntry) this.#afterRun(known);
   }
 
-  /** An ack timeout raises the broker's redelivery count but must not use up an attempt. */
+  /** The redelivered copy may arrive long after the slow run has acknowledged the message. */
   recordAckTimeout(id: MessageId): void {
-    const known = this.#live.get(id);
-    this.#duplicates.expect(id, known !== undefined);
-    if (known instanceof BatchEntry) return; // The redelivery count is ignored for batches.
-    known?.discountRedelivery();
+    this.#duplicates.expect(id, true);
   }
 
   /**

@@ -2,8 +2,13 @@
 import type { Outcome } from '../../core/outcome/outcome.js';
 import type { StallCause } from '../base/topic-stalls.js';
 
-/** `interrupted`: stopped by shutdown. `postponed`: the handler did not start. Neither is a failure. */
-export type RunResult = Outcome | 'interrupted' | 'postponed';
+/**
+ * A run may end without an outcome:
+ * - `interrupted`: stopped by shutdown.
+ * - `postponed`: the handler did not start.
+ * - `reassigned`: abandoned after an ack timeout returned the message to the broker.
+ */
+export type RunResult = Outcome | 'interrupted' | 'postponed' | 'reassigned';
 
 /**
  * The next step for a record:

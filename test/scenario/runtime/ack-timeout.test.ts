@@ -36,15 +36,15 @@ describe('a run that exceeds the ack timeout', () => {
     await world.end();
   });
 
-  it('whose copy comes back here is not run twice, and spends no attempt for it', async () => {
+  it('whose copy comes back here is not run twice, and counts each timeout as an attempt', async () => {
     const world = new World();
     const { attempts, handle } = lasting(world, [seconds(12), 0], (run) => (run === 0 ? retryAfter(10) : success()));
     await world.start({ handlers: [handler(handle)] });
     await world.publish('t', 'a');
     await world.clock.advanceBy(seconds(60));
 
-    expect(attempts).toEqual([1, 2]);
-    expect(world.log.filter(({ message }) => message.includes('ack timeout exceeded'))).toHaveLength(1);
+    expect(attempts).toEqual([1, 4]);
+    expect(world.log.filter(({ message }) => message.includes('ack timeout exceeded'))).toHaveLength(2);
     expect(world.backlog('t', 's')).toBe(0);
     await world.end();
   });

@@ -39,7 +39,12 @@ async function reclaim(
     if (payload !== 'quick') await end.opened;
     return success();
   };
-  const handler = await WatchedHandler.start(world, topic, { concurrency: 1, prefetch: 1, ...options }, hang);
+  const handler = await WatchedHandler.start(
+    world,
+    topic,
+    { concurrency: 1, prefetch: 1, redelivery: { maxDeliveries: 100 }, ...options },
+    hang,
+  );
   await publish(topic);
   await handler.until('slow1');
   await world.publish(topic, ...FILLERS.map((text) => json(text)));
@@ -133,20 +138,21 @@ const notAsked: readonly ConformanceCase[] = forTypes(
 
 const batches: readonly ConformanceCase[] = [
   {
-    title: 'runtime, shared: a batch of which one message is not done in time is asked back for that one',
-    rules: [
-      'A-04: the ack timeout is one per entry',
-      'A-07: of a batch the last message that is acknowledged ends the ack timeout',
-    ],
+    title: 'runtime, shared: a hanging message of a producer batch is dead-lettered without repeating the others',
+    rules: ['A-07: of a batch the last message that is acknowledged ends the ack timeout'],
     needs: ['producer-batches', 'redelivery-count'],
     async run(world) {
-      const options = { concurrency: 2, ackTimeoutMs: TIMEOUT_MS };
-      const { taken } = await reclaim(world, options, (topic) =>
-        world.publishBatch(topic, json('quick'), json('slow')),
+      const topic = await world.newTopic();
+      const options = { ackTimeoutMs: TIMEOUT_MS, redelivery: { maxDeliveries: 2 } };
+      const handler = await WatchedHandler.start(world, topic, options, ({ payload }) =>
+        payload === 'quick' ? success() : new Promise<Outcome>(() => undefined),
       );
-      const isRepeated = textsOf(taken).includes('"quick"');
-      expectEqual(isRepeated, !world.broker.batchIndexAck, 'whether the other consumer received the finished message');
-      expectEqual(taken.at(-1)?.redeliveryCount, 1, 'the redelivery count');
+      await world.publishBatch(topic, json('quick'), json('slow'));
+      await handler.until('slow2');
+      await world.eventually(() => handler.runs.at(-1)?.delivery.signal.aborted === true, 'the last run is abandoned');
+      await handler.drain();
+      handler.expectRuns('quick1', 'slow1', 'slow2');
+      expectEqual(textsOf(await world.readDeadLetters(topic, SUBSCRIPTION)), ['"slow"'], 'the dead letters');
     },
   },
 ];

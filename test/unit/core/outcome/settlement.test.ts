@@ -154,14 +154,19 @@ describe('the strategy', () => {
   });
 
   it.each([
-    ['shared', 600_000, false, 'hold'],
+    ['shared', 600_000, false, 'local'],
     ['shared', 600_001, false, 'republish'],
-    ['key-shared', 60_000, false, 'hold'],
+    ['key-shared', 60_000, false, 'local'],
     ['key-shared', 60_001, false, 'republish'],
     ['shared', 1, true, 'republish'],
-  ] as const)('on %s with a retry letter topic, %i ms and full: %s, is %s', (type, delayMs, heldFull, strategy) => {
-    expect(redeliveryStrategy(facts({ type, republishes: true, heldFull }))).toBe(strategy);
-  });
+  ] as const)(
+    'on %s with a retry topic, %i ms and full: %s, is %s for a deferral',
+    (type, delayMs, heldFull, strategy) => {
+      const given = facts({ type, republishes: true, heldFull });
+      expect(settlementFor(defer(delayMs), given)).toMatchObject({ strategy });
+      expect(settlementFor(retryAfter(delayMs), given)).toMatchObject({ strategy: 'republish' });
+    },
+  );
 
   it('of a long defer is republish where that is allowed, and in place elsewhere', () => {
     expect(shown(settlementFor(defer(700_000), facts({ republishes: true })))).toBe(

@@ -1,0 +1,124 @@
+// Applies `ackTimeoutMs`. Each timeout counts as an attempt and offers the message to other workers. The run continues
+// and may still settle the message, until the attempts are nearly used up.
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import { retryAfter } from '../../core/outcome/outcome.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import type { Logger } from '../../ports/logger.js';
+import { dueAfter } from '../../redelivery/negative-ack-tracker.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+import type { ArrivedMessage } from '../state/arrived-message.js';
+import type { DeliveryRecord } from '../state/delivery-record.js';
+import type { DeliveryRegistry } from '../state/delivery-registry.js';
+import type { RunResult } from '../state/disposition.js';
+import { isNonPersistent } from '../state/non-persistent-messages.js';
+import type { HandlerRun } from './handler-run.js';
+
+export interface AckTimeoutsOptions {
+  readonly plan: Pick<HandlerPlan, 'name' | 'policy' | 'ackTimeoutBackoff'>;
+  readonly timeoutMs: number;
+  readonly registry: DeliveryRegistry;
+  readonly clock: Clock;
+  readonly random: () => number;
+  readonly logger: Logger;
+}
+
+interface Watch {
+  readonly record: DeliveryRecord;
+  readonly run: HandlerRun;
+  readonly resolve: (result: RunResult) => void;
+  /** The attempt that the next timeout ends. */
+  attempt: number;
+  /** The copy that was last offered to other workers. The message is back once the record has a newer copy. */
+  offered: ArrivedMessage | undefined;
+}
+
+export class AckTimeouts {
+  readonly #options: AckTimeoutsOptions;
+  readonly #timers: Map<Watch, Timer> = new Map();
+
+  constructor(options: AckTimeoutsOptions) {
+    this.#options = options;
+  }
+
+  /** Time spent waiting for a handler's batch to fill does not count. */
+  limit(record: DeliveryRecord, run: HandlerRun, running: Promise<RunResult>): Promise<RunResult> {
+    return new Promise((resolve, reject) => {
+      const watch: Watch = { record, run, resolve, attempt: record.attempt, offered: undefined };
+      run.whenCollecting((collecting) => (collecting ? this.#stop(watch) : this.#start(watch)));
+      if (!run.collecting) this.#start(watch);
+      running.finally(() => this.#stop(watch)).then(resolve, reject);
+    });
+  }
+
+  close(): void {
+    for (const watch of this.#timers.keys()) this.#stop(watch);
+  }
+
+  #start(watch: Watch): void {
+    this.#stop(watch);
+    const timer = this.#options.clock.setTimer(this.#timeoutMs(watch.attempt), () => this.#expired(watch));
+    this.#timers.set(watch, timer);
+  }
+
+  #stop(watch: Watch): void {
+    this.#timers.get(watch)?.cancel();
+    this.#timers.delete(watch);
+  }
+
+  #expired(watch: Watch): void {
+    const { plan, timeoutMs: ackTimeoutMs, registry, logger } = this.#options;
+    const { record, run } = watch;
+    this.#timers.delete(watch);
+    if (run.isInterruptedBy('DRAIN_DEADLINE_PASSED')) return;
+    const isHere = record.message !== watch.offered;
+    if (isHere) {
+      record.restoreAttempts(watch.attempt - 1);
+      watch.attempt = record.attempt;
+    }
+    // The last attempt gets a new run, because this one may never end.
+    if (watch.attempt >= plan.policy.maxDeliveries - 1) return this.#abandon(watch, isHere);
+    watch.attempt++;
+    this.#start(watch);
+    if (!isHere) return;
+    logger.warn('ack timeout exceeded; the handler is still running', {
+      ...record.lineFields(plan.name),
+      ackTimeoutMs,
+    });
+    // Redelivering a producer batch would repeat its other messages.
+    if (record.message.id.batchSize > 1 || isNonPersistent(record.message.id)) return;
+    watch.offered = record.message;
+    registry.recordAckTimeout(record.message.id);
+    registry.requestRedelivery(record);
+  }
+
+  /** Frees the slot. Only the worker that has the message may fail it, because another may have completed it. */
+  #abandon({ record, run, resolve }: Watch, isHere: boolean): void {
+    const { plan, timeoutMs: ackTimeoutMs, registry, logger } = this.#options;
+    const text = `handler ${JSON.stringify(plan.name)} exceeded its ack timeout of ${ackTimeoutMs} ms`;
+    const error = new PulseworkError('HANDLER_TIMED_OUT', text);
+    logger.error('abandoned a handler after its ack timeout; make it finish sooner or raise "ackTimeoutMs"', {
+      ...record.lineFields(plan.name),
+      ackTimeoutMs,
+    });
+    run.interrupt(error);
+    run.giveUp();
+    if (isHere) return resolve(retryAfter(0, error));
+    record.restoreAttempts(record.attempt);
+    // Drop the record now, so that a copy that arrives before the settlement starts a new delivery.
+    registry.giveBack(record);
+    resolve('reassigned');
+  }
+
+  #timeoutMs(attempt: number): number {
+    const { plan, timeoutMs, random, logger } = this.#options;
+    try {
+      return plan.ackTimeoutBackoff === undefined
+        ? timeoutMs
+        : dueAfter(timeoutMs, plan.ackTimeoutBackoff(attempt - 1, random));
+    } catch (error) {
+      const fields = { handler: plan.name, error: toError(error) };
+      logger.error('"ackTimeoutBackoff" failed; using "ackTimeoutMs" without backoff', fields);
+      return timeoutMs;
+    }
+  }
+}
