@@ -57,6 +57,7 @@ const everyOption = {
   ackTimeoutBackoff: fixedBackoff(1),
   delayedDelivery: 'client',
   maxHeld: 11,
+  maxPayloadBytes: 800,
   maxHeldBytes: 12,
   maxLaneMessages: 13,
   fairness: { by: ({ properties }) => properties['tenant'], maxConcurrent: 2, ratePerSecond: 14 },
