@@ -21,6 +21,11 @@ export function recordDefaults(
   leave(handlerClass, { defaults, methods: [...others, ...standard] });
 }
 
+/** Uses the registered symbol, so that a container integration does not have to load the workflow engine. */
+export function isWorkflowClass(candidate: object): boolean {
+  return Symbol.for('pulsework.workflow-class') in candidate;
+}
+
 /** Whether the class or an ancestor has `@Handler` or `@Subscribe`. */
 export function isDecorated(candidate: object): boolean {
   return recordOf(candidate) !== EMPTY || recordOf(Reflect.get(candidate, METADATA) as object | null) !== EMPTY;

@@ -1,9 +1,15 @@
-// Entry point `pulsework/inversify`. Handler bindings live in a child container, so closing the runtime leaves the
+// Entry point `pulsework/inversify`. Handler bindings live in child containers, so closing the runtime leaves the
 // user's bindings intact.
-import { Container } from 'inversify';
-import type { AbstractNewable } from 'inversify';
+import { injectable } from 'inversify';
+import type { Container } from 'inversify';
 import { ConfigurationError, PulseworkError } from '../src/index.js';
-import type { HandlerClass, HandlerResolver } from '../src/index.js';
+import type { HandlerResolver, MessageScope, ResolvableClass } from '../src/index.js';
+import { isWorkflowClass } from './class-record.js';
+import { childOf, isVersion6, observe, unbindAll } from './inversify-versions.js';
+import type { PlannedBinding } from './inversify-versions.js';
+
+/** The token of the current `Delivery`, or of the array of deliveries in a batch handler. */
+export const DELIVERY: unique symbol = Symbol.for('pulsework.delivery');
 
 /** Marks inversify's binding and decorator errors, as opposed to errors thrown by constructors. */
 const INVERSIFY_ERROR = Symbol.for('@inversifyjs/core/InversifyCoreError');
@@ -11,52 +17,155 @@ const INVERSIFY_ERROR = Symbol.for('@inversifyjs/core/InversifyCoreError');
 /**
  * Creates handler instances with an inversify container. Use one resolver per runtime.
  *
- * An existing binding in `container` or its ancestors is used as is. An unbound handler class becomes a singleton for
- * this runtime. Each class is resolved once, including asynchronous dependencies. When the runtime closes, the
- * resolver's own bindings are deactivated (`@preDestroy`, `onDeactivation`); `container` is unchanged.
+ * An existing binding in `container` or its ancestors is used as is. A handler class is resolved for each message if it
+ * is request-scoped, or depends on a request-scoped service or on `DELIVERY`. Other handler classes are resolved once,
+ * including asynchronous dependencies. When the runtime closes, the resolver's own bindings are deactivated
+ * (`@preDestroy`, `onDeactivation`); `container` is unchanged.
  *
- * Missing bindings or decorators cause a ConfigurationError. A failing constructor or asynchronous dependency causes a
- * PulseworkError START_FAILED.
+ * Missing bindings or decorators cause a ConfigurationError. A failing constructor or asynchronous dependency of a
+ * singleton causes a PulseworkError START_FAILED.
  *
  * @example
  * const runtime = await Runtime.start({ transport, handlers: [Billing], resolve: inversifyResolver(container) });
  */
 export function inversifyResolver(container: Container): HandlerResolver {
-  const child = new Container({ parent: container });
-  const instances = new Map<HandlerClass, Promise<object>>();
+  const child = childOf(container);
+  const instances = new Map<ResolvableClass, Promise<object>>();
   return {
     resolve(handlerClass) {
+      if (isWorkflowClass(handlerClass)) return instanceOf(handlerClass, child);
       const instance = instances.get(handlerClass) ?? instanceOf(handlerClass, child);
       instances.set(handlerClass, instance);
       return instance;
     },
+    isScoped: (handlerClass, declared) => isScoped(handlerClass, declared, child),
+    resolveScoped: (handlerClass, scope) => scopedInstanceOf(handlerClass, scope, child),
     async close() {
       instances.clear();
-      await child.unbindAllAsync();
+      await unbindAll(child);
     },
   };
 }
 
-async function instanceOf(handlerClass: HandlerClass, child: Container): Promise<object> {
-  // The class is only a token here. It may be abstract and bound to another class.
-  const token = handlerClass as AbstractNewable<object>;
+async function instanceOf(handlerClass: ResolvableClass, child: Container): Promise<object> {
   try {
-    if (!child.isBound(token)) child.bind(token).toSelf().inSingletonScope();
-    return await child.getAsync(token);
+    if (!child.isBound(handlerClass)) {
+      ensureInjectable(handlerClass, child);
+      const binding = child.bind(handlerClass).toSelf();
+      if (isWorkflowClass(handlerClass)) binding.inTransientScope();
+      else binding.inSingletonScope();
+    }
+    return await child.getAsync(handlerClass);
   } catch (error) {
-    throw resolutionError(handlerClass, error);
+    if (typeof error === 'object' && error !== null && INVERSIFY_ERROR in error)
+      throw bindingError(handlerClass, error);
+    const message = `handler class ${handlerClass.name} could not be created: ${firstLine(error)}`;
+    throw new PulseworkError('START_FAILED', message, { cause: error });
   }
 }
 
-function resolutionError(handlerClass: HandlerClass, error: unknown): PulseworkError {
-  const subject = `handler class ${handlerClass.name}`;
-  const said = firstLine(error);
-  if (typeof error === 'object' && error !== null && INVERSIFY_ERROR in error) {
-    const remedy =
-      'bind every dependency in the container given to inversifyResolver(), and put @injectable() on the class and @inject(token) on each constructor parameter';
-    return new ConfigurationError([`${subject}: inversify could not create it: ${said} Remedy: ${remedy}`]);
+/** `@injectable()` passes the types from `emitDecoratorMetadata` to Inversify. Version 6 needs it on every class. */
+function ensureInjectable(handlerClass: ResolvableClass, container: Container): void {
+  if (handlerClass.length === 0 && !isVersion6(container)) return;
+  try {
+    injectable()(handlerClass);
+  } catch {
+    // The class already has the decorator.
   }
-  return new PulseworkError('START_FAILED', `${subject} could not be created: ${said}`, { cause: error });
+}
+
+async function isScoped(handlerClass: ResolvableClass, declared: boolean, parent: Container): Promise<boolean> {
+  const roots = await planOf(handlerClass, parent);
+  const { own, shared } = splitAtSingletons(roots);
+  const subject = `handler class ${handlerClass.name}`;
+  if (shared.some(({ token }) => token === DELIVERY))
+    throw new ConfigurationError([
+      `${subject}: a singleton depends on DELIVERY and would keep the first message; bind it with inRequestScope()`,
+    ]);
+  if (declared && roots.some(({ scope }) => scope === 'Singleton'))
+    throw new ConfigurationError([
+      `${subject}: it has scope "message" but is bound as a singleton; remove the binding or use inRequestScope()`,
+    ]);
+  return own.some(({ token, scope }) => scope === 'Request' || token === DELIVERY);
+}
+
+/** Returns the dependency tree without creating any instance. */
+async function planOf(handlerClass: ResolvableClass, parent: Container): Promise<readonly PlannedBinding[]> {
+  const container = withDelivery(parent, undefined);
+  let plan: readonly PlannedBinding[] | undefined;
+  observe(container, (roots) => {
+    plan = roots;
+    throw new Error('resolution cancelled after planning');
+  });
+  try {
+    if (!container.isBound(handlerClass)) {
+      ensureInjectable(handlerClass, container);
+      container.bind(handlerClass).toSelf().inTransientScope();
+    }
+    await container.getAsync(handlerClass);
+  } catch (error) {
+    if (plan === undefined) throw bindingError(handlerClass, error);
+  }
+  return plan ?? [];
+}
+
+async function scopedInstanceOf(
+  handlerClass: ResolvableClass,
+  scope: MessageScope,
+  parent: Container,
+): Promise<object> {
+  const container = withDelivery(parent, scope.batch ?? scope.delivery);
+  const isUnbound = !container.isBound(handlerClass);
+  // A singleton of this container lasts for one message, and supports `@preDestroy`.
+  if (isUnbound) container.bind(handlerClass).toSelf().inSingletonScope();
+  observe(
+    container,
+    (roots) =>
+      disposableTokens(roots.flatMap((root) => (isUnbound && root.token === handlerClass ? root.dependencies : root))),
+    (instance) => scope.use(instance),
+  );
+  try {
+    return await container.getAsync(handlerClass);
+  } finally {
+    scope.use({ [Symbol.asyncDispose]: () => unbindAll(container) });
+  }
+}
+
+function withDelivery(parent: Container, delivery: unknown): Container {
+  const container = childOf(parent);
+  container
+    .bind(DELIVERY)
+    .toDynamicValue(() => delivery)
+    .inTransientScope();
+  return container;
+}
+
+/** The request-scoped services that no singleton holds. */
+function disposableTokens(roots: readonly PlannedBinding[]): ReadonlySet<unknown> {
+  const { own, shared } = splitAtSingletons(roots);
+  const tokens = new Set(own.filter(({ scope }) => scope === 'Request').map(({ token }) => token));
+  for (const { token } of shared) tokens.delete(token);
+  return tokens;
+}
+
+/** Separates singletons and their dependencies from the bindings that each resolution creates. */
+function splitAtSingletons(roots: readonly PlannedBinding[]): Record<'own' | 'shared', PlannedBinding[]> {
+  const parts: Record<'own' | 'shared', PlannedBinding[]> = { own: [], shared: [] };
+  const visit = (binding: PlannedBinding, above: 'own' | 'shared'): void => {
+    const part = binding.scope === 'Singleton' ? 'shared' : above;
+    parts[part].push(binding);
+    for (const dependency of binding.dependencies) visit(dependency, part);
+  };
+  for (const root of roots) visit(root, 'own');
+  return parts;
+}
+
+function bindingError(handlerClass: ResolvableClass, error: unknown): ConfigurationError {
+  const remedy =
+    'bind every dependency in the container given to inversifyResolver(), and put @injectable() on the class and @inject(token) on each constructor parameter';
+  return new ConfigurationError([
+    `handler class ${handlerClass.name}: inversify could not create it: ${firstLine(error)} Remedy: ${remedy}`,
+  ]);
 }
 
 /** Inversify errors span many lines. The first line names the binding. */

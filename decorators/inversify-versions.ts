@@ -1,0 +1,142 @@
+// One interface to Inversify 6, 7 and 8, which differ in child containers, unbinding and access to resolution plans.
+
+/** A binding in a resolution plan. */
+export interface PlannedBinding {
+  readonly token: unknown;
+  /** `Singleton`, `Request` or `Transient`. Undefined for an alias. */
+  readonly scope: string | undefined;
+  readonly dependencies: readonly PlannedBinding[];
+}
+
+/** Receives each plan before it is resolved. Returns the tokens whose request-scoped instances must be reported. */
+type OnPlan = (roots: readonly PlannedBinding[]) => ReadonlySet<unknown>;
+type OnInstance = (instance: unknown) => void;
+
+interface Binding {
+  readonly id: number;
+  readonly serviceIdentifier: unknown;
+  readonly scope?: string;
+}
+
+interface Request6 {
+  readonly bindings: readonly Binding[];
+  readonly childRequests: readonly Request6[];
+  readonly requestScope: Map<number, unknown>;
+}
+interface Context6 {
+  readonly plan: { readonly rootRequest: Request6 };
+}
+type Next6 = (args: { readonly contextInterceptor: (context: Context6) => Context6 }) => unknown;
+interface Container6 {
+  createChild(): unknown;
+  applyMiddleware(middleware: (next: Next6) => Next6): void;
+}
+
+interface ServiceNode {
+  readonly bindings?: BindingNode | BindingNode[];
+}
+interface BindingNode {
+  readonly binding: Binding;
+  readonly constructorParams?: readonly (ServiceNode | undefined)[];
+  readonly propertyParams?: ReadonlyMap<unknown, ServiceNode>;
+  readonly params?: readonly ServiceNode[];
+  readonly redirection?: ServiceNode;
+  readonly redirections?: BindingNode[];
+}
+interface PluginApi {
+  onPlan(handler: (options: unknown, plan: { readonly tree: { readonly root: ServiceNode } }) => void): void;
+}
+interface Container7 {
+  register(plugin: new () => object): void;
+  onActivation(token: unknown, handler: (context: unknown, instance: unknown) => unknown): void;
+}
+
+const IS_PLUGIN = Symbol.for('@inversifyjs/plugin/isPlugin');
+
+export function isVersion6(container: object): container is Container6 {
+  return 'applyMiddleware' in container;
+}
+
+/** Uses the parent's own class, because a process may have loaded both the ESM and CommonJS builds of Inversify. */
+export function childOf<C extends object>(parent: C): C {
+  if (isVersion6(parent)) return parent.createChild() as C;
+  let base = parent.constructor;
+  // A subclass may have a different constructor.
+  while (Reflect.getPrototypeOf(base) !== Function.prototype) base = Reflect.getPrototypeOf(base) as typeof base;
+  return Reflect.construct(base, [{ parent }]) as C;
+}
+
+export async function unbindAll(container: { unbindAll(): unknown; unbindAllAsync?(): Promise<void> }): Promise<void> {
+  await (container.unbindAllAsync?.() ?? container.unbindAll());
+}
+
+/** Observes every resolution that starts in `container`. An error from `onPlan` cancels the resolution. */
+export function observe(container: object, onPlan: OnPlan, onInstance: OnInstance = () => undefined): void {
+  if (isVersion6(container)) observeWithMiddleware(container, onPlan, onInstance);
+  else observeWithPlugin(container as Container7, onPlan, onInstance);
+}
+
+function observeWithPlugin(container: Container7, onPlan: OnPlan, onInstance: OnInstance): void {
+  const activated = (_: unknown, instance: unknown): unknown => {
+    onInstance(instance);
+    return instance;
+  };
+  container.register(
+    class {
+      readonly [IS_PLUGIN] = true;
+      load(api: PluginApi): void {
+        api.onPlan((_, { tree }) => {
+          for (const token of onPlan(bindingsOf(tree.root))) container.onActivation(token, activated);
+        });
+      }
+    },
+  );
+}
+
+function bindingsOf(service: ServiceNode | undefined): PlannedBinding[] {
+  return [service?.bindings ?? []].flat().map((node) => {
+    const { binding, constructorParams = [], propertyParams, params = [], redirection, redirections = [] } = node;
+    const services = [
+      ...constructorParams,
+      ...(propertyParams?.values() ?? []),
+      ...params,
+      redirection,
+      { bindings: redirections },
+    ];
+    return { token: binding.serviceIdentifier, scope: binding.scope, dependencies: services.flatMap(bindingsOf) };
+  });
+}
+
+/** Version 6 does not run a child container's activation hooks for its parent's bindings, so read the request cache. */
+function observeWithMiddleware(container: Container6, onPlan: OnPlan, onInstance: OnInstance): void {
+  container.applyMiddleware((next) => (args) => {
+    let report = (): void => undefined;
+    const contextInterceptor = (context: Context6): Context6 => {
+      const { rootRequest } = context.plan;
+      const tokens = new Map<number, unknown>();
+      const wanted = onPlan(bindingsOfRequest(rootRequest, tokens));
+      report = () => {
+        for (const [id, instance] of rootRequest.requestScope) {
+          if (!wanted.has(tokens.get(id))) continue;
+          if (instance instanceof Promise) instance.then(onInstance, () => undefined);
+          else onInstance(instance);
+        }
+      };
+      return context;
+    };
+    try {
+      return next({ ...args, contextInterceptor });
+    } finally {
+      report();
+    }
+  });
+}
+
+function bindingsOfRequest({ bindings, childRequests }: Request6, tokens: Map<number, unknown>): PlannedBinding[] {
+  const dependencies = childRequests.flatMap((child) => bindingsOfRequest(child, tokens));
+  const [binding] = bindings;
+  // A multi-injection has a child request for each binding.
+  if (binding === undefined || bindings.length > 1) return dependencies;
+  tokens.set(binding.id, binding.serviceIdentifier);
+  return [{ token: binding.serviceIdentifier, scope: binding.scope, dependencies }];
+}

@@ -1,0 +1,98 @@
+// Finds the decorated providers of a Nest application, and resolves them for the runtime.
+import { ContextIdFactory, ModuleRef } from '@nestjs/core';
+import type { ContextId, ModulesContainer } from '@nestjs/core';
+import { ConfigurationError } from '../src/index.js';
+import type { MessageScope, ResolvableClass } from '../src/index.js';
+import { isDecorated, isWorkflowClass } from './class-record.js';
+
+type Module = NonNullable<ReturnType<ModulesContainer['get']>>;
+type Wrapper = NonNullable<ReturnType<Module['providers']['get']>>;
+
+interface Provider {
+  readonly wrapper: Wrapper;
+  readonly moduleRef: ModuleRef;
+}
+
+export class NestProviders {
+  readonly #providers = new Map<ResolvableClass, Provider>();
+
+  constructor(modules: ModulesContainer) {
+    for (const host of modules.values()) {
+      const moduleRef = host.getProviderByKey<ModuleRef>(ModuleRef).instance;
+      for (const wrapper of [...host.providers.values(), ...host.controllers.values()]) {
+        const found = decoratedClassOf(wrapper);
+        if (found !== undefined && !wrapper.isAlias) this.#providers.set(found, { wrapper, moduleRef });
+      }
+    }
+  }
+
+  get handlers(): readonly ResolvableClass[] {
+    return [...this.#providers.keys()].filter(isDecorated);
+  }
+
+  get workflows(): readonly ResolvableClass[] {
+    return [...this.#providers.keys()].filter(isWorkflowClass);
+  }
+
+  isScoped(handlerClass: ResolvableClass, declared: boolean): boolean {
+    const { wrapper } = this.#providerOf(handlerClass);
+    if (declared && wrapper.isDependencyTreeStatic() && wrapper.metatype !== handlerClass)
+      throw new ConfigurationError([
+        `class ${handlerClass.name}: it has scope "message" but its provider is a singleton; set scope: Scope.REQUEST on the provider`,
+      ]);
+    return !wrapper.isDependencyTreeStatic();
+  }
+
+  resolve(handlerClass: ResolvableClass): Promise<object> {
+    if (isWorkflowClass(handlerClass)) return this.#create(handlerClass, ContextIdFactory.create());
+    const { wrapper, moduleRef } = this.#providerOf(handlerClass);
+    return moduleRef.resolve(wrapper.token);
+  }
+
+  async resolveScoped(handlerClass: ResolvableClass, scope: MessageScope): Promise<object> {
+    const { wrapper, moduleRef } = this.#providerOf(handlerClass);
+    const contextId = ContextIdFactory.create();
+    moduleRef.registerRequestByContextId(scope.batch ?? scope.delivery, contextId);
+    try {
+      return await this.#create(handlerClass, contextId);
+    } finally {
+      for (const each of scopedTree(wrapper, new Set())) {
+        const { isResolved, instance } = each.getInstanceByContextId(contextId);
+        if (isResolved === true) scope.use(instance);
+      }
+    }
+  }
+
+  /** Creates a new instance, even of a class that Nest treats as a singleton. */
+  #create(handlerClass: ResolvableClass, contextId: ContextId): Promise<object> {
+    const { wrapper, moduleRef } = this.#providerOf(handlerClass);
+    if (wrapper.isDependencyTreeStatic() && wrapper.metatype === handlerClass) return moduleRef.create(handlerClass);
+    return moduleRef.resolve(wrapper.token, contextId);
+  }
+
+  #providerOf(handlerClass: ResolvableClass): Provider {
+    const provider = this.#providers.get(handlerClass);
+    if (provider !== undefined) return provider;
+    throw new ConfigurationError([`class ${handlerClass.name}: add it to the "providers" of a Nest module`]);
+  }
+}
+
+/** A request-scoped factory has no instance yet, so only its token can name the class. */
+function decoratedClassOf(wrapper: Wrapper): ResolvableClass | undefined {
+  const { instance, metatype, token } = wrapper;
+  const prototype = typeof instance === 'object' && instance !== null ? Reflect.getPrototypeOf(instance) : null;
+  const candidates = [metatype, prototype?.constructor, wrapper.isDependencyTreeStatic() ? undefined : token];
+  return candidates.find(
+    (each): each is ResolvableClass => typeof each === 'function' && (isDecorated(each) || isWorkflowClass(each)),
+  );
+}
+
+/** The request-scoped providers in a dependency tree, dependencies first. */
+function scopedTree(wrapper: Wrapper | undefined, seen: Set<Wrapper>): Wrapper[] {
+  if (wrapper === undefined || seen.has(wrapper) || wrapper.isDependencyTreeStatic()) return [];
+  seen.add(wrapper);
+  const parameters = wrapper.getCtorMetadata() as Wrapper[] | undefined;
+  const properties = wrapper.getPropertiesMetadata() as { readonly wrapper: Wrapper }[] | undefined;
+  const dependencies = [...(parameters ?? []), ...(properties ?? []).map((property) => property.wrapper)];
+  return [...dependencies.flatMap((dependency) => scopedTree(dependency, seen)), wrapper];
+}
