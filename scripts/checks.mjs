@@ -7,7 +7,7 @@ const CHECKS = [
   ['lint', ['oxlint']],
   ['build', ['node', 'scripts/build.mjs']],
   ['publint', ['publint', '--strict']],
-  ['attw', ['attw', '--pack', '--profile', 'esm-only', '--no-emoji', '--no-color']],
+  ['attw', ['attw', '--pack', '--no-emoji', '--no-color']],
 ];
 
 /** All of them, so that one run shows all that is wrong. @returns {Promise<string[]>} the names of those that failed */

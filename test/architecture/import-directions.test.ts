@@ -85,7 +85,12 @@ const RULES: Readonly<Record<string, Rule>> = {
   // Of the broker the types of `inject`.
   'src/testing.ts': { parts: ['src/testing', 'src/broker', 'src/stores/memory'], packages: [] },
   // Sugar: sees what a user sees. Only the entry point for inversify loads inversify.
-  'decorators/inversify.ts': { parts: ['src/index.ts'], packages: ['inversify'] },
+  'decorators/inversify.ts': { parts: ['src/index.ts', 'decorators'], packages: ['inversify'] },
+  'decorators/nestjs.ts': {
+    parts: ['src/index.ts', 'src/workflow.ts', 'decorators/nestjs-providers.ts'],
+    packages: ['@nestjs'],
+  },
+  'decorators/nestjs-providers.ts': { parts: ['src/index.ts', 'decorators'], packages: ['@nestjs'] },
   decorators: { parts: ['src/index.ts'], packages: [SCHEMA] },
   examples: {
     parts: [],
