@@ -14,6 +14,7 @@ export default defineConfig({
       { find: /^pulsework$/, replacement: at('./src/index.ts') },
       { find: /^pulsework\/decorators$/, replacement: at('./decorators/index.ts') },
       { find: /^pulsework\/inversify$/, replacement: at('./decorators/inversify.ts') },
+      { find: /^pulsework\/nestjs$/, replacement: at('./decorators/nestjs.ts') },
       { find: /^pulsework\/(\w+)$/, replacement: at('./src/$1.ts') },
     ],
   },
