@@ -3,7 +3,7 @@
 import { deadLetterMessage } from '../../core/outcome/dead-letter.js';
 import { isClosed, toError } from '../../core/base/errors.js';
 import type { EncodedMessage } from '../../core/message/message.js';
-import type { DeadLetterSettlement } from '../../core/outcome/settlement.js';
+import type { DeadLetterSettlement, GiveUp } from '../../core/outcome/settlement.js';
 import type { Clock } from '../../ports/clock.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
 import type { Environment } from '../../system/environment.js';
@@ -15,6 +15,7 @@ import { isPermanent } from '../base/publish-failure.js';
 import type { PublishFailure } from '../base/publish-failure.js';
 import type { Publishers } from '../publish/publishers.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
+import { abandonedStepReply } from './abandoned-step.js';
 
 export interface DeadLetterPublisherOptions {
   readonly plan: HandlerPlan;
@@ -39,6 +40,24 @@ export class DeadLetterPublisher {
   /** The reason, if the last dead letter could not be published. */
   get degraded(): string | undefined {
     return this.#failing;
+  }
+
+  /** Fails the remote workflow step that sent an abandoned message, if any. Returns a failure that is worth a retry. */
+  async failRemoteStep(
+    record: DeliveryRecord,
+    settlement: DeadLetterSettlement | GiveUp,
+    { observer }: PendingSettlement,
+  ): Promise<PublishFailure | undefined> {
+    const { plan, publishers, logger } = this.#options;
+    const reply = abandonedStepReply(record.message.properties, settlement.failure, plan);
+    const failure = reply && (await publishers.publishAll([reply], observer));
+    if (failure === undefined || failure.kind === 'passing') return failure;
+    // The reply address comes from the message, so it may never become valid.
+    logger.error('the failure of a remote step could not be sent to its workflow', {
+      ...record.lineFields(plan.name),
+      error: failure.error,
+    });
+    return undefined;
   }
 
   /** Undefined when the original may be acknowledged: its dead letter has a receipt, or the handler dealt with it. */

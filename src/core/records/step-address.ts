@@ -1,0 +1,62 @@
+// The JSON format of remote step addresses and replies. Any service can read and write it.
+import { PulseworkError, describeValue, toError } from '../base/errors.js';
+import { isDurationMs } from '../base/options.js';
+import { fullTopicName } from '../message/topic-name.js';
+import type { JournalError } from './workflow-journal.js';
+
+/** The message property that holds a remote step's `StepAddress` as JSON. */
+export const STEP_PROPERTY = 'pulsework-workflow-step';
+
+/** Identifies a remote step and its reply topic. */
+export interface StepAddress {
+  readonly v: 1;
+  /** Full name of the workflow's event topic. */
+  readonly replyTo: string;
+  /** The workflow name. */
+  readonly name: string;
+  readonly id: string;
+  readonly run: number;
+  readonly at: number;
+  readonly step: string;
+  readonly attempt: number;
+  readonly idempotencyKey: string;
+}
+
+/** The payload of a `step-done` event. The step succeeded unless `error` is set. */
+export interface StepDone {
+  readonly run: number;
+  readonly at: number;
+  readonly attempt: number;
+  readonly value?: unknown;
+  readonly error?: JournalError | undefined;
+  /** `false` disables retries; a number is a delay in milliseconds. @default true, which uses the step's policy */
+  readonly retry?: boolean | number | undefined;
+}
+
+export function isStepDone(value: unknown): value is StepDone {
+  const { run, at, attempt, error, retry } = (value ?? {}) as Readonly<Record<string, unknown>>;
+  if (typeof run !== 'number' || typeof at !== 'number' || typeof attempt !== 'number') return false;
+  if (error !== undefined && !isJournalError(error)) return false;
+  return retry === undefined || typeof retry === 'boolean' || isDurationMs(retry);
+}
+
+export function isJournalError(value: unknown): value is JournalError {
+  const { name, message } = (value ?? {}) as Readonly<Record<string, unknown>>;
+  return typeof name === 'string' && typeof message === 'string';
+}
+
+/** @throws PulseworkError WORKFLOW_VALUE_INVALID if `text` is not a valid step address */
+export function stepAddress(text: string): StepAddress {
+  try {
+    const address = JSON.parse(text) as Readonly<Partial<Record<keyof StepAddress, unknown>>>;
+    const { v, replyTo, id } = address;
+    if (v === 1 && typeof replyTo === 'string' && typeof id === 'string' && isStepDone(address)) {
+      fullTopicName(replyTo);
+      return address as unknown as StepAddress;
+    }
+    throw new TypeError(`expected "v": 1 and all required fields; "v" is ${describeValue(v)}`);
+  } catch (error) {
+    const rule = `the property ${STEP_PROPERTY} is not a valid workflow step address: ${toError(error).message}`;
+    throw new PulseworkError('WORKFLOW_VALUE_INVALID', rule);
+  }
+}
