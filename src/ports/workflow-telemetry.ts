@@ -4,13 +4,22 @@ import type { MessageProperties } from '../core/message/properties.js';
 import type { JournalError, WorkflowStatus } from '../core/records/workflow-journal.js';
 import type { WorkflowCount, WorkflowProgress } from './workflow-progress.js';
 
+/** An event that a caller or another workflow writes directly to the store. */
+export interface DirectEvent {
+  readonly workflow: string;
+  readonly id: string;
+  /** For example `start` or `signal`. */
+  readonly kind: string;
+}
+
 /** Each method is optional; as in `Telemetry`. */
 export interface WorkflowHooks {
   /**
    * Extracts context, usually a trace context, from a message that starts a workflow or sends it an event. It is stored
    * and passed to later activations in any process, as `context` or in `causes`.
+   * @param direct set if the event is stored without a message. `properties` are then empty, unless a workflow sent it.
    */
-  contextOf?(properties: MessageProperties): MessageProperties;
+  contextOf?(properties: MessageProperties, direct?: DirectEvent): MessageProperties;
   /** Called when this process starts executing a workflow. Return undefined to ignore the activation. */
   startActivation?(start: ActivationStart): ActivationObserver | undefined;
   /** Called after this process has stored a progress event. */

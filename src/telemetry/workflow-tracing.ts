@@ -14,6 +14,7 @@ import type {
   StepEnd,
   StepObserver,
   StepStart,
+  DirectEvent,
 } from '../ports/workflow-telemetry.js';
 import { readableText } from './failure-facts.js';
 import type { MessageCarrier } from './message-carrier.js';
@@ -40,7 +41,8 @@ export class WorkflowTracing {
   }
 
   /** Uses the active run's context, or the message's if there is no context manager. */
-  contextOf(properties: MessageProperties): MessageProperties {
+  contextOf(properties: MessageProperties, direct?: DirectEvent): MessageProperties {
+    if (direct !== undefined) return this.#directContext(properties, direct);
     const { carrier } = this.#parts;
     const active = contextApi.active();
     return validSpanOf(active) === undefined ? carrier.contextOf(properties) : carrier.inject(active, {});
@@ -68,6 +70,16 @@ export class WorkflowTracing {
         openSpans.end(span);
       },
     };
+  }
+
+  /** Records a span for the event, so that a workflow has one trace even if its caller has none. */
+  #directContext(properties: MessageProperties, { workflow, id, kind }: DirectEvent): MessageProperties {
+    const { tracer, carrier } = this.#parts;
+    const parent = Object.keys(properties).length === 0 ? contextApi.active() : carrier.extract(properties);
+    const attributes = { [names.WORKFLOW_NAME]: workflow, [names.WORKFLOW_ID]: id };
+    const span = tracer.startSpan(`${kind} ${workflow}`, { kind: SpanKind.PRODUCER, attributes }, parent);
+    span.end();
+    return carrier.inject(trace.setSpan(parent, span), {});
   }
 
   #startStep({ command, name, attempt }: StepStart, workflow: Attributes, parent: Context): StepObserver {

@@ -5,6 +5,7 @@ import type {
   ActivationEnd,
   ActivationObserver,
   ActivationStart,
+  DirectEvent,
   StepEnd,
   StepObserver,
   StepStart,
@@ -32,10 +33,10 @@ export class WorkflowTelemetry {
   }
 
   /** Extracts the trace context to store, if any. */
-  contextOf(properties: MessageProperties): MessageProperties | undefined {
+  contextOf(properties: MessageProperties, direct?: DirectEvent): MessageProperties | undefined {
     const hooks = this.#host.workflowHooks;
     if (hooks.contextOf === undefined) return undefined;
-    const context = this.#host.contain('contextOf', () => ({ ...hooks.contextOf?.(properties) }));
+    const context = this.#host.contain('contextOf', () => ({ ...hooks.contextOf?.(properties, direct) }));
     return context === undefined || Object.keys(context).length === 0 ? undefined : context;
   }
 
