@@ -83,8 +83,7 @@ export class ConsumerLoop {
       disposition = attempt?.postponed;
       if (disposition === undefined) {
         const invoked = attempt?.outcome ?? invoke(record);
-        const result = invoked instanceof Promise ? await invoked : invoked;
-        scheduler.invoked(record, result);
+        const result = scheduler.invoked(record, invoked instanceof Promise ? await invoked : invoked);
         const settled = settler.settle(record, result);
         disposition = settled instanceof Promise ? await settled : settled;
       }
@@ -119,9 +118,11 @@ export class ConsumerLoop {
 
   /** Retries the message that blocks `key` with a reset attempt count. @returns false if the key is not blocked. */
   release(key: MessageKey): boolean {
-    const record = this.#options.scheduler.blockedKeys.take(key);
+    const { blockedKeys } = this.#options.scheduler;
+    const wasRunning = blockedKeys.ignoreAbandonedRun(key);
+    const record = blockedKeys.take(key);
     if (record !== undefined) void this.#resetAttempts(record);
-    return record !== undefined;
+    return wasRunning || record !== undefined;
   }
 
   /** Applies `deadLetter` to the message that blocks `key`. @returns false if the key is not blocked. */

@@ -4,7 +4,6 @@ import { isClosed } from '../core/base/errors.js';
 import type { MessageId } from '../core/message/message-id.js';
 import type { Clock } from '../ports/clock.js';
 import type { Subscription } from '../ports/transport.js';
-import { AckTimeoutTracker } from '../redelivery/ack-timeout-tracker.js';
 import type { StallRegistry } from '../system/stall-registry.js';
 import type { PortCalls } from './base/port-calls.js';
 import { BatchDrain } from './batch-drain.js';
@@ -12,6 +11,7 @@ import { ConsumerLoop } from './consumer-loop.js';
 import { HandlerLog } from './hooks/handler-log.js';
 import type { PluginHost } from './hooks/plugin-host.js';
 import type { TelemetryHost } from './hooks/telemetry-host.js';
+import { AckTimeouts } from './invoke/ack-timeouts.js';
 import { AttemptRecorder } from './invoke/attempt-recorder.js';
 import { HandlerInvoker } from './invoke/handler-invoker.js';
 import { RunTimeouts } from './invoke/run-timeouts.js';
@@ -121,7 +121,8 @@ function createShared(services: Services): Shared {
     changed: (reason, on) => stalls.pauseChanged(reason, on, outage.down),
   });
   const names = plan.outage.map(({ dependency }) => dependency);
-  const outage: Outage = new Outage({ pauses, dependencies, names, maxInFlight: plan.maxInFlight, wake });
+  const detected = plan.outage.filter(({ errors }) => errors.length > 0).map(({ dependency }) => dependency);
+  const outage: Outage = new Outage({ pauses, dependencies, names, detected, maxInFlight: plan.maxInFlight, wake });
   const orderedNegativeAcks =
     plan.ordering === 'key' ? new OrderedNegativeAcks({ subscription, connections, clock }) : undefined;
   const registry = new DeliveryRegistry({
@@ -129,7 +130,7 @@ function createShared(services: Services): Shared {
     duplicateWindowMs,
     confirmsAcks: transport.capabilities.has('ack-receipts'),
     isTransactional: plan.transactional !== undefined,
-    brokerCounts: plan.ackTimeoutMs === undefined && plan.transactional === undefined,
+    brokerCounts: plan.transactional === undefined,
     isConnected: (message) => connections.has(message),
     holdsAgain: (message) => plan.ordering === 'none' || orderedNegativeAcks?.failedBefore(message) === true,
     redeliver: (ids) => requestRedelivery(services, ids),
@@ -161,7 +162,8 @@ function createInvoker(shared: Shared): HandlerInvoker {
     ...shared,
     currentDelivery,
     timeouts: plan.timeoutMs === undefined ? undefined : createTimeouts(shared, plan.timeoutMs),
-    ackTimeouts: plan.ackTimeoutMs === undefined ? undefined : createAckTimeouts(shared, plan.ackTimeoutMs),
+    ackTimeouts:
+      plan.ackTimeoutMs === undefined ? undefined : new AckTimeouts({ ...shared, timeoutMs: plan.ackTimeoutMs }),
     idempotency: (record) => ({
       ...services,
       prepare: (message, index) => followUps.prepare(record, message, index),
@@ -179,29 +181,6 @@ function createTimeouts(shared: Shared, timeoutMs: number): RunTimeouts {
     wake();
   };
   return new RunTimeouts({ ...shared, timeoutMs, onAbandoned });
-}
-
-function createAckTimeouts(shared: Shared, timeoutMs: number): AckTimeoutTracker {
-  const { plan, registry, clock, random, logger } = shared;
-  const handler = plan.name;
-  return new AckTimeoutTracker({
-    clock,
-    timeoutMs,
-    backoff: plan.ackTimeoutBackoff,
-    random,
-    redeliver: async (ids) => {
-      logger.warn('ack timeout exceeded; requesting redelivery while the handler is still running', {
-        handler,
-        deliveries: ids.length,
-        ackTimeoutMs: timeoutMs,
-      });
-      await requestRedelivery(shared, ids);
-      for (const id of ids) registry.recordAckTimeout(id);
-    },
-    onRequestFailed: (error) => logger.warn('redelivery request failed; retrying', { handler, error }),
-    onBackoffFailed: (error) =>
-      logger.error('"ackTimeoutBackoff" failed; using "ackTimeoutMs" without backoff', { handler, error }),
-  });
 }
 
 function createSettler(shared: Shared, limits: HoldingLimits): Settler {

@@ -97,6 +97,7 @@ export class Settler {
     const { telemetry, reporter } = this.#options;
     telemetry.dropped(record.observer);
     if (result === 'postponed') return NOT_NOW;
+    if (result === 'reassigned') return GIVEN_BACK;
     reporter.interrupted(record);
     return this.leave(record);
   }
