@@ -120,7 +120,9 @@ export const MIGRATIONS: readonly string[] = [
  * Changes that older releases can ignore, such as a table, an index or a column with a default. They are counted apart
  * from the format version, which allows a rolling deploy and a rollback. They run after all migrations. Only append.
  */
-export const ADDITIONS: readonly string[] = [];
+export const ADDITIONS: readonly string[] = [
+  'CREATE INDEX outbox_topic ON outbox (topic, id) WHERE number IS NULL AND refused IS NULL',
+];
 
 /** How many migrations and additions a schema has. */
 interface Format {

@@ -110,7 +110,10 @@ export const TABLE_MIGRATIONS: readonly string[] = [
    CREATE INDEX pulsework_workflow_outgoing_key ON pulsework_workflow_outgoing (key, seq);`,
 ];
 
-const TABLE_ADDITIONS: Additions = {};
+const TABLE_ADDITIONS: Additions = {
+  pulsework_outbox_topic:
+    'CREATE INDEX pulsework_outbox_topic ON pulsework_outbox (topic, id) WHERE number IS NULL AND refused_ms IS NULL',
+};
 
 /** Leaves all other tables untouched. */
 export function tablesFormat(migrations: readonly string[] = TABLE_MIGRATIONS, additions: Additions = TABLE_ADDITIONS): SqliteFormat {
