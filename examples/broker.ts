@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { PulseworkError } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
-import { wire } from 'pulsework/wire';
+import { wireFromEnv } from 'pulsework/wire';
 
 const serviceUrl = process.env['PULSAR_URL'] ?? '';
 /** Child processes share their parent's run id. */
@@ -10,7 +10,7 @@ const startedBy = process.env['EXAMPLE_RUN'];
 const run = startedBy ?? randomUUID();
 process.env['EXAMPLE_RUN'] = run;
 
-export const transport = serviceUrl === '' ? embedded() : wire({ serviceUrl });
+export const transport = serviceUrl === '' ? embedded() : wireFromEnv();
 
 /** On a real broker, each run uses new topics so that it sees no old messages. The topics are not deleted. */
 export const topics = serviceUrl === '' ? undefined : (name: string) => `example-${run}-${name}`;

@@ -13,10 +13,12 @@ export type { TransactionId } from './core/message/transaction-id.js';
 export type { InTransaction, Transaction, TransactionOptions, TransactionState } from './ports/transaction.js';
 export type { TopicSchema, WireSchema } from './transports/wire/cluster/topic-schema.js';
 export { WireTransport, wire } from './transports/wire/wire-transport.js';
+export { wireFromEnv } from './transports/wire/wire-from-env.js';
 export {
   basicAuthentication,
   tlsAuthentication,
   tokenAuthentication,
+  tokenFileAuthentication,
 } from './transports/wire/authentication/authentication.js';
 export type {
   Authentication,

@@ -1,8 +1,14 @@
 // Routes messages with the Java client's default hash, so both clients send a key to the same partition.
-import { javaStringHash, keyText } from '../../core/message/key-hash.js';
+import { KEY_HASHES, keyText } from '../../core/message/key-hash.js';
+import type { KeyHash } from '../../core/message/key-hash.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 
 /** @param turn counts up with each message; used for messages without a key. */
-export function partitionFor(message: EncodedMessage, partitions: number, turn: number): number {
-  return (message.key === undefined ? turn : javaStringHash(keyText(message.key))) % partitions;
+export function partitionFor(
+  message: EncodedMessage,
+  partitions: number,
+  turn: number,
+  hash: KeyHash = 'java',
+): number {
+  return (message.key === undefined ? turn : KEY_HASHES[hash](keyText(message.key))) % partitions;
 }

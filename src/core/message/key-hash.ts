@@ -1,6 +1,10 @@
 // Key hashes for partition routing, Key_Shared and Failover. They must match the Java client, so that every client
 // routes a key the same way.
+import { boostHash } from './boost-hash.js';
 import type { MessageKey } from './message.js';
+
+export const KEY_HASHES = { java: javaStringHash, murmur3, boost: boostHash } as const;
+export type KeyHash = keyof typeof KEY_HASHES;
 
 const encoder = new TextEncoder();
 /** Reused for short keys to avoid an allocation per message. Valid within one call only. */

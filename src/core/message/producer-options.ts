@@ -28,7 +28,7 @@ export interface ProducerOptions {
   readonly batching?: boolean | ProducerBatching | undefined;
   /** Splits messages above the broker's size limit into chunks. Cannot be combined with `batching`. @default false */
   readonly chunking?: boolean | undefined;
-  /** The timeout from publishing to the receipt. @default 30 s */
+  /** The timeout from publishing to the receipt. The runtime's `callTimeoutMs` also applies. @default 30 s */
   readonly sendTimeoutMs?: number | undefined;
   /** @default 'shared' */
   readonly accessMode?: AccessMode | undefined;
@@ -81,7 +81,7 @@ export function checkProducerFields(
   if (typeof batching !== 'boolean') checkBatching(`${prefix}batching`, batching, check);
 }
 
-export function checkBatching(name: string, batching: unknown, check: OptionChecker): void {
+function checkBatching(name: string, batching: unknown, check: OptionChecker): void {
   if (batching === undefined || !check.object(name, batching)) return;
   check.unknownOptions(batching, ['maxMessages', 'maxBytes', 'maxDelayMs', 'byKey']);
   check.positiveInteger(`${name}.maxMessages`, batching['maxMessages']);
@@ -101,6 +101,16 @@ export type ResolvedBatching = { readonly [K in keyof ProducerBatching]-?: NonNu
 /** Undefined if batching is off. */
 export function resolveBatching(batching: ProducerOptions['batching'] = false): ResolvedBatching | undefined {
   if (batching === false) return undefined;
-  const { maxMessages = 1_000, maxBytes = 128 * 1024, maxDelayMs = 0, byKey = true } = batching === true ? {} : batching;
+  const {
+    maxMessages = 1_000,
+    maxBytes = 128 * 1024,
+    maxDelayMs = 0,
+    byKey = true,
+  } = batching === true ? {} : batching;
   return { maxMessages, maxBytes, maxDelayMs, byKey };
+}
+
+/** The clusters to name in a message. Brokers reserve `__local__` for a message that is not replicated. */
+export function replicationTargets({ replicationClusters }: ProducerOptions): readonly string[] | undefined {
+  return replicationClusters?.length === 0 ? ['__local__'] : replicationClusters;
 }

@@ -1,5 +1,7 @@
 // The subscription settings that the runtime passes to a transport.
 
+import { CONSUMER_OPTION_NAMES, checkConsumerFields } from './consumer-options.js';
+import type { ConsumerOptions } from './consumer-options.js';
 import { describeValue } from '../base/errors.js';
 import type { OptionChecker } from '../base/options.js';
 
@@ -24,7 +26,7 @@ export const ORDERED_NEGATIVE_ACK_MODES: readonly OrderedNegativeAckMode[] = ['d
 /** Where a new subscription starts. Ignored for an existing subscription (S-27). */
 export type InitialPosition = 'earliest' | 'latest';
 
-export interface SubscriptionSpec {
+export interface SubscriptionSpec extends ConsumerOptions {
   /** Full topic names, at least one; none with `pattern`. A partitioned topic is named without its partitions. */
   readonly topics: readonly string[];
   /**
@@ -63,7 +65,7 @@ export const SUBSCRIPTION_FIELDS: readonly (keyof SubscriptionSpec)[] = [
   'initialPosition',
   'prefetch',
   'adaptivePrefetch',
-  'consumerName',
+  ...CONSUMER_OPTION_NAMES,
   'orderedNegativeAck',
   'deliverUnreadable',
 ];
@@ -100,7 +102,7 @@ export function checkSubscriptionFields(
     check.problem(`"topics" must be a non-empty array of topic names, got ${describeValue(topics)}`);
   }
   check.nonEmptyString('subscription', spec.subscription);
-  check.nonEmptyString('consumerName', spec.consumerName);
+  checkConsumerFields(spec, spec.type, check);
   check.boolean('adaptivePrefetch', spec.adaptivePrefetch);
   check.boolean('deliverUnreadable', spec.deliverUnreadable);
   check.oneOf('type', spec.type, SUBSCRIPTION_TYPES);

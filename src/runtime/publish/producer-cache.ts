@@ -1,5 +1,8 @@
 // Opens producers on first use, shares them, and replaces a producer that the broker has rejected.
-import { containRejection, isClosed } from '../../core/base/errors.js';
+import { TransportError, containRejection, isClosed } from '../../core/base/errors.js';
+import { PRODUCER_OPTION_NAMES } from '../../core/message/producer-options.js';
+import { schemaIdentity } from '../../core/message/schema-info.js';
+import { unsupportedOptions } from '../base/client-options.js';
 import type { Publisher, PublisherRequest, Transport } from '../../ports/transport.js';
 import type { PortCalls } from '../base/port-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
@@ -9,6 +12,10 @@ export class ProducerCache {
   readonly #calls: PortCalls;
   readonly #byKey: Map<string, Promise<Publisher>> = new Map();
   readonly #keys: Map<Publisher, string> = new Map();
+  /** The key of the producer that holds a name or exclusive access on a topic. */
+  readonly #holders: Map<string, string> = new Map();
+  /** Short stand-ins for schema definitions, which would make keys slow to compare. */
+  readonly #schemaNumbers: Map<string, number> = new Map();
 
   constructor(transport: Transport, calls: PortCalls) {
     this.#transport = transport;
@@ -17,19 +24,20 @@ export class ProducerCache {
 
   /** A failure is not cached: the next call tries again. */
   get(topic: string, request: PublisherRequest): Promise<Publisher> {
-    const key = keyOf(topic, request);
+    const key = this.#keyOf(topic, request);
     const known = this.#byKey.get(key);
     if (known !== undefined) return known;
+    const replaced = this.#closeRival(topic, request, key);
+    const open = (): Promise<Publisher> => this.#open(topic, request);
     let call: Promise<Publisher> | undefined;
-    const opening = this.#calls.run(
-      `opening a publisher on ${topic}`,
-      () => (call = this.#transport.publisher(topic, request)),
-    );
+    const opening = this.#calls.run(`opening a publisher on ${topic}`, () => (call = replaced?.then(open) ?? open()));
     this.#byKey.set(key, opening);
     opening.then(
-      (publisher) => this.#keys.set(publisher, key),
+      (publisher) => {
+        if (this.#byKey.get(key) === opening) this.#keys.set(publisher, key);
+      },
       () => {
-        this.#byKey.delete(key);
+        if (this.#byKey.get(key) === opening) this.#byKey.delete(key);
         // The producer may still open after the timeout.
         containRejection(call?.then((publisher) => publisher.close()));
       },
@@ -55,12 +63,42 @@ export class ProducerCache {
     this.#keys.clear();
   }
 
+  #open(topic: string, request: PublisherRequest): Promise<Publisher> {
+    // A stored message may reach a transport that was not checked at start. Ignoring `batching` or `compression` is harmless.
+    const { encryptWith, replicationClusters, keyHash, accessMode } = request;
+    const problems = unsupportedOptions(this.#transport, { encryptWith, replicationClusters, keyHash, accessMode });
+    if (problems.length === 0) return this.#transport.publisher(topic, request);
+    throw new TransportError('NOT_ALLOWED', `cannot publish to ${topic}: ${problems.join('; ')}`, { retriable: false });
+  }
+
+  /** A producer with other settings must close before its name or its exclusive access can be used again. */
+  #closeRival(topic: string, request: PublisherRequest, key: string): Promise<void> | undefined {
+    const { producerName, accessMode = 'shared' } = request;
+    if (producerName === undefined && accessMode === 'shared') return undefined;
+    const claim = `${topic} ${producerName ?? ''}`;
+    const rivalKey = this.#holders.get(claim) ?? key;
+    const rival = this.#byKey.get(rivalKey);
+    this.#holders.set(claim, key);
+    this.#byKey.delete(rivalKey);
+    const closed = rival?.then((publisher) => {
+      this.#keys.delete(publisher);
+      return this.#close(publisher);
+    });
+    return closed?.catch(() => undefined);
+  }
+
+  #keyOf(topic: string, request: PublisherRequest): string {
+    const { initialSubscription, schema } = request;
+    let key = initialSubscription === undefined ? topic : `${topic} ${initialSubscription}`;
+    for (const name of PRODUCER_OPTION_NAMES)
+      if (request[name] !== undefined) key += ` ${name}=${JSON.stringify(request[name])}`;
+    if (schema === undefined) return key;
+    const identity = schemaIdentity(schema);
+    if (!this.#schemaNumbers.has(identity)) this.#schemaNumbers.set(identity, this.#schemaNumbers.size);
+    return `${key} schema=${String(this.#schemaNumbers.get(identity))}`;
+  }
+
   #close(publisher: Publisher): Promise<void> {
     return this.#calls.run('closing a publisher', () => publisher.close());
   }
-}
-
-function keyOf(topic: string, { initialSubscription, producerName, chunking = false }: PublisherRequest): string {
-  if (initialSubscription === undefined && producerName === undefined && !chunking) return topic;
-  return `${topic} ${initialSubscription ?? ''} ${producerName ?? ''} ${chunking}`;
 }

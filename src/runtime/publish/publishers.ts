@@ -1,4 +1,5 @@
 // Publishes the messages of a runtime through its plugins and telemetry. Failures are returned, not thrown.
+import type { ProducerOptions } from '../../core/message/producer-options.js';
 import { toError } from '../../core/base/errors.js';
 import { messageBytes } from '../../core/message/message-bytes.js';
 import { orderKeyOf } from '../../core/message/message-key.js';
@@ -6,6 +7,7 @@ import type { PublishRequest } from '../../ports/plugin.js';
 import type { RunObserver } from '../../ports/telemetry.js';
 import type { InTransaction } from '../../ports/transaction.js';
 import type { Publisher, PublisherRequest, Transport } from '../../ports/transport.js';
+import { unsupportedOptions } from '../base/client-options.js';
 import { withDeliverAt } from '../base/delayed-delivery.js';
 import type { PendingPublish } from '../state/pending-settlement.js';
 import type { PluginHost } from '../hooks/plugin-host.js';
@@ -62,6 +64,11 @@ export class Publishers {
     return this.#send(publish, publish, observer);
   }
 
+  /** One sentence for each option that the transport cannot apply. */
+  unsupported(options: ProducerOptions | undefined): readonly string[] {
+    return unsupportedOptions(this.#transport, options);
+  }
+
   close(): Promise<void> {
     return this.#producers.close();
   }
@@ -113,9 +120,13 @@ export class Publishers {
 
   /** A dead letter or retry letter can exceed the broker's limit if its message arrived compressed or in chunks. */
   #requestFor({ kind, topic, message, initialSubscription }: PendingPublish): PublisherRequest {
-    const chunking =
-      kind !== 'message' && topic.startsWith('persistent:') && messageBytes(message) > this.#transport.maxMessageBytes;
-    return chunking ? { initialSubscription, chunking } : { initialSubscription };
+    const { producer, schema } = message;
+    const request = { ...producer, ...(schema !== undefined && { schema }), initialSubscription };
+    if (kind === 'message' || !topic.startsWith('persistent:')) return request;
+    if (messageBytes(message) > this.#transport.maxMessageBytes)
+      return { ...request, chunking: true, compression: 'zlib' };
+    // Encryption adds bytes that `messageBytes` does not count.
+    return producer?.encryptWith === undefined ? request : { ...request, chunking: true };
   }
 
   async #send(

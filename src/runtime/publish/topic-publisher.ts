@@ -35,6 +35,8 @@ export function topicPublisher<In>(
 ): TopicPublisher<In> {
   if (!isTopic(topic))
     throw new ConfigurationError([`publisher() requires a topic created with topic(), got ${describeValue(topic)}`]);
+  const problems = parts.publishers.unsupported(topic.producer);
+  if (problems.length > 0) throw new ConfigurationError(problems.map((problem) => `topic "${topic.name}": ${problem}`));
   const name = parts.fullName(topic.name);
   return {
     async publish(payload, options) {

@@ -1,5 +1,7 @@
 // A publisher on the embedded broker: a producer for each partition, and the choice of the partition. The receipt comes when
 // the broker's store has the message.
+import type { ResolvedBatching } from '../../core/message/producer-options.js';
+import type { KeyHash } from '../../core/message/key-hash.js';
 import type { AccessMode } from '../../core/message/access-mode.js';
 import { TransportError } from '../../core/base/errors.js';
 import type { EncodedMessage } from '../../core/message/message.js';
@@ -15,6 +17,7 @@ import type { ProducerHandle } from '../../broker/clients/producer-handle.js';
 import { partitionFor } from '../../broker/topics/routing.js';
 import { publishInChunks } from './chunked-publish.js';
 import type { StallReporter } from '../../ports/stall-slot.js';
+import { EmbeddedBatcher } from './embedded-batcher.js';
 import { StorageStall } from './storage-stall.js';
 import { NamedTopics } from './topic-source.js';
 
@@ -29,6 +32,8 @@ export interface EmbeddedPublisherParts {
   readonly accessMode: AccessMode;
   /** `Infinity` uses the largest chunks that fit. Undefined disables chunking. */
   readonly maxChunkBytes: number | undefined;
+  readonly batching: ResolvedBatching | undefined;
+  readonly keyHash: KeyHash | undefined;
   readonly reports: StallReporter;
   /** Called once at close. */
   readonly forget: () => void;
@@ -38,6 +43,7 @@ export class EmbeddedPublisher implements Publisher {
   readonly topic: string;
   readonly #parts: EmbeddedPublisherParts;
   readonly #storage: StorageStall;
+  readonly #batcher: EmbeddedBatcher | undefined;
   readonly #source: NamedTopics;
   /** Indexed by partition. Grows when partitions are added. */
   readonly #producers: ProducerHandle[] = [];
@@ -58,6 +64,9 @@ export class EmbeddedPublisher implements Publisher {
     this.#parts = parts;
     this.#storage = new StorageStall(parts.reports, parts.broker.clock, parts.topic);
     this.#source = new NamedTopics(parts.broker, [parts.topic]);
+    const { batching, broker } = parts;
+    const limits = batching && { ...batching, maxBytes: Math.min(batching.maxBytes, broker.options.maxMessageBytes) };
+    this.#batcher = limits && new EmbeddedBatcher(limits, broker.clock, () => this.#storage.watch(broker.written()));
   }
 
   /**
@@ -103,6 +112,7 @@ export class EmbeddedPublisher implements Publisher {
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
+    this.#batcher?.flush();
     this.#source.close();
     this.#storage.close();
     this.#growAgain?.cancel();
@@ -123,7 +133,8 @@ export class EmbeddedPublisher implements Publisher {
   async #publishRouted(message: EncodedMessage, sequenceId: number, transaction?: OpenTransaction): Promise<MessageId> {
     // Copy before any await, so that later changes by the caller are not stored.
     const copy = (this.#producers[0] as ProducerHandle).copyOf(message, sequenceId);
-    const index = this.#producers.length > 1 ? partitionFor(copy, this.#producers.length, this.#turn) : 0;
+    const index =
+      this.#producers.length > 1 ? partitionFor(copy, this.#producers.length, this.#turn, this.#parts.keyHash) : 0;
     if (copy.key === undefined) this.#turn += 1;
     const producer = this.#producers[index] as ProducerHandle;
     const send = async (): Promise<MessageId> => {
@@ -165,6 +176,9 @@ export class EmbeddedPublisher implements Publisher {
     sequenceId: number,
     transaction?: string,
   ): Promise<MessageId> {
+    if (this.#batcher !== undefined && transaction === undefined)
+      return this.#batcher.add(producer, message, sequenceId);
+    this.#batcher?.flush();
     const { maxChunkBytes, broker } = this.#parts;
     const maxEntryBytes = broker.options.maxMessageBytes;
     const receipt =

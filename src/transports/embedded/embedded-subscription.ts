@@ -190,7 +190,8 @@ export class EmbeddedSubscription implements Subscription {
   #attach(topic: string, initialPosition: InitialPosition): TopicAttachment {
     const { broker, spec, reports } = this.#parts;
     const { subscription, type, consumerName, orderedNegativeAck: mode = 'disabled' } = spec;
-    const request = { topic, subscription, type, initialPosition, consumerName };
+    const { priorityLevel: priority, stickyRanges } = spec;
+    const request = { topic, subscription, type, initialPosition, consumerName, priority, stickyRanges };
     const isKept = type === 'key-shared' && broker.options.keySharedNegativeAckOrdering;
     const facts = {
       request,

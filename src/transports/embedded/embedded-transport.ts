@@ -1,7 +1,8 @@
 // The in-process transport: the Transport port on an embedded broker. Several transports may share one broker, as
 // several processes share a Pulsar.
 import type { AccessMode } from '../../core/message/access-mode.js';
-import { ACCESS_MODES } from '../../core/message/access-mode.js';
+import { PRODUCER_OPTION_NAMES, checkProducerFields, resolveBatching } from '../../core/message/producer-options.js';
+import type { ProducerOptions } from '../../core/message/producer-options.js';
 import { ConfigurationError, TransportError, describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
@@ -199,6 +200,8 @@ export class EmbeddedTransport implements Transport {
     const publisher = new EmbeddedPublisher({
       ...{ broker: this.broker, topic: full, producerName, accessMode, reports: this.#reports, forget },
       maxChunkBytes: resolvedChunkBytes(options),
+      batching: resolveBatching(options.batching),
+      keyHash: options.keyHash,
     });
     // As on Pulsar, non-persistent topics get no initial subscription.
     if (initialSubscription !== undefined && !isNonPersistentName(full))
@@ -207,6 +210,12 @@ export class EmbeddedTransport implements Transport {
     await publisher.open();
     await this.#whenWritten(publisher);
     return publisher;
+  }
+
+  /** Options that only affect the network or other clusters are accepted, so that production code runs in tests. */
+  unsupportedOptions({ encryptWith }: ProducerOptions): readonly string[] {
+    if (encryptWith === undefined || !this.broker.isDurable) return [];
+    return ['the embedded broker would store messages in clear text; remove "encryptWith" or use pulsework/wire'];
   }
 
   observe(observer: TransportObserver): void {
@@ -275,10 +284,9 @@ function checkedOptions(topic: string, options: EmbeddedPublisherOptions): Embed
   const check = new OptionChecker('publisher');
   const given: unknown = options;
   if (check.object('options', given)) {
-    check.unknownOptions(options, ['initialSubscription', 'producerName', 'accessMode', 'chunking', 'maxChunkBytes']);
+    check.unknownOptions(options, ['initialSubscription', ...PRODUCER_OPTION_NAMES, 'maxChunkBytes']);
     check.nonEmptyString('initialSubscription', options.initialSubscription);
-    check.nonEmptyString('producerName', options.producerName);
-    check.oneOf('accessMode', options.accessMode, ACCESS_MODES);
+    checkProducerFields(options, check);
     checkChunking(topic, options, check);
   }
   check.throwIfAny();

@@ -1,4 +1,5 @@
 // Wraps an official client consumer for one topic or partition, and tracks its connection and unsettled messages.
+import { consumerSettings } from './client-options.js';
 import { TransportError, toError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
@@ -116,6 +117,7 @@ export class ConsumerLink {
       cryptoFailureAction: 'CONSUME',
       // The client silently drops incomplete chunked messages beyond this number, by default 10.
       maxPendingChunkedMessage: 1_000,
+      ...consumerSettings(spec),
     };
     return new ConsumerLink(topic, spec, { ...parts, config, consumer: await parts.official.subscribe(config) });
   }

@@ -49,6 +49,7 @@ export interface OfficialOutgoingMessage {
   orderingKey?: string;
   eventTimestamp?: number;
   deliverAt?: number;
+  replicationClusters?: string[];
 }
 
 /** The consumer settings that the adapter uses. It sets no listener, dead letter policy or pattern. */

@@ -1,5 +1,7 @@
-// One unbatched producer of the official client, on one topic or partition. If the broker rejects a reconnect, the client
+// One producer of the official client, on one topic or partition. If the broker rejects a reconnect, the client
 // keeps trying and reports only send timeouts, so the real cause is taken from its log.
+import type { PublisherRequest } from '../../ports/transport.js';
+import { producerSettings } from './client-options.js';
 import type { TransportError } from '../../core/base/errors.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { partitionOf } from '../../core/message/topic-name.js';
@@ -34,15 +36,10 @@ export class ProducerLink {
   }
 
   /** @throws TransportError */
-  static async open(
-    official: OfficialConnection,
-    topic: string,
-    producerName: string | undefined,
-  ): Promise<ProducerLink> {
+  static async open(official: OfficialConnection, topic: string, request: PublisherRequest): Promise<ProducerLink> {
     const { options } = official;
     const producer = await official.createProducer({
       topic,
-      ...(producerName !== undefined && { producerName }),
       sendTimeoutMs: Math.ceil(options.sendTimeoutMs),
       maxPendingMessages: options.maxPendingMessages,
       // A batch is redelivered as a whole, and Key_Shared sends all of it to one consumer.
@@ -52,6 +49,7 @@ export class ProducerLink {
       messageRoutingMode: 'RoundRobinDistribution',
       hashingScheme: options.keyHash === 'java' ? 'JavaStringHash' : 'Murmur3_32Hash',
       compressionType: options.compression,
+      ...producerSettings(request),
     });
     return new ProducerLink(official, topic, producer);
   }

@@ -1,10 +1,11 @@
 // The Publisher port over the official client. It routes to partitions itself, because the client's "Java" hash differs from
 // Java's for non-ASCII keys. It never overfills the client's queue, and it waits for receipts before it closes.
+import { replicationTargets } from '../../core/message/producer-options.js';
 import { toError } from '../../core/base/errors.js';
-import { javaStringHash, murmur3 } from '../../core/message/key-hash.js';
+import { KEY_HASHES } from '../../core/message/key-hash.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
-import type { Publisher } from '../../ports/transport.js';
+import type { Publisher, PublisherRequest } from '../../ports/transport.js';
 import { closeAll, openAll } from './link-groups.js';
 import type { OfficialOutgoingMessage } from './official-client.js';
 import type { OfficialConnection } from './official-connection.js';
@@ -12,12 +13,13 @@ import { PARTITION_CHECK_INTERVAL_MS } from './official-connection.js';
 import { alreadyClosed } from './official-errors.js';
 import { officialMessageOf } from './outgoing-message.js';
 import { ProducerLink } from './producer-link.js';
+import { MAX_INT32 } from './pulsar-options.js';
 
 interface PublisherSetup {
   /** Full name. */
   readonly topic: string;
   readonly partitions: readonly string[];
-  readonly producerName: string | undefined;
+  readonly request: PublisherRequest;
   /** Called once, when the publisher has closed. */
   readonly forget: (closed: PulsarPublisher) => void;
 }
@@ -50,7 +52,7 @@ export class PulsarPublisher implements Publisher {
     this.#setup = setup;
     // A deduplicating broker drops ids that a producer of this name has used before, and the addon does not reveal the
     // last one. The time in microseconds is above it, because the addon cannot send a message per microsecond.
-    this.#lastSequenceId = setup.producerName === undefined ? -1 : Math.floor(clock.now() * 1_000);
+    this.#lastSequenceId = setup.request.producerName === undefined ? -1 : Math.floor(clock.now() * 1_000);
     this.#turn = Math.floor(clock.now());
     this.#nextPartitionCheckMs = clock.elapsedMs() + PARTITION_CHECK_INTERVAL_MS;
   }
@@ -70,7 +72,15 @@ export class PulsarPublisher implements Publisher {
   async publish(message: EncodedMessage, sequenceId: number): Promise<MessageId> {
     if (this.#closing !== undefined) throw alreadyClosed(`publisher of "${this.topic}"`);
     const { clock, maxMessageBytes, maxPendingMessages } = this.#official.options;
-    const official = officialMessageOf(this.topic, message, sequenceId, maxMessageBytes);
+    const { request } = this.#setup;
+    const official = officialMessageOf(
+      this.topic,
+      message,
+      sequenceId,
+      request.chunking === true ? MAX_INT32 : maxMessageBytes,
+    );
+    const clusters = replicationTargets(request);
+    if (clusters !== undefined) official.replicationClusters = [...clusters];
     this.#lastSequenceId = Math.max(this.#lastSequenceId, sequenceId);
     const isPartitioned = this.#setup.partitions[0] !== this.topic;
     if (isPartitioned && clock.elapsedMs() >= this.#nextPartitionCheckMs) void this.#findNewPartitions();
@@ -94,7 +104,15 @@ export class PulsarPublisher implements Publisher {
 
   async #attach(partitions: readonly string[]): Promise<void> {
     const added = partitions.slice(this.#links.length);
-    const links = await openAll(added.map((name) => ProducerLink.open(this.#official, name, this.#setup.producerName)));
+    const { request } = this.#setup;
+    const isShared = (request.accessMode ?? 'shared') === 'shared';
+    const opening: Promise<ProducerLink>[] = [];
+    for (const name of added) {
+      const open = (): Promise<ProducerLink> => ProducerLink.open(this.#official, name, request);
+      // Acquire partitions in order, or two exclusive publishers could deadlock.
+      opening.push(isShared ? open() : (opening.at(-1)?.then(open) ?? open()));
+    }
+    const links = await openAll(opening);
     if (this.#closing === undefined) this.#links.push(...links);
     else await closeAll(links);
   }
@@ -125,7 +143,7 @@ export class PulsarPublisher implements Publisher {
   }
 
   #linkFor({ partitionKey }: OfficialOutgoingMessage): ProducerLink {
-    const hash = this.#official.options.keyHash === 'java' ? javaStringHash : murmur3;
+    const hash = KEY_HASHES[this.#setup.request.keyHash ?? this.#official.options.keyHash];
     const position = partitionKey === undefined ? this.#turn++ : hash(partitionKey);
     const link = this.#links[position % this.#links.length];
     if (link === undefined) throw alreadyClosed(`publisher of "${this.topic}"`);

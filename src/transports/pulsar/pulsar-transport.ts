@@ -1,5 +1,9 @@
 // Implements the Transport port on `pulsar-client`. It guards against an addon that crashes on invalid arguments, can
 // lose acknowledgements, and closes objects that are garbage collected.
+import { checkProducerFields } from '../../core/message/producer-options.js';
+import type { ProducerOptions } from '../../core/message/producer-options.js';
+import type { ConsumerOptions } from '../../core/message/consumer-options.js';
+import { unsupportedByAddon } from './client-options.js';
 import { TransportError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
@@ -75,18 +79,25 @@ export class PulsarTransport implements Transport {
   }
 
   /** @throws also PulseworkError PEER_NOT_INSTALLED, PEER_NOT_LOADABLE. */
-  async publisher(topic: string, { initialSubscription, producerName }: PublisherRequest = {}): Promise<Publisher> {
+  async publisher(topic: string, request: PublisherRequest = {}): Promise<Publisher> {
+    const { initialSubscription, producerName, ...options } = request;
     const full = checkedTopic(topic);
     const check = new OptionChecker(`publisher of "${full}"`);
     checkName('initialSubscription', initialSubscription, check);
     checkName('producerName', producerName, check);
+    checkProducerFields(options, check);
+    for (const problem of unsupportedByAddon(options)) check.problem(problem);
     check.throwIfAny();
     const official = await this.#connect();
     const partitions = await official.partitionsOf(full);
     if (initialSubscription !== undefined)
       await Promise.all(partitions.map((name) => createSubscription(official, name, initialSubscription)));
     const forget = (closed: PulsarPublisher): void => void this.#open.delete(closed);
-    return this.#keep(await PulsarPublisher.open(official, { topic: full, partitions, forget, producerName }));
+    return this.#keep(await PulsarPublisher.open(official, { topic: full, partitions, forget, request }));
+  }
+
+  unsupportedOptions(options: ProducerOptions & ConsumerOptions): readonly string[] {
+    return unsupportedByAddon(options);
   }
 
   observe(observer: TransportObserver): void {
@@ -143,6 +154,7 @@ function checkSpec(spec: { readonly [K in keyof SubscriptionSpec]: unknown }): v
     if (spec.pattern !== undefined)
       check.problem('"pattern" is not supported by pulsework/pulsar; list the topics or use pulsework/wire');
     checkSubscriptionFields(spec, check);
+    for (const problem of unsupportedByAddon(spec)) check.problem(problem);
     checkName('subscription', spec.subscription, check);
     checkName('consumerName', spec.consumerName, check);
   }

@@ -67,6 +67,11 @@ export class WireClient {
     return this.#context.options.experimentalOrderedNegativeAck;
   }
 
+  /** One problem for each of these key names that `encryptionKeys` lacks. */
+  encryptionProblems(names: readonly string[]): readonly string[] {
+    return this.#context.options.encryption.missingKeys(names);
+  }
+
   /** Sends stalls to `observer`, and log lines too unless the client has its own logger. */
   observe(observer: TransportObserver): void {
     this.#context.reports.observe(observer);
@@ -99,7 +104,7 @@ export class WireClient {
    */
   async publisher(topic: string, options: WirePublisherOptions = {}): Promise<WirePublisher> {
     this.#checkOpen();
-    const full = fullTopicName(topic);
+    const full = this.#use(topic);
     const resolved = resolvePublisherOptions(full, options);
     await this.#fetchSizeLimit();
     const publisher = await WirePublisher.open(this.#context, full, {
@@ -120,6 +125,7 @@ export class WireClient {
   async reader(options: WireReaderOptions): Promise<WireReader> {
     this.#checkOpen();
     const resolved = resolveReaderOptions(options, this.#context.options.random);
+    this.#use(options.topic);
     await this.#fetchSizeLimit();
     const reader = await WireReader.open(this.#context, resolved, (closed) => void this.#open.delete(closed));
     return this.#keep(reader);
@@ -132,14 +138,14 @@ export class WireClient {
    */
   async topicSchema(topic: string): Promise<TopicSchema | undefined> {
     this.#checkOpen();
-    const full = fullTopicName(topic);
+    const full = this.#use(topic);
     const { options, pool } = this.#context;
     return retryTransient(() => pool.askService((host) => fetchSchema(host, full)), options);
   }
 
   /** Whether the topic does not exist and the broker would not create it. Creates nothing. */
   async isTopicMissing(topic: string): Promise<boolean> {
-    return isTopicMissing(this.#context, fullTopicName(topic));
+    return isTopicMissing(this.#context, this.#use(topic));
   }
 
   /**
@@ -151,6 +157,7 @@ export class WireClient {
   async newTransaction(options: TransactionOptions = {}): Promise<Transaction> {
     this.#checkOpen();
     const { timeoutMs } = resolveTransactionOptions(options);
+    this.#use('pulsar/system/transaction_coordinator_assign');
     return this.#keep(await this.#coordinators.begin(timeoutMs, (ended) => void this.#open.delete(ended)));
   }
 
@@ -169,8 +176,10 @@ export class WireClient {
   }
 
   async #attach(resolved: ResolvedSubscription): Promise<WireSubscription> {
-    await this.#fetchSizeLimit();
     const { spec, pattern } = resolved;
+    // A lookup does not create the topic.
+    for (const topic of pattern === undefined ? spec.topics : [`${pattern.namespace}/lookup`]) this.#use(topic);
+    await this.#fetchSizeLimit();
     const source =
       pattern === undefined
         ? new NamedTopics(this.#context, spec.topics, resolved)
@@ -197,6 +206,13 @@ export class WireClient {
     const order = keepsOrder ? new ConsumerOrder(parts) : undefined;
     const forget = (closed: WireConsumer): void => void this.#open.delete(closed);
     return new WireConsumer(subscription, { redelivery, order, forget });
+  }
+
+  /** Returns the topic's full name, and records it for finding a broker through an HTTP service URL. */
+  #use(topic: string): string {
+    const full = fullTopicName(topic);
+    this.#context.pool.discovery?.note(full);
+    return full;
   }
 
   async #fetchSizeLimit(): Promise<void> {

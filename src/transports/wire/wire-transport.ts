@@ -1,4 +1,6 @@
 // Adapts the wire client to the Transport port.
+import { resolveBatching } from '../../core/message/producer-options.js';
+import type { ProducerOptions } from '../../core/message/producer-options.js';
 import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import type {
   Capability,
@@ -21,11 +23,6 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
   'pattern-subscriptions',
   'transactions',
 ]);
-
-/** One entry per message, because the broker dispatches and redelivers whole entries. */
-const PUBLISHER_OPTIONS = { batching: false } as const;
-/** For dead letters and retry letters that exceed the broker's size limit. */
-const CHUNKING_OPTIONS = { batching: false, chunking: true, compression: 'zlib' } as const;
 
 /**
  * Creates a transport that speaks Pulsar's binary protocol, without a native addon. It connects on first use.
@@ -57,9 +54,17 @@ export class WireTransport implements Transport {
     return this.client.openSubscription(pattern === undefined ? { ...spec, topics } : { ...spec, pattern });
   }
 
-  publisher(topic: string, { initialSubscription, producerName, chunking }: PublisherRequest = {}): Promise<Publisher> {
-    const options = chunking === true ? CHUNKING_OPTIONS : PUBLISHER_OPTIONS;
-    return this.client.publisher(topic, { ...options, initialSubscription, producerName });
+  /** Sends one entry per message by default, because the broker dispatches and redelivers whole entries. */
+  publisher(topic: string, { batching, ...request }: PublisherRequest = {}): Promise<Publisher> {
+    return this.client.publisher(topic, {
+      ...request,
+      schema: undefined,
+      batching: resolveBatching(batching) ?? false,
+    });
+  }
+
+  unsupportedOptions({ encryptWith = [] }: ProducerOptions): readonly string[] {
+    return this.client.encryptionProblems(encryptWith);
   }
 
   newTransaction(options?: TransactionOptions): Promise<Transaction> {

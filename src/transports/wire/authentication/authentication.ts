@@ -1,7 +1,8 @@
 // The Authentication interface, with token, basic and TLS implementations. Secrets stay in closures and private fields,
 // hidden from logs and `util.inspect`.
-import { ConfigurationError, TransportError } from '../../../core/base/errors.js';
+import { ConfigurationError, TransportError, toError } from '../../../core/base/errors.js';
 import { OptionChecker } from '../../../core/base/options.js';
+import { readSecretFile } from './secret-text.js';
 
 /** Supplies the client's credentials. Errors are logged, so they must not contain secrets. */
 export interface Authentication {
@@ -34,6 +35,21 @@ export function tokenAuthentication(token: Secret): Authentication {
   const problem = problemOfSecret('token', token);
   if (problem !== undefined) throw new ConfigurationError([`tokenAuthentication: ${problem}`]);
   return { method: 'token', data: async () => (await textOf('token', token)).trim() };
+}
+
+/**
+ * Authenticates with a token from a file, which is read on each connect and whenever the broker requests a fresh token.
+ * @throws ConfigurationError if the file is unreadable or empty now.
+ * @example
+ * const authentication = tokenFileAuthentication('/run/secrets/pulsar-token');
+ */
+export function tokenFileAuthentication(path: string): Authentication {
+  try {
+    readSecretFile(path);
+  } catch (error) {
+    throw new ConfigurationError([`cannot read the token file: ${toError(error).message}`]);
+  }
+  return tokenAuthentication(() => readSecretFile(path));
 }
 
 export interface BasicAuthenticationOptions {

@@ -7,6 +7,7 @@ import type { HttpFetch } from '../../../ports/http.js';
 import { systemClock } from '../../../system/system-clock.js';
 import { systemHttp } from '../../../system/system-http.js';
 import { kindOf } from './authentication.js';
+import { secretText } from './secret-text.js';
 
 export interface OAuth2Options {
   /**
@@ -123,7 +124,7 @@ function checkText(name: string, value: unknown, check: OptionChecker): void {
 function keyFileOf(contents: unknown, check: OptionChecker): Readonly<Record<string, unknown>> {
   if (contents === undefined) return {};
   try {
-    const parsed: unknown = typeof contents === 'string' ? JSON.parse(contents) : undefined;
+    const parsed: unknown = typeof contents === 'string' ? JSON.parse(secretText(contents)) : undefined;
     if (typeof parsed === 'object' && parsed !== null) return { ...parsed };
   } catch {
     // Discard the parse error, because it may quote the secret.

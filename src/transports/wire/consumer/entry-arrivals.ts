@@ -1,5 +1,6 @@
 // Decodes and judges entries in the order of arrival. Entries wait here, still compressed, while a codec loads or while the
 // receive queue holds too many decompressed bytes.
+import type { MessageCrypto } from '../encryption/message-crypto.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
 import { decodeArrival } from './entry-decoder.js';
 import type { Arrival, DecodedEntry } from './entry-decoder.js';
@@ -14,6 +15,7 @@ const MAX_QUEUED_EXPANSION_BYTES = 64 * 1024 * 1024;
 export interface EntryArrivalsParts extends Omit<EntryIntakeParts, 'judged'> {
   readonly partition: number;
   readonly maxDecompressedBytes: number;
+  readonly encryption?: MessageCrypto | undefined;
   /** Whether the entry predates a full redelivery request, or now belongs to another consumer. */
   readonly isStale: (message: CommandBody<'MESSAGE'>) => boolean;
   /** @param charged the permits that the entry used, or 0 for a verdict reached after its arrival. */
@@ -42,10 +44,18 @@ export class EntryArrivals {
 
   /** @param section a view of the bytes after the command. @param connection the generation of the registration. */
   take(position: EntryPosition, message: CommandBody<'MESSAGE'>, section: Buffer, connection: number): void {
-    const { topic, partition, chunkLimits, maxDecompressedBytes } = this.#parts;
+    const { topic, partition, chunkLimits, maxDecompressedBytes, encryption } = this.#parts;
     const redeliveryCount = this.#intake.redeliveryCount(position, message.redeliveryCount ?? 0);
     const maxChunkedMessageBytes = chunkLimits.maxMessageBytes;
-    const place = { topic, partition, redeliveryCount, connection, maxDecompressedBytes, maxChunkedMessageBytes };
+    const place = {
+      topic,
+      partition,
+      redeliveryCount,
+      connection,
+      maxDecompressedBytes,
+      maxChunkedMessageBytes,
+      encryption,
+    };
     if (this.#waiting.size === 0 && this.#mayDecode) this.#decode({ position, message, section, place });
     else this.#waiting.push({ position, message, section: Buffer.from(section), place });
   }

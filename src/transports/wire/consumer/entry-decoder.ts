@@ -1,4 +1,5 @@
 // Decodes an entry into messages: checksum, decompression, batch, keys and properties.
+import type { MessageCrypto } from '../encryption/message-crypto.js';
 import { toError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
@@ -12,7 +13,6 @@ import type { CommandBody } from '../protocol/commands.js';
 import { decompress, loadCodec, loadedCodec } from '../protocol/compression.js';
 import { VALIDATION_ERRORS, decodeEntry } from '../protocol/frames.js';
 import type { Entry } from '../protocol/frames.js';
-import type { MessageMetadata } from '../protocol/message-metadata.js';
 import { WireFormatError } from '../protocol/wire-format-error.js';
 import { joinableChunk } from '../../../chunks/chunk.js';
 
@@ -46,6 +46,9 @@ export interface EntryPlace {
   readonly maxDecompressedBytes: number;
   /** The size limit for a chunked message. */
   readonly maxChunkedMessageBytes: number;
+  readonly encryption?: MessageCrypto | undefined;
+  /** Set once the entry is decrypted. Every message built from its clear text must carry this. */
+  readonly producer?: ReceivedMessage['producer'];
 }
 
 /** An entry as the broker sent it. */
@@ -76,9 +79,11 @@ export function decodeArrival(
   const left = size === undefined ? undefined : new AckSet(size, message.ackSet);
   const charged = left === undefined ? 1 : left.count;
   if (metadata.markerType !== undefined && inexact === undefined) return { kind: 'marker', charged };
-  const chunk = inexact ?? unreadableReason(metadata) ?? chunkOf(entry, place.maxChunkedMessageBytes);
+  const clear = inexact ?? inClearText(entry, place);
+  if (typeof clear === 'string') return { kind: 'unreadable', charged, reason: clear };
+  const chunk = chunkOf(clear.entry, place.maxChunkedMessageBytes);
   if (typeof chunk === 'string') return { kind: 'unreadable', charged, reason: chunk };
-  return decodeWithCodec({ entry, message, place, left, charged, chunk });
+  return decodeWithCodec({ entry: clear.entry, message, place: clear.place, left, charged, chunk });
 }
 
 function corrupt({ ackSet }: CommandBody<'MESSAGE'>, section: Buffer, reason: string): DecodedEntry {
@@ -129,12 +134,12 @@ export function inexactReason({ messageId: { ledgerId, entryId } }: CommandBody<
   return 'its ledger id or entry id exceeds 2^53-1';
 }
 
-/** Detects encryption, so that ciphertext is not mistaken for the payload. */
-function unreadableReason(metadata: MessageMetadata): string | undefined {
-  const [key] = metadata.encryptionKeys ?? [];
-  if (key !== undefined)
-    return `it is encrypted with the key "${key.key}", and this client does not support decryption`;
-  return undefined;
+/** Decrypts the entry if it is encrypted, or returns the reason why that failed. */
+function inClearText(entry: Entry, place: EntryPlace): Pick<WholeEntry, 'entry' | 'place'> | string {
+  if (entry.metadata.encryptionKeys === undefined) return { entry, place };
+  const result = place.encryption?.decrypt(entry) ?? 'it is encrypted';
+  if (typeof result === 'string') return result;
+  return { entry: result.entry, place: { ...place, producer: { encryptWith: result.encryptWith } } };
 }
 
 /** A readable entry and its delivery details. */
@@ -224,6 +229,7 @@ function single({ entry: { metadata }, message, place }: SingleEntry, payload: B
     publishTimeMs: metadata.publishTime,
     redeliveryCount: place.redeliveryCount,
     producerName: metadata.producerName,
+    producer: place.producer,
     connection: place.connection,
   };
 }
@@ -265,6 +271,7 @@ function batchedMessage(
     publishTimeMs: entry.metadata.publishTime,
     redeliveryCount: place.redeliveryCount,
     producerName: entry.metadata.producerName,
+    producer: place.producer,
     connection: place.connection,
   };
 }

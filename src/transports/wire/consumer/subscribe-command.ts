@@ -1,4 +1,5 @@
 // Builds a consumer's SUBSCRIBE command.
+import { shownProperties } from '../cluster/attachment-options.js';
 import type { SubscriptionSpec, SubscriptionType } from '../../../core/message/subscription-spec.js';
 import { redeliversSingly } from '../../../core/message/subscription-spec.js';
 import type { CommandBody } from '../protocol/commands.js';
@@ -38,6 +39,7 @@ export function subscribeBody(
 ): Omit<CommandBody<'SUBSCRIBE'>, 'requestId'> {
   const { subscription, type, consumerName, initialPosition, properties, schema, createTopics, startOf } = spec;
   const { topic, consumerId, consumerEpoch } = consumer;
+  const { priorityLevel, readCompacted, replicateSubscriptionState, stickyRanges: hashRanges } = spec;
   return {
     topic,
     subscription,
@@ -45,11 +47,17 @@ export function subscribeBody(
     consumerId,
     consumerName,
     initialPosition: POSITION_NUMBERS[initialPosition],
+    priorityLevel,
+    readCompacted,
+    replicateSubscriptionState,
+    subscriptionProperties: shownProperties(spec.subscriptionProperties),
     metadata: properties,
     schema,
     forceTopicCreation: createTopics,
     ...(startOf === undefined ? {} : { durable: false, startMessageId: startOf(topic) }),
-    ...(type === 'key-shared' ? { keySharedMeta: { keySharedMode: 0 } } : {}),
+    ...(type === 'key-shared'
+      ? { keySharedMeta: { keySharedMode: hashRanges === undefined ? 0 : 1, hashRanges } }
+      : {}),
     ...(redeliversSingly(type) ? {} : { consumerEpoch }),
   };
 }

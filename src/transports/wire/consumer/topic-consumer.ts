@@ -97,10 +97,10 @@ export class TopicConsumer implements ConsumerSide {
     this.#partition = partitionOf(topic);
     this.#place = new TopicLocation(context, topic);
     this.#nextRegistration = new NextOccurrence(context.options.clock);
-    const { clock, logger, maxDecompressedBytes } = context.options;
+    const { clock, logger, maxDecompressedBytes, encryption } = context.options;
     this.#arrivals = new EntryArrivals({
       ...{ topic, partition: this.#partition, acks: this.#entryAcks, clock, logger },
-      ...{ spec, reports: context.reports, maxDecompressedBytes },
+      ...{ spec, reports: context.reports, maxDecompressedBytes, encryption },
       chunkLimits: spec.chunkLimits ?? DEFAULT_CHUNK_LIMITS,
       isStale: ({ consumerEpoch = this.#epoch }) => consumerEpoch < this.#epoch || this.#active === false,
       mayArrive: () => this.#permits.areLeft && this.#unackedWatch?.isBlocked !== true,

@@ -1,4 +1,5 @@
 // Subscription and redelivery options of the wire client, with their validation.
+import type { ConsumerOptions } from '../../../core/message/consumer-options.js';
 import type { Backoff } from '../../../core/outcome/backoff.js';
 import { ConfigurationError, describeValue } from '../../../core/base/errors.js';
 import { OptionChecker } from '../../../core/base/options.js';
@@ -23,7 +24,7 @@ import { checkSchema, schemaData } from '../cluster/topic-schema.js';
 import type { WireSchema } from '../cluster/topic-schema.js';
 import type { Intervals } from '../cluster/topic-source.js';
 
-export interface WireSubscribeOptions {
+export interface WireSubscribeOptions extends ConsumerOptions {
   /** One or more short or full topic names. Set either this or `pattern`. */
   readonly topics?: readonly string[] | undefined;
   /**
@@ -237,6 +238,11 @@ function resolve(options: WireSubscribeOptions, random: () => number, own: Furth
   return {
     spec: {
       ...{ topics, subscription, type, initialPosition, prefetch, consumerName, properties, createTopics },
+      priorityLevel: options.priorityLevel,
+      subscriptionProperties: options.subscriptionProperties,
+      readCompacted: options.readCompacted,
+      replicateSubscriptionState: options.replicateSubscriptionState,
+      stickyRanges: options.stickyRanges,
       adaptivePrefetch: options.adaptivePrefetch,
       deliverUnreadable: options.deliverUnreadable,
       chunkLimits: chunkLimitsOf(options),

@@ -8,6 +8,7 @@ import { socketError, tlsHandshakeError } from './connect-errors.js';
 import { Connection } from './connection.js';
 import { HostRotation } from './host-rotation.js';
 import type { ReachOptions } from './host-rotation.js';
+import { HttpDiscovery } from './http-discovery.js';
 import { isFinal } from './retry-transient.js';
 import { alreadyClosed, connectionLost } from './server-errors.js';
 import { hostPortText } from './service-url.js';
@@ -30,24 +31,40 @@ export class ConnectionPool {
   readonly #closing = new AbortController();
   /** Aborts when the pool closes. */
   readonly closed: AbortSignal = this.#closing.signal;
+  /** Set for an `http(s)://` service URL. */
+  readonly discovery: HttpDiscovery | undefined;
+  /** The connection to the broker that each HTTP host named, until it closes. */
+  readonly #discovered = new Map<HostPort, Promise<Connection>>();
 
   constructor(options: ResolvedWireOptions) {
     this.#options = options;
     this.#service = new HostRotation(options.serviceUrl.hosts, options.clock, options.random);
+    this.discovery = options.serviceUrl.http && new HttpDiscovery(options, this.closed);
     // Every producer and consumer listens.
     setMaxListeners(0, this.closed);
   }
 
   /** A connection to one of the hosts of the service URL. @throws TransportError, see `HostRotation`. */
   toService(): Promise<Connection> {
-    return this.#service.reach((host) => this.to(host));
+    return this.#service.reach((host) => this.#toServiceHost(host));
+  }
+
+  #toServiceHost(host: HostPort): Promise<Connection> {
+    if (this.discovery === undefined) return this.to(host);
+    const known = this.#discovered.get(host);
+    if (known !== undefined) return known;
+    const opening = this.discovery.brokerBehind(host).then((broker) => this.to(broker));
+    this.#discovered.set(host, opening);
+    const forget = (): void => void this.#discovered.delete(host);
+    opening.then((connection) => connection.closed.then(forget), forget);
+    return opening;
   }
 
   /** Runs `ask` on a host of the service, and on the next host after a transient error. @throws TransportError */
   async askService<T>(ask: (connection: Connection) => Promise<T>, { cluster, hedge }: AskOptions = {}): Promise<T> {
     const hosts = cluster === undefined ? this.#service : new HostRotation(cluster, this.#options.clock, () => 0);
     const askHost = async (host: HostPort): Promise<{ readonly answer: Promise<T> }> => {
-      const answer = ask(await this.to(host));
+      const answer = ask(await (cluster === undefined ? this.#toServiceHost(host) : this.to(host)));
       // A permanent error, such as a missing topic, is an answer: every host would give it.
       await answer.catch((error: unknown) => {
         if (!isFinal(error)) throw error;

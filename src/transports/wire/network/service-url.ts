@@ -7,6 +7,8 @@ export interface HostPort {
 
 export interface ServiceUrl {
   readonly tls: boolean;
+  /** The hosts speak HTTP and only tell where the brokers are. */
+  readonly http?: true;
   /** At least one. */
   readonly hosts: readonly HostPort[];
 }
@@ -22,6 +24,18 @@ export function parseServiceUrl(url: unknown): ServiceUrl | string {
   const hosts = (match[2] ?? '').split(',').map((text) => parseHost(text.trim(), tls ? TLS_PORT : PLAIN_PORT));
   if (hosts.some((host) => host === undefined)) return 'has an invalid host or port';
   return { tls, hosts: hosts as HostPort[] };
+}
+
+/** Like `parseServiceUrl`, but also accepts `http://` and `https://`. */
+export function parseClientUrl(url: unknown): ServiceUrl | string {
+  const match = typeof url === 'string' ? /^(https?):\/\/([^/?#@]+)\/?$/.exec(url) : null;
+  if (match === null) return parseServiceUrl(url);
+  const tls = match[1] === 'https';
+  const hosts = (match[2] ?? '').split(',').map((text) => parseHost(text.trim(), tls ? 443 : 80));
+  if (!hosts.every((host) => host !== undefined)) return 'has an invalid host or port';
+  if (hosts.some(({ port }) => port === PLAIN_PORT || port === TLS_PORT))
+    return 'must look like "pulsar://host:6650" or "pulsar+ssl://host:6651" when it names the binary port';
+  return { tls, http: true, hosts };
 }
 
 /** Picks the plain or TLS address that a broker advertised. Returns undefined if it is missing or invalid. */

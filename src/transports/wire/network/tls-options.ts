@@ -4,6 +4,7 @@ import type { ConnectionOptions, SecureContext, SecureContextOptions } from 'nod
 import { isIP } from 'node:net';
 import { toError } from '../../../core/base/errors.js';
 import type { OptionChecker } from '../../../core/base/options.js';
+import { pemText, readSecretFile } from '../authentication/secret-text.js';
 import type { HostPort } from './service-url.js';
 
 export interface TlsOptions {
@@ -12,13 +13,19 @@ export interface TlsOptions {
   /** The client certificate in PEM format, for mutual TLS. Requires its private `key`. */
   readonly cert?: string | Buffer | undefined;
   readonly key?: string | Buffer | undefined;
+  /** Paths to use instead of `ca`, `cert` and `key`. The files are read again for each new connection. */
+  readonly caFile?: string | undefined;
+  readonly certFile?: string | undefined;
+  readonly keyFile?: string | undefined;
   readonly passphrase?: string | undefined;
   /** Whether the broker's certificate must match the host name. @default true */
   readonly verifyHostName?: boolean | undefined;
 }
 
+const PEM_OPTIONS = ['ca', 'cert', 'key'] as const;
+
 export interface ResolvedTls {
-  readonly context: SecureContext;
+  readonly context: () => SecureContext;
   readonly verifyHostName: boolean;
 }
 
@@ -29,17 +36,23 @@ export interface ResolvedTls {
 export function resolveTls(tls: unknown, check: OptionChecker): ResolvedTls | undefined {
   const given = tls ?? {};
   if (!check.object('tls', given)) return undefined;
-  check.unknownOptions(given, ['ca', 'cert', 'key', 'passphrase', 'verifyHostName'], 'tls.');
+  check.unknownOptions(
+    given,
+    ['ca', 'cert', 'key', 'caFile', 'certFile', 'keyFile', 'passphrase', 'verifyHostName'],
+    'tls.',
+  );
   check.boolean('tls.verifyHostName', given['verifyHostName']);
-  const { ca, cert, key, passphrase, verifyHostName } = given as TlsOptions;
-  if ((cert === undefined) !== (key === undefined)) {
+  const options: TlsOptions = { ...given };
+  for (const name of PEM_OPTIONS) {
+    if (options[name] !== undefined && options[`${name}File`] !== undefined)
+      check.problem(`set either "tls.${name}" or "tls.${name}File", not both`);
+  }
+  if (((options.cert ?? options.certFile) === undefined) !== ((options.key ?? options.keyFile) === undefined)) {
     check.problem('"tls.cert" and "tls.key" must be set together');
     return undefined;
   }
-  const files = Object.entries({ ca, cert, key, passphrase }).filter(([, value]) => value !== undefined);
   try {
-    const context = createSecureContext(Object.fromEntries(files) as SecureContextOptions);
-    return { context, verifyHostName: verifyHostName !== false };
+    return { context: rotatingContext(options), verifyHostName: options.verifyHostName !== false };
   } catch (error) {
     // OpenSSL's message contains no key material.
     check.problem(`"tls" is invalid: ${toError(error).message}`);
@@ -47,11 +60,42 @@ export function resolveTls(tls: unknown, check: OptionChecker): ResolvedTls | un
   }
 }
 
+function rotatingContext(options: TlsOptions): () => SecureContext {
+  let context = loadContext(options);
+  const hasFiles = PEM_OPTIONS.some((name) => options[`${name}File`] !== undefined);
+  return () => {
+    try {
+      if (hasFiles) context = loadContext(options);
+    } catch {
+      // Files are replaced one at a time. Keep the last valid set until the new one is complete.
+    }
+    return context;
+  };
+}
+
+function loadContext(options: TlsOptions): SecureContext {
+  const { passphrase } = options;
+  const settings: SecureContextOptions = passphrase === undefined ? {} : { passphrase };
+  for (const name of PEM_OPTIONS) {
+    const path = options[`${name}File`];
+    const contents = path === undefined ? options[name] : readPemFile(path);
+    if (contents !== undefined && contents !== '') settings[name] = [contents].flat().map(pemText);
+  }
+  return createSecureContext(settings);
+}
+
+/** Node silently ignores a certificate authority in another format. */
+function readPemFile(path: string): string {
+  const text = readSecretFile(path);
+  if (!text.includes('-----END ')) throw new Error(`${path} is not a complete PEM file`);
+  return text;
+}
+
 export function tlsConnection({ host, port }: HostPort, tls: ResolvedTls): ConnectionOptions {
   return {
     host,
     port,
-    secureContext: tls.context,
+    secureContext: tls.context(),
     // Always verify, regardless of NODE_TLS_REJECT_UNAUTHORIZED.
     rejectUnauthorized: true,
     // SNI does not allow IP addresses. They are still checked against the certificate.

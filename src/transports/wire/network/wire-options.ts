@@ -8,7 +8,9 @@ import { systemEnvironment } from '../../../system/environment.js';
 import type { LimitedLogger } from '../../../system/limited-logger.js';
 import { systemClock } from '../../../system/system-clock.js';
 import type { Authentication } from '../authentication/authentication.js';
-import { parseServiceUrl } from './service-url.js';
+import { resolveKeyRing } from '../encryption/key-ring.js';
+import { MessageCrypto } from '../encryption/message-crypto.js';
+import { parseClientUrl } from './service-url.js';
 import type { ServiceUrl } from './service-url.js';
 import { resolveTls } from './tls-options.js';
 import type { ResolvedTls, TlsOptions } from './tls-options.js';
@@ -17,13 +19,16 @@ import { limitedLog } from './wire-log.js';
 export interface WireOptions {
   /**
    * The address of the brokers or Pulsar proxies: `pulsar://host:6650[,host:port…]` or `pulsar+ssl://host:6651`. With
-   * several hosts, the client starts with a random one and fails over to the next.
+   * several hosts, the client starts with a random one and fails over to the next. With an `http://` or `https://` URL,
+   * the client looks up the brokers there and must be able to reach them directly.
    */
   readonly serviceUrl: string;
   /** Credentials, such as `tokenAuthentication(...)` or `oauth2Authentication(...)`. @default none */
   readonly authentication?: Authentication | undefined;
-  /** TLS settings. Requires a `pulsar+ssl://` URL. */
+  /** TLS settings. Requires a `pulsar+ssl://` or `https://` URL. */
   readonly tls?: TlsOptions | undefined;
+  /** PEM keys for end-to-end encryption, by name. A public key encrypts; a private key also decrypts. @default none */
+  readonly encryptionKeys?: Readonly<Record<string, string | Uint8Array>> | undefined;
   /**
    * The timeout for connecting, including TLS. It applies again to the Pulsar handshake.
    * @default 10 seconds, as in the Java client
@@ -88,6 +93,7 @@ export interface ResolvedWireOptions {
   readonly authentication: Authentication | undefined;
   /** With `pulsar+ssl://` only. */
   readonly tls: ResolvedTls | undefined;
+  readonly encryption: MessageCrypto;
   readonly connectTimeoutMs: number;
   readonly requestTimeoutMs: number;
   readonly keepAliveMs: number;
@@ -109,6 +115,7 @@ const KNOWN: readonly (keyof WireOptions)[] = [
   'serviceUrl',
   'authentication',
   'tls',
+  'encryptionKeys',
   'connectTimeoutMs',
   'requestTimeoutMs',
   'keepAliveMs',
@@ -130,7 +137,7 @@ export function resolveWireOptions(options: WireOptions): ResolvedWireOptions {
   const check = new OptionChecker('wire');
   if (!check.object('options', options)) throw new ConfigurationError(check.problems);
   check.unknownOptions(options, KNOWN);
-  const serviceUrl = parseServiceUrl(options.serviceUrl);
+  const serviceUrl = parseClientUrl(options.serviceUrl);
   if (typeof serviceUrl === 'string') {
     check.problem(`"serviceUrl" ${serviceUrl}, got ${describeValue(withoutUserInfo(options.serviceUrl))}`);
   }
@@ -155,11 +162,12 @@ export function resolveWireOptions(options: WireOptions): ResolvedWireOptions {
   }
   checkTlsAuthentication(options, usesTls, check);
   const tls = usesTls || options.tls !== undefined ? resolveTls(options.tls, check) : undefined;
+  const encryption = new MessageCrypto(resolveKeyRing(options.encryptionKeys, check));
   check.throwIfAny();
-  return { ...resolved(options), tls, serviceUrl: serviceUrl as ServiceUrl };
+  return { ...resolved(options), tls, encryption, serviceUrl: serviceUrl as ServiceUrl };
 }
 
-function resolved(options: WireOptions): Omit<ResolvedWireOptions, 'serviceUrl' | 'tls'> {
+function resolved(options: WireOptions): Omit<ResolvedWireOptions, 'serviceUrl' | 'tls' | 'encryption'> {
   return {
     authentication: options.authentication,
     connectTimeoutMs: options.connectTimeoutMs ?? DEFAULT_WIRE_OPTIONS.connectTimeoutMs,
@@ -197,7 +205,7 @@ function checkAuthentication(authentication: unknown, check: OptionChecker): voi
 
 function checkTlsAuthentication({ authentication, tls }: WireOptions, usesTls: boolean, check: OptionChecker): void {
   if ((authentication as Authentication | null | undefined)?.method !== 'tls') return;
-  if (usesTls && tls?.cert !== undefined) return;
+  if (usesTls && (tls?.cert ?? tls?.certFile) !== undefined) return;
   check.problem('TLS authentication needs pulsar+ssl:// and the client\'s "tls.cert" and "tls.key"');
 }
 

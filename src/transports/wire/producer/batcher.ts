@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../../../ports/clock.js';
 import { OutgoingBatch } from './outgoing-batch.js';
 import type { PendingMessage } from './pending-message.js';
 import type { BatchWriter } from '../protocol/batch.js';
-import type { ResolvedBatching } from './publisher-options.js';
+import type { ResolvedBatching } from '../../../core/message/producer-options.js';
 import type { OpenTransaction } from '../../../transactions/open-transaction.js';
 
 /** Caps the writer pool, because key-based batching can open one batch per key. */

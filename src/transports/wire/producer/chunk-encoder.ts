@@ -1,9 +1,9 @@
 // Splits a large message into chunks that fit the broker's limit. Every chunk carries the full metadata.
 import { MAX_CHUNKED_BYTES, MAX_CHUNKS, chunkUuid } from '../../../chunks/chunk.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
-import { compressed, singleMetadata, transactionFields } from './entry-encoder.js';
+import { compressed, sendFrame, singleMetadata, transactionFields } from './entry-encoder.js';
 import type { EntryOrigin } from './entry-encoder.js';
-import { encodeSend, sectionBytesOf } from '../protocol/frames.js';
+import { sectionBytesOf } from '../protocol/frames.js';
 
 /**
  * Headroom for the header that BookKeeper adds. If BookKeeper has the same size limit as the broker, an entry just
@@ -38,17 +38,19 @@ export function chunkFramesOf(
   const inTransaction = transactionFields(origin);
   const send = { producerId, sequenceId, isChunk: true, ...inTransaction };
   const largest = { ...chunk, numChunksFromMsg: MAX_CHUNKED_BYTES, chunkId: MAX_CHUNKED_BYTES };
-  const headBytes = sectionBytesOf(encodeSend(send, { ...largest, totalChunkMsgSize: MAX_CHUNKED_BYTES }, NO_BYTES));
+  const headBytes = sectionBytesOf(
+    sendFrame(origin, send, { ...largest, totalChunkMsgSize: MAX_CHUNKED_BYTES }, NO_BYTES),
+  );
   const room = Math.min(maxChunkBytes, maxEntryBytes - headBytes - RESERVED_BYTES);
   // Consumers may reject an unchunked entry that exceeds the limit after decompression.
   const isSmall = payload.length <= room && (body.uncompressedSize ?? 0) <= maxEntryBytes;
-  if (isSmall) return [encodeSend({ producerId, sequenceId, ...inTransaction }, whole, payload)];
+  if (isSmall) return [sendFrame(origin, { producerId, sequenceId, ...inTransaction }, whole, payload)];
   if (room < Math.min(headBytes, maxChunkBytes) || payload.length > MAX_CHUNKED_BYTES) return undefined;
   const bytes = payload.length > room ? room : Math.ceil(payload.length / 2);
   const numChunksFromMsg = Math.ceil(payload.length / bytes);
   if (numChunksFromMsg > MAX_CHUNKS) return undefined;
   return Array.from({ length: numChunksFromMsg }, (_, chunkId) => {
     const piece = payload.subarray(chunkId * bytes, (chunkId + 1) * bytes);
-    return encodeSend(send, { ...chunk, numChunksFromMsg, chunkId }, piece);
+    return sendFrame(origin, send, { ...chunk, numChunksFromMsg, chunkId }, piece);
   });
 }

@@ -1,4 +1,5 @@
 // Encodes a single message or a batch as a SEND frame.
+import type { Encrypt } from '../encryption/message-crypto.js';
 import { keyText } from '../../../core/message/key-hash.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
 import type { PendingEntry } from './pending-entries.js';
@@ -17,6 +18,8 @@ export interface EntryOrigin {
   /** The schema version that the broker assigned. */
   readonly schemaVersion?: Uint8Array | undefined;
   readonly compression?: { readonly number: number; readonly codec: CompressionCodec } | undefined;
+  readonly encrypt?: Encrypt | undefined;
+  readonly replicateTo?: readonly string[] | undefined;
   readonly transaction?: OpenTransaction | undefined;
 }
 
@@ -32,11 +35,24 @@ export function entryOf(batch: OutgoingBatch, byKey: boolean, origin: EntryOrigi
 export function encodeSingle(message: EncodedMessage, sequenceId: number, origin: EntryOrigin): Buffer {
   const body = compressed(message.payload ?? NO_BYTES, origin);
   const metadata = singleMetadata(message, sequenceId, origin, body);
-  return encodeSend(
+  return sendFrame(
+    origin,
     { producerId: origin.producerId, sequenceId, ...transactionFields(origin) },
     metadata,
     body.payload,
   );
+}
+
+/** Encodes a SEND frame, encrypted if the producer has keys. */
+export function sendFrame(
+  { encrypt }: EntryOrigin,
+  send: Parameters<typeof encodeSend>[0],
+  metadata: MessageMetadata,
+  payload: Uint8Array,
+): Buffer {
+  if (encrypt === undefined) return encodeSend(send, metadata, payload);
+  const encrypted = encrypt(metadata, payload);
+  return encodeSend(send, encrypted.metadata, encrypted.payload);
 }
 
 /** The metadata of an unbatched message. */
@@ -50,6 +66,7 @@ export function singleMetadata(
     producerName: origin.producerName,
     sequenceId,
     publishTime: origin.publishTimeMs,
+    replicateTo: origin.replicateTo,
     ...keyFields(message),
     properties: propertyList(message.properties),
     eventTime: message.eventTimeMs,
@@ -77,6 +94,7 @@ export function encodeBatch(batch: OutgoingBatch, byKey: boolean, origin: EntryO
     producerName,
     sequenceId,
     publishTime: publishTimeMs,
+    replicateTo: origin.replicateTo,
     ...keyFields(batch.first),
     compression,
     uncompressedSize,
@@ -86,7 +104,7 @@ export function encodeBatch(batch: OutgoingBatch, byKey: boolean, origin: EntryO
     ...inTransaction,
   };
   const send = { producerId, sequenceId, numMessages: batch.size, highestSequenceId, ...inTransaction };
-  return encodeSend(send, metadata, payload);
+  return sendFrame(origin, send, metadata, payload);
 }
 
 /** The transaction id for both the command and the metadata, or undefined outside a transaction. */

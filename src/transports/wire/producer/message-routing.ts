@@ -1,7 +1,7 @@
 // Chooses a partition for each message. Keys are hashed. Messages without a key stay on one partition until its batch
 // is sent, which keeps batches large.
 import { PulseworkError, describeValue } from '../../../core/base/errors.js';
-import { javaStringHash, keyText, murmur3 } from '../../../core/message/key-hash.js';
+import { KEY_HASHES, keyText } from '../../../core/message/key-hash.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
 import type { ResolvedPublisherOptions } from './publisher-options.js';
 
@@ -48,7 +48,7 @@ export class MessageRouting<P extends Partition> {
     if (typeof routing === 'function') return routing(message, this.#partitions.length);
     if (message.key !== undefined) {
       const text = keyText(message.key);
-      return (keyHash === 'java' ? javaStringHash(text) : murmur3(text)) % this.#partitions.length;
+      return KEY_HASHES[keyHash](text) % this.#partitions.length;
     }
     if (this.#current < 0) this.#current = Math.floor(this.#random() * this.#partitions.length);
     return routing === 'single' ? this.#current : this.#roundRobin();

@@ -1,11 +1,13 @@
 // Publisher options, defaults and validation. Defaults match the Java client unless noted.
+import { checkProducerFields, replicationTargets } from '../../../core/message/producer-options.js';
+import type { ResolvedBatching } from '../../../core/message/producer-options.js';
+import type { KeyHash } from '../../../core/message/key-hash.js';
 import type { AccessMode } from '../../../core/message/access-mode.js';
 import { ConfigurationError } from '../../../core/base/errors.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
 import { OptionChecker, seconds } from '../../../core/base/options.js';
 import { checkChunking, resolvedChunkBytes } from '../../../chunks/chunk-options.js';
 import { checkShownProperties, checkUpdateMs, shownProperties, updateMs } from '../cluster/attachment-options.js';
-import { COMPRESSION_NUMBERS } from '../protocol/message-metadata.js';
 import type { Compression, KeyValue } from '../protocol/message-metadata.js';
 import type { SchemaData } from '../protocol/schema-commands.js';
 import { checkSchema, schemaData } from '../cluster/topic-schema.js';
@@ -102,10 +104,15 @@ export interface WirePublisherOptions {
    */
   readonly routing?: 'round-robin' | 'single' | Routing | undefined;
   /**
-   * The hash for routing keys. `java` is the Java client's default; `murmur3` is identical in all clients.
+   * The hash for routing keys. `java` is the Java client's default; `murmur3` is identical in all clients; `boost` is
+   * the default of `pulsar-client`.
    * @default 'java'
    */
-  readonly keyHash?: 'java' | 'murmur3' | undefined;
+  readonly keyHash?: KeyHash | undefined;
+  /** Restricts geo-replication to these clusters. An empty array disables it. @default the namespace's clusters */
+  readonly replicationClusters?: readonly string[] | undefined;
+  /** Encrypts payloads for these keys, which are named in the client's `encryptionKeys`. @default none */
+  readonly encryptWith?: readonly string[] | undefined;
 }
 
 export const DEFAULT_BATCHING = { maxMessages: 1_000, maxBytes: 128 * 1024, maxDelayMs: 1, byKey: false } as const;
@@ -119,13 +126,6 @@ export const DEFAULT_WIRE_PUBLISHER = {
   accessMode: 'shared',
 } as const;
 
-export interface ResolvedBatching {
-  readonly maxMessages: number;
-  readonly maxBytes: number;
-  readonly maxDelayMs: number;
-  readonly byKey: boolean;
-}
-
 export interface ResolvedPublisherOptions {
   readonly producerName: string | undefined;
   readonly initialSubscription: string | undefined;
@@ -136,7 +136,9 @@ export interface ResolvedPublisherOptions {
   readonly maxPendingMessages: number;
   readonly sendTimeoutMs: number;
   readonly routing: 'round-robin' | 'single' | Routing;
-  readonly keyHash: 'java' | 'murmur3';
+  readonly keyHash: KeyHash;
+  readonly replicateTo: readonly string[] | undefined;
+  readonly encryptWith: readonly string[] | undefined;
   readonly accessMode: AccessMode;
   readonly properties: readonly KeyValue[] | undefined;
   readonly schema: SchemaData | undefined;
@@ -154,12 +156,13 @@ const KNOWN: readonly (keyof WirePublisherOptions)[] = [
   'sendTimeoutMs',
   'routing',
   'keyHash',
+  'replicationClusters',
+  'encryptWith',
   'accessMode',
   'properties',
   'partitionsUpdateMs',
   'schema',
 ];
-const BATCHING_OPTIONS: readonly (keyof BatchingOptions)[] = ['maxMessages', 'maxBytes', 'maxDelayMs', 'byKey'];
 
 /** @param topic for errors. @throws ConfigurationError with every problem. */
 export function resolvePublisherOptions(topic: string, options: WirePublisherOptions): ResolvedPublisherOptions {
@@ -167,18 +170,15 @@ export function resolvePublisherOptions(topic: string, options: WirePublisherOpt
   const unchecked: unknown = options;
   if (!check.object('options', unchecked)) throw new ConfigurationError(check.problems);
   check.unknownOptions(options, KNOWN);
-  check.nonEmptyString('producerName', options.producerName);
+  checkProducerFields({ ...options, sendTimeoutMs: undefined }, check);
   check.nonEmptyString('initialSubscription', options.initialSubscription);
-  check.oneOf('compression', options.compression, Object.keys(COMPRESSION_NUMBERS));
   check.positiveInteger('maxPendingMessages', options.maxPendingMessages);
   check.durationMs('sendTimeoutMs', options.sendTimeoutMs, { minMs: 1, infinite: true });
   if (typeof options.routing !== 'function') check.oneOf('routing', options.routing, ['round-robin', 'single']);
-  check.oneOf('keyHash', options.keyHash, ['java', 'murmur3']);
-  check.oneOf('accessMode', options.accessMode, Object.keys(ACCESS_MODE_NUMBERS));
   checkShownProperties(options.properties, check);
   checkSchema(options.schema, check);
   checkUpdateMs('partitionsUpdateMs', options.partitionsUpdateMs, check);
-  if (options.batching !== false) checkBatching(options.batching, check);
+  if ((options.batching as unknown) === true) check.problem('"batching" must be an object, got true');
   checkChunking(topic, options, check);
   if (options.chunking === true && options.batching !== false)
     check.problem('"chunking" needs "batching: false": a chunk is never part of a batch');
@@ -193,20 +193,13 @@ export function resolvePublisherOptions(topic: string, options: WirePublisherOpt
     sendTimeoutMs: options.sendTimeoutMs ?? DEFAULT_WIRE_PUBLISHER.sendTimeoutMs,
     routing: options.routing ?? DEFAULT_WIRE_PUBLISHER.routing,
     keyHash: options.keyHash ?? DEFAULT_WIRE_PUBLISHER.keyHash,
+    replicateTo: replicationTargets(options),
+    encryptWith: options.encryptWith,
     accessMode: options.accessMode ?? DEFAULT_WIRE_PUBLISHER.accessMode,
     properties: shownProperties(options.properties),
     schema: schemaData(options.schema),
     partitionsUpdateMs: updateMs(options.partitionsUpdateMs),
   };
-}
-
-function checkBatching(batching: unknown, check: OptionChecker): void {
-  if (batching === undefined || !check.object('batching', batching)) return;
-  check.unknownOptions(batching, BATCHING_OPTIONS);
-  check.positiveInteger('batching.maxMessages', batching['maxMessages']);
-  check.positiveInteger('batching.maxBytes', batching['maxBytes']);
-  check.durationMs('batching.maxDelayMs', batching['maxDelayMs']);
-  check.boolean('batching.byKey', batching['byKey']);
 }
 
 function resolvedBatching(options: BatchingOptions): ResolvedBatching {

@@ -55,6 +55,7 @@ const STILL_WRITING = 'Cannot determine whether the message is a duplicate';
 export interface TopicProducerParts {
   readonly options: ResolvedPublisherOptions;
   readonly compression: EntryOrigin['compression'];
+  readonly encrypt: EntryOrigin['encrypt'];
   /** The broker's size limit for one entry, including metadata. */
   readonly maxEntryBytes: () => number;
   /** Called once for each published message when it is stored or fails. */
@@ -332,6 +333,7 @@ export class TopicProducer implements ProducerSide {
       producerId: this.#id,
       producerName: this.#name,
       userProvidedProducerName: asked !== undefined,
+      encrypted: this.#parts.encrypt && true,
       metadata: properties,
       schema,
       epoch: this.#epoch,
@@ -422,6 +424,8 @@ export class TopicProducer implements ProducerSide {
       producerName: this.#name ?? '',
       publishTimeMs: this.#context.options.clock.now(),
       compression: this.#parts.compression,
+      encrypt: this.#parts.encrypt,
+      replicateTo: this.#parts.options.replicateTo,
       schemaVersion: this.#schemaVersion,
       transaction,
     };

@@ -56,7 +56,8 @@ export class WirePublisher implements Publisher {
       this.#admitted(message),
     );
     const done: TopicProducerParts['done'] = (receipts) => this.#room.leave(receipts);
-    this.#producerParts = { options, compression: codec, maxEntryBytes: maxMessageBytes, done };
+    const encrypt = options.encryptWith && context.options.encryption.encryptor(options.encryptWith);
+    this.#producerParts = { options, encrypt, compression: codec, maxEntryBytes: maxMessageBytes, done };
     this.#routing = new MessageRouting(this.#producers, options, random);
   }
 

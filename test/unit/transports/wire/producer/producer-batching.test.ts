@@ -20,7 +20,7 @@ import { decompress, loadCodec } from '../../../../../src/transports/wire/protoc
 import { decodeEntry, decodeFrame } from '../../../../../src/transports/wire/protocol/frames.js';
 import type { Entry } from '../../../../../src/transports/wire/protocol/frames.js';
 import { COMPRESSION_NUMBERS } from '../../../../../src/transports/wire/protocol/message-metadata.js';
-import type { ResolvedBatching } from '../../../../../src/transports/wire/producer/publisher-options.js';
+import type { ResolvedBatching } from '../../../../../src/core/message/producer-options.js';
 
 const plain: EncodedMessage = { payload: Buffer.from('hello'), properties: {} };
 

@@ -1,0 +1,72 @@
+// Combines consecutive messages for one partition into an entry, so that tests see the effects of `batching`.
+import type { ProducerHandle } from '../../broker/clients/producer-handle.js';
+import type { EncodedMessage } from '../../core/message/message.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import { orderKeyOf } from '../../core/message/message-key.js';
+import type { ResolvedBatching } from '../../core/message/producer-options.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+
+interface Member {
+  readonly producer: ProducerHandle;
+  readonly message: EncodedMessage;
+  readonly sequenceId: number;
+  readonly resolve: (receipt: Promise<MessageId>) => void;
+}
+
+export class EmbeddedBatcher {
+  readonly #options: ResolvedBatching;
+  readonly #clock: Clock;
+  readonly #sent: () => void;
+  #members: Member[] = [];
+  #bytes = 0;
+  #highestId = -1;
+  #timer: Timer | undefined;
+
+  /** @param sent called after each entry is passed to the broker. */
+  constructor(options: ResolvedBatching, clock: Clock, sent: () => void) {
+    this.#options = options;
+    this.#clock = clock;
+    this.#sent = sent;
+  }
+
+  add(producer: ProducerHandle, original: EncodedMessage, sequenceId: number): Promise<MessageId> {
+    return new Promise((resolve) => {
+      const { maxBytes, maxMessages, maxDelayMs } = this.#options;
+      const message = producer.copyOf(original, sequenceId);
+      const member = { producer, message, sequenceId, resolve };
+      // Delays and deduplication apply to whole entries.
+      const isRepeat = sequenceId <= Math.max(this.#highestId, producer.lastSequenceId);
+      const isAlone = isRepeat || message.deliverAtMs !== undefined;
+      if (isAlone || this.#bytes + message.bytes > maxBytes || !this.#continuesBatch(member)) this.flush();
+      this.#highestId = Math.max(this.#highestId, sequenceId);
+      this.#bytes += message.bytes;
+      const size = this.#members.push(member);
+      if (isAlone || size >= maxMessages) this.flush();
+      else if (size === 1 && maxDelayMs === 0) this.#clock.nextTurn(() => this.flush());
+      else if (size === 1) this.#timer = this.#clock.setTimer(maxDelayMs, () => this.flush());
+    });
+  }
+
+  flush(): void {
+    const members = this.#members;
+    const [first] = members;
+    if (first === undefined) return;
+    this.#members = [];
+    this.#bytes = 0;
+    this.#timer?.cancel();
+    const { producer, sequenceId } = first;
+    if (members.length === 1) first.resolve(producer.publish(first.message, sequenceId));
+    else {
+      const messages = members.map(({ message }) => message);
+      const receipts = producer.publishBatch(messages, sequenceId);
+      for (const [index, { resolve }] of members.entries()) resolve(receipts.then((ids) => ids[index] as MessageId));
+    }
+    this.#sent();
+  }
+
+  #continuesBatch({ producer, message, sequenceId }: Member): boolean {
+    const last = this.#members.at(-1);
+    if (last?.producer !== producer || last.sequenceId + 1 !== sequenceId) return false;
+    return !this.#options.byKey || orderKeyOf(last.message) === orderKeyOf(message);
+  }
+}

@@ -1,0 +1,53 @@
+// Translates producer and consumer options to the settings of `pulsar-client`.
+import type { ConsumerOptions } from '../../core/message/consumer-options.js';
+import { resolveBatching } from '../../core/message/producer-options.js';
+import type { ProducerOptions } from '../../core/message/producer-options.js';
+import { MAX_INT32 } from './pulsar-options.js';
+
+const COMPRESSION = { none: 'None', lz4: 'LZ4', zlib: 'Zlib', zstd: 'ZSTD', snappy: 'SNAPPY' } as const;
+const ACCESS_MODES = {
+  shared: 'Shared',
+  exclusive: 'Exclusive',
+  'wait-for-exclusive': 'WaitForExclusive',
+  'exclusive-with-fencing': 'ExclusiveWithFencing',
+} as const;
+const UNSUPPORTED = ['encryptWith', 'priorityLevel', 'subscriptionProperties'] as const;
+
+export function unsupportedByAddon(options: { readonly [K in (typeof UNSUPPORTED)[number]]?: unknown }): string[] {
+  return UNSUPPORTED.filter((name) => options[name] !== undefined).map(
+    (name) => `"${name}" is not supported by pulsework/pulsar; remove it or use pulsework/wire`,
+  );
+}
+
+/** The settings that override the adapter's defaults. Unset options are omitted, because the addon rejects `undefined`. */
+export function producerSettings(options: ProducerOptions): object {
+  const { producerName, compression, sendTimeoutMs, accessMode, chunking } = options;
+  const batching = resolveBatching(options.batching);
+  return {
+    ...(producerName !== undefined && { producerName }),
+    ...(compression !== undefined && { compressionType: COMPRESSION[compression] }),
+    ...(sendTimeoutMs !== undefined && { sendTimeoutMs: positiveInt32(sendTimeoutMs) }),
+    ...(accessMode !== undefined && { accessMode: ACCESS_MODES[accessMode] }),
+    ...(chunking === true && { chunkingEnabled: true }),
+    ...(batching !== undefined && {
+      batchingEnabled: true,
+      batchingType: batching.byKey ? 'KeyBasedBatching' : 'DefaultBatching',
+      batchingMaxMessages: positiveInt32(batching.maxMessages),
+      batchingMaxAllowedSizeInBytes: positiveInt32(batching.maxBytes),
+      batchingMaxPublishDelayMs: positiveInt32(batching.maxDelayMs),
+    }),
+  };
+}
+
+export function consumerSettings({ readCompacted, replicateSubscriptionState, stickyRanges }: ConsumerOptions): object {
+  return {
+    ...(readCompacted === true && { readCompacted }),
+    ...(replicateSubscriptionState === true && { replicateSubscriptionState }),
+    ...(stickyRanges !== undefined && { keySharedPolicy: { keyShareMode: 'Sticky', stickyRanges } }),
+  };
+}
+
+/** The addon truncates to 32 bits and treats 0 as unset. */
+function positiveInt32(value: number): number {
+  return Math.min(MAX_INT32, Math.max(1, Math.ceil(value)));
+}

@@ -1,0 +1,27 @@
+// Reads tokens, keys and certificates as editors, shells and secret stores save them.
+import { readFileSync } from 'node:fs';
+
+/** Decodes UTF-8, or UTF-16 with a byte order mark, and drops the mark and surrounding whitespace. */
+export function secretText(contents: string | Uint8Array): string {
+  if (typeof contents === 'string') return contents.trim();
+  const encoding = contents[0] === 0xff ? 'utf-16le' : contents[0] === 0xfe ? 'utf-16be' : 'utf-8';
+  return new TextDecoder(encoding).decode(contents).trim();
+}
+
+/** Also removes indentation and blank lines, and accepts line breaks written as `\n`, as in environment variables. */
+export function pemText(contents: string | Uint8Array): string {
+  const lines = secretText(contents)
+    .split(/\r|\n|\\n/)
+    .map((line) => line.trim());
+  // OpenSSL requires a blank line after the headers of a traditional encrypted key.
+  return `${lines.filter((line) => line !== '').join('\n')}\n`.replace(/^DEK-Info:.*\n/m, '$&\n');
+}
+
+/** @throws if the file is unreadable or empty. */
+export function readSecretFile(path: string): string {
+  // The error of `readFileSync` would put a misplaced secret in the log.
+  if (/-----BEGIN|^\s*(\{|eyJ)/.test(path)) throw new Error('expected a file path, got the contents of a file');
+  const text = secretText(readFileSync(path));
+  if (text === '') throw new Error(`the file ${path} is empty`);
+  return text;
+}
