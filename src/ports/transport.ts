@@ -33,6 +33,8 @@ export interface Transport {
   readonly capabilities: ReadonlySet<Capability>;
   /** The transport's own clock, if any. The runtime must use the same clock. */
   readonly clock?: Clock | undefined;
+  /** Whether the broker keeps its messages only in this process's memory. @default false */
+  readonly isVolatile?: boolean | undefined;
   /** The broker's size limit for payload and properties together, in bytes. */
   readonly maxMessageBytes: number;
   /**
