@@ -1,4 +1,5 @@
 // Handler definitions: a source, options and a function. Used by both decorators and defineHandler().
+import type { ConsumerOptions } from '../message/consumer-options.js';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Backoff } from '../outcome/backoff.js';
 import type { BatchHandlerFunction, BatchOptions } from './batch-handler.js';
@@ -103,6 +104,8 @@ export interface HandlerOptions {
    * @default `concurrency`, × `maxMessages` with `batch`; `wire()` raises it while the handler is fast
    */
   readonly prefetch?: number | undefined;
+  /** Settings of the Pulsar consumer, such as its name and priority. @default none */
+  readonly consumer?: ConsumerOptions | undefined;
   readonly redelivery?: RedeliveryPolicyOptions | undefined;
   /** Timeout for one run, in milliseconds. On timeout, the signal aborts and the attempt fails. @default none */
   readonly timeoutMs?: number | undefined;
@@ -233,6 +236,7 @@ export const HANDLER_OPTION_NAMES = [
   'maxPendingSettlementBytes',
   'ordering',
   'prefetch',
+  'consumer',
   'redelivery',
   'timeoutMs',
   'abandonAfterMs',

@@ -25,6 +25,7 @@ import {
   checkOutageRules,
   checkRefusalRule,
 } from './handler-rule-checks.js';
+import { checkClientOptions } from './client-option-checks.js';
 import { checkOrdering } from './ordering-checks.js';
 import { checkTransactions } from './transactional-checks.js';
 
@@ -63,6 +64,7 @@ export function handlerProblems(
     checkCombinations(definition.options, check);
     checkOrdering(definition.options, facts.transport, check);
     checkTopicOptions(definition.options, fullName, check);
+    checkClientOptions(definition.options, facts.transport, check);
     checkIdempotency(definition, check);
     checkEffects(definition, check);
     const { transactional, publishes } = definition.options;

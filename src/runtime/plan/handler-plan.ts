@@ -241,7 +241,8 @@ function specOf(
     initialPosition,
     prefetch,
     ...(options.prefetch === undefined && { adaptivePrefetch: true }),
-    consumerName: context.consumerName(name),
+    ...options.consumer,
+    consumerName: options.consumer?.consumerName ?? context.consumerName(name),
     ...(type === 'key-shared' && ordering === 'key' && { orderedNegativeAck }),
   };
 }
@@ -297,7 +298,9 @@ function retryPlan(
   const topicFor = (topic: string): string => named ?? retryTopicName(topic, spec.subscription);
   const topics = named === undefined ? [...new Set(spec.topics.map(topicFor))] : [named];
   const { subscription, prefetch, adaptivePrefetch, consumerName } = spec;
-  const shared = { type: 'shared', initialPosition: 'earliest' } as const;
+  const { priorityLevel, replicateSubscriptionState } = spec;
+  const inherited = withoutAbsent({ priorityLevel, replicateSubscriptionState });
+  const shared = { ...inherited, type: 'shared', initialPosition: 'earliest' } as const;
   return { spec: { topics, subscription, prefetch, adaptivePrefetch, consumerName, ...shared }, topicFor };
 }
 
