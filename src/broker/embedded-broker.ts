@@ -107,6 +107,11 @@ export class EmbeddedBroker {
     startMessageExpiry(this.clock, this.options.messageTtlMs, () => this.#registry.all());
   }
 
+  /** Whether messages are kept only in memory. */
+  get isVolatile(): boolean {
+    return !isDurable(this.#store);
+  }
+
   /** False until the durable store is loaded, and after close. Other operations fail while it is false. */
   get isOpen(): boolean {
     return this.#lifecycle.isOpen;
