@@ -198,7 +198,7 @@ export class Settler {
         if (settlement.strategy === 'republish') return this.#republish(record, pending, settlement);
         return this.#redeliver(record, pending, settlement);
       case 'skip':
-        return this.#acknowledge(record, pending);
+        return this.#abandon(record, pending, settlement);
       case 'block':
         return this.#block(record, pending, settlement);
       case 'leave':
@@ -291,9 +291,20 @@ export class Settler {
     settlement: DeadLetterSettlement,
   ): Promise<Disposition> {
     const failure = await this.#options.deadLetters.publish(record, settlement, pending);
-    if (failure === undefined) return this.#acknowledge(record, pending);
+    if (failure === undefined) return this.#abandon(record, pending, settlement);
     const backoff = isPermanent(failure) ? REFUSED_BACKOFF : REPEAT_BACKOFF;
     return this.#again(record, pending, 'publishing the dead letter', failure, backoff);
+  }
+
+  /** Acknowledges a message that failed permanently, after telling the workflow that waits for it, if any. */
+  async #abandon(
+    record: DeliveryRecord,
+    pending: PendingSettlement,
+    settlement: DeadLetterSettlement | GiveUp,
+  ): Promise<Disposition> {
+    const failure = await this.#options.deadLetters.failRemoteStep(record, settlement, pending);
+    if (failure === undefined) return this.#acknowledge(record, pending);
+    return this.#again(record, pending, 'publishing the failure of a remote step', failure);
   }
 
   /** Keeps the message unacknowledged until an operator intervenes. With `ordering`, its key is blocked. */
