@@ -3,7 +3,7 @@ import { toError } from '../core/base/errors.js';
 import type { WorkflowKey } from '../ports/workflow-store.js';
 import { Execution } from './replay/execution.js';
 import { plainValue } from './define/plain-value.js';
-import { checkedValue } from './define/planned-workflow.js';
+import { checkedStored } from './define/planned-workflow.js';
 import { WorkflowError, keyOf } from './define/workflow-errors.js';
 import type { WorkflowMachine } from './workflow-machine.js';
 
@@ -17,7 +17,7 @@ export async function answerOf(machine: WorkflowMachine, key: WorkflowKey, name:
     const message = `no definition of workflow ${JSON.stringify(key.name)} version ${snapshot.record.version} is registered on this worker`;
     throw new WorkflowError('WORKFLOW_NOT_FOUND', message, about);
   }
-  const execution = new Execution(workflow, snapshot.record, () => machine.turn());
+  const execution = new Execution(workflow, snapshot.record, machine);
   await execution.replay(snapshot.journal);
   if (execution.problem !== undefined) throw execution.problem;
   const answer = execution.queries.get(name);
@@ -33,7 +33,7 @@ export async function answerOf(machine: WorkflowMachine, key: WorkflowKey, name:
     const message = `query ${JSON.stringify(name)} of workflow ${keyOf(key)} cannot be answered: ${toError(error).message}`;
     throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, { ...about, cause: error });
   }
-  const checked = await checkedValue(workflow.options.queries?.[name], value);
+  const checked = await checkedStored(workflow.options.queries?.[name], value);
   if ('value' in checked) return checked.value;
   const message = `query ${JSON.stringify(name)} of workflow ${keyOf(key)} does not match its schema: ${checked.problem}`;
   throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, about);

@@ -6,9 +6,10 @@ import { PulseworkError } from '../core/base/errors.js';
 import { OptionChecker } from '../core/base/options.js';
 import type { WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowKey, WorkflowRecord } from '../ports/workflow-store.js';
-import { checkedValue } from './define/planned-workflow.js';
+import { checkedStored } from './define/planned-workflow.js';
 import type { WorkflowMachine } from './workflow-machine.js';
-import { WorkflowError, keyOf, recordedCause } from './define/workflow-errors.js';
+import { WorkflowError, keyOf } from './define/workflow-errors.js';
+import { recordedCause } from './define/recorded-error.js';
 
 /** A workflow's history as plain data, for inspection or for `replayHistory` from `pulsework/testing`. */
 export interface WorkflowHistory {
@@ -137,7 +138,7 @@ function pauseUntilEnd(machine: WorkflowMachine, { name, id }: WorkflowKey, unti
 async function ended(machine: WorkflowMachine, record: WorkflowRecord, status: WorkflowStatus): Promise<unknown> {
   const { name, id, result, error = { name: 'Error', message: status } } = record;
   if (status === 'completed') {
-    const checked = await checkedValue(machine.workflowFor(record)?.options.result, result);
+    const checked = await checkedStored(machine.workflowFor(record)?.options.result, result);
     if ('value' in checked) return checked.value;
     const message = `workflow ${keyOf(record)}: its result no longer matches the schema: ${checked.problem}`;
     throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, { workflow: { name, id } });

@@ -32,6 +32,8 @@ const MAX_CHILD_WARNINGS = 100;
 export class WorkflowMachine implements ActivationParts, RuntimeExtension {
   readonly clock: ActivationParts['clock'];
   readonly logger: ActivationParts['logger'];
+  readonly promiseScope: ActivationParts['promiseScope'];
+  readonly redact: ActivationParts['redact'];
   readonly random: () => number;
   readonly owner: string;
   readonly leaseMs: number;
@@ -72,6 +74,8 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
     this.names = [...new Set(bound.workflows.map(({ name }) => name))];
     this.#options = options;
     const guard = options.globalGuard ?? context.globalGuard;
+    this.promiseScope = guard.promiseScope;
+    this.redact = options.redact;
     const watch = methodWatch(options.determinismGuard, guard, logger);
     this.#bound = watch === undefined ? bound : watched(bound, watch);
     if (watch !== undefined) this.#releaseGlobals = guard.install();

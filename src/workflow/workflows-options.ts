@@ -1,5 +1,7 @@
 // Options, defaults and validation for `Workflows.start`.
 import { OptionChecker, days, seconds } from '../core/base/options.js';
+import type { Redact } from '../core/outcome/redaction.js';
+import { checkRedact } from '../core/outcome/redaction.js';
 import type { GlobalGuard } from '../ports/global-guard.js';
 import type { WorkflowKey, WorkflowStore } from '../ports/workflow-store.js';
 import { WORKFLOW_STORE_METHODS } from '../ports/workflow-store.js';
@@ -37,6 +39,8 @@ export interface WorkflowsOptions {
    * @default 'off', or 'block' with `testWorkflow`
    */
   readonly determinismGuard?: DeterminismGuard | undefined;
+  /** Applied to step and workflow errors before they are stored. @default nothing is redacted */
+  readonly redact?: Redact | undefined;
 }
 
 export const DEFAULT_WORKFLOWS_OPTIONS = {
@@ -65,6 +69,7 @@ export interface ResolvedWorkflowsOptions {
   readonly scanIntervalMs: number;
   readonly retentionMs: number;
   readonly determinismGuard: DeterminismGuard;
+  readonly redact: Redact | undefined;
   /** Overrides the system guard. */
   readonly globalGuard: GlobalGuard | undefined;
   /** Overrides the execution cache's minimum journal length. */
@@ -83,6 +88,7 @@ const NAMES = [
   'scanIntervalMs',
   'retentionMs',
   'determinismGuard',
+  'redact',
 ] as const satisfies readonly (keyof WorkflowsOptions)[];
 
 /** @throws ConfigurationError listing every problem in the options and definitions */
@@ -108,6 +114,7 @@ export function resolveWorkflowsOptions(
   check.durationMs('scanIntervalMs', options.scanIntervalMs, { minMs: 1 });
   check.durationMs('retentionMs', options.retentionMs);
   check.oneOf('determinismGuard', options.determinismGuard, DETERMINISM_GUARDS);
+  checkRedact(options.redact, check);
   const unbound = readDefinitions(definitions, resolve !== undefined, check);
   check.throwIfAny();
   return {
@@ -120,6 +127,7 @@ export function resolveWorkflowsOptions(
     scanIntervalMs: options.scanIntervalMs ?? DEFAULT_WORKFLOWS_OPTIONS.scanIntervalMs,
     retentionMs: options.retentionMs ?? DEFAULT_WORKFLOWS_OPTIONS.retentionMs,
     determinismGuard: options.determinismGuard ?? DEFAULT_WORKFLOWS_OPTIONS.determinismGuard,
+    redact: options.redact,
     globalGuard: options[GLOBAL_GUARD],
     stubs: options[STEP_STUBS] ?? (() => undefined),
   };

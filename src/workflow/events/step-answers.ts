@@ -7,7 +7,7 @@ import { OptionChecker, isDurationMs } from '../../core/base/options.js';
 import type { Outcome, Poison, Retry, RetryAfter, Success } from '../../core/outcome/outcome.js';
 import { poison, retry, retryAfter, success } from '../../core/outcome/outcome.js';
 import type { JournalError } from '../../core/records/workflow-journal.js';
-import { journalError } from '../../core/records/workflow-journal.js';
+import { recordedError } from '../define/recorded-error.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import type { WorkflowReference } from '../define/definition.js';
 import { referencedName } from '../define/definition.js';
@@ -53,7 +53,7 @@ export function remoteStep(delivery: Asked): RemoteStepCall | undefined {
 /**
  * Completes a remote step with `value`. Only the first reply for an attempt counts. If no workflow sent the message,
  * this is the same as `success(...messages)`.
- * @param value plain JSON-serializable data
+ * @param value any value that a local step may return
  * @param messages additional messages to publish
  * @throws WorkflowError WORKFLOW_VALUE_INVALID
  * @example
@@ -85,7 +85,7 @@ export function stepFailure(
   const { retry: again = true } = options;
   const address = addressOf(delivery);
   if (address === undefined) return outcomeOf(reason, again);
-  const error: JournalError = isError(reason) ? journalError(reason) : { name: 'Error', message: reason };
+  const error: JournalError = isError(reason) ? recordedError(reason) : { name: 'Error', message: reason };
   return { ...success(answer(address, { error, retry: again })), askedAgain: again !== false };
 }
 

@@ -3,6 +3,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import type { Command } from '../replay/command.js';
+import type { ExecutionHost } from '../replay/execution.js';
 import type { StepContext } from '../define/definition.js';
 import type { ExecutionCache } from './execution-cache.js';
 import type { OutgoingRowsOptions } from './outgoing-rows.js';
@@ -10,7 +11,7 @@ import type { PlannedWorkflow } from '../define/planned-workflow.js';
 import type { ProgressFeed } from './progress-feed.js';
 import type { WorkflowTelemetry } from './workflow-telemetry.js';
 
-export interface ActivationParts {
+export interface ActivationParts extends ExecutionHost {
   /** Calls the store with a timeout. */
   store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
   /** Like `store`, for calls that progress does not depend on: a failure is not reported as a stall. */
@@ -26,8 +27,6 @@ export interface ActivationParts {
   readonly feed: ProgressFeed;
   readonly telemetry: WorkflowTelemetry;
   readonly outgoing: OutgoingRowsOptions;
-  /** Resolves once the microtask queue is empty. */
-  turn(): Promise<void>;
   workflowFor(record: Pick<WorkflowRecord, 'name' | 'version'>): PlannedWorkflow | undefined;
   /** Returns the highest registered version, which new runs use. */
   newest(name: string): PlannedWorkflow | undefined;

@@ -22,7 +22,6 @@ import { Lease } from './lease.js';
 import { OutgoingRows } from './outgoing-rows.js';
 import { dueEntry, stepInBackoff, newEntries, waitsOf, wakeMsOf } from './new-commands.js';
 import type { AttemptEnd, StepFacts } from '../replay/step-end.js';
-import { entryOf } from '../replay/step-end.js';
 import { StepRun } from './step-run.js';
 import { remoteAttempt } from './remote-steps.js';
 import { idempotencyKeyOf } from '../events/workflow-ids.js';
@@ -127,12 +126,19 @@ export class Activation {
     const workflow = this.#parts.workflowFor(record);
     if (this.#inbox.has('terminate')) return this.#terminate();
     if (workflow === undefined) return this.#postpone(record.version);
-    this.#execution = kept ?? new Execution(workflow, record, () => this.#parts.turn());
+    this.#execution = kept ?? new Execution(workflow, record, this.#parts);
     if (kept === undefined) {
-      await this.#execution.replay(journal);
+      await this.#execution.replay(journal.length === 0 ? this.#firstEntries() : journal);
       await this.#applyEntries([]);
     }
     return this.#runUntilIdle();
+  }
+
+  /** A cancellation that arrived as the previous run ended must take effect before this run does anything. */
+  #firstEntries(): readonly JournalEntry[] {
+    if (this.#execution.record.run > 1 && this.#inbox.has('cancel'))
+      this.#add({ kind: 'cancelled', atMs: this.#parts.clock.now() });
+    return [...this.#batch.entries];
   }
 
   async #runUntilIdle(): Promise<number | undefined> {
@@ -186,7 +192,7 @@ export class Activation {
   async #attemptEnded(run: StepRun, end: AttemptEnd): Promise<void> {
     const { command } = run;
     this.#running.delete(command);
-    const entry = entryOf(command, end, this.#facts);
+    const entry = this.#execution.attemptEntry(command, end, this.#facts);
     this.#reporter.stepEnded(command, entry);
     if (entry !== undefined) await this.#record(entry);
   }
@@ -247,7 +253,9 @@ export class Activation {
     const command = 'at' in entry ? this.#execution.commands[entry.at] : undefined;
     this.#reporter.note(entry, command);
     if (command?.step !== undefined) this.#log.stepEnded(command, entry);
-    this.#batch.entries.push(entry);
+    // A workflow can be terminated without an execution.
+    const isTermination = entry.kind === 'ended' && entry.status === 'terminated';
+    this.#batch.entries.push(...(isTermination ? [] : this.#execution.markersBefore(entry)), entry);
   }
 
   async #startSteps(which: (command: Command) => boolean): Promise<void> {
@@ -309,7 +317,7 @@ export class Activation {
 
   #block(problem: Error): Promise<number | undefined> {
     this.#log.blocked(problem);
-    const change = { status: 'blocked', waits: [], error: journalError(problem) } as const;
+    const change = { status: 'blocked', waits: [], error: journalError(problem, this.#parts.redact) } as const;
     return this.#park(change, this.#parts.clock.now() + BLOCKED_MS);
   }
 
@@ -438,6 +446,7 @@ class ActivationLog {
   /** Logs a failed attempt or step. Ignores other journal entries. */
   stepEnded(command: Command, entry: JournalEntry): void {
     if (entry.kind !== 'failed' && entry.kind !== 'attempt-failed' && entry.kind !== 'stuck') return;
+    if (entry.error.code === 'WORKFLOW_CANCELLED' && command.isCancelled) return;
     const level = entry.kind === 'attempt-failed' ? 'warn' : 'error';
     const what =
       entry.kind === 'stuck'

@@ -13,7 +13,7 @@ import type { ActivationParts } from './activation-parts.js';
 import type { ChildEnd, EventMessage } from '../events/event-message.js';
 import { EVENT_SUBSCRIPTION, eventTopic, eventTopicName } from '../events/event-message.js';
 import type { PlannedWorkflow } from '../define/planned-workflow.js';
-import { checkedValue } from '../define/planned-workflow.js';
+import { checkedStored } from '../define/planned-workflow.js';
 import { WorkflowError, keyOf } from '../define/workflow-errors.js';
 
 /** How long a signal is kept if it arrives before its workflow starts. */
@@ -159,7 +159,7 @@ async function problemOf(
   { versions, store }: EventHandlerParts,
 ): Promise<string | undefined> {
   if (event.kind === 'start') {
-    const checked = await checkedValue(versionToStart(event, versions)?.options.input, event.input);
+    const checked = await checkedStored(versionToStart(event, versions)?.options.input, event.input);
     return 'problem' in checked ? `its input does not match the schema: ${checked.problem}` : undefined;
   }
   if (event.kind !== 'signal') return undefined;
@@ -188,7 +188,7 @@ async function signalProblem(
 ): Promise<string | undefined> {
   if (signals === undefined) return undefined;
   if (!Object.hasOwn(signals, name)) return `its definition does not declare the signal ${JSON.stringify(name)}`;
-  const checked = await checkedValue(signals[name], payload);
+  const checked = await checkedStored(signals[name], payload);
   return 'problem' in checked
     ? `signal ${JSON.stringify(name)} does not match its schema: ${checked.problem}`
     : undefined;

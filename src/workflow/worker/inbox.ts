@@ -6,7 +6,7 @@ import { answeredEntry } from './remote-steps.js';
 import type { StepDone } from '../events/step-address.js';
 import type { StepFacts } from '../replay/step-end.js';
 import type { Execution } from '../replay/execution.js';
-import { checkedValue } from '../define/planned-workflow.js';
+import { checkedStored } from '../define/planned-workflow.js';
 
 export interface TakenEvent {
   readonly event: InboxEvent;
@@ -76,13 +76,13 @@ export class Inbox {
 }
 
 async function signalled(
-  { name, payload }: InboxEvent,
+  { name = '', payload }: InboxEvent,
   execution: Execution,
   atMs: number,
 ): Promise<Omit<TakenEvent, 'event'> | undefined> {
-  const waiting = execution.open.find(({ kind, name: awaited }) => kind === 'signal' && awaited === name);
+  const waiting = execution.signalWait(name);
   if (waiting?.work.command !== 'signal') return undefined;
-  const checked = await checkedValue(waiting.work.schema, payload);
+  const checked = await checkedStored(waiting.work.schema, payload);
   if ('problem' in checked) return { dropped: checked.problem };
   const value = payload === undefined ? {} : { value: payload };
   return { entry: { kind: 'completed', at: waiting.at, atMs, ...value } };

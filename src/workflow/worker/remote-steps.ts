@@ -8,12 +8,13 @@ import { commandText } from '../replay/command.js';
 import type { Execution } from '../replay/execution.js';
 import type { OutgoingRows } from './outgoing-rows.js';
 import { idempotencyKeyOf, messageIdOf } from '../events/workflow-ids.js';
-import { checkedValue } from '../define/planned-workflow.js';
+import { checkedStored } from '../define/planned-workflow.js';
 import type { StepAddress, StepDone } from '../events/step-address.js';
 import { STEP_PROPERTY } from '../events/step-address.js';
 import type { StepFacts } from '../replay/step-end.js';
 import { attemptFailed, permanentFailure } from '../replay/step-end.js';
-import { WorkflowError, recordedCause } from '../define/workflow-errors.js';
+import { WorkflowError } from '../define/workflow-errors.js';
+import { recordedCause } from '../define/recorded-error.js';
 
 /** Builds the next attempt. Fails permanently if the message cannot be built or can never be sent. */
 export async function remoteAttempt(
@@ -53,7 +54,7 @@ export async function answeredEntry(
   const remote = command?.step?.remote;
   if (run !== execution.record.run || command?.state !== 'open' || remote === undefined) return undefined;
   const isCurrent = command.isSent && attempt === command.attempts;
-  const checked = done.error === undefined ? await checkedValue(remote.result, value) : undefined;
+  const checked = done.error === undefined ? await checkedStored(remote.result, value) : undefined;
   if (checked !== undefined && 'value' in checked)
     return { kind: 'completed', at, atMs: facts.nowMs, ...(value !== undefined && { value }) };
   if (!isCurrent) return undefined;
