@@ -9,7 +9,23 @@ export interface GlobalUse {
   readonly place: string | undefined;
 }
 
+/** Follows the promises of one workflow execution. Their rejections never reach the process as unhandled. */
+export interface PromiseScope {
+  /** Runs `code`, and the promise callbacks of this scope that it triggers. */
+  run(code: () => void): void;
+  /** Creates an object whose promise depends on no other promise. */
+  leaf<T>(create: () => T, promiseOf: (created: T) => Promise<unknown>): T;
+  /** Creates a promise that settles with the first of `entries`. */
+  race<T>(entries: readonly unknown[], create: () => Promise<T>): Promise<T>;
+  /** Whether only races that are already decided wait for the promise. */
+  hasLostRace(promise: Promise<unknown>): boolean;
+  /** The reasons of rejected promises that nothing has awaited. */
+  unhandled(): readonly unknown[];
+}
+
 export interface GlobalGuard {
+  /** Works without `install`. */
+  readonly promiseScope: () => PromiseScope;
   /**
    * Wraps the globals without changing their behaviour.
    * @returns an idempotent uninstall function. The globals are restored when the last user calls it.

@@ -5,6 +5,7 @@ import nodeCrypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import { performance } from 'node:perf_hooks';
 import type { GlobalGuard, GlobalUse } from '../ports/global-guard.js';
+import { SystemPromiseScope } from './promise-scope.js';
 
 type Report = (use: GlobalUse) => void;
 
@@ -50,6 +51,7 @@ let installations = 0;
 let restorers: readonly (() => void)[] = [];
 
 export const systemGlobalGuard: GlobalGuard = {
+  promiseScope: () => new SystemPromiseScope(),
   install: () => {
     if (installations++ === 0) {
       restorers = [...WATCHED.map(watch), watchDate()];

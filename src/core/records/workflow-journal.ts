@@ -1,5 +1,7 @@
 // The workflow journal: append-only, JSON-safe entries. Replaying the workflow method against it restores the state.
-import { cutStack, errorMessage, errorName, errorStack } from '../outcome/failure-report.js';
+import { cutText, shownError } from '../outcome/failure-report.js';
+import type { Redact } from '../outcome/redaction.js';
+import { redactText } from '../outcome/redaction.js';
 import { isError } from '../base/errors.js';
 
 /**
@@ -32,6 +34,9 @@ export interface JournalError {
   readonly message: string;
   readonly code?: string | undefined;
   readonly stack?: string | undefined;
+  /** The error's own enumerable properties. */
+  readonly fields?: Readonly<Record<string, unknown>> | undefined;
+  readonly cause?: JournalError | undefined;
 }
 
 /** One event in a workflow's history. Times are epoch milliseconds. `at` numbers the commands in call order. */
@@ -47,6 +52,8 @@ export type JournalEntry =
       readonly dueMs?: number | undefined;
       /** The id of a child. */
       readonly child?: string | undefined;
+      /** Set only on a format marker, whose `at` is -1. The following entries use this journal format. */
+      readonly format?: number | undefined;
     }
   /**
    * A step attempt is starting. Its result is unknown until a later entry records it. `sent` marks a remote step, whose
@@ -68,6 +75,8 @@ export type JournalEntry =
       readonly spent: boolean;
       readonly nextMs: number;
       readonly error: JournalError;
+      /** The result of an attempt that succeeded after its timeout. */
+      readonly late?: { readonly value?: unknown } | undefined;
     }
   /** A command completed. An undefined `value` is omitted. `timedOut` means that the signal did not arrive. */
   | {
@@ -78,7 +87,13 @@ export type JournalEntry =
       readonly timedOut?: true | undefined;
     }
   /** A command failed permanently. */
-  | { readonly kind: 'failed'; readonly at: number; readonly atMs: number; readonly error: JournalError }
+  | {
+      readonly kind: 'failed';
+      readonly at: number;
+      readonly atMs: number;
+      readonly error: JournalError;
+      readonly late?: { readonly value?: unknown } | undefined;
+    }
   /** A cancellation reached the method. */
   | { readonly kind: 'cancelled'; readonly atMs: number }
   /** A compensation failed permanently, so the workflow is stuck. */
@@ -103,13 +118,31 @@ export interface WorkflowWait {
   readonly untilMs?: number | undefined;
 }
 
-export function journalError(error: unknown): JournalError {
-  if (!isError(error)) return { name: 'Error', message: `a value that is not an Error was thrown: ${String(error)}` };
-  const { code } = error as { readonly code?: unknown };
+/**
+ * A marker looks like a command that no code can issue. A worker that predates markers therefore blocks the workflow,
+ * and reports the marker's name, instead of misreading the journal.
+ */
+export function formatMarker(format: number, atMs: number): CommandEntry {
   return {
-    name: errorName(error),
-    message: errorMessage(error),
-    ...(typeof code === 'string' && { code }),
-    stack: cutStack(errorStack(error)),
+    kind: 'command',
+    at: -1,
+    command: 'patched',
+    name: `journal format ${format}, which older Pulsework workers cannot run`,
+    atMs,
+    format,
   };
+}
+
+/** Returns undefined unless the entry is a format marker. */
+export function markedFormat(entry: JournalEntry): number | undefined {
+  return entry.kind === 'command' ? entry.format : undefined;
+}
+
+/** Redacts and truncates an error. */
+export function journalError(error: unknown, redact?: Redact): JournalError {
+  const shown = (text: string): string => redactText(text, redact);
+  if (!isError(error))
+    return { name: 'Error', message: cutText(shown(`a value that is not an Error was thrown: ${String(error)}`)) };
+  const { name, message, code, stack } = shownError(error, shown);
+  return { name, message, ...(code !== undefined && { code }), stack };
 }

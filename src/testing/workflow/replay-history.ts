@@ -45,7 +45,10 @@ export async function replayHistory(
     const [workflow] = bound.workflows;
     if (workflow === undefined) return;
     const watch = methodWatch('block', systemGlobalGuard, { warn: () => undefined })?.(record.name);
-    const execution = new Execution({ ...workflow, watch }, record, turn);
+    const execution = new Execution({ ...workflow, watch }, record, {
+      turn,
+      promiseScope: systemGlobalGuard.promiseScope,
+    });
     const release = systemGlobalGuard.install();
     await execution.replay(journal).finally(release);
     if (execution.problem !== undefined) throw execution.problem;

@@ -1,5 +1,6 @@
 // Tracks which workflow steps ran and which results the store recorded.
 import type { WorkflowKey, WorkflowStore, WorkflowWrite, WriteAnswer } from '../../ports/workflow-store.js';
+import { idempotencyKeyOf } from '../../workflow/events/workflow-ids.js';
 
 /** One execution of a step function. */
 export interface StepRunRecord {
@@ -39,10 +40,11 @@ export class StepLedger {
 
   async #write(store: WorkflowStore, key: WorkflowKey, write: WorkflowWrite): Promise<WriteAnswer> {
     const ends = write.entries.filter((entry) => entry.kind === 'completed' || entry.kind === 'failed');
-    const run = ends.length > 0 ? (await store.get(key))?.run : undefined;
+    const record = ends.length > 0 ? await store.get(key) : undefined;
     const answer = await store.write(key, write);
     this.entries += write.entries.length;
-    for (const { at } of ends) this.#ended.add(`${key.name}/${key.id}/${run}/${at}`);
+    if (record !== undefined)
+      for (const { at } of ends) this.#ended.add(idempotencyKeyOf({ record, idSeed: record.seed }, at));
     return answer;
   }
 }

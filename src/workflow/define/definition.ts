@@ -82,7 +82,7 @@ export type WorkflowClass<Input = never, Result = unknown> = abstract new (...ar
 
 /**
  * Marks a class for `Workflows.start({ definitions: [...] })`. Its `run` method receives the parsed `input` and must
- * return a value that matches `result`. Requires `"experimentalDecorators": true` in tsconfig.json.
+ * return a value that matches `result`. The class is resolved for each execution, including each replay.
  *
  * @example
  * ```ts
@@ -164,7 +164,7 @@ export interface StepPolicy {
   readonly redelivery?: RedeliveryPolicyOptions | undefined;
   /**
    * Timeout per attempt, in milliseconds. On timeout the signal aborts. The attempt then fails when it ends, or at the
-   * latest after another `timeoutMs`.
+   * latest after another `timeoutMs`. A result that arrives in between is compensated if no later attempt succeeds.
    * @default none
    */
   readonly timeoutMs?: number | undefined;
@@ -195,6 +195,12 @@ export interface StepOptions<Done> extends StepPolicy {
     | Compensation<Done>
     | RemoteCompensation<Done>
     | undefined;
+  /**
+   * What happens if a local step throws after a cancellation has aborted its signal. `stop` cancels the step without
+   * compensating it. `rerun` runs it again to its end, so that its result can be compensated.
+   * @default 'stop'
+   */
+  readonly onCancel?: 'stop' | 'rerun' | undefined;
 }
 
 /** A step that a message handler runs, in this process or another one. */
@@ -251,9 +257,9 @@ export interface Flow {
   readonly cancelled: AbortSignal;
 
   /**
-   * Runs a function at least once, and never again after its result is recorded. The result must be plain
-   * JSON-serializable data. Errors are retried according to the policy; after the last attempt the promise rejects with
-   * WORKFLOW_STEP_FAILED.
+   * Runs a function at least once, and never again after its result is recorded. The result may contain JSON
+   * data, Date, Map, Set, bigint and bytes; any other value blocks the workflow. Errors are retried according to the
+   * policy; after the last attempt the promise rejects with WORKFLOW_STEP_FAILED.
    *
    * @example
    * const charge = await flow.step('charge', ({ idempotencyKey }) => payments.charge(order, idempotencyKey), {
@@ -322,13 +328,16 @@ export interface Flow {
 
   /** Registers a handler for `workflows.query`. Call it before the first await. */
   query(name: string, answer: () => unknown): void;
-  /** Guards a code change. Returns false if the workflow passed this point under older code, otherwise true. */
+  /**
+   * Guards a code change. Returns false if the workflow passed this point under older code, otherwise true. Later calls
+   * with the same name in the same run return the same answer.
+   */
   patched(change: string): boolean;
   /** Creates an error to throw. The workflow then compensates its completed steps and fails. */
   failure(message: string, options?: FailureOptions): WorkflowError;
   /**
    * Restarts the workflow with new input and an empty journal. Unconsumed signals carry over; compensations do not. The
-   * promise never resolves, so `return` it.
+   * promise never resolves, so `return` it. In a cancelled workflow it rejects with WORKFLOW_CANCELLED.
    */
   continueAsNew(input: unknown): Promise<never>;
 }

@@ -1,56 +1,128 @@
-// Rejects values that a JSON round trip would silently change, and names the offending field.
-import { describeValue, toError } from '../../core/base/errors.js';
+// Converts values to and from the JSON that is stored. Both directions copy, so user code never shares an object with
+// the journal. A type that JSON lacks is stored as `{ "$pulsework": type, "value": ... }`.
+import { describeValue, isError, toError } from '../../core/base/errors.js';
 import { WorkflowError } from './workflow-errors.js';
 
+const TAG = '$pulsework';
+
+class Unstorable extends Error {
+  constructor(path: string, what: string) {
+    super(`${path === '' ? 'it' : path} is ${what}`);
+  }
+}
+
 /**
- * Returns the value as it will be read back from the store. Allows `undefined`.
+ * Returns the stored form of a value. Allows `undefined`.
  * @param what names the value in errors, for example `the result of step "charge"`
- * @throws WorkflowError WORKFLOW_VALUE_INVALID
+ * @throws WorkflowError WORKFLOW_VALUE_INVALID, naming the offending field
  */
 export function plainValue(value: unknown, what: string): unknown {
-  if (value === undefined) return undefined;
-  const invalid = (problem: string, options?: { readonly cause: unknown }): Error =>
-    new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} must be plain JSON-serializable data: ${problem}`, options);
-  let problem: string | undefined;
   try {
-    problem = problemIn(value, '', new Set());
-    if (problem === undefined) return JSON.parse(JSON.stringify(value)) as unknown;
+    return value === undefined ? undefined : encode(value, '', new Set());
   } catch (error) {
+    const rule = `${what} must consist of JSON data, Date, Map, Set, bigint and Uint8Array values`;
+    if (error instanceof Unstorable) throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${rule}: ${error.message}`);
     // A getter threw, or deep nesting overflowed the stack.
-    throw invalid(`it cannot be read: ${toError(error).message}`, { cause: error });
+    const message = `${rule}: it cannot be read: ${toError(error).message}`;
+    throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, { cause: error });
   }
-  throw invalid(problem);
 }
 
-function problemIn(value: unknown, path: string, above: ReadonlySet<object>): string | undefined {
-  const place = path === '' ? 'it' : path;
-  if (typeof value === 'number' && !Number.isFinite(value)) return `${place} is ${value}`;
-  if (['bigint', 'symbol', 'function'].includes(typeof value)) return `${place} is a ${typeof value}`;
-  if (typeof value !== 'object' || value === null) return undefined;
-  if (above.has(value)) return `${place} is a circular reference`;
-  if (isChanged(value)) return `${place} is ${describeValue(value)}`;
-  const inside = new Set([...above, value]);
-  // Array `entries()` also visits holes.
-  for (const [name, part] of Array.isArray(value) ? value.entries() : Object.entries(value)) {
-    const problem = problemInPart(part, Array.isArray(value), `${path}.${name}`, inside);
-    if (problem !== undefined) return problem;
+/** Reverses `plainValue`. Other services write stored values too, so a malformed tag is read as ordinary data. */
+export function revivedValue(stored: unknown): unknown {
+  if (typeof stored !== 'object' || stored === null) return stored;
+  if (Array.isArray(stored)) return stored.map(revivedValue);
+  const fields = mapFields(stored, revivedValue);
+  const revive = REVIVERS.get(fields[TAG]);
+  try {
+    return revive === undefined ? fields : revive(fields['value'] as never);
+  } catch {
+    return fields;
   }
-  return undefined;
 }
 
-/** An undefined property reads back the same, but an undefined array element would become null. */
-function problemInPart(part: unknown, isInList: boolean, path: string, above: ReadonlySet<object>): string | undefined {
-  if (part !== undefined) return problemIn(part, path, above);
-  return isInList ? `${path} is undefined` : undefined;
+/** Whether a stored value contains a type that JSON lacks. */
+export function hasTaggedValue(stored: unknown): boolean {
+  return typeof stored === 'object' && stored !== null && (TAG in stored || Object.values(stored).some(hasTaggedValue));
 }
 
-/** Detects objects with custom serialization or internal state, such as a promise that was not awaited. */
-function isChanged(value: object): boolean {
-  if (Array.isArray(value)) return false;
-  const isOwnKind = Object.prototype.toString.call(value) !== '[object Object]';
-  return isOwnKind || Symbol.iterator in value || value instanceof Error || hasToJson(value);
+/** Copies the data in a value that is used later. Instances of other classes cannot be copied and stay shared. */
+export function snapshot<T>(value: T, above: readonly unknown[] = []): T {
+  if (typeof value !== 'object' || value === null || above.includes(value)) return value;
+  const copy = (part: unknown): unknown => snapshot(part, [...above, value]);
+  if (Array.isArray(value)) return value.map(copy) as T;
+  if (value instanceof Date) return new Date(value.getTime()) as T;
+  if (value instanceof Map) return new Map([...value].map(copy) as never) as T;
+  if (value instanceof Set) return new Set([...value].map(copy)) as T;
+  if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value) as T;
+  return isLiteral(value) ? (mapFields(value, copy) as T) : value;
 }
 
-function hasToJson(value: object): boolean {
-  return typeof (value as { readonly toJSON?: unknown }).toJSON === 'function';
+const REVIVERS = new Map<unknown, (value: never) => unknown>([
+  ['undefined', () => undefined],
+  ['bigint', (digits: string) => BigInt(digits)],
+  ['Date', (iso: string) => new Date(iso)],
+  ['Map', (entries: [unknown, unknown][]) => new Map(entries)],
+  ['Set', (items: unknown[]) => new Set(items)],
+  ['Buffer', bytesOf],
+  ['Uint8Array', (base64: string) => new Uint8Array(bytesOf(base64))],
+  ['ArrayBuffer', (base64: string) => new Uint8Array(bytesOf(base64)).buffer],
+  ['Object', (entries: [string, unknown][]) => Object.fromEntries(entries)],
+]);
+
+function bytesOf(base64: unknown): Uint8Array {
+  if (typeof base64 !== 'string') throw new TypeError('expected base64');
+  return Buffer.from(base64, 'base64');
+}
+
+function tagged(type: string, value: unknown): unknown {
+  return { [TAG]: type, value };
+}
+
+function encode(value: unknown, path: string, above: Set<object>): unknown {
+  if (value === undefined) return tagged('undefined', null);
+  if (typeof value === 'bigint') return tagged('bigint', String(value));
+  if (typeof value === 'number' && !Number.isFinite(value)) throw new Unstorable(path, String(value));
+  if (typeof value === 'symbol' || typeof value === 'function') throw new Unstorable(path, `a ${typeof value}`);
+  // JSON has no negative zero.
+  if (typeof value !== 'object' || value === null) return value === 0 ? 0 : value;
+  if (above.has(value)) throw new Unstorable(path, 'a circular reference');
+  above.add(value);
+  const encoded = encodeObject(value, path, above);
+  above.delete(value);
+  return encoded;
+}
+
+function encodeObject(value: object, path: string, above: Set<object>): unknown {
+  const encodePart = (part: unknown, name: number | string): unknown => encode(part, `${path}.${name}`, above);
+  if (Array.isArray(value)) return Array.from(value, encodePart);
+  // Unlike `instanceof`, this recognises values from other realms.
+  const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
+  if (type === 'Map' || type === 'Set') return tagged(type, Array.from(value as Iterable<unknown>, encodePart));
+  if (type === 'Date' && !Number.isNaN((value as Date).getTime())) return tagged(type, (value as Date).toISOString());
+  if (type === 'Uint8Array' || type === 'ArrayBuffer')
+    return tagged(Buffer.isBuffer(value) ? 'Buffer' : type, Buffer.from(value as Uint8Array).toString('base64'));
+  if (type !== 'Object' || hasHiddenState(value)) throw new Unstorable(path, describeValue(value));
+  const entries = Object.entries(value)
+    .filter(([, part]) => part !== undefined)
+    .map(([name, part]) => [name, encodePart(part, name)] as const);
+  return Object.hasOwn(value, TAG) ? tagged('Object', entries) : Object.fromEntries(entries);
+}
+
+/** Detects objects that their enumerable fields do not describe. */
+function hasHiddenState(value: object): boolean {
+  if (Symbol.iterator in value || isError(value)) return true;
+  if (typeof (value as { readonly toJSON?: unknown }).toJSON === 'function') return true;
+  if (isLiteral(value) || Object.keys(value).length > 0) return false;
+  // An instance with methods or getters but no visible fields keeps its state in private fields.
+  return Object.getOwnPropertyNames(Object.getPrototypeOf(value)).some((name) => name !== 'constructor');
+}
+
+function isLiteral(value: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === null || Object.getPrototypeOf(prototype) === null;
+}
+
+function mapFields(value: object, map: (part: unknown) => unknown): Record<string, unknown> {
+  return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, map(part)]));
 }

@@ -1,19 +1,30 @@
-// A validated workflow definition, bound to its instance.
+// A validated workflow definition, ready to run.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { toError } from '../../core/base/errors.js';
 import { issuesText } from '../../runtime/base/payload.js';
 import type { WorkflowMethod, WorkflowOptions } from './definition.js';
 import type { MethodWatch } from './determinism.js';
+import { revivedValue } from './plain-value.js';
 
 export interface PlannedWorkflow {
   readonly name: string;
   readonly options: WorkflowOptions;
-  readonly run: WorkflowMethod<never, unknown>;
+  /** Returns the method for one execution. A class is resolved on each call. */
+  readonly method: () => Promise<WorkflowMethod<never, unknown>>;
   /** Undefined if the determinism guard is off. */
   readonly watch?: MethodWatch | undefined;
 }
 
 export type Checked = { readonly value: unknown } | { readonly problem: string };
+
+/** Like `checkedValue`, for a value in its stored form. The result shares nothing with `stored`. */
+export async function checkedStored(schema: StandardSchemaV1 | undefined, stored: unknown): Promise<Checked> {
+  try {
+    return await checkedValue(schema, revivedValue(stored));
+  } catch (error) {
+    return { problem: `it cannot be read: ${toError(error).message}` };
+  }
+}
 
 /** Returns the parsed value or a validation problem. Without a schema, every value is valid. */
 export async function checkedValue(schema: StandardSchemaV1 | undefined, value: unknown): Promise<Checked> {

@@ -1,7 +1,7 @@
-// Workflow errors, and their reconstruction from the journal.
+// Workflow errors.
+import { hasErrorClass } from '../../core/base/error-class.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import type { ErrorCode } from '../../core/base/errors.js';
-import type { JournalError } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 
 /** An error from a workflow. Use `code` to distinguish the cases. */
@@ -32,24 +32,6 @@ export function keyOf({ name, id }: WorkflowKey): string {
   return `${JSON.stringify(name)} ${JSON.stringify(id)}`;
 }
 
-/** Rebuilds a recorded error, so that the first run and every replay see the same error. */
-export function recordedCause({ name, message, code, stack }: JournalError): Error {
-  const error = new Error(message);
-  for (const [field, value] of Object.entries({ name, stack: stack ?? `${name}: ${message}`, code }))
-    if (value !== undefined) Object.defineProperty(error, field, { value, configurable: true, writable: true });
-  return error;
-}
-
-export function stepFailed(step: string, error: JournalError): WorkflowError {
-  const message = `step ${JSON.stringify(step)} failed permanently: ${error.message}`;
-  return new WorkflowError('WORKFLOW_STEP_FAILED', message, { step, cause: recordedCause(error) });
-}
-
-export function childFailed(child: string, error: JournalError): WorkflowError {
-  const message = `child ${JSON.stringify(child)} did not complete: ${error.message}`;
-  return new WorkflowError('WORKFLOW_FAILED', message, { step: child, cause: recordedCause(error) });
-}
-
 export function workflowCancelled(): WorkflowError {
   return new WorkflowError('WORKFLOW_CANCELLED', 'the workflow was cancelled');
 }
@@ -65,7 +47,7 @@ export function diverged(difference: string): WorkflowError {
 
 /** Detects programming errors. They block the workflow instead of triggering compensation. */
 export function isProgrammingError(error: unknown): error is Error {
-  return error instanceof TypeError || error instanceof ReferenceError || error instanceof SyntaxError;
+  return [TypeError, ReferenceError, SyntaxError].some((errorClass) => hasErrorClass(error, errorClass));
 }
 
 export function methodProblem(error: Error): WorkflowError {

@@ -94,7 +94,7 @@ export function checkSchema(name: string, schema: unknown, check: OptionChecker)
   );
 }
 
-/** Workflows bound to their instances. Each class is instantiated once. */
+/** Workflows bound to their resolver. */
 export interface BoundWorkflows {
   readonly workflows: readonly PlannedWorkflow[];
   close(): Promise<void>;
@@ -107,8 +107,13 @@ export async function bindWorkflows(
 ): Promise<BoundWorkflows> {
   const workflows: PlannedWorkflow[] = [];
   for (const { name, options, run, workflowClass } of unbound) {
-    const method = workflowClass === undefined ? run : await methodOf(workflowClass, (c) => resolver.resolve(c));
-    workflows.push({ name, options, run: method as WorkflowMethod<never, unknown> });
+    const method = async (): Promise<WorkflowMethod<never, unknown>> =>
+      workflowClass === undefined
+        ? (run as WorkflowMethod<never, unknown>)
+        : methodOf(workflowClass, (c) => resolver.resolve(c));
+    // Report a class that cannot be resolved at startup.
+    if (workflowClass !== undefined) await method();
+    workflows.push({ name, options, method });
   }
   return { workflows, close: () => resolver.close() };
 }

@@ -3,6 +3,8 @@ import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js'
 
 interface Run {
   readonly record: Pick<WorkflowRecord, 'name' | 'id' | 'run'>;
+  /** Distinguishes workflows that reuse an id after retention. */
+  readonly idSeed?: string | undefined;
 }
 
 /** A workflow's key in in-memory maps. */
@@ -11,8 +13,8 @@ export function keyText({ name, id }: WorkflowKey): string {
 }
 
 /** @param at the command index, with a suffix if the command sends several messages */
-export function messageIdOf({ record: { name, id, run } }: Run, at: number | string): string {
-  return `workflow/${name}/${withoutSlashes(id)}/${run}/${at}`;
+export function messageIdOf({ record: { name, id, run }, idSeed }: Run, at: number | string): string {
+  return `workflow/${name}/${withoutSlashes(id)}/${run}/${at}${suffixOf(idSeed)}`;
 }
 
 /** Escapes slashes, so that different workflow ids cannot produce the same message id. */
@@ -21,6 +23,10 @@ function withoutSlashes(id: string): string {
 }
 
 /** @param at the command index of the step or compensation */
-export function idempotencyKeyOf({ record: { name, id, run } }: Run, at: number): string {
-  return `${name}/${id}/${run}/${at}`;
+export function idempotencyKeyOf({ record: { name, id, run }, idSeed }: Run, at: number): string {
+  return `${name}/${id}/${run}/${at}${suffixOf(idSeed)}`;
+}
+
+function suffixOf(idSeed: string | undefined): string {
+  return idSeed === undefined ? '' : `@${idSeed}`;
 }

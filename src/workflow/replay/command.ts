@@ -3,6 +3,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { MessageOptions } from '../../core/message/message.js';
 import type { RedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
+import type { Redact } from '../../core/outcome/redaction.js';
 import type { Topic } from '../../core/message/topic.js';
 import type { CommandKind, JournalError } from '../../core/records/workflow-journal.js';
 import type { Compensation, StepContext } from '../define/definition.js';
@@ -24,6 +25,7 @@ export interface PlannedPolicy {
 export interface StepWork extends PlannedPolicy {
   readonly run?: ((context: StepContext) => unknown) | undefined;
   readonly remote?: RemoteWork | undefined;
+  readonly rerunsOnCancel?: boolean | undefined;
   readonly compensate: PlannedCompensation | undefined;
 }
 
@@ -88,10 +90,17 @@ export class Command {
   /** A compensation failed permanently and needs manual intervention. */
   stuck = false;
   stuckBy: JournalError | undefined;
+  /** A cancellation arrived during an attempt, so the step is not retried. */
+  isCancelled = false;
+  /** The stored result of the latest attempt that succeeded after its timeout. */
+  late: { readonly value?: unknown } | undefined;
+  /** Applied to this command's errors before they are recorded. */
+  readonly redact: Redact | undefined;
   #resolve!: (value: unknown) => void;
   #reject!: (error: Error) => void;
 
-  constructor(at: number, name: string, work: CommandWork) {
+  constructor(at: number, name: string, work: CommandWork, redact?: Redact) {
+    this.redact = redact;
     this.at = at;
     this.name = name;
     this.work = work;

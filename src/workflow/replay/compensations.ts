@@ -1,12 +1,13 @@
 // Completed steps that have a compensation, in completion order.
 import type { StepContext } from '../define/definition.js';
+import { snapshot } from '../define/plain-value.js';
 import type { Command, PlannedCompensation, StepWork } from './command.js';
 
 export class Compensations {
   readonly #done: { readonly command: Command; readonly value: unknown }[] = [];
 
   add(command: Command, value: unknown): void {
-    if (command.step?.compensate !== undefined) this.#done.push({ command, value });
+    if (command.step?.compensate !== undefined) this.#done.push({ command, value: snapshot(value) });
   }
 
   /** Most recently completed step first. */
@@ -18,9 +19,9 @@ export class Compensations {
   }
 }
 
-function undoOf(compensate: PlannedCompensation, value: unknown): StepWork {
+export function undoOf(compensate: PlannedCompensation, value: unknown): StepWork {
   const { policy, timeoutMs } = compensate;
   const undo = { policy, timeoutMs, compensate: undefined };
   if ('remote' in compensate) return { ...undo, remote: compensate.remote(value as never) };
-  return { ...undo, run: (context: StepContext) => compensate.run(value as never, context) };
+  return { ...undo, run: (context: StepContext) => compensate.run(snapshot(value) as never, context) };
 }

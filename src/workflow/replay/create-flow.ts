@@ -8,12 +8,13 @@ import type { Command, CommandWork } from './command.js';
 import { isWorkflowName, referencedName } from '../define/definition.js';
 import { isStringMap } from '../events/event-message.js';
 import type { Flow, StepOptions } from '../define/definition.js';
-import { plainValue } from '../define/plain-value.js';
+import { plainValue, snapshot } from '../define/plain-value.js';
 import { uuidOf } from './seeded-values.js';
 import type { GivenWork } from './step-command.js';
 import { createStepWork } from './step-command.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { checkSchema } from '../define/workflow-plans.js';
+import type { PromiseScope } from '../../ports/global-guard.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import type { PlannedWorkflow } from '../define/planned-workflow.js';
 import type { SeededValues } from './seeded-values.js';
@@ -27,10 +28,11 @@ interface FlowHost {
   readonly queries: Map<string, () => unknown>;
   readonly nowMs: number;
   readonly cancelled: AbortSignal;
+  readonly promises: PromiseScope;
   readonly isTurn: boolean;
   issue(name: string, work: CommandWork): Command;
   patched(change: string): boolean;
-  continueAsNew(input: unknown): void;
+  continueAsNew(input: unknown): Promise<never>;
   refuse(reason: string): void;
 }
 
@@ -66,7 +68,10 @@ export function createFlow(execution: FlowHost): Flow {
       const name = isTopic(topic) ? topic.name : '';
       return asked(execution, name, () => {
         if (!isTopic(topic)) throw new TypeError(`publish() takes a topic or its name, got ${describeValue(to)}`);
-        return { command: 'publish', publish: { topic, payload, options: options as never } };
+        return {
+          command: 'publish',
+          publish: { topic, payload: snapshot(payload), options: snapshot(options) as never },
+        };
       });
     },
     all: (these: readonly unknown[]) => {
@@ -88,11 +93,10 @@ export function createFlow(execution: FlowHost): Flow {
       new WorkflowError('WORKFLOW_FAILED', message, { workflow: { name: record.name, id: record.id }, ...options }),
     continueAsNew: (input: unknown) => {
       try {
-        execution.continueAsNew(plainValue(input, 'the input of continueAsNew()'));
+        return execution.continueAsNew(plainValue(input, 'the input of continueAsNew()'));
       } catch (error) {
-        execution.refuse(toError(error).message);
+        return refused(execution, toError(error).message);
       }
-      return new Promise<never>(() => undefined);
     },
   };
   return flow as unknown as Flow;
@@ -139,7 +143,7 @@ function checkedUntil(name: string, until: number | Date): number | Date {
   check.required({ until }, { until: 'a duration in milliseconds or a Date' });
   if (!isDate) check.durationMs('until', until);
   check.throwIfAny();
-  return until;
+  return snapshot(until);
 }
 
 function signalOf(
@@ -176,7 +180,7 @@ function childOf(execution: FlowHost, workflow: unknown, input: unknown, options
   check.throwIfAny();
   const own = options.id ?? `${ownName}/${id}/${run}/${execution.commands.length}`;
   const plain = plainValue(input, `the input of child ${JSON.stringify(name)}`);
-  return { command: 'child', child: { name, id: own, input: plain, attributes: options.attributes ?? {} } };
+  return { command: 'child', child: { name, id: own, input: plain, attributes: { ...options.attributes } } };
 }
 
 function commandsOf(promise: unknown): readonly Command[] {
@@ -216,17 +220,18 @@ function raceOf(execution: FlowHost, entries: Readonly<Record<string, PromiseLik
   if (names.length === 0) execution.refuse('flow.race() needs at least one entry');
   const waits = Object.values(entries);
   refuseWithdrawn(execution, 'race', waits);
-  const race = new Promise((resolve, reject) => {
-    const won = (settle: () => void): void => {
-      for (const command of waits.flatMap(commandsOf))
-        if (command.state === 'open' && command.isWait) command.state = 'withdrawn';
-      settle();
-    };
-    for (const winner of names)
-      entries[winner]?.then(
-        (value) => won(() => resolve({ winner, value })),
-        (error: unknown) => won(() => reject(toError(error))),
-      );
-  });
-  return waitingFor(waits, race);
+  const race = (): Promise<unknown> =>
+    new Promise((resolve, reject) => {
+      const won = (settle: () => void): void => {
+        for (const command of waits.flatMap(commandsOf))
+          if (command.state === 'open' && command.isWait) command.state = 'withdrawn';
+        settle();
+      };
+      for (const winner of names)
+        entries[winner]?.then(
+          (value) => won(() => resolve({ winner, value })),
+          (error: unknown) => won(() => reject(toError(error))),
+        );
+    });
+  return waitingFor(waits, execution.promises.race(waits, race));
 }

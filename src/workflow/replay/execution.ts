@@ -1,24 +1,31 @@
 // Runs a workflow method against a journal. After each entry the method gets one turn to run as far as it can. Replayed
 // and new entries take the same path, so both behave alike. The activation performs the requested commands.
 import type { CommandEntry, JournalEntry } from '../../core/records/workflow-journal.js';
+import { markedFormat } from '../../core/records/workflow-journal.js';
+import { toError } from '../../core/base/errors.js';
+import type { Redact } from '../../core/outcome/redaction.js';
+import type { PromiseScope } from '../../ports/global-guard.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { Command, commandText } from './command.js';
 import type { CommandWork } from './command.js';
-import { Compensations } from './compensations.js';
+import { Compensations, undoOf } from './compensations.js';
 import { createFlow } from './create-flow.js';
 import type { PlannedWorkflow } from '../define/planned-workflow.js';
-import { checkedValue } from '../define/planned-workflow.js';
+import { checkedStored } from '../define/planned-workflow.js';
 import { SeededValues } from './seeded-values.js';
-import { crashBackoffMs } from './step-end.js';
+import type { AttemptEnd, StepFacts } from './step-end.js';
+import { crashBackoffMs, entryOf } from './step-end.js';
+import { JOURNAL_FORMAT, JournalFormat } from './journal-format.js';
+import { rememberUnstorable, unstorableProblem } from './unstorable-results.js';
+import type { WorkflowMethod } from '../define/definition.js';
+import { revivedValue, snapshot } from '../define/plain-value.js';
+import { childFailed, recordedCause, stepFailed } from '../define/recorded-error.js';
 import {
   WorkflowError,
-  childFailed,
   diverged,
   isProgrammingError,
   isCancellation,
   methodProblem,
-  recordedCause,
-  stepFailed,
   workflowCancelled,
 } from '../define/workflow-errors.js';
 
@@ -31,6 +38,15 @@ export type Ending =
   | { readonly kind: 'failed' | 'cancelled'; readonly error: unknown }
   | { readonly kind: 'continued'; readonly input: unknown };
 
+/** The services that an execution needs. */
+export interface ExecutionHost {
+  /** Resolves once the microtask queue is empty. */
+  turn(): Promise<void>;
+  readonly promiseScope: () => PromiseScope;
+  /** Applied to errors before they are recorded. */
+  readonly redact?: Redact | undefined;
+}
+
 export class Execution {
   readonly workflow: PlannedWorkflow;
   readonly record: WorkflowRecord;
@@ -39,7 +55,11 @@ export class Execution {
   readonly queries = new Map<string, () => unknown>();
   /** Children abandoned since the last entry. They must be sent a cancel event. */
   readonly abandoned: Command[] = [];
-  readonly #turn: () => Promise<void>;
+  readonly promises: PromiseScope;
+  readonly #host: ExecutionHost;
+  #format = new JournalFormat([]);
+  /** The first answer of `patched` for each name. */
+  readonly #patches = new Map<string, boolean>();
   /** Commands that may be open. Settled commands are pruned on each read. */
   #open: Command[] = [];
   readonly #compensations = new Compensations();
@@ -55,19 +75,30 @@ export class Execution {
   #methodIsOver = false;
   /** The method has returned, and its pending steps and children are being awaited. */
   #waitsForChildren = false;
+  /** The method has not seen the cancellation yet, so its next operation rejects. */
   #cancelsNext = false;
+  /** A cancellation prevented `continueAsNew`, so the run has no result of its own. */
+  #endsCancelled = false;
+  #commandsAtCancel: number | undefined;
+  /** Resumes `#whenSettled`. */
+  #onSettled: (() => void) | undefined;
   #continued: { readonly input: unknown } | undefined;
   ending: Ending | undefined;
   /** Why the workflow is blocked. */
   problem: Error | undefined;
 
-  /** @param turn resolves once the microtask queue is empty */
-  constructor(workflow: PlannedWorkflow, record: WorkflowRecord, turn: () => Promise<void>) {
+  constructor(workflow: PlannedWorkflow, record: WorkflowRecord, host: ExecutionHost) {
     this.workflow = workflow;
     this.record = record;
     this.values = new SeededValues(record.seed);
-    this.#turn = turn;
+    this.#host = host;
+    this.promises = host.promiseScope();
     this.#timeMs = record.runStartedMs;
+  }
+
+  /** Part of idempotency keys and message ids. Runs that started in format 1 keep their ids without it. */
+  get idSeed(): string | undefined {
+    return this.#format.initial > 1 ? this.record.seed : undefined;
   }
 
   get nowMs(): number {
@@ -117,28 +148,71 @@ export class Execution {
 
   /** Starts the method and runs it to the end of the journal, or until `problem` is set. */
   async replay(journal: readonly JournalEntry[]): Promise<void> {
-    this.#recorded = journal.filter((entry) => entry.kind === 'command');
+    if (journal.some((entry) => (markedFormat(entry) ?? 1) > JOURNAL_FORMAT))
+      return this.refuse('a newer version of Pulsework wrote this history; upgrade this worker');
+    this.#format = new JournalFormat(journal);
+    this.#recorded = journal.filter((entry) => entry.kind === 'command').filter(({ format }) => format === undefined);
     this.#replayRemaining = journal.length;
-    const input = await checkedValue(this.workflow.options.input, this.record.input);
+    const input = await checkedStored(this.workflow.options.input, this.record.input);
     if ('problem' in input) {
       this.problem = diverged(`the recorded workflow input does not match the schema: ${input.problem}`);
       return;
     }
-    await this.#runTurn(() => void this.#program(input.value));
-    for (const entry of journal) {
+    const method = await this.workflow.method().catch((error: unknown) => void (this.problem = toError(error)));
+    if (method === undefined) return;
+    // A run that inherited a cancellation is cancelled before its method starts.
+    const skipped = this.#format.initial > 1 && journal[1]?.kind === 'cancelled' ? 2 : 0;
+    if (skipped > 0) this.#cancel();
+    this.#replayRemaining -= skipped;
+    await this.#runTurn(() => void this.#program(method, input.value));
+    for (const entry of journal.slice(skipped)) {
       if (this.problem !== undefined) return;
       this.abandoned.length = 0;
       this.#replayRemaining -= 1;
       await this.apply(entry);
     }
+    const unstorable = unstorableProblem(this.workflow, this.record);
+    if (unstorable !== undefined && this.commands[unstorable.at]?.inDoubt === true) this.refuse(unstorable.problem);
+  }
+
+  /** Returns the format markers to write before a new entry. Call it before applying the entry. */
+  markersBefore(entry: JournalEntry): readonly JournalEntry[] {
+    return this.#format.markersBefore(entry, this.cancelled.aborted);
+  }
+
+  /** Returns the entry for a finished attempt. A result that cannot be stored blocks the workflow instead. */
+  attemptEntry(command: Command, end: AttemptEnd, facts: StepFacts): JournalEntry | undefined {
+    try {
+      return entryOf(command, end, facts);
+    } catch (error) {
+      const problem = `${toError(error).message}; correct the step, and it runs again with the same idempotency key`;
+      rememberUnstorable(this.workflow, this.record, { at: command.at, problem });
+      this.refuse(problem);
+      return undefined;
+    }
+  }
+
+  /** Returns the wait that receives the next signal with this name. The journal records the choice for replay. */
+  signalWait(name: string): Command | undefined {
+    const { open } = this;
+    const hasLost = ({ isWait, promise }: Command): boolean => isWait && this.promises.hasLostRace(promise);
+    const waits = open.filter((command) => command.kind === 'signal' && command.name === name);
+    if (waits.length === 0) return undefined;
+    // If only losers are left, the method depends on a side effect of one of them.
+    return waits.find((wait) => !hasLost(wait)) ?? (open.every(hasLost) ? waits[0] : undefined);
   }
 
   /** Applies a replayed or new entry and advances the method. */
   async apply(entry: JournalEntry): Promise<void> {
+    const format = markedFormat(entry);
+    if (format !== undefined) {
+      this.#format.current = format;
+      return;
+    }
     this.#entries += 1;
     if (entry.kind === 'completed' && entry.value !== undefined) this.#characters += JSON.stringify(entry.value).length;
     if (entry.kind !== 'command') this.#timeMs = Math.max(this.#timeMs, entry.atMs);
-    if (entry.kind === 'cancelled') return this.#runTurn(() => this.#cancel());
+    if (entry.kind === 'cancelled') return this.#cancellationTurn(() => this.#cancel());
     if (entry.kind === 'resumed') this.#resume();
     else if (entry.kind !== 'ended') await this.#applyTo(this.commands[entry.at], entry);
   }
@@ -148,35 +222,52 @@ export class Execution {
     if (!this.#isTurn) return this.#outOfTurn(name, work);
     if (this.#cancelsNext && work.command !== 'compensate' && work.command !== 'patched') {
       this.#cancelsNext = false;
-      const refused = new Command(this.commands.length, name, work);
+      const refused = this.#newCommand(name, work);
       refused.reject(workflowCancelled());
       return refused;
     }
     if (work.command !== 'patched') this.#skipRemovedPatches();
-    const command = new Command(this.commands.length, name, work);
+    const command = this.#newCommand(name, work);
     this.#compare(command);
     this.commands.push(command);
     this.#open.push(command);
     return command;
   }
 
-  /** True if the patch is recorded here, or replay has reached the end of the journal. */
+  /** True if the patch is recorded here, or replay has reached the end of the journal. Later calls get that answer. */
   patched(change: string): boolean {
+    const known = this.#patches.get(change);
+    if (known !== undefined && this.#format.initial > 1) return known;
+    // Format 1 records every call that returned true, and those calls must replay as recorded.
     const next = this.#recorded[this.commands.length];
     const isRecorded = next?.command === 'patched' && next.name === change;
-    if (!isRecorded && (next !== undefined || this.#replayRemaining > 0)) return false;
+    const answer = isRecorded || (known !== false && next === undefined && this.#replayRemaining === 0);
+    this.#patches.set(change, known ?? answer);
+    if (!answer) return false;
     const command = this.issue(change, { command: 'patched' });
     if (command.state === 'open') command.resolve(undefined);
     return true;
   }
 
-  continueAsNew(input: unknown): void {
+  continueAsNew(input: unknown): Promise<never> {
+    // The next run would not know about the cancellation.
+    if (this.cancelled.aborted && this.#format.current > 1) {
+      this.#cancelsNext = false;
+      this.#endsCancelled = true;
+      return Promise.reject(workflowCancelled());
+    }
     this.#continued ??= { input };
+    return new Promise(() => undefined);
   }
 
   /** Blocks the workflow because its code broke a rule. */
   refuse(sentence: string): void {
     this.problem ??= diverged(sentence);
+  }
+
+  #newCommand(name: string, work: CommandWork): Command {
+    const create = (): Command => new Command(this.commands.length, name, work, this.#host.redact);
+    return this.promises.leaf(create, ({ promise }) => promise);
   }
 
   #compare(command: Command): void {
@@ -193,14 +284,14 @@ export class Execution {
     for (;;) {
       const recorded = this.#recorded[this.commands.length];
       if (recorded?.command !== 'patched') return;
-      const passed = new Command(this.commands.length, recorded.name, { command: 'patched' });
+      const passed = this.#newCommand(recorded.name, { command: 'patched' });
       passed.resolve(undefined);
       this.commands.push(passed);
     }
   }
 
   #outOfTurn(name: string, work: CommandWork): Command {
-    const command = new Command(this.commands.length, name, work);
+    const command = this.#newCommand(name, work);
     const rule = diverged(
       `${commandText(command)} was requested inside a step or a query, or after the method awaited a non-flow promise; call flow only from the workflow method, and await only promises returned by flow`,
     );
@@ -220,6 +311,7 @@ export class Execution {
       if (this.commands[entry.at] === undefined) this.problem ??= this.#missing(entry);
       return;
     }
+    if ('late' in entry) command.late = entry.late;
     switch (entry.kind) {
       case 'command':
         Object.assign(command, { recorded: true, askedMs: entry.atMs, dueMs: entry.dueMs });
@@ -228,10 +320,7 @@ export class Execution {
         begin(command, entry, this.record.seed);
         return;
       case 'attempt-failed':
-        Object.assign(command, { inDoubt: false, nextMs: entry.nextMs, dueMs: undefined });
-        if (entry.spent) Object.assign(command, { failures: command.failures + 1, unspent: 0 });
-        else command.unspent += 1;
-        return;
+        return this.#attemptFailed(command, entry);
       case 'stuck':
         Object.assign(command, { inDoubt: false, stuck: true, stuckBy: entry.error, dueMs: undefined });
         return;
@@ -239,22 +328,35 @@ export class Execution {
         return this.#complete(command, entry);
       case 'failed':
         command.inDoubt = false;
-        return this.#runTurn(() => command.reject(failureOf(command, entry)));
+        return this.#cancellationTurn(() => this.#fail(command, failureOf(command, entry)));
     }
+  }
+
+  async #attemptFailed(command: Command, entry: Extract<JournalEntry, { kind: 'attempt-failed' }>): Promise<void> {
+    Object.assign(command, { inDoubt: false, nextMs: entry.nextMs, dueMs: undefined });
+    if (entry.spent) Object.assign(command, { failures: command.failures + 1, unspent: 0 });
+    else command.unspent += 1;
+    if (command.isCancelled && this.#format.current > 1)
+      await this.#cancellationTurn(() => this.#fail(command, workflowCancelled()));
+  }
+
+  /** Compensates a late success first, because the method may catch the error and assume that nothing happened. */
+  #fail(command: Command, error: Error): void {
+    if (command.isCancelled && isCancellation(error) && this.#format.current > 1) this.#cancelsNext = false;
+    const compensate = command.step?.compensate;
+    if (command.late === undefined || compensate === undefined) return command.reject(error);
+    command.state = 'settled';
+    const step = undoOf(compensate, revivedValue(command.late.value));
+    void this.issue(command.name, { command: 'compensate', step }).promise.then(() => command.reject(error));
   }
 
   async #complete(command: Command, entry: Extract<JournalEntry, { kind: 'completed' }>): Promise<void> {
     command.inDoubt = false;
-    let { value } = entry;
     const schema = entry.timedOut === true ? undefined : command.resultSchema;
-    if (schema !== undefined) {
-      const checked = await checkedValue(schema, value);
-      if ('problem' in checked) {
-        this.problem ??= diverged(`recorded ${commandText(command)} no longer matches its schema: ${checked.problem}`);
-        return;
-      }
-      value = checked.value;
-    }
+    const checked = await checkedStored(schema, entry.value);
+    if ('problem' in checked)
+      return this.refuse(`recorded ${commandText(command)} no longer matches its schema: ${checked.problem}`);
+    const { value } = checked;
     if (command.work.command === 'step') this.#compensations.add(command, value);
     return this.#runTurn(() => command.resolve(value));
   }
@@ -262,9 +364,15 @@ export class Execution {
   /** Runs the method as far as it can go. It must then have ended or be waiting for an open command. */
   async #runTurn(act: () => void = () => undefined): Promise<void> {
     this.#isTurn = true;
-    act();
-    await this.#turn();
+    this.promises.run(act);
+    await this.#host.turn();
     this.#isTurn = false;
+    const onSettled = this.#onSettled;
+    if (onSettled !== undefined) this.#withdrawPending();
+    if (onSettled !== undefined && this.open.length === 0) {
+      this.#onSettled = undefined;
+      return this.#runTurn(onSettled);
+    }
     if (this.#continued !== undefined && !this.#methodIsOver) this.#continue(this.#continued.input);
     if (this.problem !== undefined || this.ending !== undefined || this.open.length > 0) return;
     this.problem = diverged(
@@ -280,14 +388,20 @@ export class Execution {
     this.ending = { kind: 'continued', input };
   }
 
-  async #program(input: unknown): Promise<void> {
+  async #program(method: WorkflowMethod<never, unknown>, input: unknown): Promise<void> {
     try {
-      const run = (): Promise<unknown> => this.workflow.run(createFlow(this), input as never);
+      const run = (): Promise<unknown> => method(createFlow(this), input as never);
       const { watch } = this.workflow;
       const value = await (watch === undefined ? run() : watch((sentence) => this.refuse(sentence), run));
       if (this.#continued !== undefined) return;
+      if (this.#endsCancelled || (this.#cancelsNext && this.#format.current > 1)) throw workflowCancelled();
+      // Pending branches may still change the returned object.
+      const result = this.#format.current > 1 ? snapshot(value) : value;
       await this.#whenSettled(true);
-      this.ending ??= { kind: 'completed', value };
+      // Report a bug in an async function that the method never awaited.
+      const bug = this.promises.unhandled().find(isProgrammingError);
+      if (bug !== undefined && this.#format.initial > 1) throw bug;
+      this.ending ??= { kind: 'completed', value: result };
     } catch (error) {
       if (isProgrammingError(error)) {
         this.problem ??= methodProblem(error);
@@ -306,24 +420,41 @@ export class Execution {
   async #whenSettled(waitsForChildren: boolean): Promise<void> {
     this.#methodIsOver = true;
     this.#waitsForChildren = waitsForChildren;
-    for (const command of this.open) {
-      const isLeft = command.isWait || (command.kind === 'child' && !waitsForChildren);
-      if (isLeft) command.state = 'withdrawn';
-      if (isLeft && command.kind === 'child') this.abandoned.push(command);
-    }
+    this.#withdrawPending();
+    // A parallel branch may issue its next command many microtasks later, so format 2 decides at the end of a turn.
+    if (this.#format.current > 1) await new Promise<void>((resolve) => (this.#onSettled = resolve));
     while (this.open.length > 0) await Promise.allSettled(this.open.map(({ promise }) => promise));
     this.#waitsForChildren = false;
   }
 
+  #withdrawPending(): void {
+    for (const command of this.open) {
+      const isLeft = command.isWait || (command.kind === 'child' && !this.#waitsForChildren);
+      if (isLeft) command.state = 'withdrawn';
+      if (isLeft && command.kind === 'child') this.abandoned.push(command);
+    }
+  }
+
+  /** Runs a turn that may deliver the cancellation. */
+  async #cancellationTurn(act: () => void): Promise<void> {
+    await this.#runTurn(act);
+    // The rejection reached only work in the background, while the method itself waits for a running step.
+    const isUnnoticed =
+      this.commands.length === this.#commandsAtCancel && this.open.some(({ kind }) => kind === 'step');
+    if (isUnnoticed && this.#format.current > 1) this.#cancelsNext = true;
+  }
+
   /** Rejects pending waits once. A running step is aborted, and its result is recorded first. */
   #cancel(): void {
+    this.#commandsAtCancel = this.commands.length;
     this.#cancelled.abort(workflowCancelled());
     this.#cancelsNext = true;
     for (const command of this.open) {
+      command.isCancelled = command.kind === 'step' && !command.isSent && command.step?.rerunsOnCancel !== true;
       if (command.kind === 'compensate' || command.kind === 'publish' || command.inDoubt) continue;
       if (command.kind === 'child') this.abandoned.push(command);
       this.#cancelsNext = false;
-      command.reject(workflowCancelled());
+      this.#fail(command, workflowCancelled());
     }
   }
 

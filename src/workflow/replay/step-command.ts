@@ -8,6 +8,7 @@ import type { Topic } from '../../core/message/topic.js';
 import { isTopic, topic as topicNamed } from '../../core/message/topic.js';
 import type { PlannedCompensation, PlannedPolicy, RemoteWork, StepWork } from './command.js';
 import type { StepContext, StepOptions, StepPolicy } from '../define/definition.js';
+import { snapshot } from '../define/plain-value.js';
 
 interface RemoteGiven {
   readonly topic: Topic<never> | string;
@@ -31,14 +32,17 @@ type GivenCompensation = NonNullable<StepOptions<never>['compensate']> | RemoteU
 export function createStepWork(name: string, work: GivenWork, options: StepOptions<never>): StepWork {
   const check = new OptionChecker(`step ${JSON.stringify(name)}`);
   if (typeof work !== 'function') checkRemote(work, check);
-  check.options(options, ['redelivery', 'timeoutMs', 'compensate']);
+  check.options(options, ['redelivery', 'timeoutMs', 'compensate', 'onCancel']);
+  check.oneOf('onCancel', options.onCancel, ['stop', 'rerun']);
   checkPolicy(options, check);
   const { compensate } = options;
   if (compensate !== undefined) checkCompensation(compensate, check);
   check.throwIfAny();
-  const done = typeof work === 'function' ? { run: work } : { remote: remoteWork(work, () => work.input) };
+  const input = typeof work === 'function' ? undefined : snapshot(work.input);
+  const done = typeof work === 'function' ? { run: work } : { remote: remoteWork(work, () => input) };
   return {
     ...done,
+    rerunsOnCancel: options.onCancel === 'rerun',
     ...plannedPolicy(options),
     compensate: compensate === undefined ? undefined : plannedCompensation(compensate),
   };
@@ -90,11 +94,11 @@ function plannedPolicy({ redelivery, timeoutMs }: StepPolicy): PlannedPolicy {
 function plannedCompensation(compensate: GivenCompensation): PlannedCompensation {
   if (typeof compensate === 'function') return { run: compensate, ...plannedPolicy({}) };
   if (!('topic' in compensate)) return { run: compensate.run, ...plannedPolicy(compensate) };
-  const remote = (done: never): RemoteWork => remoteWork(compensate, () => compensate.input(done));
+  const remote = (done: never): RemoteWork => remoteWork(compensate, () => compensate.input(snapshot(done)));
   return { remote, ...plannedPolicy(compensate) };
 }
 
 function remoteWork({ topic, message, ...rest }: RemoteGiven | RemoteUndoing, input: () => unknown): RemoteWork {
   const result = 'result' in rest ? rest.result : undefined;
-  return { topic: typeof topic === 'string' ? topicNamed(topic) : topic, input, message, result };
+  return { topic: typeof topic === 'string' ? topicNamed(topic) : topic, input, message: snapshot(message), result };
 }

@@ -1,21 +1,22 @@
 // Maps the end of a step attempt to a journal entry. The activation applies the entry.
-import { PulseworkError, describeValue, toError } from '../../core/base/errors.js';
+import { PulseworkError, describeValue, isError, toError } from '../../core/base/errors.js';
 import { minutes, seconds } from '../../core/base/options.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
 import { dependencyDown, isOutcome, outcomeProblem } from '../../core/outcome/outcome.js';
 import { redeliveryDelayMs } from '../../core/outcome/redelivery-policy.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
-import { journalError } from '../../core/records/workflow-journal.js';
 import { outageBehind } from '../../runtime/base/publish-failure.js';
 import type { Command } from './command.js';
 import { commandText } from './command.js';
 import { plainValue } from '../define/plain-value.js';
+import { recordedError } from '../define/recorded-error.js';
+import { workflowCancelled } from '../define/workflow-errors.js';
 
 /** `cut` means that the attempt was aborted and returned no result, so its effects are unknown. */
 export type AttemptEnd =
   | { readonly kind: 'returned'; readonly value: unknown }
   | { readonly kind: 'threw'; readonly error: unknown }
-  | { readonly kind: 'timed-out'; readonly error: Error }
+  | { readonly kind: 'timed-out'; readonly error: Error; readonly late?: { readonly value: unknown } | undefined }
   | { readonly kind: 'cut' };
 
 /** Cap on the exponential backoff while a dependency is down. The same as for handlers. */
@@ -29,31 +30,36 @@ export interface StepFacts {
   readonly random: () => number;
 }
 
-/** Returns the attempt's journal entry, or undefined if the attempt stays in doubt. */
+/**
+ * Returns the attempt's journal entry, or undefined if the attempt stays in doubt.
+ * @throws WorkflowError WORKFLOW_VALUE_INVALID if the result cannot be stored
+ */
 export function entryOf(command: Command, end: AttemptEnd, facts: StepFacts): JournalEntry | undefined {
   const { nowMs: atMs } = facts;
   switch (end.kind) {
     case 'cut':
-      return undefined;
-    case 'timed-out':
+      return command.isCancelled ? permanentFailure(command, workflowCancelled(), atMs) : undefined;
+    case 'timed-out': {
+      const { late } = end;
+      const needsUndo = late !== undefined && !isOutcome(late.value) && command.step?.compensate !== undefined;
+      return {
+        ...attemptFailed(command, end.error, facts, undefined),
+        ...(needsUndo && { late: storedResult(command, late.value) }),
+      };
+    }
     case 'threw':
       if (outageBehind(end.error) !== undefined)
         return ofOutcome(command, dependencyDown('broker', { reason: toError(end.error) }), facts);
       return attemptFailed(command, end.error, facts, undefined);
     case 'returned':
       if (isOutcome(end.value)) return ofOutcome(command, end.value, facts);
-      try {
-        const value = command.kind === 'compensate' ? undefined : plainValue(end.value, resultText(command));
-        return { kind: 'completed', at: command.at, atMs, ...(value !== undefined && { value }) };
-      } catch (error) {
-        // A retry would repeat the side effects and return the same invalid value.
-        return permanentFailure(command, error, atMs);
-      }
+      return { kind: 'completed', at: command.at, atMs, ...storedResult(command, end.value) };
   }
 }
 
-function resultText(command: Command): string {
-  return `the result of ${commandText(command)}`;
+function storedResult(command: Command, value: unknown): { readonly value?: unknown } {
+  if (value === undefined || command.kind === 'compensate') return {};
+  return { value: plainValue(value, `the result of ${commandText(command)}`) };
 }
 
 function ofOutcome(command: Command, outcome: Outcome, facts: StepFacts): JournalEntry {
@@ -108,7 +114,7 @@ export function attemptFailed(
     return permanentFailure(command, policyError, nowMs);
   }
   const { at, attempts: attempt } = command;
-  const next = { nextMs: nowMs + waitMs, error: journalError(toError(error)) };
+  const next = { nextMs: nowMs + waitMs, error: recordedError(toError(error), command.redact) };
   return { kind: 'attempt-failed', at, attempt, atMs: nowMs, spent: true, ...next };
 }
 
@@ -124,15 +130,19 @@ export function crashBackoffMs(lost: number, spread: number): number {
 /** Schedules a retry that does not count as an attempt, because the step was not at fault. */
 function again(command: Command, error: Error, { nowMs }: StepFacts, nextMs: number): JournalEntry {
   const { at, attempts: attempt } = command;
-  return { kind: 'attempt-failed', at, attempt, atMs: nowMs, spent: false, nextMs, error: journalError(error) };
+  return {
+    kind: 'attempt-failed',
+    at,
+    attempt,
+    atMs: nowMs,
+    spent: false,
+    nextMs,
+    error: recordedError(error, command.redact),
+  };
 }
 
 /** Fails a step permanently. A compensation becomes stuck instead, because skipping it would leave partial work. */
-export function permanentFailure({ at, kind }: Command, error: unknown, atMs: number): JournalEntry {
-  const shown = journalError(isErrorLike(error) ? error : new Error(describeValue(error)));
+export function permanentFailure({ at, kind, redact }: Command, error: unknown, atMs: number): JournalEntry {
+  const shown = recordedError(isError(error) ? error : new Error(describeValue(error)), redact);
   return { kind: kind === 'compensate' ? 'stuck' : 'failed', at, atMs, error: shown };
-}
-
-function isErrorLike(error: unknown): error is Error {
-  return error instanceof Error;
 }

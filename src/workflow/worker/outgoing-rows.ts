@@ -72,9 +72,9 @@ export class OutgoingRows {
    * Reports a child's end to its parent, if any. An oversized result becomes a failure; an oversized error is
    * truncated.
    */
-  forParent({ name, id, run, parent }: WorkflowRecord, end: Pick<ChildEnd, 'value' | 'error'>): OutgoingRow[] {
+  forParent({ name, id, run, seed, parent }: WorkflowRecord, end: Pick<ChildEnd, 'value' | 'error'>): OutgoingRow[] {
     if (parent === undefined) return [];
-    const messageId = messageIdOf({ record: { name, id, run } }, 'ended');
+    const messageId = messageIdOf({ record: { name, id, run }, idSeed: seed }, 'ended');
     const row = (payload: ChildEnd): OutgoingRow =>
       this.event(parent.name, { v: 1, id: parent.id, kind: 'child-ended', eventId: messageId, payload }, messageId);
     const { run: parentRun, at } = parent;
@@ -109,5 +109,13 @@ export class OutgoingRows {
 }
 
 function shortened(error: JournalError | undefined): JournalError | undefined {
-  return error && { ...error, message: cutToBytes(error.message, MAX_ERROR_BYTES), stack: undefined };
+  return (
+    error && {
+      ...error,
+      message: cutToBytes(error.message, MAX_ERROR_BYTES),
+      stack: undefined,
+      fields: undefined,
+      cause: undefined,
+    }
+  );
 }

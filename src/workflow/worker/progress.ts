@@ -20,7 +20,7 @@ export type ProgressRecord = Pick<WorkflowRecord, 'name' | 'id' | 'run' | 'creat
 
 /**
  * @param facts the command's state before the entry; not needed for `command` entries
- * @returns undefined if the entry's command is unknown
+ * @returns undefined for a format marker, or if the entry's command is unknown
  */
 export function progressOf(
   { name: workflow, id, run, createdMs }: ProgressRecord,
@@ -30,7 +30,8 @@ export function progressOf(
   const about = { workflow, id, run, atMs: entry.atMs };
   switch (entry.kind) {
     case 'command': {
-      const { at, command, name, dueMs } = entry;
+      const { at, command, name, dueMs, format } = entry;
+      if (format !== undefined) return undefined;
       return { ...about, kind: 'asked', at, command, name, ...(dueMs !== undefined && { untilMs: dueMs }) };
     }
     case 'cancelled':

@@ -5,7 +5,7 @@ import type { Command } from '../replay/command.js';
 import { commandText } from '../replay/command.js';
 import type { StepContext } from '../define/definition.js';
 import type { AttemptEnd } from '../replay/step-end.js';
-import { WorkflowError } from '../define/workflow-errors.js';
+import { WorkflowError, workflowCancelled } from '../define/workflow-errors.js';
 
 export class StepRun {
   readonly command: Command;
@@ -31,6 +31,8 @@ export class StepRun {
     const context = { idempotencyKey, attempt: this.command.attempts, signal: this.#controller.signal };
     const timeoutMs = this.command.step?.timeoutMs;
     if (timeoutMs !== undefined) this.#timer = this.#clock.setTimer(timeoutMs, () => this.#timeOut(timeoutMs));
+    // The cancelled attempt was lost in a crash. Run the step again, so that it can still report a result.
+    if (this.command.isCancelled) this.abort(workflowCancelled());
     void this.#await(run, context);
   }
 
@@ -47,8 +49,9 @@ export class StepRun {
       // An error after an abort means only that the step was interrupted.
       end = this.#controller.signal.aborted ? { kind: 'cut' } : { kind: 'threw', error };
     }
+    const late = end.kind === 'returned' ? end : undefined;
     // As with handlers, an attempt that timed out fails regardless of its result.
-    this.#end?.(this.#timedOut === undefined ? end : { kind: 'timed-out', error: this.#timedOut });
+    this.#end?.(this.#timedOut === undefined ? end : { kind: 'timed-out', error: this.#timedOut, late });
   }
 
   #timeOut(timeoutMs: number): void {

@@ -1,16 +1,16 @@
 // Builds the write that ends a workflow or starts its next run.
 import { toError } from '../../core/base/errors.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
-import { journalError } from '../../core/records/workflow-journal.js';
 import type { OutgoingRow, WorkflowChange } from '../../ports/workflow-store.js';
 import type { ActivationParts } from './activation-parts.js';
 import type { Ending, Execution } from '../replay/execution.js';
 import type { OutgoingRows } from './outgoing-rows.js';
 import { plainValue } from '../define/plain-value.js';
-import { checkedValue } from '../define/planned-workflow.js';
+import { recordedError } from '../define/recorded-error.js';
+import { checkedStored, checkedValue } from '../define/planned-workflow.js';
 import { diverged } from '../define/workflow-errors.js';
 
-type Parts = Pick<ActivationParts, 'clock' | 'newSeed' | 'newest'>;
+type Parts = Pick<ActivationParts, 'clock' | 'newSeed' | 'newest' | 'redact'>;
 
 export type WorkflowEnd =
   | {
@@ -34,7 +34,7 @@ export async function endOf(execution: Execution, rows: OutgoingRows, parts: Par
     case 'failed':
     case 'cancelled': {
       const { kind: status } = ending;
-      const error = journalError(toError(ending.error));
+      const error = recordedError(toError(ending.error), parts.redact);
       const outgoing = rows.forParent(execution.record, { error });
       return { change: { status, error }, entries: [{ kind: 'ended', atMs, status, error }], outgoing };
     }
@@ -44,7 +44,7 @@ export async function endOf(execution: Execution, rows: OutgoingRows, parts: Par
 /** Uses the newest version, unless its schema rejects the input. */
 async function versionOfNextRun({ record }: Execution, input: unknown, parts: Parts): Promise<number> {
   const newest = parts.newest(record.name);
-  if (newest === undefined || 'problem' in (await checkedValue(newest.options.input, input))) return record.version;
+  if (newest === undefined || 'problem' in (await checkedStored(newest.options.input, input))) return record.version;
   return newest.options.version;
 }
 

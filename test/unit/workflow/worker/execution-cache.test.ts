@@ -4,6 +4,7 @@ import { z } from 'zod';
 import type { JournalEntry } from '../../../../src/core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../../../src/ports/workflow-store.js';
 import type { Flow } from '../../../../src/workflow/define/definition.js';
+import { systemGlobalGuard } from '../../../../src/system/global-guard.js';
 import { Execution } from '../../../../src/workflow/replay/execution.js';
 import type { PlannedWorkflow } from '../../../../src/workflow/define/planned-workflow.js';
 import { ExecutionCache } from '../../../../src/workflow/worker/execution-cache.js';
@@ -45,7 +46,7 @@ it('an execution takes room for each entry, and for the results that it has', as
   const workflow = {
     name: 'job',
     options: { version: 1, input: z.null() },
-    run: (flow: Flow) => flow.step('work', () => 1),
+    method: () => Promise.resolve((flow: Flow) => flow.step('work', () => 1)),
   } as unknown as PlannedWorkflow;
   const record = { name: 'job', id: '1', run: 1, seed: 's', input: null, runStartedMs: 0 } as unknown as WorkflowRecord;
   const about = { at: 0, atMs: 0 };
@@ -54,7 +55,10 @@ it('an execution takes room for each entry, and for the results that it has', as
     { kind: 'attempt', attempt: 1, ...about },
     { kind: 'completed', value: 'x'.repeat(10_000), ...about },
   ];
-  const long = new Execution(workflow, record, () => new Promise((resolve) => void setImmediate(resolve)));
+  const long = new Execution(workflow, record, {
+    turn: () => new Promise((resolve) => void setImmediate(resolve)),
+    promiseScope: systemGlobalGuard.promiseScope,
+  });
   await long.replay(journal);
 
   expect(long.problem).toBeUndefined();

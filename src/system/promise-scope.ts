@@ -1,0 +1,133 @@
+// Follows the promises that one piece of code creates. V8's promise hooks and the wrappers around the combinators are
+// installed only until the microtask queue is empty, and leave all other promises alone.
+import { promiseHooks } from 'node:v8';
+import type { PromiseScope } from '../ports/global-guard.js';
+import { afterMicrotasks } from './after-microtasks.js';
+import { PromiseGraph, PromiseNode, hasLostRace } from './promise-graph.js';
+
+const COMBINATORS = ['race', 'any', 'all', 'allSettled'] as const;
+/** Enough to see past Node's hook dispatcher to the `Promise` constructor. */
+const ORIGIN_FRAMES = 2;
+
+const tracked = new WeakMap<object, { readonly scope: SystemPromiseScope; readonly node: PromiseNode }>();
+/** The scope whose code is running. */
+let current: SystemPromiseScope | undefined;
+let isInstalled = false;
+
+export class SystemPromiseScope implements PromiseScope {
+  readonly graph = new PromiseGraph();
+  readonly #rejections = new Map<PromiseNode, unknown>();
+
+  run(code: () => void): void {
+    install();
+    this.graph.enter(undefined);
+    within(this, code);
+  }
+
+  leaf<T>(create: () => T, promiseOf: (created: T) => Promise<unknown>): T {
+    const created = within(undefined, create);
+    tracked.set(promiseOf(created), { scope: this, node: new PromiseNode() });
+    return created;
+  }
+
+  race<T>(entries: readonly unknown[], create: () => Promise<T>): Promise<T> {
+    return this.combine(entries, create, true);
+  }
+
+  hasLostRace(promise: Promise<unknown>): boolean {
+    return nodesOf([promise]).some(hasLostRace);
+  }
+
+  unhandled(): readonly unknown[] {
+    return [...this.#rejections].filter(([node]) => node.subscribers.length === 0).map(([, reason]) => reason);
+  }
+
+  combine<T>(entries: readonly unknown[], create: () => Promise<T>, isRace: boolean): Promise<T> {
+    const promise = within(undefined, create);
+    const node = this.track(promise);
+    node.isRace = isRace;
+    this.graph.subscribed(node, nodesOf(entries));
+    return promise;
+  }
+
+  /** Handles the promise's rejection, which Node would otherwise report to the whole process. */
+  track(promise: Promise<unknown>): PromiseNode {
+    const node = new PromiseNode();
+    tracked.set(promise, { scope: this, node });
+    const onRejected = (reason: unknown): void => {
+      if (node.subscribers.length === 0) this.#rejections.set(node, reason);
+    };
+    try {
+      void within(undefined, () => Promise.prototype.then.call(promise, undefined, onRejected));
+    } catch {
+      // The constructor of a Promise subclass can throw, and an error in a hook would end the process.
+    }
+    return node;
+  }
+}
+
+function within<T>(scope: SystemPromiseScope | undefined, code: () => T): T {
+  const outer = current;
+  current = scope;
+  try {
+    return code();
+  } finally {
+    current = outer;
+  }
+}
+
+function nodesOf(values: readonly unknown[]): PromiseNode[] {
+  return values.flatMap((value) => tracked.get(value as object)?.node ?? []);
+}
+
+function install(): void {
+  if (isInstalled) return;
+  isInstalled = true;
+  const stop = promiseHooks.createHook({ init, before, after, settled }) as () => void;
+  const restorers = COMBINATORS.map(wrap);
+  afterMicrotasks(() => {
+    isInstalled = false;
+    stop();
+    for (const restore of restorers) restore();
+  });
+}
+
+function init(promise: Promise<unknown>, parent: Promise<unknown> | undefined): void {
+  if (current === undefined) return;
+  const node = current.track(promise);
+  if (parent !== undefined) return current.graph.subscribed(node, nodesOf([parent]));
+  const limit = Error.stackTraceLimit;
+  Reflect.set(Error, 'stackTraceLimit', ORIGIN_FRAMES);
+  Error.captureStackTrace(node.origin, init);
+  Reflect.set(Error, 'stackTraceLimit', limit);
+  current.graph.started(node);
+}
+
+function before(promise: Promise<unknown>): void {
+  const known = tracked.get(promise);
+  current = known?.scope;
+  current?.graph.enter(known?.node);
+}
+
+function after(): void {
+  current = undefined;
+}
+
+function settled(promise: Promise<unknown>): void {
+  const known = tracked.get(promise);
+  if (known !== undefined) known.node.isSettled = true;
+}
+
+/** The hooks do not link a combinator to its entries. @returns a function that restores the original */
+function wrap(name: (typeof COMBINATORS)[number]): () => void {
+  const original = Reflect.get(Promise, name) as (this: unknown, values: unknown) => Promise<unknown>;
+  function wrapper(this: unknown, values: Iterable<unknown>): Promise<unknown> {
+    if (current === undefined || !(Symbol.iterator in Object(values))) return original.call(this, values);
+    const entries = [...values];
+    return current.combine(entries, () => original.call(this, entries), name === 'race' || name === 'any');
+  }
+  Reflect.set(Promise, name, wrapper);
+  return () => {
+    if (Reflect.get(Promise, name) === wrapper) Reflect.set(Promise, name, original);
+  };
+}

@@ -1,0 +1,28 @@
+// Remembers the runs in which a step returned a value that cannot be stored. Only new code can fix that, so a worker
+// does not repeat the step, and its side effects, each time it retries the blocked workflow.
+import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import type { PlannedWorkflow } from '../define/planned-workflow.js';
+
+/** Per definition. Beyond this limit a step is repeated, with the same idempotency key. */
+const MAX_RUNS = 10_000;
+
+interface UnstorableResult {
+  /** The step's command index. */
+  readonly at: number;
+  readonly problem: string;
+}
+
+const problems = new WeakMap<PlannedWorkflow, Map<string, UnstorableResult>>();
+
+export function rememberUnstorable(workflow: PlannedWorkflow, record: WorkflowRecord, problem: UnstorableResult): void {
+  const runs = problems.get(workflow) ?? new Map<string, UnstorableResult>();
+  if (runs.size < MAX_RUNS) problems.set(workflow, runs.set(runKey(record), problem));
+}
+
+export function unstorableProblem(workflow: PlannedWorkflow, record: WorkflowRecord): UnstorableResult | undefined {
+  return problems.get(workflow)?.get(runKey(record));
+}
+
+function runKey({ id, seed }: WorkflowRecord): string {
+  return `${seed}/${id}`;
+}
