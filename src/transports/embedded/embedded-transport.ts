@@ -151,6 +151,10 @@ export class EmbeddedTransport implements Transport {
     return this.broker.clock;
   }
 
+  get isVolatile(): boolean {
+    return this.broker.isVolatile;
+  }
+
   get maxMessageBytes(): number {
     return this.broker.options.maxMessageBytes;
   }
