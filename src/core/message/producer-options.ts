@@ -81,7 +81,7 @@ export function checkProducerFields(
   if (typeof batching !== 'boolean') checkBatching(`${prefix}batching`, batching, check);
 }
 
-function checkBatching(name: string, batching: unknown, check: OptionChecker): void {
+export function checkBatching(name: string, batching: unknown, check: OptionChecker): void {
   if (batching === undefined || !check.object(name, batching)) return;
   check.unknownOptions(batching, ['maxMessages', 'maxBytes', 'maxDelayMs', 'byKey']);
   check.positiveInteger(`${name}.maxMessages`, batching['maxMessages']);

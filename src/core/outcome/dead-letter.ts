@@ -65,6 +65,9 @@ const CUT_ORDER = [
 /** Dropped only as a last resort, so that the broker still accepts a payload at its size limit. */
 const CUT_LAST = ['pulsework-dead-letter-version', 'ORIGIN_MESSAGE_ID', 'REAL_TOPIC', 'pulsework-cause'];
 
+/** Properties are not encrypted, and a reason or an error may quote the payload. */
+const WITHHELD: Failure = { reason: 'withheld because the message is encrypted; see the worker log', error: undefined };
+
 /** The message to publish: original payload, key, ordering key, event time and properties, and the reasons. */
 export function deadLetterMessage(message: ReceivedMessage, facts: DeadLetterFacts): EncodedMessage {
   const properties = copyProperties(message.properties);
@@ -75,10 +78,20 @@ export function deadLetterMessage(message: ReceivedMessage, facts: DeadLetterFac
   // oxlint-disable-next-line typescript/no-dynamic-delete -- a set without prototype, used as a map
   for (const name of CUT_ORDER) delete properties[name];
   const originals = Object.keys(properties);
-  Object.assign(properties, reasonProperties(facts));
+  Object.assign(
+    properties,
+    reasonProperties(message.producer?.encryptWith === undefined ? facts : { ...facts, failure: WITHHELD }),
+  );
   fitInto(properties, originals, roomForProperties(message, facts.maxMessageBytes));
   const { payload, key, orderingKey, eventTimeMs } = message;
-  return { payload, key, orderingKey, eventTimeMs, properties };
+  return {
+    payload,
+    key,
+    orderingKey,
+    eventTimeMs,
+    properties,
+    ...(message.producer && { producer: message.producer }),
+  };
 }
 
 /**

@@ -74,7 +74,15 @@ export function retryLetterMessage(
   if (facts.firstFailureMs !== undefined)
     properties['pulsework-first-failure-time'] = new Date(facts.firstFailureMs).toISOString();
   const { payload, key, orderingKey, eventTimeMs } = message;
-  return { payload, key, orderingKey, eventTimeMs, properties, deliverAtMs: dueMs };
+  return {
+    payload,
+    key,
+    orderingKey,
+    eventTimeMs,
+    properties,
+    deliverAtMs: dueMs,
+    ...(message.producer && { producer: message.producer }),
+  };
 }
 
 /** Reads retry metadata and restores the original properties. Tolerates missing and invalid values. */

@@ -218,7 +218,7 @@ export class EmbeddedTransport implements Transport {
 
   /** Options that only affect the network or other clusters are accepted, so that production code runs in tests. */
   unsupportedOptions({ encryptWith }: ProducerOptions): readonly string[] {
-    if (encryptWith === undefined || !this.broker.isDurable) return [];
+    if (encryptWith === undefined || this.broker.isVolatile) return [];
     return ['the embedded broker would store messages in clear text; remove "encryptWith" or use pulsework/wire'];
   }
 

@@ -1,5 +1,5 @@
 // Publisher options, defaults and validation. Defaults match the Java client unless noted.
-import { checkProducerFields, replicationTargets } from '../../../core/message/producer-options.js';
+import { checkBatching, checkProducerFields, replicationTargets } from '../../../core/message/producer-options.js';
 import type { ResolvedBatching } from '../../../core/message/producer-options.js';
 import type { KeyHash } from '../../../core/message/key-hash.js';
 import type { AccessMode } from '../../../core/message/access-mode.js';
@@ -170,7 +170,8 @@ export function resolvePublisherOptions(topic: string, options: WirePublisherOpt
   const unchecked: unknown = options;
   if (!check.object('options', unchecked)) throw new ConfigurationError(check.problems);
   check.unknownOptions(options, KNOWN);
-  checkProducerFields({ ...options, sendTimeoutMs: undefined }, check);
+  // Unlike a topic, the client accepts an infinite timeout and has batching on by default.
+  checkProducerFields({ ...options, batching: undefined, sendTimeoutMs: undefined }, check);
   check.nonEmptyString('initialSubscription', options.initialSubscription);
   check.positiveInteger('maxPendingMessages', options.maxPendingMessages);
   check.durationMs('sendTimeoutMs', options.sendTimeoutMs, { minMs: 1, infinite: true });
@@ -178,7 +179,7 @@ export function resolvePublisherOptions(topic: string, options: WirePublisherOpt
   checkShownProperties(options.properties, check);
   checkSchema(options.schema, check);
   checkUpdateMs('partitionsUpdateMs', options.partitionsUpdateMs, check);
-  if ((options.batching as unknown) === true) check.problem('"batching" must be an object, got true');
+  if (options.batching !== false) checkBatching('batching', options.batching, check);
   checkChunking(topic, options, check);
   if (options.chunking === true && options.batching !== false)
     check.problem('"chunking" needs "batching: false": a chunk is never part of a batch');
