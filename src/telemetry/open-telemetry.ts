@@ -20,7 +20,7 @@ import type {
   TransactionCall,
 } from '../ports/telemetry.js';
 import type { WorkflowCount, WorkflowProgress } from '../ports/workflow-progress.js';
-import type { ActivationObserver, ActivationStart } from '../ports/workflow-telemetry.js';
+import type { ActivationObserver, ActivationStart, DirectEvent } from '../ports/workflow-telemetry.js';
 import type { CallSpan } from './call-span.js';
 import { MessageCarrier } from './message-carrier.js';
 import { Metering } from './metering.js';
@@ -124,8 +124,8 @@ class OpenTelemetry implements Telemetry {
     this.#metering?.settled(report);
   }
 
-  contextOf(properties: MessageProperties): MessageProperties {
-    return this.#tracing?.workflows.contextOf(properties) ?? {};
+  contextOf(properties: MessageProperties, direct?: DirectEvent): MessageProperties {
+    return this.#tracing?.workflows.contextOf(properties, direct) ?? {};
   }
 
   startActivation(start: ActivationStart): ActivationObserver | undefined {

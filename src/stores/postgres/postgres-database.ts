@@ -30,6 +30,10 @@ export class PostgresDatabase {
     this.#options = options;
   }
 
+  get clock(): Clock {
+    return this.#options.clock;
+  }
+
   /** Resolves once the schema is migrated. After a failure, the next call retries. @throws PulseworkError STORE_* */
   ready(): Promise<void> {
     this.#ready ??= this.#migrate().catch((error: unknown) => {
