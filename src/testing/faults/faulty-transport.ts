@@ -1,4 +1,5 @@
 // A transport wrapper that fails the nth broker call. Repeating a scenario for each n tests every failure point.
+import { unsupportedOptions } from '../../runtime/base/client-options.js';
 import { TransportError } from '../../core/base/errors.js';
 import type { Clock } from '../../ports/clock.js';
 import type { InTransaction, Transaction, TransactionOptions } from '../../ports/transaction.js';
@@ -97,6 +98,10 @@ export class FaultyTransport implements Transport {
   /** The call that failed, or undefined if it was never reached. */
   get hit(): CountedCall | undefined {
     return this.#hit;
+  }
+
+  unsupportedOptions(options: Parameters<typeof unsupportedOptions>[1]): readonly string[] {
+    return unsupportedOptions(this.#inner, options);
   }
 
   async subscribe(spec: Parameters<Transport['subscribe']>[0]): Promise<Subscription> {
