@@ -17,6 +17,9 @@ export interface Audience {
   readersOf(topic: string): readonly PayloadReader[];
 }
 
+/** The runtime that relays each outbox, if it runs in this process. */
+export const outboxAudiences: WeakMap<object, Audience> = new WeakMap();
+
 type Encoding = EncodedPayload | Promise<EncodedPayload>;
 
 const TOMBSTONE: EncodedPayload = { payload: null };

@@ -4,6 +4,7 @@ import type { SchemaInfo } from '../../core/message/schema-info.js';
 import { SCHEMA_PROPERTY, isSchemaInfo } from '../../core/message/schema-info.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import type { Transport } from '../../ports/transport.js';
+import type { PortCalls } from './port-calls.js';
 
 /** Undefined if the message has no schema, and `deleted` if the registry no longer has its version. */
 export type WriterSchema = SchemaInfo | undefined | 'deleted';
@@ -15,6 +16,13 @@ interface TopicVersions {
 
 /** Bounds the cache of a pattern subscription whose topics come and go. */
 const MAX_TOPICS = 10_000;
+
+/** The transport's schema lookup, if it has one, with the call timeout. */
+export function schemaRegistry(transport: Transport, calls: PortCalls): Pick<Transport, 'schemaOf'> {
+  const fetch = transport.schemaOf?.bind(transport);
+  if (fetch === undefined) return {};
+  return { schemaOf: (topic, version) => calls.run(`fetching the schema of ${topic}`, () => fetch(topic, version)) };
+}
 
 /** Serves one subscription. */
 export class WriterSchemas {

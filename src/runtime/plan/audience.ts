@@ -2,9 +2,11 @@
 import { takesFrom } from '../../core/message/topic-pattern.js';
 import type { Audience } from '../base/payload-encoder.js';
 import type { StartPlan } from './start-checks.js';
+import { outboxAudiences } from '../base/payload-encoder.js';
 
+/** Also attaches the result to the runtime's outbox, which encodes messages by itself. */
 export function audienceOf({ plans, fullName, options }: StartPlan): Audience {
-  return {
+  const audience: Audience = {
     logger: options.logger,
     readersOf(name) {
       const topic = fullName(name);
@@ -13,4 +15,6 @@ export function audienceOf({ plans, fullName, options }: StartPlan): Audience {
         .flatMap(({ readers, patternReader }) => patternReader ?? readers.get(topic) ?? []);
     },
   };
+  if (options.outbox !== undefined) outboxAudiences.set(options.outbox, audience);
+  return audience;
 }

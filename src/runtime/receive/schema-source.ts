@@ -2,28 +2,42 @@
 // and retries. The message waits here meanwhile, so it keeps its place and uses no attempt.
 import { PulseworkError, isClosed, toError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
-import type { Subscription } from '../../ports/transport.js';
-import type { WriterSchemas } from '../base/writer-schemas.js';
+import type { Subscription, Transport } from '../../ports/transport.js';
+import { WriterSchemas } from '../base/writer-schemas.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
+import type { SchemaInfo } from '../../core/message/schema-info.js';
+import { withoutPartition } from '../../core/message/topic-name.js';
+import type { ArrivedMessage } from '../state/arrived-message.js';
 
 type Source = Pick<Subscription, 'receive'>;
 
 /** Returns `source` itself unless the handler has a schema codec. */
-export function withWriterSchemas(source: Source, plan: HandlerPlan, schemas: WriterSchemas): Source {
+export function withWriterSchemas(source: Source, plan: HandlerPlan, registry: Pick<Transport, 'schemaOf'>): Source {
   const readers = [...plan.readers.values(), plan.patternReader];
   if (readers.every((reader) => reader?.codec.pulsar === undefined)) return source;
+  const schemas = new WriterSchemas(registry);
   let waiting: ReceivedMessage | undefined;
   return {
     async receive(signal) {
       const message = (waiting ??= await source.receive(signal));
       if (message === undefined || signal.aborted) return undefined;
-      const found = schemas.of(message);
+      const found = registry.schemaOf === undefined ? declaredSchema(message, plan) : schemas.of(message);
       const schema = found instanceof Promise ? await found.catch((error: unknown) => failed(message, error)) : found;
       waiting = undefined;
       if (schema !== 'deleted') return schema === message.schema ? message : { ...message, schema };
       return { ...message, unreadable: `its schema version 0x${message.schemaVersion} was deleted from the registry` };
     },
   };
+}
+
+/** Without a registry, the handler's schema is the best guess: the broker accepted it as compatible. */
+function declaredSchema(
+  { id, letter }: ArrivedMessage,
+  { readers, patternReader }: HandlerPlan,
+): SchemaInfo | undefined {
+  const reader =
+    patternReader ?? readers.get(id.topic) ?? readers.get(letter?.originTopic ?? withoutPartition(id.topic));
+  return reader?.codec.pulsar?.schema;
 }
 
 function failed({ id }: ReceivedMessage, thrown: unknown): never {

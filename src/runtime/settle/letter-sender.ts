@@ -4,26 +4,19 @@ import { copyProperties } from '../../core/message/properties.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
 import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
 import type { RunObserver } from '../../ports/telemetry.js';
-import type { Transport } from '../../ports/transport.js';
 import type { PublishFailure } from '../base/publish-failure.js';
-import type { WriterSchemas } from '../base/writer-schemas.js';
-import type { HandlerPlan } from '../plan/handler-plan.js';
+import { WriterSchemas } from '../base/writer-schemas.js';
 import type { Publishers } from '../publish/publishers.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { PendingPublish } from '../state/pending-settlement.js';
 
-export interface LetterSenderParts {
-  readonly plan: HandlerPlan;
-  readonly publishers: Publishers;
-  readonly registry: Pick<Transport, 'schemaOf'>;
-  readonly schemas: WriterSchemas;
-}
-
 export class LetterSender {
-  readonly #parts: LetterSenderParts;
+  readonly #publishers: Publishers;
+  readonly #schemas: WriterSchemas;
 
-  constructor(parts: LetterSenderParts) {
-    this.#parts = parts;
+  constructor(publishers: Publishers) {
+    this.#publishers = publishers;
+    this.#schemas = new WriterSchemas(publishers.registry);
   }
 
   /**
@@ -35,7 +28,7 @@ export class LetterSender {
     record: DeliveryRecord,
     observer: RunObserver | undefined,
   ): Promise<PublishFailure | undefined> {
-    const { publishers, registry } = this.#parts;
+    const publishers = this.#publishers;
     const { topic, message } = letter;
     const sendAs = async (schema: SchemaInfo | undefined, properties = message.properties) => {
       const attempt: PendingPublish = { ...letter, message: { ...message, schema, properties } };
@@ -44,27 +37,19 @@ export class LetterSender {
       return failure;
     };
     try {
-      const original = await this.#schemaOf(record);
+      const found = await this.#schemas.of(record.message);
+      const original = found === 'deleted' ? undefined : found;
       let failure = await sendAs(original);
       if (!rejectsSchema(failure)) return failure;
       const properties = copyProperties(message.properties);
       properties[SCHEMA_PROPERTY] = JSON.stringify(original ?? null);
       if (original !== undefined) failure = await sendAs(undefined, properties);
-      const required = rejectsSchema(failure) ? await registry.schemaOf?.(topic) : undefined;
+      const required = rejectsSchema(failure) ? await publishers.registry.schemaOf?.(topic) : undefined;
       return required === undefined ? failure : await sendAs(required, properties);
     } catch (error) {
       // Only lookups throw, and a failed lookup is never the fault of the message.
       return { kind: 'passing', error: toError(error), topic };
     }
-  }
-
-  async #schemaOf({ message, originTopic }: DeliveryRecord): Promise<SchemaInfo | undefined> {
-    const { plan, registry, schemas } = this.#parts;
-    // Without a registry, the handler's schema is the best guess: the broker accepted it as compatible.
-    if (registry.schemaOf === undefined)
-      return (plan.patternReader ?? plan.readers.get(originTopic))?.codec.pulsar?.schema;
-    const schema = await schemas.of(message);
-    return schema === 'deleted' ? undefined : schema;
   }
 }
 

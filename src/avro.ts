@@ -1,0 +1,2 @@
+// Entry point `pulsework/avro`. Requires the optional peer dependency avsc.
+export { avroCodec, avroFormat } from './schemas/avro-codec.js';

@@ -1,0 +1,69 @@
+// Decodes each message by the schema that it was written with, like Java's AUTO_CONSUME.
+import { PulseworkError } from '../core/base/errors.js';
+import type { Codec, SchemaBinding } from '../core/message/codec.js';
+import { bytesCodec } from '../core/message/codec.js';
+import { keyValueParts } from '../core/message/key-value-schema.js';
+import type { SchemaInfo } from '../core/message/schema-info.js';
+import { jsonFormat } from './json-schema-codec.js';
+import { pairCodec } from './key-value-codec.js';
+import { losslessJsonCodec } from './lossless-json-codec.js';
+import { PRIMITIVE_CODECS } from './primitive-codecs.js';
+import type { SchemaCodec, SchemaFormat } from './schema-codec.js';
+import { perSchema, schemaCodec } from './schema-codec.js';
+
+export interface AutoCodec extends Codec {
+  readonly pulsar: SchemaBinding<unknown>;
+  /**
+   * Returns a codec that publishes with a registered schema. It also accepts payloads that were parsed from JSON.
+   * @throws PulseworkError NOT_SUPPORTED if the schema needs a format that was not passed to `autoCodec`.
+   */
+  codecFor(schema: SchemaInfo): SchemaCodec;
+}
+
+const OPTIONAL_FORMATS: Readonly<Record<string, string>> = {
+  avro: 'avroFormat from pulsework/avro',
+  'protobuf-native': 'protobufFormat from pulsework/protobuf',
+};
+
+/**
+ * Creates a codec that reads any topic. A message without a schema is read as JSON if possible, otherwise as bytes.
+ * @param formats the formats that need an optional package. JSON, KeyValue and primitive schemas are built in.
+ * @example
+ * const events = topic('events', { codec: autoCodec(avroFormat, protobufFormat) });
+ */
+export function autoCodec(...formats: readonly SchemaFormat[]): AutoCodec {
+  const codecFor: AutoCodec['codecFor'] = perSchema((schema) => {
+    for (const format of [...formats, jsonFormat]) {
+      const codec = format(schema);
+      if (codec !== undefined) return codec;
+    }
+    if (schema.type === 'key-value') {
+      const { key, value } = keyValueParts(schema);
+      return pairCodec(schema, codecFor(key), codecFor(value));
+    }
+    const missing = OPTIONAL_FORMATS[schema.type];
+    if (missing !== undefined) throw new PulseworkError('NOT_SUPPORTED', `pass ${missing} to autoCodec()`);
+    return PRIMITIVE_CODECS.find(({ name }) => name === schema.type) ?? schemaCodec(schema, bytesCodec);
+  });
+  return {
+    name: 'auto',
+    codecFor,
+    encode() {
+      throw new TypeError('autoCodec() only reads; publish with a declared codec or with its codecFor(schema)');
+    },
+    decode: withoutSchema,
+    pulsar: {
+      schema: undefined,
+      needsWriterSchema: true,
+      decoderFor: (writer) => (writer === undefined ? withoutSchema : codecFor(writer).pulsar.decoderFor(writer)),
+    },
+  };
+}
+
+function withoutSchema(bytes: Uint8Array | null): unknown {
+  try {
+    return bytes && losslessJsonCodec.decode(bytes);
+  } catch {
+    return bytes;
+  }
+}

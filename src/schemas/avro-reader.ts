@@ -1,0 +1,123 @@
+// Resolves data from the writer's Avro schema to the reader's, as plain objects. As in Java, a union branch or enum symbol
+// that the reader lacks fails only the messages that use it. avsc's own resolver would reject the whole schema.
+import type { AvroField, AvroRecord, AvroType } from '../core/message/avro-schema.js';
+import { readingType, writtenField } from '../core/message/avro-schema.js';
+import type { AvroBinary, BinaryItem } from './avro-binary.js';
+import { memberName } from './avro-binary.js';
+import type { Fields } from './record-values.js';
+import { FieldError, defaultValue, mapValues } from './record-values.js';
+import { scalarOf } from './scalar-values.js';
+
+type Read = (value: unknown) => unknown;
+
+interface FieldReader {
+  readonly field: AvroField;
+  readonly member: string;
+  readonly read: Read;
+}
+
+const unchanged: Read = (value) => value;
+
+/** @throws TypeError if no value of the writer's schema can be read. */
+export function avroReader(writer: AvroBinary, reader: AvroType): (bytes: Uint8Array) => unknown {
+  const read = new Resolution(writer).resolve(writer.root, reader);
+  return (bytes) => read(writer.decode(bytes));
+}
+
+class Resolution {
+  readonly #writer: AvroBinary;
+  readonly #records: Map<string, Read> = new Map();
+
+  constructor(writer: AvroBinary) {
+    this.#writer = writer;
+  }
+
+  resolve(from: AvroType, wanted: AvroType): Read {
+    if (from.type === 'union') return this.#union(from.branches, wanted);
+    const to = readingType(from, wanted);
+    if (to === undefined) throw new TypeError(`is written as ${from.name}, which cannot be read as ${wanted.name}`);
+    if ('fields' in from && 'fields' in to) return this.#record(from, to);
+    if (from.type === 'enum' && to.type === 'enum') return enumReader(from.symbols, to.symbols, to.default);
+    if (!('items' in from && 'items' in to)) return scalarReader(from, to);
+    const read = this.#onFirstUse(from.items, to.items);
+    const item: Read = (value) => read((value as BinaryItem).item);
+    return from.type === 'map' ? (map) => mapValues(map as Fields, item) : (array) => (array as unknown[]).map(item);
+  }
+
+  /** Also ends the recursion of a recursive type. */
+  #onFirstUse(from: AvroType, to: AvroType): Read {
+    let read: Read | undefined;
+    return (value) => (read ??= this.resolve(from, to))(value);
+  }
+
+  #union(branches: readonly AvroType[], to: AvroType): Read {
+    const readers = branches.map((from) => ({ name: this.#writer.branchName(from), read: this.#onFirstUse(from, to) }));
+    return (value) => {
+      for (const { name, read } of readers) {
+        if (value === null ? name === 'null' : name in (value as Fields))
+          return read(value === null ? null : (value as Fields)[name]);
+      }
+      throw new TypeError('has an unknown union branch');
+    };
+  }
+
+  #record(from: AvroRecord, to: AvroRecord): Read {
+    const pair = `${from.name} ${to.name}`;
+    const read = this.#records.get(pair) ?? recordReader(to.fields.map((field) => this.#field(from, field)));
+    this.#records.set(pair, read);
+    return read;
+  }
+
+  #field(from: AvroRecord, field: AvroField): FieldReader {
+    const index = writtenField(from, field);
+    const [written, member] = [from.fields[index], memberName(index)];
+    try {
+      if (written !== undefined) return { field, member, read: this.resolve(written.type, field.type) };
+      if (field.default === undefined) throw new TypeError('is not written and has no default');
+      return { field, member, read: () => defaultValue(field.default, field.type) };
+    } catch (error) {
+      throw new FieldError(field.name, error);
+    }
+  }
+}
+
+function recordReader(readers: readonly FieldReader[]): Read {
+  return (written) => {
+    const record: Fields = {};
+    for (const { field, member, read } of readers) {
+      try {
+        const value = read((written as Fields)[member]);
+        if (value !== null || !field.omitNull) record[field.name] = value;
+      } catch (error) {
+        throw new FieldError(field.name, error);
+      }
+    }
+    return record;
+  };
+}
+
+function enumReader(written: readonly string[], known: readonly string[], fallback: string | undefined): Read {
+  const symbols = new Map<unknown, string>(written.map((symbol, index) => [memberName(index), symbol]));
+  const readable = new Set<unknown>(known);
+  return (member) => {
+    const symbol = symbols.get(member);
+    if (readable.has(symbol)) return symbol;
+    if (fallback === undefined) throw new TypeError(`has the symbol ${symbol}, which the reader's enum lacks`);
+    return fallback;
+  };
+}
+
+function scalarReader(from: AvroType, to: AvroType): Read {
+  const { logicalType: written = to.logicalType } = from;
+  // Brokers ignore logical types, but microseconds that are read as milliseconds are wrong.
+  if (to.logicalType !== undefined && written !== to.logicalType)
+    throw new TypeError(`is written as ${written}, which cannot be read as ${to.logicalType}`);
+  if ('size' in from && 'size' in to && from.size !== to.size) throw new TypeError('is written with a different size');
+  if (from.type === 'string' && to.type === 'bytes') return (value) => Buffer.from(value as string);
+  const { fromAvro } = scalarOf(to);
+  // The writer's scale determines the value of a decimal.
+  const scaled = from.logicalType === 'decimal' ? from : to;
+  if (fromAvro !== undefined) return (value) => fromAvro(value, scaled);
+  if (from.type === to.type) return unchanged;
+  return to.type === 'string' ? String : Number;
+}

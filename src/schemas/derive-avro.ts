@@ -1,0 +1,184 @@
+// Derives an Avro definition from the input type of a validator that implements Standard JSON Schema.
+import type { StandardJSONSchemaV1 } from '@standard-schema/spec';
+import { isAvroName } from '../core/message/avro-schema.js';
+
+interface Shape {
+  readonly $ref?: string;
+  readonly $defs?: Readonly<Record<string, Shape>>;
+  readonly title?: string;
+  readonly type?: string | readonly string[];
+  readonly anyOf?: readonly Shape[];
+  readonly oneOf?: readonly Shape[];
+  readonly enum?: readonly unknown[];
+  readonly default?: unknown;
+  readonly minimum?: number;
+  readonly maximum?: number;
+  readonly items?: Shape;
+  readonly prefixItems?: unknown;
+  readonly properties?: Readonly<Record<string, Shape>>;
+  readonly required?: readonly string[];
+  readonly additionalProperties?: Shape | boolean;
+  /** Replaces the derived type. */
+  avro?: Derived;
+}
+
+type Derived = string | { readonly type: string; readonly name?: string; readonly [attribute: string]: unknown };
+
+interface Place {
+  /** For errors. */
+  readonly path: string;
+  /** The full name of a record or enum that is declared here without a title. */
+  readonly name: string;
+}
+
+const SIMPLE_TYPES: Readonly<Record<string, string>> = {
+  null: 'null',
+  boolean: 'boolean',
+  string: 'string',
+  number: 'double',
+};
+const ZOD_TYPES: Readonly<Record<string, Derived>> = {
+  bigint: 'long',
+  date: { type: 'long', logicalType: 'timestamp-millis' },
+};
+
+/** JSON Schema has no dates or bigints. Other unsupported types become `{}`, which is rejected with the field's name. */
+const ZOD_OPTIONS = {
+  unrepresentable: 'any',
+  override({ zodSchema, jsonSchema }: { zodSchema: { _zod: { def: { type: string } } }; jsonSchema: Shape }): void {
+    const avro = ZOD_TYPES[zodSchema._zod.def.type];
+    if (avro !== undefined) jsonSchema.avro ??= avro;
+  },
+};
+
+/** @throws TypeError that names the field that cannot be expressed. */
+export function deriveAvro(validator: unknown, name: string): unknown {
+  const { jsonSchema, vendor } = (validator as StandardJSONSchemaV1)[
+    '~standard'
+  ] as Partial<StandardJSONSchemaV1.Props>;
+  if (jsonSchema === undefined)
+    throw new TypeError('this validator does not implement Standard JSON Schema; pass an Avro definition instead');
+  const root: Shape = jsonSchema.input({
+    target: 'draft-2020-12',
+    libraryOptions: vendor === 'zod' ? ZOD_OPTIONS : {},
+  });
+  const [record, ...others] = new Derivation(root, name).branches(root, { path: 'payload', name });
+  if (others.length > 0 || kindOf(record ?? '') !== 'record')
+    throw new TypeError('the validator must describe an object');
+  return record;
+}
+
+class Derivation {
+  readonly #root: Shape;
+  readonly #rootName: string;
+  /** The JSON Schema of each named type. */
+  readonly #declared: Map<string, string> = new Map();
+  readonly #names: Map<Shape, string> = new Map();
+
+  constructor(root: Shape, rootName: string) {
+    this.#root = root;
+    this.#rootName = rootName;
+  }
+
+  /** Returns several types for a union. */
+  branches(shape: Shape, place: Place): Derived[] {
+    const { $ref, type, avro } = shape;
+    if (avro !== undefined) return [avro];
+    if ($ref === '#') return this.branches(this.#root, place);
+    if ($ref !== undefined) return this.branches(this.#root.$defs?.[$ref.replace('#/$defs/', '')] ?? {}, place);
+    const options =
+      typeof type === 'object' ? type.map((one) => ({ ...shape, type: one })) : (shape.anyOf ?? shape.oneOf);
+    return options === undefined ? [this.#single(shape, place)] : this.#union(options, place);
+  }
+
+  #union(options: readonly Shape[], place: Place): Derived[] {
+    const isNullable = options.filter(({ type }) => type !== 'null').length === 1;
+    const all = options.flatMap((option, index) =>
+      this.branches(option, isNullable ? place : { ...place, name: `${place.name}${index + 1}` }),
+    );
+    const distinct = [...new Map(all.map((branch) => [JSON.stringify(branch), branch])).values()];
+    const kinds = distinct.map((branch) => (typeof branch === 'string' ? branch : (branch.name ?? branch.type)));
+    if (new Set(kinds).size < kinds.length)
+      throw inexpressible(place, 'is a union of two types that Avro stores alike');
+    return distinct;
+  }
+
+  #single(shape: Shape, place: Place): Derived {
+    const { type, enum: symbols, items, minimum = -Infinity, maximum = Infinity } = shape;
+    if (symbols?.every(isAvroName) === true)
+      return this.#named(shape, place, (name) => ({ type: 'enum', name, symbols }));
+    if (type === 'integer')
+      return minimum >= -(2 ** 31) && maximum < 2 ** 31 ? 'int' : { type: 'long', asNumber: true };
+    if (type === 'object') return this.#object(shape, place);
+    if (shape.prefixItems !== undefined) throw inexpressible(place, 'is a tuple');
+    if (type === 'array') return { type, items: unionOf(this.branches(items ?? {}, place)) };
+    const simple = SIMPLE_TYPES[String(type)];
+    if (simple === undefined) throw inexpressible(place, 'has no single JSON type');
+    return simple;
+  }
+
+  #object(shape: Shape, place: Place): Derived {
+    const { properties, required = [], additionalProperties: rest = false } = shape;
+    if (properties === undefined)
+      return { type: 'map', values: unionOf(this.branches(typeof rest === 'object' ? rest : {}, place)) };
+    if (rest !== false) throw inexpressible(place, 'allows undeclared properties');
+    return this.#named(shape, place, (name) => ({
+      type: 'record',
+      name,
+      fields: Object.entries(properties).map(([field, inner]) =>
+        this.#field(field, inner, required.includes(field), {
+          path: `${place.path}.${field}`,
+          name: `${name}_${field}`,
+        }),
+      ),
+    }));
+  }
+
+  #field(name: string, shape: Shape, isRequired: boolean, place: Place): object {
+    if (!isAvroName(name)) throw inexpressible(place, 'has a name with characters other than letters, digits and _');
+    const branches = this.branches(shape, place);
+    const others = branches.filter((branch) => branch !== 'null');
+    const isNullable = others.length < branches.length;
+    if (isRequired && !isNullable) return { name, type: unionOf(branches) };
+    // Null cannot stand for a missing value here, so the schema needs the default itself.
+    if (isNullable && (shape.default ?? null) !== null) {
+      if (
+        others.length > 1 ||
+        typeof shape.default === 'object' ||
+        shape.anyOf?.some(({ avro }) => avro !== undefined) === true
+      )
+        throw inexpressible(place, 'is nullable and has a default that is not a simple value');
+      return { name, type: [...others, 'null'], default: shape.default };
+    }
+    // The validator applies other defaults. A generated one would change the schema at every start.
+    return { name, type: ['null', ...others], default: null, omitNull: !isNullable };
+  }
+
+  /** Avro declares a named type once and then refers to it by name. */
+  #named(shape: Shape, place: Place, declare: (name: string) => Derived): Derived {
+    const { title = '' } = shape;
+    const titled = title.includes('.') ? title : this.#rootName.replace(/[^.]*$/, () => title);
+    const hasTitle = place.name !== this.#rootName && title.split('.').every(isAvroName);
+    const name = this.#names.get(shape) ?? (hasTitle ? titled : place.name);
+    const content = JSON.stringify([shape.properties, shape.required, shape.enum]);
+    if (this.#declared.get(name) === content) return name;
+    if (this.#declared.has(name)) throw inexpressible(place, `shares the name ${name} with a different type`);
+    this.#declared.set(name, content);
+    this.#names.set(shape, name);
+    return declare(name);
+  }
+}
+
+function unionOf(branches: readonly Derived[]): unknown {
+  return branches.length === 1 ? branches[0] : branches;
+}
+
+function kindOf(type: Derived): string {
+  return typeof type === 'string' ? type : type.type;
+}
+
+function inexpressible({ path }: Place, problem: string): TypeError {
+  return new TypeError(
+    `${path} ${problem}, which a Pulsar schema cannot express; change it or pass an Avro definition`,
+  );
+}

@@ -1,0 +1,58 @@
+// JSON with integers of any size.
+import { parse, stringify } from 'lossless-json';
+import type { Codec } from '../core/message/codec.js';
+import { jsonCodec, textCodec } from '../core/message/codec.js';
+
+/** Like `jsonCodec`, but reads integers beyond 2^53 as bigint and writes a bigint as a JSON number. */
+export const losslessJsonCodec: Codec = {
+  name: 'lossless json',
+  writesPlainJson: true,
+  encode: (value) => textCodec.encode(stringifyLossless(value)),
+  decode: (bytes) => decodeJson(bytes, false),
+};
+
+/** A JSON number as it is written. */
+export class NumberText {
+  readonly text: string;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+
+  /** Keeps a number from passing as a record. */
+  readonly [Symbol.toStringTag]: string = 'NumberText';
+}
+
+const LONG_DIGITS = /\d{16}/;
+const decoder = new TextDecoder();
+
+/** @param keepsFractions whether to return a NumberText for each number that is not written as an integer. */
+export function decodeJson(bytes: Uint8Array, keepsFractions: boolean): unknown {
+  // The native parser is several times faster, and its errors are already free of payload text.
+  const value = jsonCodec.decode(bytes);
+  const text = decoder.decode(bytes);
+  return keepsFractions || LONG_DIGITS.test(text) ? parseLossless(text, keepsFractions) : value;
+}
+
+export function parseLossless(text: string, keepsFractions = false): unknown {
+  const parseNumber = (digits: string): unknown => {
+    if (!/^-?\d+$/.test(digits)) return keepsFractions ? new NumberText(digits) : Number(digits);
+    return Number.isSafeInteger(Number(digits)) ? Number(digits) : BigInt(digits);
+  };
+  // The library would assign this key, and so replace the prototype of the object.
+  if (/__proto__|\\u00[5-7]/.test(text)) JSON.parse(text, rejectPrototypeKey);
+  return parse(text, null, { parseNumber, onDuplicateKey: ({ newValue }) => newValue });
+}
+
+function rejectPrototypeKey(key: string, value: unknown): unknown {
+  if (key === '__proto__') throw new SyntaxError('the key "__proto__" is not supported');
+  return value;
+}
+
+export function stringifyLossless(value: unknown): string {
+  const text = stringify(value, null, undefined, [
+    { test: (part) => part instanceof NumberText, stringify: (part) => (part as NumberText).text },
+  ]);
+  if (text === undefined) throw new TypeError('undefined, a function or a symbol cannot be encoded as JSON');
+  return text;
+}

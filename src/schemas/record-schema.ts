@@ -1,0 +1,47 @@
+// Builds the schema of an Avro or JSON codec from a definition or a validator.
+import { ConfigurationError, toError } from '../core/base/errors.js';
+import type { AvroType } from '../core/message/avro-schema.js';
+import { parseAvro } from '../core/message/avro-schema.js';
+import type { SchemaInfo } from '../core/message/schema-info.js';
+import { deriveAvro } from './derive-avro.js';
+import { parseLossless, stringifyLossless } from './lossless-json-codec.js';
+
+/** The content of an `.avsc` file, as an object or as JSON. */
+export type AvroDefinition = string | { readonly type: unknown; readonly [attribute: string]: unknown };
+
+export interface DeriveOptions {
+  /** The full name of the record, such as `com.acme.Order`. */
+  readonly name: string;
+}
+
+export interface RecordSchema {
+  readonly schema: SchemaInfo;
+  readonly root: AvroType;
+}
+
+/** Makes Java's generic readers use `java.time` types. */
+const PROPERTIES = { __jsr310ConversionEnabled: 'true' };
+
+export function registeredSchema(schema: SchemaInfo): RecordSchema {
+  return { schema, root: parseAvro(parseLossless(schema.definition)) };
+}
+
+/** @throws ConfigurationError */
+export function declaredSchema(type: 'avro' | 'json', source: unknown, options?: DeriveOptions): RecordSchema {
+  try {
+    if (!('~standard' in Object(source))) {
+      const definition = typeof source === 'string' ? source : stringifyLossless(source);
+      return registeredSchema({ type, definition, properties: PROPERTIES });
+    }
+    if (typeof options?.name !== 'string')
+      throw new TypeError("pass the record's name, as in { name: 'com.acme.Order' }");
+    const derived = deriveAvro(source, options.name);
+    // These attributes only choose the JavaScript value, so they must not create a new schema version.
+    const definition = JSON.stringify(derived, (key, value: unknown) =>
+      key === 'asNumber' || key === 'omitNull' ? undefined : value,
+    );
+    return { schema: { type, definition, properties: PROPERTIES }, root: parseAvro(derived) };
+  } catch (error) {
+    throw new ConfigurationError([`${type} schema: ${toError(error).message}`]);
+  }
+}

@@ -1,0 +1,132 @@
+// Checks values against an Avro type and converts them. The Avro and JSON codecs differ only in the result that they build.
+import { toError } from '../core/base/errors.js';
+import type { AvroField, AvroRecord, AvroType } from '../core/message/avro-schema.js';
+import { branchesOf } from '../core/message/avro-schema.js';
+import { scalarOf } from './scalar-values.js';
+
+export type Fields = Record<string, unknown>;
+
+/** Builds a result from parts that are already converted. */
+export interface ValueBuilder {
+  /** @throws TypeError if the value does not have the type. */
+  scalar(value: unknown, type: AvroType): unknown;
+  record(values: unknown[], type: AvroRecord): unknown;
+  /** Wraps an element of an array or map. */
+  item?(value: unknown): unknown;
+  branch?(value: unknown, type: AvroType): unknown;
+  /** Whether to skip the conversion and keep the value as a scalar. */
+  isOpaque?(type: AvroType): boolean;
+}
+
+/** Names the field but never its value, because errors are logged. */
+export class FieldError extends TypeError {
+  constructor(field: string | number, cause: unknown) {
+    super(`${field}${cause instanceof FieldError ? '.' : ' '}${toError(cause).message}`);
+  }
+}
+
+/** Applies defaults and drops unknown fields. @throws TypeError */
+export function convert(value: unknown, type: AvroType, builder: ValueBuilder): unknown {
+  if (type.type === 'union') return convertUnion(value ?? null, type.branches, builder);
+  if (builder.isOpaque?.(type) === true || !('items' in type || 'fields' in type)) return builder.scalar(value, type);
+  const inner = (name: string | number, part: unknown, partType: AvroType): unknown => {
+    try {
+      return convert(part, partType, builder);
+    } catch (error) {
+      throw new FieldError(name, error);
+    }
+  };
+  if ('fields' in type) {
+    const fields = asFields(value);
+    return builder.record(
+      type.fields.map((field) => inner(field.name, fieldValue(fields, field), field.type)),
+      type,
+    );
+  }
+  const item = (part: unknown, name: string | number): unknown => {
+    const converted = inner(name, part, type.items);
+    return builder.item?.(converted) ?? converted;
+  };
+  if (type.type === 'map') return mapValues(asFields(value), item);
+  if (!Array.isArray(value)) throw new TypeError('must be an array');
+  return Array.from(value, item);
+}
+
+function convertUnion(value: unknown, branches: readonly AvroType[], builder: ValueBuilder): unknown {
+  const others = branches.filter(({ type }) => type !== 'null');
+  if (value === null && others.length < branches.length) return null;
+  let failure: unknown;
+  for (const branch of others.sort((a, b) => distance(value, a) - distance(value, b))) {
+    try {
+      const converted = convert(value, branch, builder);
+      return builder.branch?.(converted, branch) ?? converted;
+    } catch (error) {
+      failure ??= error;
+    }
+  }
+  throw toError(failure ?? 'must be null');
+}
+
+const EXACT_TYPES: Readonly<Record<string, readonly string[]>> = {
+  string: ['string', 'enum'],
+  number: ['int', 'double'],
+  bigint: ['long'],
+};
+
+/** Ranks union branches, so that the one that changes the value least is tried first. */
+function distance(value: unknown, type: AvroType): number {
+  if (type.type === 'record' && typeof value === 'object' && value !== null)
+    return Object.keys(value).filter((key) => !type.fields.some(({ name }) => name === key)).length;
+  return EXACT_TYPES[typeof value]?.includes(type.type) === true ? 0 : 0.5;
+}
+
+function asFields(value: unknown): Fields {
+  if (Object.prototype.toString.call(value) !== '[object Object]') throw new TypeError('must be a plain object');
+  return value as Fields;
+}
+
+function fieldValue(fields: Fields, field: AvroField): unknown {
+  const has = (name: string): boolean => fields[name] !== undefined && typeof fields[name] !== 'function';
+  const name = has(field.name) ? field.name : field.aliases.find(has);
+  if (name !== undefined) return fields[name];
+  return field.default === undefined ? null : defaultValue(field.default, field.type);
+}
+
+/** Converts a default from Avro's JSON notation to a new JavaScript value. */
+export function defaultValue(json: unknown, declared: AvroType): unknown {
+  const type = branchesOf(declared).find((branch) => branch.type !== 'null');
+  if (json === null || type === undefined) return null;
+  if (type.type === 'record') {
+    const given = json as Fields;
+    const values = type.fields.map((field) =>
+      defaultValue(field.name in given ? given[field.name] : (field.default ?? null), field.type),
+    );
+    return plainRecord(values, type);
+  }
+  if (type.type === 'array') return (json as unknown[]).map((item) => defaultValue(item, type.items));
+  if (type.type === 'map') return mapValues(json as Fields, (item) => defaultValue(item, type.items));
+  return fromAvro(type.type === 'bytes' || type.type === 'fixed' ? Buffer.from(json as string, 'latin1') : json, type);
+}
+
+export function plainRecord(values: readonly unknown[], { fields }: AvroRecord): Fields {
+  const record: Fields = {};
+  for (const [index, { name, omitNull }] of fields.entries())
+    if (values[index] !== null || !omitNull) record[name] = values[index];
+  return record;
+}
+
+export function mapValues(map: Fields, change: (value: unknown, key: string) => unknown): Fields {
+  return Object.fromEntries(Object.entries(map).map(([key, value]) => [key, change(value, key)]));
+}
+
+/** @throws TypeError if the value does not have the scalar type. */
+export function toAvro(value: unknown, type: AvroType): unknown {
+  const scalar = scalarOf(type);
+  const converted = scalar.toAvro(value, type);
+  if (converted === undefined) throw new TypeError(`must be ${scalar.expected}`);
+  return converted;
+}
+
+export function fromAvro(value: unknown, type: AvroType): unknown {
+  return scalarOf(type).fromAvro?.(value, type) ?? value;
+}

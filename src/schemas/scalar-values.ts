@@ -1,0 +1,136 @@
+// Converts between JavaScript values and Avro's scalar types, including logical types.
+import type { AvroType } from '../core/message/avro-schema.js';
+import { asBuffer } from './schema-codec.js';
+
+interface Scalar {
+  /** Completes "must be ...". */
+  readonly expected: string;
+  /** Accepts the JavaScript value or its JSON form. Returns undefined for anything else. */
+  readonly toAvro: (value: unknown, type: AvroType) => unknown;
+  /** Omitted if the Avro value is also the JavaScript value. */
+  readonly fromAvro?: (value: unknown, type: AvroType) => unknown;
+}
+
+const DAY_MS = 86_400_000;
+
+const FLOAT: Scalar = { expected: 'a number', toAvro: toFloat };
+const SCALARS: Readonly<Record<string, Scalar>> = {
+  null: { expected: 'null', toAvro: (value) => (value === null ? null : undefined) },
+  boolean: { expected: 'a boolean', toAvro: (value) => (typeof value === 'boolean' ? value : undefined) },
+  string: { expected: 'a string', toAvro: (value) => (typeof value === 'string' ? value : undefined) },
+  int: {
+    expected: 'a 32-bit integer',
+    toAvro: (value) => (typeof value === 'number' && (value | 0) === value ? value : undefined),
+  },
+  long: { expected: 'a 64-bit bigint or a safe integer', toAvro: toLong, fromAvro: fromLong },
+  float: FLOAT,
+  double: FLOAT,
+  bytes: { expected: 'a Uint8Array', toAvro: toBytes },
+  fixed: { expected: 'a Uint8Array of the declared size', toAvro: toBytes },
+  enum: {
+    expected: 'a symbol of the enum',
+    toAvro: (value, type) => ('symbols' in type ? type.symbols.find((symbol) => symbol === value) : undefined),
+  },
+};
+const TIMESTAMP: Scalar = { expected: 'a valid Date', toAvro: toTimestamp, fromAvro: (ms) => validDate(Number(ms)) };
+const DATE: Scalar = {
+  expected: 'a date such as "2024-12-31"',
+  toAvro(value) {
+    const days = typeof value === 'string' ? Date.parse(value) / DAY_MS : NaN;
+    return Number.isInteger(days) && fromDays(days) === value ? days : undefined;
+  },
+  fromAvro: fromDays,
+};
+const DECIMAL: Scalar = {
+  expected: 'a decimal string within the declared precision and scale',
+  toAvro: toDecimal,
+  fromAvro: fromDecimal,
+};
+
+/** Other logical types keep their underlying value. A Date would drop the microseconds of `timestamp-micros`. */
+export function scalarOf({ type, logicalType }: AvroType): Scalar {
+  if (logicalType === 'timestamp-millis' && type === 'long') return TIMESTAMP;
+  if (logicalType === 'date' && type === 'int') return DATE;
+  if (logicalType === 'decimal' && (type === 'bytes' || type === 'fixed')) return DECIMAL;
+  return SCALARS[type] as Scalar;
+}
+
+export function toLong(value: unknown): bigint | undefined {
+  const isInteger = typeof value === 'string' ? /^-?\d{1,19}$/.test(value) : Number.isSafeInteger(value);
+  const long = isInteger ? BigInt(value as string | number) : value;
+  return typeof long === 'bigint' && BigInt.asIntN(64, long) === long ? long : undefined;
+}
+
+function fromLong(value: unknown, { asNumber }: AvroType): bigint | number {
+  if (asNumber !== true) return BigInt(value as bigint | number);
+  if (Number.isSafeInteger(Number(value))) return Number(value);
+  throw new RangeError('is above 2^53 and would lose digits; declare it as a bigint');
+}
+
+/** Java writes non-finite numbers as strings in JSON. */
+function toFloat(value: unknown): number | undefined {
+  const isNumeric = typeof value === 'number' || typeof value === 'bigint';
+  return isNumeric || value === 'NaN' || value === 'Infinity' || value === '-Infinity' ? Number(value) : undefined;
+}
+
+function toBytes(value: unknown, type: AvroType): Buffer | undefined {
+  const bytes = typeof value === 'string' ? Buffer.from(value, 'base64') : value;
+  if (!ArrayBuffer.isView(bytes) || ('size' in type && bytes.byteLength !== type.size)) return undefined;
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  return typeof value === 'string' && buffer.toString('base64') !== value ? undefined : buffer;
+}
+
+function toTimestamp(value: unknown): bigint | undefined {
+  if (typeof value === 'string' && /^[+-]?\d{4,6}-\d\d-\d\d/.test(value)) return toLong(Date.parse(value));
+  return toLong(Object.prototype.toString.call(value) === '[object Date]' ? Number(value) : value);
+}
+
+function validDate(epochMs: number): Date {
+  const date = new Date(epochMs);
+  if (Number.isNaN(date.getTime())) throw new RangeError('is outside the range of a Date');
+  return date;
+}
+
+function fromDays(days: unknown): string {
+  return validDate(Number(days) * DAY_MS)
+    .toISOString()
+    .replace(/T.*/, '');
+}
+
+/** The unscaled value in two's complement, big-endian. */
+function toDecimal(value: unknown, type: AvroType): Buffer | undefined {
+  const { scale = 0, precision = Infinity } = type;
+  const isNumeric = typeof value === 'string' || typeof value === 'number';
+  const parts = isNumeric ? /^(-?)(\d+)(?:\.(\d+))?(?:e([+-]?\d{1,3}))?$/i.exec(String(value)) : null;
+  if (parts === null) return undefined;
+  const [, sign, whole, fraction, exponent] = parts;
+  const magnitude = shifted(`${whole}`, fraction, scale + Number(exponent ?? 0));
+  if (magnitude === undefined || String(magnitude).length > precision) return undefined;
+  const unscaled = sign === '-' ? -magnitude : magnitude;
+  // Java writes the shortest form, and a key must have the same bytes to reach the same partition.
+  const needed = ((unscaled < 0n ? ~unscaled : unscaled).toString(2).length >> 3) + 1;
+  const size = 'size' in type ? type.size : needed;
+  if (size < needed) return undefined;
+  return Buffer.from(
+    BigInt.asUintN(size * 8, unscaled)
+      .toString(16)
+      .padStart(size * 2, '0'),
+    'hex',
+  );
+}
+
+/** Moves the decimal point to the right. Returns undefined if a fraction remains. */
+function shifted(whole: string, fraction: string | undefined, places: number): bigint | undefined {
+  const digits = BigInt(whole + (fraction ?? ''));
+  const shift = places - (fraction?.length ?? 0);
+  const factor = 10n ** BigInt(Math.abs(shift));
+  if (shift >= 0) return digits * factor;
+  return digits % factor === 0n ? digits / factor : undefined;
+}
+
+function fromDecimal(value: unknown, { scale = 0 }: AvroType): string {
+  const bytes = asBuffer(value as Uint8Array);
+  const unscaled = BigInt.asIntN(bytes.length * 8, BigInt(`0x0${bytes.toString('hex')}`));
+  const digits = String(unscaled < 0n ? -unscaled : unscaled).padStart(scale + 1, '0');
+  return (unscaled < 0n ? '-' : '') + (scale === 0 ? digits : `${digits.slice(0, -scale)}.${digits.slice(-scale)}`);
+}

@@ -1,0 +1,58 @@
+// The parts that all codecs with a Pulsar schema share.
+import type { Codec, SchemaBinding, SchemaDecoder } from '../core/message/codec.js';
+import type { SchemaInfo } from '../core/message/schema-info.js';
+import { schemaIdentity } from '../core/message/schema-info.js';
+
+/** A codec that declares a schema to the broker. */
+export interface SchemaCodec<T = unknown> extends Codec<T> {
+  readonly pulsar: SchemaBinding<T> & { readonly schema: SchemaInfo };
+}
+
+/** Creates a codec for a registered schema, or returns undefined for a type that it does not handle. */
+export type SchemaFormat = (schema: SchemaInfo) => SchemaCodec | undefined;
+
+interface Serializer<T> extends Pick<Codec<T>, 'encode' | 'decode'> {
+  /** Creates a decoder for another version of the schema. Without it, `decode` reads every version. */
+  readonly resolve?: (writer: SchemaInfo) => (bytes: Uint8Array) => T;
+}
+
+const MAX_CACHED_SCHEMAS = 1_000;
+
+export function schemaCodec<T>(schema: SchemaInfo, { encode, decode, resolve }: Serializer<T>): SchemaCodec<T> {
+  const decoderFor = perSchema((writer): SchemaDecoder<T> => {
+    requireType(writer, schema.type);
+    const read = resolve?.(writer) ?? decode;
+    return (payload) => (payload === null ? null : read(payload));
+  });
+  return {
+    name: schema.type,
+    encode,
+    decode,
+    pulsar: { schema, needsWriterSchema: resolve !== undefined, decoderFor: (writer) => decoderFor(writer ?? schema) },
+  };
+}
+
+export function requireType(writer: SchemaInfo, type: string): void {
+  if (writer.type !== type) throw new TypeError(`the writer's schema type is ${writer.type}, not ${type}`);
+}
+
+/** Caches the result for each schema. */
+export function perSchema<T>(create: (schema: SchemaInfo) => T): (schema: SchemaInfo) => T {
+  const byObject = new WeakMap<SchemaInfo, T>();
+  const byContent = new Map<string, T>();
+  return (schema) => {
+    let value = byObject.get(schema);
+    if (value !== undefined) return value;
+    const content = `${schemaIdentity(schema)} ${JSON.stringify(schema.properties)}`;
+    value = byContent.get(content) ?? create(schema);
+    if (byContent.size >= MAX_CACHED_SCHEMAS) byContent.clear();
+    byContent.set(content, value);
+    byObject.set(schema, value);
+    return value;
+  };
+}
+
+/** A view, not a copy. */
+export function asBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+}
