@@ -39,6 +39,7 @@ import type { TopologyEntry } from './explain/topology.js';
 import { topologyOf } from './explain/topology.js';
 import { explainHandler, runtimePlans } from './explain/explanation.js';
 import type { ExplanationFacts } from './explain/explanation-types.js';
+import { audienceOf } from './plan/audience.js';
 
 /** A handler that succeeds within this time after its signal aborts is still settled. */
 const ABORT_GRACE_MS = 1_000;
@@ -103,7 +104,7 @@ export class Runtime {
     this.#plugins = new PluginHost(plan.plugins, { logger, clock, closeLimitMs: callTimeoutMs });
     this.#telemetry = new TelemetryHost(plan.options.telemetry, logger);
     const parts = { calls: this.#calls, plugins: this.#plugins, telemetry: this.#telemetry };
-    this.#publishers = new Publishers(transport, parts);
+    this.#publishers = new Publishers(transport, { ...parts, audience: audienceOf(plan) });
     const { outbox, environment } = plan.options;
     const { random } = environment;
     const shared = { transport, publishers: this.#publishers, calls: this.#calls, clock, random };
