@@ -9,8 +9,7 @@ import { retry, undecodable } from '../../core/outcome/outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import { withCurrentDelivery } from '../../system/current-delivery.js';
-import type { PayloadReader } from '../base/payload.js';
-import { Undecodable, isPromiseLike, readPayload } from '../base/payload.js';
+import { Undecodable, isPromiseLike } from '../base/payload.js';
 import type { Effects } from '../effects/effects.js';
 import type { Idempotency, IdempotencyContext } from '../effects/idempotent.js';
 import type { PluginHost } from '../hooks/plugin-host.js';
@@ -23,6 +22,7 @@ import { BatchCollector } from './batch-collector.js';
 import { HandlerRun, RunDelivery } from './handler-run.js';
 import { OutcomeRules } from './outcome-rules.js';
 import type { RunTimeouts } from './run-timeouts.js';
+import { PayloadDecoder } from './payload-decoder.js';
 
 /** Returns a promise only if the schema, a plugin or the handler does. */
 export type Invoke = (record: DeliveryRecord) => RunResult | Promise<RunResult>;
@@ -70,7 +70,7 @@ export class HandlerInvoker {
     let handle: Handle = plugins.wrapHandler(handlerOf(plan, this.#batches), plan.plugins);
     if (options.currentDelivery) handle = withContext(handle);
     if (guard !== undefined) handle = this.#withIdempotency(handle, guard);
-    let call: Call = withDecoding(handle, plan);
+    let call: Call = withDecoding(handle, new PayloadDecoder(plan, options.logger));
     if (telemetry.observesRuns && plan.batch === undefined) call = withTracing(call, options);
     let step: Step = this.#withOutcomeRules(call);
     if (timeouts !== undefined) step = withTimeout(step, timeouts);
@@ -162,30 +162,19 @@ function withContext(handle: Handle): Handle {
   return (delivery) => withCurrentDelivery(delivery, () => handle(delivery));
 }
 
-function withDecoding(handle: Handle, plan: HandlerPlan): Call {
+function withDecoding(handle: Handle, decoder: PayloadDecoder): Call {
   const decoded = (record: DeliveryRecord, run: HandlerRun, payload: unknown): unknown => {
     if (payload instanceof Undecodable) return undecodable(payload.error);
     // The run was interrupted during decoding, so the handler must not start.
     if (run.interruption !== undefined) throw run.interruption;
     run.begin();
-    return handle(new RunDelivery(record, plan, payload, run));
+    return handle(decoder.delivery(record, payload, run));
   };
   return (record, run) => {
-    const { unreadable, payload: bytes } = record.message;
-    const payload =
-      unreadable === undefined ? readPayload(bytes, readerFor(plan, record)) : new Undecodable(unreadable);
+    const payload = decoder.decode(record);
     if (!isPromiseLike(payload)) return decoded(record, run, payload);
     return Promise.resolve(payload).then((value) => decoded(record, run, value));
   };
-}
-
-/** The source may be a single partition. A retry letter of unknown origin uses the first topic's reader. */
-function readerFor({ readers, patternReader }: HandlerPlan, record: DeliveryRecord): PayloadReader {
-  const { id, letter } = record.message;
-  const reader =
-    patternReader ?? readers.get(id.topic) ?? readers.get(record.originTopic) ?? (letter && [...readers.values()][0]);
-  if (reader === undefined) throw new Error(`no payload reader for topic ${id.topic}`);
-  return reader;
 }
 
 function withTracing(call: Call, { plan, telemetry }: HandlerInvokerOptions): Call {
