@@ -32,6 +32,7 @@ const everyOption = {
   concurrency: 3,
   ordering: 'key',
   prefetch: 7,
+  consumer: { priorityLevel: 1 },
   maxPendingSettlements: 9,
   maxPendingSettlementBytes: 900,
   redelivery: { maxDeliveries: 4, backoff: fixedBackoff(5) },
