@@ -12,6 +12,7 @@ import { trackerBenchmark } from './runtime/tracker-benchmark.js';
 import { transactionalBenchmark, transactionalWireBenchmark } from './runtime/transactional-benchmark.js';
 import type { Benchmark } from './harness/variant.js';
 import { wireConsumeBenchmark } from './wire/wire-consume-benchmark.js';
+import { runtimePublishBenchmark } from './wire/runtime-publish-benchmark.js';
 import { wireProduceBenchmark } from './wire/wire-produce-benchmark.js';
 import { latencyBenchmark } from './worker/latency-benchmark.js';
 import { memoryBenchmark } from './worker/memory-benchmark.js';
@@ -32,6 +33,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   trackerBenchmark,
   brokerBenchmark,
   wireProduceBenchmark,
+  runtimePublishBenchmark,
   wireConsumeBenchmark,
   orderingWireBenchmark,
   transactionalBenchmark,
