@@ -13,6 +13,7 @@ import type { OutboxStore, RefusedRow } from '../../ports/outbox-store.js';
 import { encodeMessageNow } from '../base/message-encoder.js';
 import type { Provenance } from '../base/message-encoder.js';
 import { originOf } from './transaction-origins.js';
+import { outboxAudiences } from '../base/payload-encoder.js';
 
 /** A permanently rejected outbox message. It blocks later messages with the same topic and key. */
 export interface RefusedMessage {
@@ -65,7 +66,8 @@ export abstract class Outbox<Tx = never> {
    */
   async prepare(message: OutgoingMessage): Promise<OutgoingMessage> {
     checkTopic(message);
-    return new PreparedMessage(message.topic.name, await encodeMessageNow(message, this.#clock), message.replyTo);
+    const encoded = await encodeMessageNow(message, this.#clock, {}, outboxAudiences.get(this));
+    return new PreparedMessage(message.topic.name, encoded, message.replyTo);
   }
 
   /** Lists rejected messages that need `release` or `skip`, oldest first. @param options `limit` defaults to 100. */
@@ -105,7 +107,7 @@ export abstract class Outbox<Tx = never> {
       const recordOf = (encoded: EncodedMessage): OutboxRecord => outboxRecord(topic.name, encoded, replyTo);
       const provenance = origin?.provenanceOf(message) ?? {};
       if (message instanceof PreparedMessage) return recordOf(withProvenance(message.message, provenance));
-      const encoded = encodeMessageNow(message, this.#clock, provenance);
+      const encoded = encodeMessageNow(message, this.#clock, provenance, outboxAudiences.get(this));
       if (!(encoded instanceof Promise)) return recordOf(encoded);
       // If a later message throws, this promise is never awaited.
       containRejection(encoded);
