@@ -4,6 +4,7 @@ import { CONSUMER_OPTION_NAMES, checkConsumerFields } from './consumer-options.j
 import type { ConsumerOptions } from './consumer-options.js';
 import { describeValue } from '../base/errors.js';
 import type { OptionChecker } from '../base/options.js';
+import type { SchemaInfo } from './schema-info.js';
 
 /**
  * `exclusive`: one consumer. `failover`: one active, others stand by. `shared`: many, no order.
@@ -55,6 +56,8 @@ export interface SubscriptionSpec extends ConsumerOptions {
    * The runtime sets this and dead-letters such messages. A transport may ignore it. @default false
    */
   readonly deliverUnreadable?: boolean | undefined;
+  /** Checked against the schema of each topic, or registered for an unused topic. @default none */
+  readonly schema?: SchemaInfo | undefined;
 }
 
 export const SUBSCRIPTION_FIELDS: readonly (keyof SubscriptionSpec)[] = [
@@ -68,6 +71,7 @@ export const SUBSCRIPTION_FIELDS: readonly (keyof SubscriptionSpec)[] = [
   ...CONSUMER_OPTION_NAMES,
   'orderedNegativeAck',
   'deliverUnreadable',
+  'schema',
 ];
 
 /** Describes the topics or pattern for logs and errors. */

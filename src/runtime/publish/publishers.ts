@@ -16,14 +16,21 @@ import { ProducerCache } from './producer-cache.js';
 import { isOutage, publishFailure } from '../base/publish-failure.js';
 import type { PublishFailure } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
+import type { Audience } from '../base/payload-encoder.js';
+import { schemaRegistry } from '../base/writer-schemas.js';
 
 export interface PublishersParts {
   readonly calls: PortCalls;
   readonly plugins: PluginHost;
   readonly telemetry: TelemetryHost;
+  readonly audience?: Audience | undefined;
 }
 
 export class Publishers {
+  /** Pass this to `encodeMessage`. */
+  readonly audience: Audience | undefined;
+  /** The transport's schema lookup, with the call timeout. */
+  readonly registry: Pick<Transport, 'schemaOf'>;
   readonly #transport: Transport;
   readonly #calls: PortCalls;
   readonly #plugins: PluginHost;
@@ -31,6 +38,8 @@ export class Publishers {
   readonly #producers: ProducerCache;
 
   constructor(transport: Transport, parts: PublishersParts) {
+    this.audience = parts.audience;
+    this.registry = schemaRegistry(transport, parts.calls);
     this.#transport = transport;
     this.#calls = parts.calls;
     this.#plugins = parts.plugins;

@@ -41,7 +41,7 @@ export function topicPublisher<In>(
   return {
     async publish(payload, options) {
       parts.requireOpen();
-      const message = await encodeMessage(topic.message(payload, options), parts.clock);
+      const message = await encodeMessage(topic.message(payload, options), parts.clock, {}, parts.publishers.audience);
       const pending: PendingPublish = {
         kind: 'message',
         topic: name,

@@ -20,6 +20,7 @@ import type { StallReporter } from '../../ports/stall-slot.js';
 import { EmbeddedBatcher } from './embedded-batcher.js';
 import { StorageStall } from './storage-stall.js';
 import { NamedTopics } from './topic-source.js';
+import type { SchemaInfo } from '../../core/message/schema-info.js';
 
 /** The retry interval for a new partition that has an exclusive producer. */
 const GROW_AGAIN_MS = 1_000;
@@ -34,6 +35,7 @@ export interface EmbeddedPublisherParts {
   readonly maxChunkBytes: number | undefined;
   readonly batching: ResolvedBatching | undefined;
   readonly keyHash: KeyHash | undefined;
+  readonly schema: SchemaInfo | undefined;
   readonly reports: StallReporter;
   /** Called once at close. */
   readonly forget: () => void;
@@ -100,7 +102,9 @@ export class EmbeddedPublisher implements Publisher {
   }
 
   /** Not async, because an extra promise would cost as much as the publish itself. */
-  publish(message: EncodedMessage, sequenceId: number, options?: InTransaction): Promise<MessageId> {
+  publish(given: EncodedMessage, sequenceId: number, options?: InTransaction): Promise<MessageId> {
+    const { schema } = this.#parts;
+    const message = schema === undefined ? given : { ...given, schema };
     if (this.#closed) return Promise.reject(this.#alreadyClosed());
     if (options !== undefined) return this.#publishIn(options, message, sequenceId);
     const [only] = this.#producers;

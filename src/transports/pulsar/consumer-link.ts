@@ -22,6 +22,7 @@ import { connectionLost, notSupported, transportError } from './official-errors.
 import { officialIdOf, portIdOf, seekIdOf } from './official-ids.js';
 import { receivedMessageOf } from './received-message.js';
 import { UnsettledIds } from './unsettled-ids.js';
+import { schemaConfig } from './official-schema.js';
 
 const TYPES = { exclusive: 'Exclusive', failover: 'Failover', shared: 'Shared', 'key-shared': 'KeyShared' } as const;
 const POSITIONS = { earliest: 'Earliest', latest: 'Latest' } as const;
@@ -108,6 +109,7 @@ export class ConsumerLink {
       subscriptionInitialPosition: POSITIONS[spec.initialPosition],
       receiverQueueSize: queueSize,
       consumerName: spec.consumerName,
+      ...schemaConfig(spec.schema),
       nAckRedeliverTimeoutMs: NEGATIVE_ACK_DELAY_MS,
       // The client's ack timeout would redeliver a message that is still being handled.
       ackTimeoutMs: 0,

@@ -11,6 +11,7 @@ import type { OfficialOutgoingMessage, OfficialProducer } from './official-clien
 import type { OfficialConnection } from './official-connection.js';
 import { closeQuietly, publishError, transportError } from './official-errors.js';
 import { portIdOf } from './official-ids.js';
+import { schemaConfig } from './official-schema.js';
 
 export class ProducerLink {
   readonly #topic: string;
@@ -50,6 +51,7 @@ export class ProducerLink {
       hashingScheme: options.keyHash === 'java' ? 'JavaStringHash' : 'Murmur3_32Hash',
       compressionType: options.compression,
       ...producerSettings(request),
+      ...schemaConfig(request.schema),
     });
     return new ProducerLink(official, topic, producer);
   }

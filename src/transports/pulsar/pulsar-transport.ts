@@ -27,6 +27,8 @@ import { PulsarPublisher } from './pulsar-publisher.js';
 import type { PulsarOptions, ResolvedPulsarOptions } from './pulsar-options.js';
 import { resolvePulsarOptions } from './pulsar-options.js';
 import { PulsarSubscription } from './pulsar-subscription.js';
+import type { SchemaInfo } from '../../core/message/schema-info.js';
+import { isOfficialSchema } from './official-schema.js';
 
 /** The addon has no ack receipts or flow pausing. Only in-memory retries preserve order. */
 const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
@@ -98,6 +100,10 @@ export class PulsarTransport implements Transport {
 
   unsupportedOptions(options: ProducerOptions & ConsumerOptions): readonly string[] {
     return unsupportedByAddon(options);
+  }
+
+  supportsSchema(schema: SchemaInfo): boolean {
+    return isOfficialSchema(schema);
   }
 
   observe(observer: TransportObserver): void {

@@ -132,15 +132,16 @@ export class WireClient {
   }
 
   /**
-   * Returns the topic's latest schema, or undefined if it has none.
+   * Returns a schema of the topic, or undefined if there is none.
    * @param topic a short or full topic name.
+   * @param version the `schemaVersion` of a message. Defaults to the latest version.
    * @throws PulseworkError TOPIC_NAME_INVALID; TransportError
    */
-  async topicSchema(topic: string): Promise<TopicSchema | undefined> {
+  async topicSchema(topic: string, version?: string): Promise<TopicSchema | undefined> {
     this.#checkOpen();
     const full = this.#use(topic);
     const { options, pool } = this.#context;
-    return retryTransient(() => pool.askService((host) => fetchSchema(host, full)), options);
+    return retryTransient(() => pool.askService((host) => fetchSchema(host, full, version)), options);
   }
 
   /** Whether the topic does not exist and the broker would not create it. Creates nothing. */

@@ -13,6 +13,7 @@ import type {
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import { WireClient } from './wire-client.js';
 import type { WireOptions } from './network/wire-options.js';
+import type { SchemaInfo } from '../../core/message/schema-info.js';
 
 const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
   'ack-receipts',
@@ -58,7 +59,6 @@ export class WireTransport implements Transport {
   publisher(topic: string, { batching, ...request }: PublisherRequest = {}): Promise<Publisher> {
     return this.client.publisher(topic, {
       ...request,
-      schema: undefined,
       batching: resolveBatching(batching) ?? false,
     });
   }
@@ -73,6 +73,15 @@ export class WireTransport implements Transport {
 
   isTopicMissing(topic: string): Promise<boolean> {
     return this.client.isTopicMissing(topic);
+  }
+
+  supportsSchema(): boolean {
+    return true;
+  }
+
+  async schemaOf(topic: string, version?: string): Promise<SchemaInfo | undefined> {
+    const found = await this.client.topicSchema(topic, version);
+    return found && { type: found.type, definition: found.definition, properties: found.properties };
   }
 
   observe(observer: TransportObserver): void {

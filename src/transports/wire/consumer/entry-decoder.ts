@@ -229,9 +229,15 @@ function single({ entry: { metadata }, message, place }: SingleEntry, payload: B
     publishTimeMs: metadata.publishTime,
     redeliveryCount: place.redeliveryCount,
     producerName: metadata.producerName,
+    schemaVersion: schemaVersionOf(metadata),
     producer: place.producer,
     connection: place.connection,
   };
+}
+
+/** Some clients send an empty version for a message without a schema. */
+function schemaVersionOf({ schemaVersion }: Entry['metadata']): string | undefined {
+  return schemaVersion?.length === 8 ? Buffer.from(schemaVersion).toString('hex') : undefined;
 }
 
 function batched(
@@ -242,11 +248,12 @@ function batched(
   const { compactedBatchIndexes } = whole.entry.metadata;
   const messages: ReceivedMessage[] = [];
   const gone = new AckSet(left.size);
+  const schemaVersion = schemaVersionOf(whole.entry.metadata);
   const pieces = new CopiedPieces(payload);
   for (const one of decodeBatch(payload, left.size, compactedBatchIndexes)) {
     if (one.metadata.compactedOut === true) continue;
     gone.clear(one.index);
-    if (left.has(one.index)) messages.push(batchedMessage(whole, one, left.size, pieces));
+    if (left.has(one.index)) messages.push(batchedMessage(whole, one, left.size, pieces, schemaVersion));
   }
   left.subtract(gone);
   return { messages, gone: gone.isEmpty ? undefined : gone };
@@ -258,6 +265,7 @@ function batchedMessage(
   { index: batchIndex, metadata, start, end }: BatchedMessage,
   batchSize: number,
   pieces: CopiedPieces,
+  schemaVersion: string | undefined,
 ): ReceivedMessage {
   const { ledgerId, entryId } = message.messageId;
   return {
@@ -271,6 +279,7 @@ function batchedMessage(
     publishTimeMs: entry.metadata.publishTime,
     redeliveryCount: place.redeliveryCount,
     producerName: entry.metadata.producerName,
+    schemaVersion,
     producer: place.producer,
     connection: place.connection,
   };

@@ -8,7 +8,7 @@ import type { KeyValue, MessageIdData } from '../protocol/message-metadata.js';
 import type { SchemaData } from '../protocol/schema-commands.js';
 
 /** The port's `SubscriptionSpec`, plus settings specific to the wire client. */
-export interface ConsumerSpec extends SubscriptionSpec {
+export interface ConsumerSpec extends Omit<SubscriptionSpec, 'schema'> {
   /** Metadata shown in the topic's statistics, such as your service version. @default none */
   readonly properties?: readonly KeyValue[] | undefined;
   /** Registered for the topic, or checked against its existing schema. @default none */

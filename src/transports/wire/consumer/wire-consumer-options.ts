@@ -23,6 +23,7 @@ import type { PatternDomain, TopicPattern } from '../../../core/message/topic-pa
 import { checkSchema, schemaData } from '../cluster/topic-schema.js';
 import type { WireSchema } from '../cluster/topic-schema.js';
 import type { Intervals } from '../cluster/topic-source.js';
+import type { SchemaInfo } from '../../../core/message/schema-info.js';
 
 export interface WireSubscribeOptions extends ConsumerOptions {
   /** One or more short or full topic names. Set either this or `pattern`. */
@@ -82,7 +83,7 @@ export interface WireSubscribeOptions extends ConsumerOptions {
    * registers it if the topic has none. The client does not decode or validate payloads.
    * @default any
    */
-  readonly schema?: WireSchema | undefined;
+  readonly schema?: WireSchema | SchemaInfo | undefined;
   /** Metadata shown in the topic's statistics, such as your service version. @default none */
   readonly properties?: Readonly<Record<string, string>> | undefined;
   readonly subscription: string;
@@ -321,7 +322,7 @@ function checkAdmission(options: WireConsumerOptions, client: ClientOptions, che
   check.problem(`"orderedProcessingAdmission" needs an "orderedNegativeAck" that is not "disabled"${remedy}`);
 }
 
-type SubscriptionDefaults = Omit<SubscriptionSpec, 'topics' | 'pattern'>;
+type SubscriptionDefaults = Omit<SubscriptionSpec, 'topics' | 'pattern' | 'schema'>;
 
 function checkRedelivery(options: RedeliveryOptions, check: OptionChecker): void {
   const { ackTimeoutMs } = options;

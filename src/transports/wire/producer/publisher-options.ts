@@ -12,6 +12,7 @@ import type { Compression, KeyValue } from '../protocol/message-metadata.js';
 import type { SchemaData } from '../protocol/schema-commands.js';
 import { checkSchema, schemaData } from '../cluster/topic-schema.js';
 import type { WireSchema } from '../cluster/topic-schema.js';
+import type { SchemaInfo } from '../../../core/message/schema-info.js';
 
 /** Controls how messages published close together are combined into one entry. */
 export interface BatchingOptions {
@@ -61,7 +62,7 @@ export interface WirePublisherOptions {
    * carry the schema version, but the client does not encode or validate payloads.
    * @default bytes
    */
-  readonly schema?: WireSchema | undefined;
+  readonly schema?: WireSchema | SchemaInfo | undefined;
   /**
    * A subscription that the broker creates at the earliest position, if it is missing, before it accepts the producer
    * (D-19). Fails with NOT_ALLOWED if subscription auto-creation is disabled.
