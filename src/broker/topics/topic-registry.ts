@@ -1,12 +1,12 @@
 // Tracks topics and partition counts, and notifies watchers when topics are created or deleted.
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { BrokerChange, StoredBroker } from '../../ports/broker-store.js';
-import { fullTopicName, partitionName, partitionOf, withoutPartition } from '../../core/message/topic-name.js';
+import { fullTopicOrSegmentName, partitionName, partitionOf, withoutPartition } from '../../core/message/topic-name.js';
 import { checkWatcher } from './broker-requests.js';
 import { notSupported, stillInUse, topicNotFound } from '../base/broker-errors.js';
 import type { BrokerTopic } from './broker-topic.js';
 import { partitionFor } from './routing.js';
-import { formatSegmentTopicName, isSegmentTopic, parseSegmentTopicName } from '../transactions/segment-topic-name.js';
+import { isSegmentTopic } from '../../core/message/segment-topic-name.js';
 
 interface PartitionedTopic {
   partitions: number;
@@ -59,7 +59,7 @@ export class TopicRegistry {
     const known = this.#fullNames.get(name);
     if (known !== undefined) return known;
     // Normalize the hashes, so that each segment has one canonical name (T-48).
-    return isSegmentTopic(name) ? formatSegmentTopicName(parseSegmentTopicName(name)) : fullTopicName(name);
+    return fullTopicOrSegmentName(name);
   }
 
   /** Returns the full names of all topics, listing each partition separately. */

@@ -5,7 +5,7 @@ import { MetadataPendingAckStore } from './metadata-pending-ack-store.js';
 import type { PendingAckLogs } from './pending-ack-log.js';
 import type { PendingAckOwner, PendingAckStore, PendingAckStoreProvider } from './pending-ack-store.js';
 import { RegisteredPendingAckStore } from './registered-pending-ack-store.js';
-import { isSegmentTopic } from './segment-topic-name.js';
+import { isSegmentTopic } from '../../core/message/segment-topic-name.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 
 export interface PendingAckPlaces {

@@ -1,5 +1,6 @@
 // Topic names: short and full forms, partitions, and the names derived from a topic and a subscription.
 import { PulseworkError, describeValue } from '../base/errors.js';
+import { formatSegmentTopicName, isSegmentTopic, parseSegmentTopicName } from './segment-topic-name.js';
 import type { Topic } from './topic.js';
 
 export const DEFAULT_NAMESPACE = 'public/default';
@@ -20,6 +21,11 @@ export function fullTopicName(name: string, namespace: string = DEFAULT_NAMESPAC
   if (parts.length === 3) return `${domain}://${path}`;
   if (parts.length === 1 && !name.includes('://')) return `persistent://${namespace}/${path}`;
   throw invalidName(name, 'use "topic", "tenant/namespace/topic" or "persistent://tenant/namespace/topic"');
+}
+
+/** Like `fullTopicName`, but also accepts `segment://` names, which only the embedded broker serves. */
+export function fullTopicOrSegmentName(name: string, namespace: string = DEFAULT_NAMESPACE): string {
+  return isSegmentTopic(name) ? formatSegmentTopicName(parseSegmentTopicName(name)) : fullTopicName(name, namespace);
 }
 
 /** Returns a problem unless the namespace has the form `tenant/namespace`. */
@@ -64,6 +70,10 @@ export function retryTopicName(topic: string | Topic<never>, subscription: strin
 /** Always persistent: a non-persistent topic would drop the letters. */
 function letterPrefix(topic: string | Topic<never>): string {
   const name = typeof topic === 'string' ? topic : topic.name;
+  if (isSegmentTopic(name)) {
+    const [tenant, namespace, ...local] = fullTopicOrSegmentName(name).split('/').slice(2);
+    return `persistent://${tenant}/${namespace}/${local.join('-')}`;
+  }
   return withoutPartition(name).replace(/^non-persistent:\/\//, 'persistent://');
 }
 
@@ -72,6 +82,7 @@ function splitDomain(name: string): [domain: string, path: string] {
   const at = name.indexOf('://');
   if (at < 0) return ['persistent', name];
   const domain = name.slice(0, at);
+  if (isSegmentTopic(name)) throw invalidName(name, 'only the embedded broker supports segment topics');
   if (!DOMAINS.includes(domain)) throw invalidName(name, `the domain must be one of ${DOMAINS.join(', ')}`);
   return [domain, name.slice(at + 3)];
 }

@@ -4,7 +4,7 @@ import {
   formatSegmentTopicName,
   isSegmentTopic,
   parseSegmentTopicName,
-} from '../../../../src/broker/transactions/segment-topic-name.js';
+} from '../../../../src/core/message/segment-topic-name.js';
 
 const NAME = 'segment://shop/eu/orders/0000-7fff-3';
 const PARTS = { tenant: 'shop', namespace: 'eu', topic: 'orders', hashStart: 0, hashEnd: 0x7fff, segmentId: 3 };

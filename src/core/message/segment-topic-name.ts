@@ -1,6 +1,6 @@
 // Names of segments, the parts of a scalable topic: `segment://tenant/namespace/topic/0000-7fff-3` holds the keys whose hashes
 // lie in the range, both ends included, and has a number of its own (T-48).
-import { PulseworkError } from '../../core/base/errors.js';
+import { PulseworkError } from '../base/errors.js';
 
 export interface SegmentTopicName {
   readonly tenant: string;
