@@ -17,6 +17,8 @@ export interface TopicPattern {
   readonly forBroker: readonly string[];
   /** @param topic full name, with or without its partition. */
   matches(topic: string): boolean;
+  /** The same pattern, but also matching the retry and dead letter topics of other subscriptions. */
+  withLetterTopics(): TopicPattern;
 }
 
 const FORM = /^(?:(persistent|non-persistent):\/\/)?(?:([-=:.\w]+)\/([-=:.\w]+)\/)?(.+)$/s;
@@ -28,8 +30,12 @@ const PORTABLE_SYNTAX =
   /^(?:[-\w =~!@#%&,;'"<>]|\\[dDwW]|\\[-.*+?()[\]{}|$^\\]|\.|[*+?]|\{\d{1,3}(?:,\d{0,3})?\}|\((?:\?:|(?!\?))|\)|\||\[\^?(?:[-\w.=]|\\[-dDwW.])+\])+$/;
 /** Local names of the broker's system topics. */
 const INTERNAL = /^__|__transaction_pending_ack$|^transaction_coordinator_assign$/;
+const LETTER_SUFFIX = /-(DLQ|RETRY)$/;
 
-/** Returns the parsed pattern or a problem message. Excludes the retry and dead letter topics of `subscription`. */
+/**
+ * Returns the parsed pattern or a problem message. Excludes the retry and dead letter topics of `subscription`, and
+ * those of other subscriptions unless the pattern asks for them.
+ */
 export function topicPattern(
   pattern: string | RegExp,
   subscription: string,
@@ -44,12 +50,14 @@ export function topicPattern(
   const expression = compiled(regex, flags);
   if (typeof expression === 'string') return expression;
   const means = { namespace, domain: domain ?? asked ?? 'persistent' };
-  return {
+  const create = (allLetterTopics: boolean): TopicPattern => ({
     text: `${namespace}/${regex}`,
     ...means,
     forBroker: brokerPatterns(namespace, flags === '' ? regex : undefined),
-    matches: matcher({ ...means, expression, subscription }),
-  };
+    matches: matcher({ ...means, expression, subscription, allLetterTopics }),
+    withLetterTopics: () => create(true),
+  });
+  return create(false);
 }
 
 interface PatternParts {
@@ -106,9 +114,16 @@ interface Meaning {
   readonly domain: PatternDomain;
   readonly expression: RegExp;
   readonly subscription: string;
+  readonly allLetterTopics: boolean;
 }
 
-function matcher({ namespace, domain, expression, subscription }: Meaning): (topic: string) => boolean {
+function matcher({
+  namespace,
+  domain,
+  expression,
+  subscription,
+  allLetterTopics,
+}: Meaning): (topic: string) => boolean {
   const domains = domain === 'all' ? ['persistent', 'non-persistent'] : [domain];
   const prefixes = domains.map((one) => `${one}://${namespace}/`);
   const own = [`-${subscription}-RETRY`, `-${subscription}-DLQ`];
@@ -117,8 +132,18 @@ function matcher({ namespace, domain, expression, subscription }: Meaning): (top
     const prefix = prefixes.find((one) => name.startsWith(one));
     if (prefix === undefined || own.some((end) => name.endsWith(end))) return false;
     const local = name.slice(prefix.length);
-    return !INTERNAL.test(local) && expression.test(local);
+    if (INTERNAL.test(local) || !expression.test(local)) return false;
+    if (allLetterTopics || !LETTER_SUFFIX.test(local)) return true;
+    // Two readers of dead letter topics must not pass a message back and forth either.
+    return asksForLetterTopic(expression, local) && !own.some((part) => local.includes(`${part}-`));
   };
+}
+
+/** Whether a matching pattern spells out the suffix of a retry or dead letter topic, or matches only because of it. */
+function asksForLetterTopic(expression: RegExp, name: string): boolean {
+  const at = name.lastIndexOf('-');
+  const source = expression.ignoreCase ? expression.source.toUpperCase() : expression.source;
+  return source.includes(name.slice(at + 1)) || !expression.test(name.slice(0, at));
 }
 
 function brokerPatterns(namespace: string, regex: string | undefined): readonly string[] {
