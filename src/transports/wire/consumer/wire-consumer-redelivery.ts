@@ -1,15 +1,21 @@
 // Schedules a consumer's redeliveries for negative acknowledgements and ack timeouts. An entry is requested once, by
 // whichever is due first.
+import { toError } from '../../../core/base/errors.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { Subscription, SubscriptionState } from '../../../ports/transport.js';
 import { AckTimeoutTracker } from '../../../redelivery/ack-timeout-tracker.js';
 import { NegativeAckTracker } from '../../../redelivery/negative-ack-tracker.js';
 import type { NackedMessage } from '../../../redelivery/negative-ack-tracker.js';
+import type { ConsumerDeadLetters } from './dead-letter-policy.js';
 import type { RedeliveryOptions } from './wire-consumer-options.js';
 import type { ResolvedWireOptions } from '../network/wire-options.js';
 
+const DEAD_LETTER_RETRY_MS = 5_000;
+
 export interface ConsumerRedeliveryParts {
+  /** Undefined without `deadLetterPolicy`. */
+  readonly deadLetters?: ConsumerDeadLetters | undefined;
   readonly subscription: Pick<Subscription, 'redeliver'>;
   /** Whether entries can be redelivered individually, as on Shared and Key_Shared (N-31). */
   readonly singly: boolean;
@@ -29,6 +35,7 @@ export interface NackedArrival extends NackedMessage, Pick<ReceivedMessage, 'key
 
 export class ConsumerRedelivery {
   readonly #parts: ConsumerRedeliveryParts;
+  readonly #client: ResolvedWireOptions;
   readonly #nacks: NegativeAckTracker;
   readonly #timeouts: AckTimeoutTracker | undefined;
   /** The connection generation of each topic that this consumer is active on. */
@@ -36,6 +43,7 @@ export class ConsumerRedelivery {
 
   constructor(parts: ConsumerRedeliveryParts, options: RedeliveryOptions, client: ResolvedWireOptions) {
     this.#parts = parts;
+    this.#client = client;
     const { clock, random, logger } = client;
     const shared = {
       clock,
@@ -56,17 +64,19 @@ export class ConsumerRedelivery {
   }
 
   /** Whether `handedOn` must be called for each delivery. */
-  get hasTimeout(): boolean {
-    return this.#timeouts !== undefined;
+  get tracksDeliveries(): boolean {
+    return this.#timeouts !== undefined || this.#parts.deadLetters !== undefined;
   }
 
   /** Whether no redelivery or timeout is pending. */
   get isIdle(): boolean {
-    return this.#nacks.size === 0 && (this.#timeouts?.size ?? 0) === 0;
+    return this.#nacks.size === 0 && (this.#timeouts?.size ?? 0) === 0 && (this.#parts.deadLetters?.size ?? 0) === 0;
   }
 
   handedOn(message: ReceivedMessage): void {
-    if (this.#isHere(message)) this.#timeouts?.add(message);
+    if (!this.#isHere(message)) return;
+    this.#timeouts?.add(message);
+    this.#parts.deadLetters?.received(message);
   }
 
   /**
@@ -81,6 +91,7 @@ export class ConsumerRedelivery {
 
   /** Cancels the ack timeout of a message whose entry is already being redelivered. */
   discarded(id: MessageId): void {
+    this.#parts.deadLetters?.forget(id);
     this.#timeouts?.remove(id);
   }
 
@@ -88,6 +99,7 @@ export class ConsumerRedelivery {
   acknowledged(ids: readonly MessageId[]): void {
     for (const id of ids) {
       this.#nacks.acknowledge(id);
+      this.#parts.deadLetters?.forget(id);
       this.#timeouts?.remove(id);
     }
   }
@@ -114,15 +126,39 @@ export class ConsumerRedelivery {
     this.#clear(topic);
   }
 
-  close(): void {
+  async close(): Promise<void> {
     this.#nacks.close();
     this.#timeouts?.close();
+    await this.#parts.deadLetters?.close();
   }
 
-  async #redeliver(ids: readonly MessageId[]): Promise<void> {
+  async #redeliver(due: readonly MessageId[]): Promise<void> {
+    const ids = due.filter((entry) => !this.#deadLetterIfExhausted(entry));
+    if (ids.length === 0) return;
     await this.#parts.subscription.redeliver(ids);
     this.askedBack(ids);
     this.#parts.askedFor?.(ids);
+  }
+
+  #deadLetterIfExhausted(entry: MessageId): boolean {
+    const messages = this.#parts.deadLetters?.exhausted(entry) ?? [];
+    if (messages.length === 0) return false;
+    this.askedBack([entry]);
+    for (const message of messages) void this.#deadLetter(message);
+    return true;
+  }
+
+  async #deadLetter(message: ReceivedMessage): Promise<void> {
+    const { deadLetters, subject } = this.#parts;
+    const { clock, logger } = this.#client;
+    try {
+      await deadLetters?.move(message);
+    } catch (error) {
+      logger?.error(`${subject}: could not dead-letter a message, will retry: ${toError(error).message}`);
+      if (!this.#isHere(message)) return;
+      deadLetters?.received(message);
+      this.#nacks.add(message.id, clock.now() + DEAD_LETTER_RETRY_MS);
+    }
   }
 
   #isHere({ id, connection }: NackedArrival): boolean {
@@ -134,6 +170,7 @@ export class ConsumerRedelivery {
 
   #clear(topic?: string): void {
     this.#nacks.clear(topic);
+    this.#parts.deadLetters?.clear(topic);
     this.#timeouts?.clear(topic);
   }
 }

@@ -46,7 +46,7 @@ export class WireConsumer implements Subscription {
    */
   receive(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
     const next = this.#subscription.receive(signal);
-    return this.#order === undefined && !this.#redelivery.hasTimeout ? next : this.#handOn(next, signal);
+    return this.#order === undefined && !this.#redelivery.tracksDeliveries ? next : this.#handOn(next, signal);
   }
 
   /**
@@ -171,10 +171,9 @@ export class WireConsumer implements Subscription {
    */
   async close(): Promise<void> {
     this.#closed = true;
-    this.#redelivery.close();
     this.#order?.close();
     this.#forget(this);
-    await this.#subscription.close();
+    await Promise.all([this.#redelivery.close(), this.#subscription.close()]);
   }
 
   async #handOn(

@@ -1,0 +1,125 @@
+// Pulsar's dead letter policy for the standalone consumer. A message on its last delivery is kept until it is
+// acknowledged. If it is due for redelivery instead, it is published to the dead letter topic.
+import type { OptionChecker } from '../../../core/base/options.js';
+import { EntryMap } from '../../../core/message/entry-map.js';
+import type { MessageId } from '../../../core/message/message-id.js';
+import { formatMessageId } from '../../../core/message/message-id.js';
+import type { ReceivedMessage } from '../../../core/message/message.js';
+import { copyProperties } from '../../../core/message/properties.js';
+import type { SubscriptionType } from '../../../core/message/subscription-spec.js';
+import { redeliversSingly } from '../../../core/message/subscription-spec.js';
+import { deadLetterTopicName, fullTopicName, withoutPartition } from '../../../core/message/topic-name.js';
+import type { Publisher } from '../../../ports/transport.js';
+
+export interface DeadLetterPolicy {
+  /** Redeliveries after the first delivery, at least 1. A message is received `maxRedeliverCount + 1` times. */
+  readonly maxRedeliverCount: number;
+  /** @default `<topic>-<subscription>-DLQ` */
+  readonly deadLetterTopic?: string | undefined;
+  /**
+   * A subscription to create on the dead letter topic, so that the broker retains the messages. `false` creates none.
+   * @default the consumer's subscription
+   */
+  readonly initialSubscriptionName?: string | false | undefined;
+}
+
+/** @throws PulseworkError TOPIC_NAME_INVALID */
+export function checkDeadLetterPolicy(
+  policy: DeadLetterPolicy | undefined,
+  type: SubscriptionType,
+  check: OptionChecker,
+): void {
+  if (policy === undefined || !check.object('deadLetterPolicy', policy)) return;
+  const { maxRedeliverCount, deadLetterTopic, initialSubscriptionName } = policy;
+  const prefix = 'deadLetterPolicy.';
+  check.unknownOptions(policy, ['maxRedeliverCount', 'deadLetterTopic', 'initialSubscriptionName'], prefix);
+  check.required(policy, { maxRedeliverCount: 'a positive integer' }, prefix);
+  check.positiveInteger(`${prefix}maxRedeliverCount`, maxRedeliverCount);
+  if (initialSubscriptionName !== false)
+    check.nonEmptyString(`${prefix}initialSubscriptionName`, initialSubscriptionName);
+  if (deadLetterTopic !== undefined) fullTopicName(deadLetterTopic);
+  if (!redeliversSingly(type))
+    check.problem(
+      '"deadLetterPolicy" needs the type "shared" or "key-shared", because other types do not count redeliveries',
+    );
+}
+
+export interface ConsumerDeadLettersOptions {
+  readonly policy: DeadLetterPolicy;
+  readonly subscription: string;
+  readonly openPublisher: (topic: string, initialSubscription: string | undefined) => Promise<Publisher>;
+  readonly acknowledge: (id: MessageId) => Promise<void>;
+}
+
+export class ConsumerDeadLetters {
+  readonly #options: ConsumerDeadLettersOptions;
+  /** Unacknowledged messages on their last delivery, by entry and batch index. */
+  readonly #last: EntryMap<Map<number, ReceivedMessage>> = new EntryMap();
+  readonly #publishers: Map<string, Promise<Publisher>> = new Map();
+
+  constructor(options: ConsumerDeadLettersOptions) {
+    this.#options = options;
+  }
+
+  get size(): number {
+    return this.#last.size;
+  }
+
+  received(message: ReceivedMessage): void {
+    if (message.redeliveryCount < this.#options.policy.maxRedeliverCount) return;
+    const members = this.#last.get(message.id) ?? new Map<number, ReceivedMessage>();
+    this.#last.set(message.id, members.set(message.id.batchIndex, message));
+  }
+
+  /** The messages of an entry that must be dead-lettered instead of redelivered. */
+  exhausted(entry: MessageId): readonly ReceivedMessage[] {
+    return [...(this.#last.get(entry)?.values() ?? [])];
+  }
+
+  /** Without a batch index, forgets the whole entry. */
+  forget(id: MessageId): void {
+    const members = this.#last.get(id);
+    members?.delete(id.batchIndex);
+    if (id.batchIndex < 0 || members?.size === 0) this.#last.delete(id);
+  }
+
+  clear(topic: string | undefined): void {
+    for (const members of this.#last.values())
+      for (const { id } of members.values()) if (topic === undefined || id.topic === topic) this.forget(id);
+  }
+
+  /** Publishes the dead letter, waits for its receipt, and then acknowledges the message. */
+  async move({ id, payload, key, orderingKey, eventTimeMs, properties: original }: ReceivedMessage): Promise<void> {
+    const { policy, subscription, openPublisher, acknowledge } = this.#options;
+    const {
+      deadLetterTopic: topic = deadLetterTopicName(id.topic, subscription),
+      initialSubscriptionName: initial = subscription,
+    } = policy;
+    const properties = copyProperties(original);
+    properties['REAL_TOPIC'] ??= withoutPartition(id.topic);
+    properties['ORIGIN_MESSAGE_ID'] ??= formatMessageId(id);
+    const opening = this.#publishers.get(topic) ?? openPublisher(topic, initial === false ? undefined : initial);
+    this.#publishers.set(topic, opening);
+    try {
+      const publisher = await opening;
+      await publisher.publish({ payload, key, orderingKey, eventTimeMs, properties }, publisher.nextSequenceId());
+    } catch (error) {
+      // The broker may have closed the producer permanently.
+      if (this.#publishers.get(topic) === opening) void this.#closePublisher(topic);
+      throw error;
+    }
+    await acknowledge(id);
+  }
+
+  async close(): Promise<void> {
+    this.#last.clear();
+    await Promise.all([...this.#publishers.keys()].map((topic) => this.#closePublisher(topic)));
+  }
+
+  /** Never rejects. A failure to open was already reported by `move`. */
+  async #closePublisher(topic: string): Promise<void> {
+    const opening = this.#publishers.get(topic);
+    this.#publishers.delete(topic);
+    await opening?.then((publisher) => publisher.close()).catch(() => undefined);
+  }
+}
