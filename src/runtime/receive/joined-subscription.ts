@@ -119,9 +119,9 @@ export class JoinedSubscription implements Subscription {
     return own === undefined || letters === undefined ? undefined : own + letters;
   }
 
-  /** Checks only the source topics, because other workers may still publish retry letters. */
+  /** The retry topic is never terminated. Its backlog must be empty, if the transport reports it. */
   hasReachedEnd(): boolean {
-    return this.#own.subscription.hasReachedEnd?.() === true;
+    return this.#own.subscription.hasReachedEnd?.() === true && (this.#letters.subscription.backlog?.() ?? 0) === 0;
   }
 
   /** Seeks only the source topics. */

@@ -47,6 +47,11 @@ export class ReadyDeliveries {
     return this.#started(at < 0 ? this.#fairness?.takeWaiting(matches) : this.#records.splice(at, 1)[0]);
   }
 
+  /** Like `takeFirst`, but only among records that are within their quota. */
+  takeAdmitted(matches: (record: DeliveryRecord) => boolean): DeliveryRecord | undefined {
+    return this.#records.some(matches) ? this.takeFirst(matches) : undefined;
+  }
+
   ended(record: DeliveryRecord): void {
     this.#fairness?.ended(record);
   }

@@ -228,7 +228,7 @@ export class Scheduler {
     const { outage } = this.#options;
     const probe = this.#ready.takeFirst((record) => outage.isProbe(record));
     if (probe !== undefined || !outage.wantsTrial) return probe;
-    const trial = this.#ready.takeFirst((record) => outage.suitsTrial(record));
+    const trial = this.#ready.takeAdmitted((record) => outage.suitsTrial(record));
     if (trial !== undefined) outage.beginTrial(trial);
     return trial;
   }

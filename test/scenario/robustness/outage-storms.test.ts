@@ -1,5 +1,5 @@
 // Subscriptions that share a dependency, while it goes down and comes back, connections are cut, topics unloaded and
-// subscriptions paused: nobody waits for ever, no attempt is spent, and what is down is asked by a probe only.
+// subscriptions paused: nobody waits for ever, no attempt is spent, and what is down is asked only by probes and trials.
 import { describe, expect, it } from 'vitest';
 import type { Delivery, HandlerDefinition, HandlerOptions, Outcome, Runtime } from '../../../src/index.js';
 import { defineHandler, dependencyDown, minutes, seconds, success, topic } from '../../../src/index.js';
@@ -110,8 +110,8 @@ describe('a dependency that three subscriptions share', () => {
 
     expect(storm.spent).toEqual([]);
     expect(TOPICS.map((name) => world.backlog(name, 's'))).toEqual([0, 0, 0]);
-    // One probe a minute.
-    expect(askedInAnHour).toBeLessThanOrEqual(61);
+    // Each minute, one probe and at most one trial per subscription.
+    expect(askedInAnHour).toBeLessThanOrEqual(61 * (1 + TOPICS.length));
     expect(world.clock.pendingTimers).toEqual([]);
   });
 });

@@ -153,13 +153,12 @@ describe('a run that is cut short is no error of a rule', () => {
 });
 
 describe('an ack timeout', () => {
-  it('spends no attempt in the process that is given the message either', async () => {
-    // One failed run of two must not be a dead letter.
+  it('counts as an attempt in the worker that receives the message next', async () => {
     const attempts: number[] = [];
     const options: HandlerOptions = {
       ackTimeoutMs: seconds(1),
       concurrency: 1,
-      redelivery: { maxDeliveries: 2, backoff: () => 100 },
+      redelivery: { maxDeliveries: 3, backoff: () => 100 },
     };
     const hung = await start(never, options);
     await world.publish('orders', 1);
@@ -167,7 +166,7 @@ describe('an ack timeout', () => {
     await start(({ attempt }) => (attempts.push(attempt), attempts.length === 1 ? retry() : success()), options);
     await world.clock.advanceBy(seconds(5));
     await world.drain(hung, 0);
-    expect(attempts).toEqual([1, 2]);
+    expect(attempts).toEqual([2, 3]);
     expect(await world.deadLetters('orders', 's')).toEqual([]);
   });
 

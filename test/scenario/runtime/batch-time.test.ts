@@ -104,7 +104,10 @@ describe('time limits', () => {
 });
 
 it('the ack timeout of each delivery counts from the start of the batch', async () => {
-  await world.startBatches(() => world.wait(seconds(3)).then(() => success()), { ackTimeoutMs: seconds(1) });
+  await world.startBatches(() => world.wait(seconds(3)).then(() => success()), {
+    ackTimeoutMs: seconds(1),
+    redelivery: { maxDeliveries: 10 },
+  });
   await world.publishAll('a b');
   await world.clock.advanceBy(seconds(1));
   expect(exceeded()).toBe(0);

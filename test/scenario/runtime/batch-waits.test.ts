@@ -39,7 +39,7 @@ describe('a delivery that waits for its batch', () => {
     expect(world.backlog('orders', 's')).toBe(1);
   });
 
-  it('does not start while a dependency is down, unless it is the probe', async () => {
+  it('does not start while a dependency is down, unless it is a probe or a trial', async () => {
     let down = true;
     await world.startBatches(() => (down ? dependencyDown('db', { retryAfterMs: seconds(1) }) : success()), {
       batch: { maxMessages: 1, maxWaitMs: 10 },
@@ -47,7 +47,7 @@ describe('a delivery that waits for its batch', () => {
     });
     await world.publishAll('a b c');
     await world.clock.advanceBy(seconds(60));
-    expect(new Set(world.batches)).toEqual(new Set(['a#1']));
+    expect(world.batches.join(' ')).toBe('a#1 a#1 b#1 a#1 c#1 a#1 a#1 b#1 a#1');
 
     down = false;
     await world.clock.advanceBy(seconds(120));

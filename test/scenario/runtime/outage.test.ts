@@ -39,7 +39,7 @@ class Bank {
 }
 
 describe('a dependency that is down', () => {
-  it('is asked again only by its probe, after 10 s, then doubling up to a minute; nothing is spent or dead-lettered', async () => {
+  it('gets one probe and one trial after 10 s, then doubling up to a minute; nothing is spent or dead-lettered', async () => {
     const bank = new Bank();
     bank.backMs = minutes(5);
     await bank.world.start({ handlers: [handler('pay', bank.ask, { concurrency: 1 })] });
@@ -47,7 +47,7 @@ describe('a dependency that is down', () => {
     await bank.world.clock.advanceBy(minutes(10));
 
     const at = bank.calls.map(({ atMs }) => atMs / 1_000);
-    expect(at.slice(0, 5)).toEqual([0, 10, 30, 70, 130]);
+    expect(at.slice(0, 9)).toEqual([0, 10, 10, 30, 30, 70, 70, 130, 130]);
     expect(bank.calls.every(({ attempt }) => attempt === 1)).toBe(true);
     expect(bank.world.backlog('pay-jobs', 'workers')).toBe(0);
     expect(await bank.world.deadLetters('pay-jobs', 'workers')).toEqual([]);
@@ -66,10 +66,10 @@ describe('a dependency that is down', () => {
     await bank.world.clock.advanceBy(seconds(50));
 
     expect(runtime.health().map(({ dependenciesDown }) => dependenciesDown)).toEqual([['bank'], ['bank'], []]);
-    expect(bank.calls.filter(({ by }) => by === 'refund')).toEqual([]);
+    expect(bank.calls.filter(({ by }) => by === 'refund')).toEqual([{ by: 'refund', atMs: 10_000, attempt: 1 }]);
     expect(others).toEqual([1]);
     await bank.world.clock.advanceBy(minutes(5));
-    expect(bank.calls.filter(({ by }) => by === 'refund')).toHaveLength(1);
+    expect(bank.calls.filter(({ by, atMs }) => by === 'refund' && atMs >= bank.backMs)).toHaveLength(1);
     expect(runtime.health().flatMap(({ dependenciesDown }) => dependenciesDown)).toEqual([]);
     expect([bank.world.backlog('pay-jobs', 'workers'), bank.world.backlog('refund-jobs', 'workers')]).toEqual([0, 0]);
     await bank.world.end();

@@ -210,7 +210,7 @@ describe('poison', () => {
 });
 
 describe('dependencyDown', () => {
-  it('pauses the subscription, probes with the one message, and goes on when it succeeds', async () => {
+  it('pauses the subscription, probes the dependency, and resumes when a probe succeeds', async () => {
     let down = true;
     const { runtime, runs } = await startHandler(
       () => (down ? dependencyDown('ledger', { retryAfterMs: seconds(1) }) : success()),
@@ -219,7 +219,7 @@ describe('dependencyDown', () => {
     await world.publish('orders', { id: 'a' });
     await world.publish('orders', { id: 'b' });
     await world.clock.advanceBy(seconds(4));
-    expect(runs).toEqual(['a#1@0', 'a#1@1', 'a#1@3']);
+    expect(runs).toEqual(['a#1@0', 'a#1@1', 'b#1@1', 'a#1@3']);
     expect(runtime.subscription('billing', 'orders').health()).toMatchObject({
       state: 'paused',
       pausedBy: ['outage'],
@@ -227,7 +227,7 @@ describe('dependencyDown', () => {
     });
     down = false;
     await world.clock.advanceBy(seconds(4));
-    expect(runs.slice(3)).toEqual(['a#1@7', 'b#1@7']);
+    expect(runs.slice(4)).toEqual(['a#1@7', 'b#1@7']);
     expect(world.backlog('orders', 'billing')).toBe(0);
     expect(await world.deadLetters('orders', 'billing')).toEqual([]);
   });

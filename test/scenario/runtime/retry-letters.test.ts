@@ -118,7 +118,7 @@ describe('a wait of an hour with a retry letter topic', () => {
 });
 
 describe('with a retry letter topic', () => {
-  it('a short wait is held, a long defer is published without spending an attempt', async () => {
+  it('a short retry is published, and so is a long deferral, which uses no attempt', async () => {
     const world = new World();
     const attempts: number[] = [];
     await world.start({
@@ -133,7 +133,7 @@ describe('with a retry letter topic', () => {
     await world.clock.advanceBy(hours(3));
 
     expect(attempts).toEqual([1, 2, 2]);
-    expect(world.reports.map(({ strategy }) => strategy)).toEqual(['hold', 'republish', undefined]);
+    expect(world.reports.map(({ strategy }) => strategy)).toEqual(['republish', 'republish', undefined]);
     await world.end();
   });
 
@@ -145,7 +145,7 @@ describe('with a retry letter topic', () => {
     for (const value of ['a', 'b', 'c', 'd']) await world.publish('jobs', value);
     await world.clock.advanceBy(1_000);
 
-    expect(world.reports.map(({ strategy }) => strategy)).toEqual(['hold', 'hold', 'republish', 'republish']);
+    expect(world.reports.map(({ strategy }) => strategy)).toEqual(['republish', 'republish', 'republish', 'republish']);
     await world.clock.advanceBy(60_000);
     expect(runtime.health()[0]).toMatchObject({ state: 'running', held: 0, kept: 0 });
     expect([world.backlog('jobs', 'workers'), world.backlog(RETRY, 'workers')]).toEqual([0, 0]);
@@ -180,7 +180,7 @@ describe('with a retry letter topic', () => {
     await world.end();
   });
 
-  it('a drain publishes what still has more than 10 s to wait, and gives the rest back', async () => {
+  it('a drain publishes every deferred message', async () => {
     const world = new World();
     const handle = ({ payload }: Delivery): Outcome => defer(payload === 'long' ? 30_000 : 9_000);
     const runtime = await world.start({ handlers: [handler(handle)] });
@@ -189,8 +189,8 @@ describe('with a retry letter topic', () => {
     await world.clock.advanceBy(100);
     await world.drain(runtime);
 
-    expect((await world.read(RETRY)).map(payloadOf)).toEqual(['long']);
-    expect(world.backlog('jobs', 'workers')).toBe(1);
+    expect((await world.read(RETRY)).map(payloadOf)).toEqual(['long', 'short']);
+    expect(world.backlog('jobs', 'workers')).toBe(0);
   });
 
   it.each([

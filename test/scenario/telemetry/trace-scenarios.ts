@@ -14,7 +14,6 @@ import type {
 import {
   defineHandler,
   fixedBackoff,
-  minutes,
   poison,
   retry,
   retryAfter,
@@ -135,16 +134,15 @@ export const traceScenarios: readonly TraceScenario[] = [
     async run(place) {
       let done = 0;
       const charge = billing(
-        ({ payload, attempt }) => {
-          if (payload.id === 'o-1') return retryAfter(minutes(5), 'takes the only place to wait');
+        ({ attempt }) => {
           if (attempt === 1) return retryAfter(seconds(1), 'the gateway is busy');
           done++;
           return success();
         },
-        { ...SECOND, retryTopic: true, maxHeld: 1, concurrency: 1 },
+        { ...SECOND, retryTopic: true },
       );
       const runtime = await place.start({ handlers: [charge] });
-      await request(runtime, orders, { id: 'o-1' }, { id: 'o-2' });
+      await request(runtime, orders, { id: 'o-1' });
       await place.until(() => done === 1);
     },
   },

@@ -212,11 +212,11 @@ describe('a wait', () => {
     expect(worstCaseMs).toBe(7_000);
   });
 
-  it('that only its jitter makes long is held or published again', () => {
+  it('that only its jitter makes long always uses the retry topic', () => {
     const backoff = exponentialBackoff({ minMs: minutes(20), maxMs: minutes(20), jitter: 'full' });
 
     expect(section('waits', { retryTopic: true, redelivery: { maxDeliveries: 2, backoff } })).toEqual([
-      'after delivery 1: 0 ms to 19 min 59.999 s, delayed nack or sent to the retry topic',
+      'after delivery 1: 0 ms to 19 min 59.999 s, sent to the retry topic',
     ]);
   });
 

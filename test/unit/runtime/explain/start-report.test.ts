@@ -28,7 +28,7 @@ describe('the start-up report', () => {
         'plain',
         'delayed nack (4 min to 8 min), delayed nack (consider "retryTopic" for a delay this long) (16 min)',
       ],
-      ['info', 'letters', 'delayed nack (4 min to 8 min), sent to the retry topic (16 min)'],
+      ['info', 'letters', 'sent to the retry topic (4 min to 16 min)'],
       [
         'info',
         'ordered',

@@ -1,0 +1,218 @@
+// Failing, hanging and delayed messages must reach their limit without holding up healthy messages.
+import { describe, expect, it, onTestFinished } from 'vitest';
+import type { Delivery, HandlerOptions, Outcome } from '../../../src/index.js';
+import {
+  defer,
+  defineHandler,
+  fixedBackoff,
+  hours,
+  minutes,
+  poison,
+  retry,
+  retryAfter,
+  success,
+  topic,
+} from '../../../src/index.js';
+import { AttemptMemory, memoryAttemptStore } from '../../../src/stores/memory/memory-attempt-store.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
+
+type Handle = (delivery: Delivery) => Outcome | Promise<Outcome>;
+
+const ORDERED = { type: 'key-shared', ordering: 'key', orderedNegativeAck: 'disabled' } as const;
+
+function handler(handle: Handle, options: HandlerOptions = {}, name = 't') {
+  return defineHandler({ name, source: topic(name), subscription: 's', ...options, handle });
+}
+
+function newWorld(): World {
+  const world = new World();
+  onTestFinished(() => world.end());
+  return world;
+}
+
+const hang = (): Promise<Outcome> => new Promise(() => undefined);
+const deadLetters = async (world: World): Promise<unknown[]> => (await world.deadLetters('t', 's')).map(payloadOf);
+const logged = (world: World, text: string): number => world.log.filter(({ message }) => message.includes(text)).length;
+
+describe('many waiting messages', { timeout: 180_000 }, () => {
+  it.each([
+    ['failed', {}, retryAfter(hours(1)), 0],
+    ['deferred', {}, defer(hours(1)), 0],
+    ['early', { type: 'exclusive' }, success(), hours(1)],
+    ['queued behind a failed key', ORDERED, retryAfter(hours(1)), 0],
+  ] as const)('do not delay a healthy message when they are %s', async (_, options, outcome, delayMs) => {
+    const world = newWorld();
+    await world.start({ handlers: [handler(({ key }) => (key === 'good' ? success() : outcome), options)] });
+    const deliverAtMs = delayMs > 0 ? world.clock.now() + delayMs : undefined;
+    for (let i = 0; i < 2_100; i++) await world.publish('t', i, { key: 'bad', deliverAtMs });
+    await world.publish('t', 0, { key: 'good' });
+    await world.clock.advanceBy(500);
+
+    expect(world.backlog('t', 's')).toBe(2_100);
+    expect(logged(world, 'managedLedgerMaxUnackedRangesToPersist')).toBe(options === ORDERED ? 0 : 1);
+  });
+
+  it('cause one warning before the subscription pauses', async () => {
+    const world = newWorld();
+    const runtime = await world.start({ handlers: [handler(() => retry(), { maxHeld: 10 })] });
+    for (let i = 0; i < 9; i++) await world.publish('t', i);
+    await world.clock.advanceBy(500);
+
+    expect([logged(world, 'close to "maxHeld"'), runtime.health()[0]?.state]).toEqual([1, 'running']);
+  });
+
+  it('keep their attempt counts when the broker loses its own', async () => {
+    const world = newWorld();
+    const runs = [0, 0];
+    const fail: Handle = ({ attempt }) => (runs[attempt - 1]!++, attempt === 1 ? retryAfter(minutes(1)) : success());
+    await world.start({ handlers: [handler(fail)], telemetry: undefined });
+    for (let i = 0; i < 12_000; i++) await world.publish('t', i);
+    await world.clock.advanceBy(1_000);
+    world.broker.unload('t');
+    await world.clock.advanceBy(minutes(2));
+
+    expect(runs).toEqual([12_000, 12_000]);
+  });
+});
+
+describe('messages that always throw an outage error', () => {
+  class QueryTimeout extends Error {}
+  const options = { outage: [{ dependency: 'db', errors: [QueryTimeout] }] };
+  const query: Handle = ({ payload }) => {
+    if (payload === 'heavy') throw new QueryTimeout('timed out');
+    return success();
+  };
+
+  it.each([
+    ['t', 1],
+    ['other', 1],
+    ['t', 3],
+  ])('are dead-lettered once messages of topic %s succeed (%i)', async (name, count) => {
+    const world = newWorld();
+    const runtime = await world.start({ handlers: [handler(query, options), handler(query, options, 'other')] });
+    for (let i = 0; i < count; i++) await world.publish('t', 'heavy');
+    await world.clock.advanceBy(100);
+    for (let i = 0; i < 50; i++) await world.publish(name, i);
+    await world.clock.advanceBy(10_000);
+    expect(world.backlog('t', 's') + world.backlog('other', 's')).toBe(count);
+    await world.clock.advanceBy(hours(1));
+
+    expect(await deadLetters(world)).toEqual(Array.from({ length: count }, () => 'heavy'));
+    expect(runtime.health().map(({ state }) => state)).toEqual(['running', 'running']);
+  });
+
+  it('use no attempts while no message succeeds', async () => {
+    const world = newWorld();
+    await world.start({ handlers: [handler(query, { ...options, redelivery: { maxDeliveries: 1 } })] });
+    for (let i = 0; i < 20; i++) await world.publish('t', 'heavy');
+    await world.clock.advanceBy(hours(2));
+
+    expect(world.backlog('t', 's')).toBe(20);
+  });
+});
+
+describe('a hanging handler with an ack timeout', () => {
+  const cases = [1, 3].flatMap((workers) =>
+    [2, 5].flatMap((maxDeliveries) =>
+      [{}, { concurrency: 1 }, { retryTopic: true }].map((options) => ({ workers, maxDeliveries, options })),
+    ),
+  );
+  it.each(cases)('is dead-lettered once and frees every slot: %j', async ({ workers, maxDeliveries, options }) => {
+    const world = newWorld();
+    const attempts: number[] = [];
+    const all = { ...options, ackTimeoutMs: 1_000, redelivery: { maxDeliveries } };
+    const handlers = [handler(({ attempt }) => (attempts.push(attempt), hang()), all)];
+    const runtimes = await Promise.all(Array.from({ length: workers }, () => world.start({ handlers })));
+    await world.publish('t', 'a');
+    await world.clock.advanceBy(minutes(1));
+
+    expect(await deadLetters(world)).toEqual(['a']);
+    expect(attempts.length).toBeLessThanOrEqual(maxDeliveries);
+    expect(runtimes.filter((runtime) => runtime.health()[0]?.running !== 0)).toEqual([]);
+  });
+
+  it('does not dead-letter a message that another worker completed', async () => {
+    const world = newWorld();
+    const handlers = [handler(({ attempt }) => (attempt === 1 ? hang() : success()), { ackTimeoutMs: 1_000 })];
+    await Promise.all([world.start({ handlers }), world.start({ handlers })]);
+    await world.publish('t', 'a');
+    await world.clock.advanceBy(minutes(1));
+
+    expect([await deadLetters(world), world.backlog('t', 's')]).toEqual([[], 0]);
+  });
+});
+
+it.each(['retry topic', 'attempt store'])('keeps delays and attempts across restarts with the %s', async (kind) => {
+  const world = newWorld();
+  const startMs = world.clock.now();
+  const runs: number[][] = [];
+  const fail: Handle = ({ attempt }) => (runs.push([attempt, world.clock.now() - startMs]), retryAfter(minutes(2)));
+  const handlers = [handler(fail, { retryTopic: kind === 'retry topic', redelivery: { maxDeliveries: 3 } })];
+  const memory = new AttemptMemory();
+  await world.publish('t', 'a');
+  for (let i = 0; i < 6; i++) {
+    const runtime = await world.start({
+      handlers,
+      attemptStore: kind === 'attempt store' ? memoryAttemptStore({ memory }) : undefined,
+    });
+    await world.clock.advanceBy(20_000);
+    await world.drain(runtime);
+  }
+
+  expect(runs).toEqual([
+    [1, 0],
+    [2, minutes(2)],
+    [3, minutes(4)],
+  ]);
+});
+
+describe('a timed-out run that ignores its signal', () => {
+  it.each([
+    ['it ends', 2, ['other', 'first', 'first', 'second']],
+    ['it ends', 1, ['other', 'first', 'second']],
+    ['it is released', 2, ['other', 'first', 'second', 'first']],
+  ])('blocks its key until %s, with maxDeliveries %i', async (until, maxDeliveries, expected) => {
+    const world = newWorld();
+    const writes: unknown[] = [];
+    const write: Handle = async ({ payload, attempt }) => {
+      if (payload === 'first' && attempt === 1) await new Promise<void>((end) => world.clock.setTimer(minutes(1), end));
+      writes.push(payload);
+      return success();
+    };
+    const options = { ...ORDERED, timeoutMs: 100, redelivery: { maxDeliveries, backoff: fixedBackoff(10) } };
+    const subscription = (await world.start({ handlers: [handler(write, options)] })).subscription('s', 't');
+    for (const value of ['first', 'second']) await world.publish('t', value, { key: 'k' });
+    await world.publish('t', 'other', { key: 'o' });
+    await world.clock.advanceBy(5_000);
+    world.broker.unload('t');
+    await world.clock.advanceBy(5_000);
+    expect(subscription.blockedKeys()).toMatchObject([{ key: 'k', stillRunning: true }]);
+    expect(subscription.health()).toMatchObject({ state: 'degraded', blocked: 1 });
+    const isReleased = until === 'it is released' && subscription.release('k');
+    await world.clock.advanceBy(minutes(2));
+
+    expect([writes, isReleased]).toEqual([expected, until === 'it is released']);
+    expect(subscription.health().state).toBe('running');
+  });
+});
+
+describe('pattern handlers that reject every message', () => {
+  it.each([
+    [/orders-.+/, 'orders-eu', ['-a-DLQ', '-b-DLQ']],
+    [/.*-DLQ/, 'orders-s-DLQ', ['-a-DLQ', '-a-DLQ-b-DLQ', '-b-DLQ', '-b-DLQ-a-DLQ']],
+  ])('create no endless chain of topics with %s', async (pattern, name, suffixes) => {
+    const world = newWorld();
+    const reject = (each: string) =>
+      defineHandler({ name: each, subscription: each, source: { pattern }, handle: () => poison('bad') });
+    await world.start({ handlers: ['a', 'b'].map(reject) });
+    await world.publish(name, 1);
+    await world.clock.advanceBy(minutes(5));
+
+    expect(
+      world.broker
+        .topics()
+        .map((each) => each.split(name)[1] ?? each)
+        .toSorted(),
+    ).toEqual(['', ...suffixes]);
+  });
+});
