@@ -17,6 +17,7 @@ import { orderingKillsCampaign } from './ordering-kills/ordering-kills-campaign.
 import { outboxKillsCampaign } from './outbox-kills/outbox-kills-campaign.js';
 import { outageCampaign } from './outage/outage-campaign.js';
 import { redeliveryDelayCampaign } from './redelivery-delay/redelivery-delay-campaign.js';
+import { retryRulesCampaign } from './retry-rules/retry-rules-campaign.js';
 import { soakCampaign } from './soak/soak-campaign.js';
 import { transactionKillsCampaign } from './transaction-kills/transaction-kills-campaign.js';
 import { transactionsCampaign } from './transactions/transactions-campaign.js';
@@ -28,6 +29,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
   conformanceCampaign,
   crashCampaign,
   faultsCampaign,
+  retryRulesCampaign,
   longOutagesCampaign,
   killCampaign,
   durableKillsCampaign,

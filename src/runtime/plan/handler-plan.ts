@@ -18,7 +18,7 @@ import type { Codec } from '../../core/message/codec.js';
 import { jsonCodec } from '../../core/message/codec.js';
 import type { Ordering, SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import { redeliversSingly } from '../../core/message/subscription-spec.js';
-import { deadLetterTopicName, fullTopicName, retryTopicName } from '../../core/message/topic-name.js';
+import { deadLetterTopicName, fullTopicOrSegmentName, retryTopicName } from '../../core/message/topic-name.js';
 import { qualifiedPattern } from '../../core/message/topic-pattern.js';
 import { isTopic } from '../../core/message/topic.js';
 import type { Backoff } from '../../core/outcome/backoff.js';
@@ -306,5 +306,5 @@ function retryPlan(
 
 /** Returns a function that maps a topic name in code to its full name. */
 export function topicResolver(topics: (name: string) => string, namespace: string): (name: string) => string {
-  return (name) => fullTopicName(topics(name), namespace);
+  return (name) => fullTopicOrSegmentName(topics(name), namespace);
 }
