@@ -1,6 +1,7 @@
 // Entry point `pulsework/wire`: Pulsar's binary protocol in TypeScript, without a native addon.
 export { WireClient } from './transports/wire/wire-client.js';
 export type { WireConsumerOptions, WireSubscribeOptions } from './transports/wire/consumer/wire-consumer-options.js';
+export type { DeadLetterPolicy } from './transports/wire/consumer/dead-letter-policy.js';
 export type { WireConsumer } from './transports/wire/consumer/wire-consumer.js';
 export type { AccessMode } from './core/message/access-mode.js';
 export type { BatchingOptions, Routing, WirePublisherOptions } from './transports/wire/producer/publisher-options.js';

@@ -4,7 +4,7 @@ import type { EncodedMessage, ReceivedMessage } from '../message/message.js';
 import { formatMessageId } from '../message/message-id.js';
 import { copyProperties } from '../message/properties.js';
 import type { MessageProperties } from '../message/properties.js';
-import { fullTopicName, withoutPartition } from '../message/topic-name.js';
+import { fullTopicOrSegmentName, withoutPartition } from '../message/topic-name.js';
 
 /** Metadata read from a retry letter. */
 export interface RetryLetter {
@@ -108,7 +108,7 @@ export function readRetryLetter(message: ReceivedMessage): {
 /** Ignores an invalid name, because retry and dead letter topic names are derived from it. */
 function topicOf(name: string | undefined): string | undefined {
   try {
-    return name === undefined ? undefined : withoutPartition(fullTopicName(name));
+    return name === undefined ? undefined : withoutPartition(fullTopicOrSegmentName(name));
   } catch {
     return undefined;
   }

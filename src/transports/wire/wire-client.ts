@@ -13,6 +13,7 @@ import { fetchSchema } from './cluster/topic-schema.js';
 import type { TopicSchema } from './cluster/topic-schema.js';
 import { resolveTransactionOptions } from '../../transactions/transaction-options.js';
 import { TransactionCoordinators } from './cluster/transaction-coordinators.js';
+import { ConsumerDeadLetters } from './consumer/dead-letter-policy.js';
 import { WireConsumer } from './consumer/wire-consumer.js';
 import { ConsumerOrder } from './consumer/wire-consumer-order.js';
 import { resolveConsumerOptions, resolveSubscribeOptions } from './consumer/wire-consumer-options.js';
@@ -191,9 +192,19 @@ export class WireClient {
 
   #consumerOf(subscription: WireSubscription, { spec, ...resolved }: ResolvedConsumer): WireConsumer {
     const { options } = this.#context;
+    const deadLetters =
+      resolved.deadLetterPolicy &&
+      new ConsumerDeadLetters({
+        policy: resolved.deadLetterPolicy,
+        subscription: spec.subscription,
+        openPublisher: (topic, initialSubscription) =>
+          this.publisher(topic, { initialSubscription, batching: false, chunking: true }),
+        acknowledge: (id) => consumer.acknowledge([id]),
+      });
     const redelivery = new ConsumerRedelivery(
       {
         subscription,
+        deadLetters,
         singly: redeliversSingly(spec.type),
         subject: `subscription "${spec.subscription}"`,
         askedFor: (ids) => order?.askedBack(ids),
@@ -206,7 +217,8 @@ export class WireClient {
     const parts = { subscription, redelivery, clock: options.clock, hasAdmission };
     const order = keepsOrder ? new ConsumerOrder(parts) : undefined;
     const forget = (closed: WireConsumer): void => void this.#open.delete(closed);
-    return new WireConsumer(subscription, { redelivery, order, forget });
+    const consumer: WireConsumer = new WireConsumer(subscription, { redelivery, order, forget });
+    return consumer;
   }
 
   /** Returns the topic's full name, and records it for finding a broker through an HTTP service URL. */

@@ -14,6 +14,8 @@ import { MIN_ACK_TIMEOUT_MS } from '../../../redelivery/ack-timeout-tracker.js';
 import { checkShownProperties, checkUpdateMs, shownProperties, updateMs } from '../cluster/attachment-options.js';
 import { DEFAULT_CHUNK_LIMITS } from '../../../chunks/chunk.js';
 import type { ChunkLimits } from '../../../chunks/chunk.js';
+import type { DeadLetterPolicy } from './dead-letter-policy.js';
+import { checkDeadLetterPolicy } from './dead-letter-policy.js';
 import type { ConsumerSpec } from './subscribe-command.js';
 import { checkSubscriptionSpec } from './subscription-checks.js';
 import type { ResolvedWireOptions } from '../network/wire-options.js';
@@ -124,6 +126,12 @@ export interface WireConsumerOptions extends WireSubscribeOptions {
   /** Computes an extra delay from the redelivery count and adds it to `ackTimeoutMs` (A-06). @default none */
   readonly ackTimeoutBackoff?: Backoff | undefined;
   /**
+   * Dead-letters a message whose last delivery ends in a negative acknowledgement or an ack timeout. Shared and
+   * Key_Shared only.
+   * @default none
+   */
+  readonly deadLetterPolicy?: DeadLetterPolicy | undefined;
+  /**
    * Key_Shared only. Makes the broker hold back later messages of a key until its failed message is acknowledged
    * (PIP-493, an open proposal).
    * - `best-effort`: on brokers without support, later messages can overtake the failed one.
@@ -196,20 +204,31 @@ function withOrder(resolved: ResolvedSubscription, mode: OrderedNegativeAckMode 
 export interface ResolvedConsumer extends ResolvedSubscription {
   readonly redelivery: RedeliveryOptions;
   readonly hasAdmission: boolean;
+  readonly deadLetterPolicy: DeadLetterPolicy | undefined;
 }
 
 /** Like `resolveSubscribeOptions`, including the redelivery options. */
 export function resolveConsumerOptions(options: WireConsumerOptions, client: ClientOptions): ResolvedConsumer {
   const check = (checker: OptionChecker): void => {
     checkRedelivery(options, checker);
+    checkDeadLetterPolicy(options.deadLetterPolicy, options.type ?? DEFAULT_WIRE_SUBSCRIPTION.type, checker);
     checkOrderedNegativeAck(options, checker);
     checkAdmission(options, client, checker);
   };
-  const names = [...REDELIVERY_OPTIONS, 'orderedNegativeAck', 'orderedProcessingAdmission'];
+  const names = [...REDELIVERY_OPTIONS, 'deadLetterPolicy', 'orderedNegativeAck', 'orderedProcessingAdmission'];
   const resolved = withOrder(resolve(options, client.random, { names, check }), orderMode(options, client));
   const { negativeAckRedeliveryDelayMs, negativeAckBackoff, ackTimeoutMs, ackTimeoutBackoff } = options;
   const redelivery = { negativeAckRedeliveryDelayMs, negativeAckBackoff, ackTimeoutMs, ackTimeoutBackoff };
-  return { ...resolved, redelivery, hasAdmission: options.orderedProcessingAdmission === true };
+  const { deadLetterPolicy } = options;
+  // A consumer that publishes no dead letters cannot start a chain of dead letter topics.
+  const pattern = deadLetterPolicy === undefined ? resolved.pattern?.withLetterTopics() : resolved.pattern;
+  return {
+    ...resolved,
+    pattern,
+    deadLetterPolicy,
+    redelivery,
+    hasAdmission: options.orderedProcessingAdmission === true,
+  };
 }
 
 function resolve(options: WireSubscribeOptions, random: () => number, own: FurtherOptions): ResolvedSubscription {
