@@ -6,7 +6,7 @@ import type { EncodedMessage } from '../../core/message/message.js';
 import type { OutboxMessage } from '../../core/records/outbox-record.js';
 import { messageOfOutbox, outboxLane } from '../../core/records/outbox-record.js';
 import { copyProperties } from '../../core/message/properties.js';
-import { fullTopicName } from '../../core/message/topic-name.js';
+import { fullTopicOrSegmentName } from '../../core/message/topic-name.js';
 import type { ClaimedRow } from '../../ports/outbox-store.js';
 import type { Publisher, Transport } from '../../ports/transport.js';
 import { withDeliverAt } from '../base/delayed-delivery.js';
@@ -93,7 +93,7 @@ export class OutboxSender {
 
   #topicOf({ topic }: ClaimedRow, hasFullName: boolean): string {
     try {
-      return hasFullName ? fullTopicName(topic) : this.#parts.fullName(topic);
+      return hasFullName ? fullTopicOrSegmentName(topic) : this.#parts.fullName(topic);
     } catch (error) {
       throw refused(error);
     }
