@@ -7,9 +7,9 @@ const FORMAT = 'pulsework-attempts';
 const VERSION = 1;
 export const HEADER = `${FORMAT} ${VERSION}\n`;
 
-/** `state attempts deaths notBefore "key"`, or `deleted "key"`. */
-const RECORD = /^(open|alone|closed|suspect) (\d{1,15}) (\d{1,15}) (-|\d{1,16}) (".*")$/;
-const DELETED = /^deleted (".*")$/;
+/** `state attempts deaths notBefore "key"`, or `deleted "key"`. JSON leaves U+2028 and U+2029 unescaped, hence the `s` flag. */
+const RECORD = /^(open|alone|closed|suspect) (\d{1,15}) (\d{1,15}) (-|\d{1,16}) (".*")$/s;
+const DELETED = /^deleted (".*")$/s;
 
 export function attemptLine(key: string, stored: StoredAttempt | undefined): string {
   if (stored === undefined) return `deleted ${JSON.stringify(key)}\n`;
