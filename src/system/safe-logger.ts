@@ -1,5 +1,6 @@
 // Protects callers from failures in a user-supplied logger.
 import { containRejection } from '../core/base/errors.js';
+import { cutText } from '../core/outcome/failure-report.js';
 import type { LineLevel, LogFields, Logger } from '../ports/logger.js';
 
 /** Swallows logger errors and rejections, so that they cannot affect a message, a connection or the process. */
@@ -8,7 +9,7 @@ export function safeLogger(logger: Logger): Logger {
     return (message, fields) => {
       try {
         const write: (text: string, fields?: LogFields) => unknown = logger[level].bind(logger);
-        containRejection(write(message, fields));
+        containRejection(write(message, withShortReason(fields)));
       } catch {
         // The logger failed, so there is nowhere to report this.
       }
@@ -27,4 +28,10 @@ export function safeLogger(logger: Logger): Logger {
     warn: safe('warn'),
     error: safe('error'),
   };
+}
+
+/** A reason comes from user code and can have any length. */
+function withShortReason(fields: LogFields | undefined): LogFields | undefined {
+  const reason = fields?.['reason'];
+  return typeof reason === 'string' ? { ...fields, reason: cutText(reason) } : fields;
 }

@@ -36,7 +36,7 @@ export class OptionChecker {
   /** Reports a problem and returns false unless `value` is an object. @param hint an example value. */
   object(name: string, value: unknown, hint?: string): value is Record<string, unknown> {
     if (typeof value === 'object' && value !== null && !Array.isArray(value)) return true;
-    this.problem(`${JSON.stringify(name)} must be an object${suffix(hint)}, got ${describeValue(value)}`);
+    this.problem(`${JSON.stringify(name)} must be an object${suffix(hint)}, got ${describeOption(name, value)}`);
     return false;
   }
 
@@ -74,7 +74,7 @@ export class OptionChecker {
   positiveInteger(name: string, value: unknown): void {
     if (value === undefined) return;
     if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1) return;
-    this.problem(`${JSON.stringify(name)} must be a positive integer, got ${describeValue(value)}`);
+    this.problem(`${JSON.stringify(name)} must be a positive integer, got ${describeOption(name, value)}`);
   }
 
   /** Milliseconds, 0 to 100 years; `Infinity` only where `infinite` allows it. */
@@ -88,42 +88,42 @@ export class OptionChecker {
     if (limits.infinite === true && value === Infinity) return;
     if (isDurationMs(value) && value >= minMs) return;
     const rule = minMs === 0 ? 'a duration of 0 ms or more' : `a duration of at least ${minMs} ms`;
-    this.problem(`${JSON.stringify(name)} must be ${rule} (in milliseconds), got ${describeValue(value)}`);
+    this.problem(`${JSON.stringify(name)} must be ${rule} (in milliseconds), got ${describeOption(name, value)}`);
   }
 
   oneOf(name: string, value: unknown, allowed: readonly string[]): void {
     if (value === undefined || (typeof value === 'string' && allowed.includes(value))) return;
-    this.problem(`${JSON.stringify(name)} must be one of ${allowed.join(', ')}, got ${describeValue(value)}`);
+    this.problem(`${JSON.stringify(name)} must be one of ${allowed.join(', ')}, got ${describeOption(name, value)}`);
   }
 
   nonEmptyString(name: string, value: unknown): void {
     if (value === undefined || (typeof value === 'string' && value.trim() !== '')) return;
-    this.problem(`${JSON.stringify(name)} must be a non-empty string, got ${describeValue(value)}`);
+    this.problem(`${JSON.stringify(name)} must be a non-empty string, got ${describeOption(name, value)}`);
   }
 
   /** @param hint where to get one, e.g. `fixedBackoff(500)`. */
   function(name: string, value: unknown, hint?: string): void {
     if (value === undefined || typeof value === 'function') return;
-    this.problem(`${JSON.stringify(name)} must be a function${suffix(hint)}, got ${describeValue(value)}`);
+    this.problem(`${JSON.stringify(name)} must be a function${suffix(hint)}, got ${describeOption(name, value)}`);
   }
 
   /** An object with these methods; `hint` says where to get one. */
   methods(name: string, value: unknown, methods: readonly string[], hint: string): void {
     if (value === undefined || methods.every((method) => hasMethod(value, method))) return;
     const rule = `must have the methods ${methods.join(', ')} (${hint})`;
-    this.problem(`${JSON.stringify(name)} ${rule}, got ${describeValue(value)}`);
+    this.problem(`${JSON.stringify(name)} ${rule}, got ${describeOption(name, value)}`);
   }
 
   /** An object with at least one of these methods. */
   anyMethod(name: string, value: unknown, methods: readonly string[], hint: string): void {
     if (value === undefined || methods.some((method) => hasMethod(value, method))) return;
     const rule = `must have at least one of the methods ${methods.join(', ')} (${hint})`;
-    this.problem(`${JSON.stringify(name)} ${rule}, got ${describeValue(value)}`);
+    this.problem(`${JSON.stringify(name)} ${rule}, got ${describeOption(name, value)}`);
   }
 
   boolean(name: string, value: unknown): void {
     if (value === undefined || typeof value === 'boolean') return;
-    this.problem(`${JSON.stringify(name)} must be true or false, got ${describeValue(value)}`);
+    this.problem(`${JSON.stringify(name)} must be true or false, got ${describeOption(name, value)}`);
   }
 }
 
@@ -172,4 +172,12 @@ type Present<T> = { readonly [K in keyof T]: Exclude<T[K], undefined> };
 /** Drops `undefined` values so that they do not override defaults. */
 export function withoutAbsent<T extends object>(options: T): Partial<Present<T>> {
   return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as Partial<Present<T>>;
+}
+
+/** Options where a string of the wrong kind is probably a credential. */
+const SECRET_OPTION = /^(authentication(\.data)?|tls|pool)$|(token|secret|password|passphrase)$/i;
+
+function describeOption(name: string, value: unknown): string {
+  const isSecret = typeof value === 'string' && value.trim() !== '' && SECRET_OPTION.test(name);
+  return isSecret ? 'a string' : describeValue(value);
 }
