@@ -62,6 +62,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
     }
     const transaction = this.#transaction(key, ttlMs, () => {
       quietly(restore);
+      this.#file.lockReleased();
       ended();
     });
     try {
@@ -133,7 +134,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
     const connection = this.#connection;
     const restore = enableDurableCommits(connection);
     try {
-      withBusyTimeout(connection, BLOCKING_WAIT_MS, () => connection.exec('BEGIN IMMEDIATE'));
+      connection.exec('BEGIN IMMEDIATE');
       return restore;
     } catch (error) {
       restore();
@@ -145,7 +146,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
     const { clock } = this.#settings;
     for (;;) {
       try {
-        return act();
+        return withBusyTimeout(this.#connection, BLOCKING_WAIT_MS, act);
       } catch (error) {
         if (!isBusy(error) || clock.now() >= untilMs) throw error;
       }

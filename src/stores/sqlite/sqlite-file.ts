@@ -6,7 +6,8 @@ import { PulseworkError } from '../../core/base/errors.js';
 import type { Clock } from '../../ports/clock.js';
 import { FileIdentity } from '../disk/file-identity.js';
 import { findSqliteDriver } from './find-sqlite-driver.js';
-import { checkJournal, enableDurableCommits } from './temporary-settings.js';
+import { waitForLock, wakeLockWaiters } from './lock-waiters.js';
+import { checkJournal, enableDurableCommits, withBusyTimeout } from './temporary-settings.js';
 import type { SqliteConnection, SqliteDatabase, SqliteDatabaseClass } from './sqlite-driver.js';
 import { sqliteConnection } from './sqlite-driver.js';
 import { isBusy, isDiskFault, quietly, sqliteError } from './sqlite-errors.js';
@@ -56,6 +57,7 @@ export class SqliteFile {
   /** Set after a disk error, when the connection's view of the file may be wrong. */
   #fault: PulseworkError | undefined;
   #files: readonly FileIdentity[] = [];
+  #path = '';
   #queued: Write[] = [];
   #writing: Promise<void> | undefined;
 
@@ -87,12 +89,17 @@ export class SqliteFile {
     for (const file of this.#files) file.check();
   }
 
+  /** Call after ending a transaction that was held open across event loop turns. */
+  lockReleased(): void {
+    if (this.#path !== '') wakeLockWaiters(this.#path);
+  }
+
   /** Reads committed data. `act` must be synchronous and read-only, and may run more than once. */
   async read<T>(act: () => T): Promise<T> {
     try {
       return await this.#retryWhileBusy(() => {
         this.checkOpen();
-        return act();
+        return this.#withShortWait(this.#connection as SqliteConnection, act);
       });
     } catch (error) {
       throw this.#failed('reading', error);
@@ -127,7 +134,7 @@ export class SqliteFile {
     if (!isGiven) await makeFile(place.path);
     const connection = sqliteConnection(isGiven ? place : await openDatabase(place.path, place.driver));
     try {
-      await this.#retryWhileBusy(() => this.#prepare(connection));
+      await this.#retryWhileBusy(() => this.#withShortWait(connection, () => this.#prepare(connection)));
     } catch (error) {
       if (this.#options.keepsSettings !== true) quietly(() => unlock(connection));
       if (!isGiven) connection.close();
@@ -143,8 +150,9 @@ export class SqliteFile {
     else this.#setUp(connection);
     if (forcesToDisk === true) checkJournal(connection, name);
     inTransaction(connection, () => this.#format.migrate(connection, name));
+    this.#path = pathOf(connection);
     // The user may change the journal mode of their own database, which removes the WAL file.
-    this.#files = filesOf(connection, !('exec' in this.#options.place));
+    this.#files = filesOf(this.#path, !('exec' in this.#options.place));
   }
 
   #setUp(connection: SqliteConnection): void {
@@ -173,7 +181,9 @@ export class SqliteFile {
       await this.#nextTurn();
       const group = this.#queued.splice(0, MAX_GROUP);
       try {
-        const settled = await this.#retryWhileBusy(() => this.#writeGroup(group));
+        const settled = await this.#retryWhileBusy(() =>
+          this.#withShortWait(this.#connection as SqliteConnection, () => this.#writeGroup(group)),
+        );
         for (const settle of settled) settle();
       } catch (error) {
         const failed = this.#failed('writing', error);
@@ -208,6 +218,11 @@ export class SqliteFile {
     }
   }
 
+  /** The user's busy timeout would block the event loop, and with it a lock holder in this process. */
+  #withShortWait<T>(connection: SqliteConnection, act: () => T): T {
+    return this.#options.keepsSettings === true ? withBusyTimeout(connection, 0, act) : act();
+  }
+
   /** Retries asynchronously while the file is locked. */
   async #retryWhileBusy<T>(act: () => T): Promise<T> {
     const { clock, busyTimeoutMs } = this.#options;
@@ -218,7 +233,7 @@ export class SqliteFile {
       } catch (error) {
         if (!isBusy(error) || clock.now() >= untilMs) throw error;
       }
-      await new Promise<void>((resolve) => void clock.setTimer(RETRY_MS, resolve));
+      await waitForLock(this.#path, clock, RETRY_MS);
     }
   }
 
@@ -267,11 +282,15 @@ export function sharedFile(file: SqliteFile, name: string): SqliteFileUse {
   };
 }
 
-/** The files that hold committed data; none for a database in memory. */
-function filesOf(connection: SqliteConnection, withLog: boolean): readonly FileIdentity[] {
-  const [main] = connection.prepare('PRAGMA database_list').all();
-  const path = main?.['file'];
-  if (typeof path !== 'string' || path === '') return [];
+/** Empty for a database in memory. */
+function pathOf(connection: SqliteConnection): string {
+  const path = connection.prepare('PRAGMA database_list').all()[0]?.['file'];
+  return typeof path === 'string' ? path : '';
+}
+
+/** The files that hold committed data. */
+function filesOf(path: string, withLog: boolean): readonly FileIdentity[] {
+  if (path === '') return [];
   return (withLog ? [path, `${path}-wal`] : [path]).map((file) => new FileIdentity(file));
 }
 

@@ -1,0 +1,58 @@
+// Effects and an outbox on two connections to one file, with the default busy timeout of better-sqlite3.
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { topic } from 'pulsework';
+import { sqliteEffects, sqliteOutbox } from 'pulsework/sqlite';
+import { FakeClock } from 'pulsework/testing';
+import { expect, it, onTestFinished } from 'vitest';
+import { sqliteConnection } from '../../../src/stores/sqlite/sqlite-driver.js';
+import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
+
+const TIMES = { ttlMs: 600_000, waitMs: 1_000 };
+
+it.for([...new Set([...Object.keys(sqliteDrivers), 'better-sqlite3'])])(
+  'the relay waits without blocking and writes between two effects transactions (%s)',
+  async (name, { skip }) => {
+    const Database =
+      sqliteDrivers[name] ?? skip('better-sqlite3 is not built; run eval "$(scripts/build-better-sqlite3.sh)"');
+    const folder = mkdtempSync(join(tmpdir(), 'pulsework-shared-'));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const connect = () => {
+      const connection = new Database(join(folder, 'app.db'));
+      onTestFinished(() => void connection.close());
+      connection.exec('PRAGMA journal_mode = WAL; PRAGMA busy_timeout = 5000');
+      return connection;
+    };
+    const database = connect();
+    const busyTimeout = () => sqliteConnection(database).pragma('busy_timeout');
+    const timeoutsAtBegin = new Set<unknown>();
+    const exec = database.exec.bind(database);
+    database.exec = (sql) => {
+      if (sql.startsWith('BEGIN')) timeoutsAtBegin.add(busyTimeout());
+      return exec(sql);
+    };
+    const clock = new FakeClock();
+    const outbox = sqliteOutbox({ database, clock });
+    const effects = sqliteEffects({ database: connect(), clock });
+    await outbox.open();
+    await effects.open();
+    outbox.add(database, topic('mails').message(1));
+    const [lead] = await Promise.all([outbox.store.lead(), clock.advanceBy(1)]);
+
+    const first = await effects.begin('first', TIMES);
+    const beginningSecond = effects.begin('second', TIMES);
+    let claimed = 0;
+    void lead?.claim({ limit: 9, exceptTopics: [], nowMs: 0 }).then((rows) => (claimed = rows.length));
+    await clock.advanceBy(1);
+    expect(claimed).toBe(0);
+    if (first.kind !== 'begun') expect.unreachable();
+    await first.transaction.commit({ version: 1, kind: 'success', messages: [] });
+    const second = await beginningSecond;
+    await clock.advanceBy(100);
+
+    expect([claimed, [...timeoutsAtBegin], busyTimeout()]).toEqual([1, [0], 5_000]);
+    if (second.kind !== 'begun') expect.unreachable();
+    await second.transaction.rollback();
+  },
+);
