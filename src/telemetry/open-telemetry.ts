@@ -1,6 +1,6 @@
 // Implements Telemetry with OpenTelemetry. Creates spans and metrics only if it finds an SDK at startup.
 import type { Attributes } from '@opentelemetry/api';
-import { metrics, propagation, trace } from '@opentelemetry/api';
+import { context, metrics, propagation, trace } from '@opentelemetry/api';
 import { toError } from '../core/base/errors.js';
 import type { MessageId } from '../core/message/message-id.js';
 import { formatMessageId } from '../core/message/message-id.js';
@@ -125,7 +125,9 @@ class OpenTelemetry implements Telemetry {
   }
 
   contextOf(properties: MessageProperties, direct?: DirectEvent): MessageProperties {
-    return this.#tracing?.workflows.contextOf(properties, direct) ?? {};
+    if (this.#open > 0) return this.#tracing?.workflows.contextOf(properties, direct) ?? {};
+    // An outbox can be used without a runtime.
+    return new MessageCarrier(this.#options.propagator ?? propagation, this.#failed).inject(context.active(), {});
   }
 
   startActivation(start: ActivationStart): ActivationObserver | undefined {

@@ -46,7 +46,7 @@ async function leadOf({ store }: OutboxPlace): Promise<OutboxLead> {
   return lead;
 }
 
-function claim(lead: OutboxLead, options: { limit?: number; exceptTopics?: string[] } = {}) {
+function claim(lead: OutboxLead, options: { limit?: number; maxBytes?: number; exceptTopics?: string[] } = {}) {
   return lead.claim({ limit: 100, exceptTopics: [], nowMs: NOW_MS, ...options });
 }
 
@@ -55,6 +55,17 @@ const idsOf = (rows: readonly { readonly id: number }[]) => rows.map(({ id }) =>
 const isRising = (numbers: readonly number[]) => numbers.every((n, i) => i === 0 || n > (numbers[i - 1] ?? n));
 
 export const OUTBOX_STORE_CASES: readonly OutboxStoreCase[] = [
+  {
+    name: 'ends a claim at the byte limit, but always claims one row',
+    run: async (place) => {
+      await add(place, ['z', 'a'], ['stalled', 'b'], ['z', 'c'], ['m', 'd'], ['m', 'e']);
+      const lead = await leadOf(place);
+      const rowBytes = record('z', 'a', '0').headers.length + 1;
+      expect(keysOf(await claim(lead, { maxBytes: 1 }))).toEqual(['"a"']);
+      expect(keysOf(await claim(lead, { maxBytes: 2 * rowBytes, exceptTopics: ['stalled'] }))).toEqual(['"c"', '"d"']);
+      expect(keysOf(await claim(lead))).toEqual(['"b"', '"e"']);
+    },
+  },
   {
     name: 'gives what was committed, as it was, in order, and nothing that was rolled back',
     run: async (place) => {

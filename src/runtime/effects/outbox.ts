@@ -3,6 +3,7 @@
 import { ConfigurationError, PulseworkError, containRejection, describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { EncodedMessage } from '../../core/message/message.js';
+import type { MessageProperties } from '../../core/message/properties.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
 import { outboxRecord } from '../../core/records/outbox-record.js';
 import type { OutboxRecord } from '../../core/records/outbox-record.js';
@@ -10,8 +11,11 @@ import { PreparedMessage } from '../../core/records/recorded-outcome.js';
 import { fullTopicName } from '../../core/message/topic-name.js';
 import type { Clock } from '../../ports/clock.js';
 import type { OutboxStore, RefusedRow } from '../../ports/outbox-store.js';
+import type { Telemetry } from '../../ports/telemetry.js';
+import { consoleLogger } from '../../system/console-logger.js';
 import { encodeMessageNow } from '../base/message-encoder.js';
 import type { Provenance } from '../base/message-encoder.js';
+import { outboxObservers } from './outbox-observers.js';
 import { originOf } from './transaction-origins.js';
 import { outboxAudiences } from '../base/payload-encoder.js';
 
@@ -44,6 +48,7 @@ export abstract class Outbox<Tx = never> {
   /** Used by the runtime to relay messages. */
   readonly store: OutboxStore<Tx>;
   readonly #clock: Clock;
+  #hasWarnedOfPool = false;
 
   /** @param clock for delays: `deliverAfterMs` counts from the moment when a message is added. */
   constructor(store: OutboxStore<Tx>, clock: Clock) {
@@ -53,9 +58,12 @@ export abstract class Outbox<Tx = never> {
 
   /**
    * Creates or migrates the tables. A runtime does this at startup. Otherwise, call it before the first `add`.
+   * @param options `telemetry` adds the caller's trace context to messages in a process without a runtime.
    * @throws PulseworkError from the store, such as STORE_FORMAT_UNKNOWN or STORE_FAILED.
    */
-  open(): Promise<void> {
+  open(options?: { readonly telemetry?: Telemetry | undefined }): Promise<void> {
+    const telemetry = options?.telemetry;
+    if (telemetry !== undefined) outboxObservers.set(this.store, { activeContext: () => telemetry.contextOf?.({}) });
     return this.store.open();
   }
 
@@ -96,15 +104,14 @@ export abstract class Outbox<Tx = never> {
    * @throws PulseworkError PUBLISH_REFUSED, or CONFIGURATION_INVALID without a transaction.
    */
   protected recordsOf(tx: Tx, messages: readonly OutgoingMessage[]): (OutboxRecord | Promise<OutboxRecord>)[] {
-    if (typeof tx !== 'object' || tx === null)
-      throw new ConfigurationError([
-        'outbox.add takes your open transaction first, then messages, got ' + describeValue(tx),
-      ]);
+    this.#checkTransaction(tx);
+    const context = outboxObservers.get(this.store)?.activeContext();
     const origin = originOf(tx);
     return messages.map((message) => {
       checkTopic(message);
       const { topic, replyTo } = message;
-      const recordOf = (encoded: EncodedMessage): OutboxRecord => outboxRecord(topic.name, encoded, replyTo);
+      const recordOf = (encoded: EncodedMessage): OutboxRecord =>
+        outboxRecord(topic.name, withContext(encoded, context), replyTo);
       const provenance = origin?.provenanceOf(message) ?? {};
       if (message instanceof PreparedMessage) return recordOf(withProvenance(message.message, provenance));
       const encoded = encodeMessageNow(message, this.#clock, provenance, outboxAudiences.get(this));
@@ -113,6 +120,21 @@ export abstract class Outbox<Tx = never> {
       containRejection(encoded);
       return encoded.then(recordOf);
     });
+  }
+
+  #checkTransaction(tx: Tx): void {
+    // Knex and postgres.js transactions are functions.
+    const isObject = (typeof tx === 'object' && tx !== null) || typeof tx === 'function';
+    if (!isObject || isMessage(tx)) {
+      const got = isObject ? 'a message' : describeValue(tx);
+      throw new ConfigurationError([`outbox.add takes your open transaction first, then messages, got ${got}`]);
+    }
+    if (this.#hasWarnedOfPool || this.store.isPool?.(tx) !== true) return;
+    this.#hasWarnedOfPool = true;
+    (outboxObservers.get(this.store)?.logger ?? consoleLogger()).warn(
+      'outbox.add received a pool, so the message is published even if your transaction rolls back; pass the client that holds the transaction',
+      { store: this.store.name },
+    );
   }
 }
 
@@ -151,6 +173,18 @@ export class SyncOutbox<Tx> extends Outbox<Tx> {
     });
     if (records.length > 0) void this.store.append(tx, records);
   }
+}
+
+/** Also true for an array of messages. */
+function isMessage(value: unknown): boolean {
+  if (Array.isArray(value)) return isMessage(value[0]);
+  return typeof value === 'object' && value !== null && 'topic' in value && 'payload' in value && 'options' in value;
+}
+
+/** A trace context that the caller put on the message is kept. */
+function withContext(message: EncodedMessage, context: MessageProperties | undefined): EncodedMessage {
+  if (context === undefined || Object.hasOwn(message.properties, 'traceparent')) return message;
+  return { ...message, properties: { ...context, ...message.properties } };
 }
 
 function withProvenance(message: EncodedMessage, own: Provenance): EncodedMessage {

@@ -40,15 +40,15 @@ export class OutboxLane {
     if (!this.#stopped) this.#running ??= this.#run();
   }
 
-  /** Removes a rejected row and later rows with its key, whose numbers are void. @returns the number removed. */
-  drop(refused: ClaimedRow): number {
-    const before = this.#rows.length;
+  /** Removes a rejected row and later rows with its key, whose numbers are void. @returns the removed rows. */
+  drop(refused: ClaimedRow): readonly ClaimedRow[] {
     const { orderedBy, topic } = refused;
-    this.#rows = this.#rows.filter(
-      (row) => row !== refused && (orderedBy === undefined || row.orderedBy !== orderedBy || row.topic !== topic),
-    );
+    const isVoid = (row: ClaimedRow): boolean =>
+      row === refused || (orderedBy !== undefined && row.orderedBy === orderedBy && row.topic === topic);
+    const dropped = this.#rows.filter(isVoid);
+    this.#rows = this.#rows.filter((row) => !isVoid(row));
     this.#resume();
-    return before - this.#rows.length;
+    return dropped;
   }
 
   /** Stops sending and waits for the publish in flight. */

@@ -1,5 +1,6 @@
 // Routes claimed outbox rows to lanes and collects the results for the relay to store.
 import { outboxLane } from '../../core/records/outbox-record.js';
+import { outboxBytes } from '../../core/records/outbox-size.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { ClaimedRow } from '../../ports/outbox-store.js';
@@ -10,6 +11,18 @@ import type { OutboxSender } from './outbox-sender.js';
 
 /** Keeps a stalled topic from filling memory or starving other topics. */
 const MAX_ROWS_OF_TOPIC = 1_024;
+const MAX_BYTES_OF_TOPIC = 16 * 1024 * 1024;
+/** Above this total, a topic may claim only one row at a time, so stalled topics still cannot block the others. */
+const MAX_BYTES = 64 * 1024 * 1024;
+const CLAIM_BYTES = 4 * 1024 * 1024;
+/** During a backlog, published rows are deleted in groups of this size. */
+const DELETE_GROUP = 256;
+
+/** The unpublished rows of one topic. */
+interface Load {
+  rows: number;
+  bytes: number;
+}
 
 export interface OutboxLanesParts {
   readonly clock: Clock;
@@ -32,7 +45,8 @@ export interface Refusal {
 export class OutboxLanes {
   readonly #parts: OutboxLanesParts;
   readonly #lanes = new Map<string, OutboxLane>();
-  readonly #sizes = new Map<string, number>();
+  readonly #loads = new Map<string, Load>();
+  #bytes = 0;
   /** By row id. */
   readonly #stalls: TopicStalls<number>;
   #published: number[] = [];
@@ -46,12 +60,23 @@ export class OutboxLanes {
 
   /** Rows that are not published yet. */
   get size(): number {
-    return [...this.#sizes.values()].reduce((sum, size) => sum + size, 0);
+    return [...this.#loads.values()].reduce((sum, { rows }) => sum + rows, 0);
   }
 
-  /** Topics that have reached the limit of claimed rows. */
+  /** Topics that have reached the limit of claimed rows or bytes. */
   get fullTopics(): readonly string[] {
-    return [...this.#sizes].filter(([, size]) => size >= MAX_ROWS_OF_TOPIC).map(([topic]) => topic);
+    return [...this.#loads.keys()].filter((topic) => this.isFull(topic));
+  }
+
+  /** The byte limit for the next claim. */
+  get claimBytes(): number {
+    return this.#bytes >= MAX_BYTES ? 1 : CLAIM_BYTES;
+  }
+
+  isFull(topic: string): boolean {
+    const load = this.#loads.get(topic);
+    if (load === undefined) return false;
+    return load.rows >= MAX_ROWS_OF_TOPIC || load.bytes >= MAX_BYTES_OF_TOPIC || this.#bytes >= MAX_BYTES;
   }
 
   /** The last failure of a publish, while nothing was published to that topic since. */
@@ -61,7 +86,7 @@ export class OutboxLanes {
 
   add(rows: readonly ClaimedRow[]): void {
     for (const row of rows) {
-      this.#count(row.topic, 1);
+      this.#count(row, 1);
       this.#laneOf(row).add(row);
     }
   }
@@ -103,19 +128,22 @@ export class OutboxLanes {
     return lane;
   }
 
-  #done({ id, topic }: ClaimedRow): void {
+  #done(row: ClaimedRow): void {
+    const { id, topic } = row;
+    const wasFull = this.isFull(topic);
     this.#published.push(id);
     this.#stalls.delete(id);
-    this.#count(topic, -1);
+    this.#count(row, -1);
     if (this.#failure?.topic === topic) this.#failure = undefined;
-    this.#parts.wake();
+    const hasBacklog = (this.#loads.get(topic)?.rows ?? 0) >= DELETE_GROUP;
+    if (!hasBacklog || this.#published.length >= DELETE_GROUP || wasFull !== this.isFull(topic)) this.#parts.wake();
   }
 
   #refused(lane: OutboxLane, row: ClaimedRow, reason: string): void {
     const { logger, store, wake } = this.#parts;
     const fields = { store: store.name, id: row.id, topic: row.topic, key: row.orderedBy, reason };
     const written = (): void => {
-      this.#count(row.topic, -lane.drop(row));
+      for (const dropped of lane.drop(row)) this.#count(dropped, -1);
       logger.error(
         'outbox message permanently rejected; its key is blocked until you call outbox.release() or outbox.skip()',
         fields,
@@ -134,7 +162,13 @@ export class OutboxLanes {
     logger.warn('publishing an outbox message failed; retrying', fields);
   }
 
-  #count(topic: string, change: number): void {
-    this.#sizes.set(topic, (this.#sizes.get(topic) ?? 0) + change);
+  #count(row: ClaimedRow, change: 1 | -1): void {
+    const load = this.#loads.get(row.topic) ?? { rows: 0, bytes: 0 };
+    const bytes = change * outboxBytes(row);
+    load.rows += change;
+    load.bytes += bytes;
+    this.#bytes += bytes;
+    if (load.rows === 0) this.#loads.delete(row.topic);
+    else this.#loads.set(row.topic, load);
   }
 }

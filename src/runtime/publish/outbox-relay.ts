@@ -3,11 +3,14 @@
 import { exponentialBackoff } from '../../core/outcome/backoff.js';
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
+import { outboxBytes } from '../../core/records/outbox-size.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { OutboxLead, OutboxStore, OutboxSummary } from '../../ports/outbox-store.js';
 import type { OutboxHealth } from '../../ports/runtime-view.js';
 import { StallSlot } from '../../ports/stall-slot.js';
+import { outboxObservers } from '../effects/outbox-observers.js';
+import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import { OutboxLanes } from './outbox-lanes.js';
 import { OutboxSender } from './outbox-sender.js';
 import type { OutboxSenderParts } from './outbox-sender.js';
@@ -15,13 +18,14 @@ import type { OutboxSenderParts } from './outbox-sender.js';
 /** The interval for polling the table and for trying to become leader. A leadership lease needs at least 3 s. */
 const POLL_MS = 1_000;
 /** Maximum number of rows that one claim locks. */
-const CLAIM_LIMIT = 256;
+const CLAIM_LIMIT = 512;
 /** The summary reported by a standby. */
 const NOTHING_KNOWN: OutboxSummary = { waiting: 0, oldestMs: undefined, refused: 0 };
 /** Backoff after a store error. */
 const backoff = exponentialBackoff({ minMs: 200, maxMs: seconds(10), jitter: 'equal' });
 
 export interface OutboxRelayParts extends OutboxSenderParts {
+  readonly telemetry: TelemetryHost;
   readonly store: OutboxStore;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -45,6 +49,11 @@ export class OutboxRelay {
   constructor(parts: OutboxRelayParts) {
     this.#parts = parts;
     this.#storeStall = new StallSlot(parts.calls.stalls, { kind: 'storage' });
+    const { store, logger, telemetry } = parts;
+    outboxObservers.set(store, {
+      logger,
+      activeContext: () => telemetry.contain('contextOf', () => telemetry.workflowHooks.contextOf?.({})),
+    });
   }
 
   start(): void {
@@ -115,6 +124,7 @@ export class OutboxRelay {
     this.#lanes = lanes;
     const startedMs = this.#parts.clock.now();
     let news = true;
+    let skippedTopics: readonly string[] = [];
     lead.onNews(() => {
       news = true;
       this.#wake();
@@ -130,9 +140,11 @@ export class OutboxRelay {
           this.#summary = await this.#call('reading the outbox', () => lead.summary());
           polled = this.#parts.clock.now();
         }
-        if (isDue || news) {
+        if (isDue || news || skippedTopics.some((topic) => !lanes.isFull(topic))) {
           news = false;
-          news = await this.#claim(lead, lanes);
+          skippedTopics = lanes.fullTopics;
+          // A commit during the claim also sets `news`.
+          if (await this.#claim(lead, lanes, skippedTopics)) news = true;
         }
         worked();
         // The first round proves little: on a full disk, reading works and deleting fails.
@@ -145,11 +157,11 @@ export class OutboxRelay {
   }
 
   /** @returns whether there may be more. */
-  async #claim(lead: OutboxLead, lanes: OutboxLanes): Promise<boolean> {
-    const options = { limit: CLAIM_LIMIT, exceptTopics: lanes.fullTopics, nowMs: this.#parts.clock.now() };
+  async #claim(lead: OutboxLead, lanes: OutboxLanes, exceptTopics: readonly string[]): Promise<boolean> {
+    const options = { limit: CLAIM_LIMIT, maxBytes: lanes.claimBytes, exceptTopics, nowMs: this.#parts.clock.now() };
     const rows = await this.#call('claiming outbox messages', () => lead.claim(options));
     lanes.add(rows);
-    return rows.length === CLAIM_LIMIT;
+    return rows.length === CLAIM_LIMIT || rows.reduce((sum, row) => sum + outboxBytes(row), 0) >= options.maxBytes;
   }
 
   /** Stores publish results. Must not overlap a claim, which could take rows behind a rejected row. */

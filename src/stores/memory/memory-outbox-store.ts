@@ -3,6 +3,7 @@ import { MAX_WAITING_COUNTED, nextOutboxNumber } from '../../core/records/outbox
 import type { OutboxRecord } from '../../core/records/outbox-record.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
+import { takeBytes } from '../../core/records/outbox-size.js';
 import type { Clock } from '../../ports/clock.js';
 
 /** Counter for unique store ids. */
@@ -122,13 +123,13 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
   }
 
   /** Called only by the relay leader. */
-  claim({ limit, exceptTopics, nowMs }: Parameters<OutboxLead['claim']>[0]): readonly ClaimedRow[] {
+  claim({ limit, maxBytes, exceptTopics, nowMs }: Parameters<OutboxLead['claim']>[0]): readonly ClaimedRow[] {
     const refused = this.#rows.filter(({ refusal }) => refusal !== undefined);
     const isFree = (row: Row): boolean =>
       row.number === undefined &&
       !exceptTopics.includes(row.topic) &&
       !refused.some((other) => other === row || isSameKey(other, row));
-    const rows = this.#rows.filter(isFree).slice(0, limit);
+    const rows = takeBytes(this.#rows.filter(isFree).slice(0, limit), maxBytes);
     for (const row of rows) row.number = this.#lastNumber = nextOutboxNumber(this.#lastNumber, nowMs);
     return copiesOf(rows.filter(isClaimed));
   }

@@ -8,7 +8,9 @@ import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import type { RunStatement } from './idempotency-statements.js';
 import { quotedName } from './postgres-format.js';
 
-const COLUMNS = 'o.id, o.topic, o.ordered_by, o.payload, o.headers';
+/** The payload is read as text, because the pool may have its own parser for `bytea`. */
+const COLUMNS = `o.id, o.topic, o.ordered_by, encode(o.payload, 'base64') AS payload, o.headers`;
+const WAITING = 'o.number IS NULL AND o.refused IS NULL';
 /** In microseconds, like `nextOutboxNumber`. */
 const NOW_MICROS = '(extract(epoch FROM clock_timestamp()) * 1000000)::bigint';
 
@@ -18,7 +20,17 @@ export class OutboxStatements {
   readonly #notifies: boolean;
   readonly #sql: Readonly<
     Record<
-      'append' | 'claimed' | 'claim' | 'delete' | 'refuse' | 'summary' | 'refused' | 'release' | 'skip' | 'id',
+      | 'append'
+      | 'claimed'
+      | 'claim'
+      | 'claimExcept'
+      | 'delete'
+      | 'refuse'
+      | 'summary'
+      | 'refused'
+      | 'release'
+      | 'skip'
+      | 'id',
       string
     >
   >;
@@ -28,31 +40,46 @@ export class OutboxStatements {
     const relay = `${quotedName(schema)}.outbox_relay`;
     this.channel = `pulsework_${createHash('sha256').update(schema).digest('hex').slice(0, 32)}`;
     this.#notifies = notifies;
+    const claimable = `SELECT o.id, coalesce(octet_length(o.payload), 0) + octet_length(o.headers) AS bytes
+      FROM ${outbox} o WHERE ${WAITING} AND (o.ordered_by IS NULL OR (o.topic, o.ordered_by) NOT IN (
+        SELECT topic, ordered_by FROM ${outbox} WHERE refused IS NOT NULL AND ordered_by IS NOT NULL))`;
+    const claim = (candidates: string): string => `WITH picked AS (
+        SELECT id, place FROM (
+          SELECT id, row_number() OVER by_id AS place, sum(bytes) OVER by_id - bytes AS bytes_before
+          FROM (${candidates} ORDER BY id LIMIT $1) AS candidates WINDOW by_id AS (ORDER BY id)) AS sized
+        WHERE bytes_before < $2::float8),
+      counted AS (SELECT count(*) AS rows FROM picked),
+      counter AS (
+        UPDATE ${relay} SET last_number = greatest(last_number + 1, ${NOW_MICROS}) + counted.rows - 1
+        FROM counted WHERE counted.rows > 0 RETURNING last_number - counted.rows AS before)
+      UPDATE ${outbox} o SET number = (SELECT before FROM counter) + picked.place FROM picked WHERE o.id = picked.id
+      RETURNING ${COLUMNS}, o.number`;
     this.#sql = {
       id: `SELECT outbox_id FROM ${relay}`,
-      // ORDER BY assigns ids in input order.
+      // Query libraries encode arrays and bytes differently, so the only parameter is a string. ORDER BY assigns ids in
+      // input order.
       append: `INSERT INTO ${outbox} (topic, ordered_by, payload, headers)
-        SELECT topic, ordered_by, payload, headers
-        FROM unnest($1::text[], $2::text[], $3::bytea[], $4::text[])
-        WITH ORDINALITY AS given (topic, ordered_by, payload, headers, place) ORDER BY place`,
+        SELECT fields->>0, fields->>1, decode(fields->>2, 'base64'), fields->>3
+        FROM jsonb_array_elements($1::text::jsonb) WITH ORDINALITY AS given (fields, place) ORDER BY place`,
       claimed: `SELECT ${COLUMNS}, o.number FROM ${outbox} o WHERE o.number IS NOT NULL ORDER BY o.number`,
-      claim: `WITH picked AS (
-          SELECT o.id, row_number() OVER (ORDER BY o.id) AS place FROM ${outbox} o
-          WHERE o.number IS NULL AND o.refused IS NULL AND o.topic <> ALL ($2::text[]) AND NOT EXISTS (
-            SELECT 1 FROM ${outbox} r WHERE r.refused IS NOT NULL AND r.topic = o.topic AND r.ordered_by = o.ordered_by)
-          ORDER BY o.id LIMIT $1),
-        counted AS (SELECT count(*) AS rows FROM picked),
-        counter AS (
-          UPDATE ${relay} SET last_number = greatest(last_number + 1, ${NOW_MICROS}) + counted.rows - 1
-          FROM counted WHERE counted.rows > 0 RETURNING last_number - counted.rows AS before)
-        UPDATE ${outbox} o SET number = counter.before + picked.place FROM picked, counter WHERE o.id = picked.id
-        RETURNING ${COLUMNS}, o.number`,
+      claim: claim(claimable),
+      // Jumps from topic to topic in the index, so that the backlog of an excluded topic is not read. With `topic = name`
+      // the planner could choose the index on `id` instead.
+      claimExcept: claim(`WITH RECURSIVE topics (name) AS (
+          (SELECT topic FROM ${outbox} o WHERE ${WAITING} ORDER BY topic LIMIT 1)
+          UNION ALL
+          SELECT (SELECT topic FROM ${outbox} o WHERE ${WAITING} AND topic > name ORDER BY topic LIMIT 1)
+          FROM topics WHERE name IS NOT NULL)
+        SELECT id, bytes FROM topics,
+          LATERAL (${claimable} AND o.topic BETWEEN name AND name ORDER BY o.topic, o.id LIMIT $1) AS of_topic
+        WHERE name <> ALL ($3::text[])`),
       delete: `DELETE FROM ${outbox} WHERE id = ANY ($1::bigint[])`,
       refuse: `UPDATE ${outbox} o SET number = NULL,
           refused = CASE WHEN o.id = head.id THEN clock_timestamp() END,
           reason = CASE WHEN o.id = head.id THEN $2::text END
-        FROM ${outbox} head WHERE head.id = $1 AND (o.id = head.id
-          OR o.topic = head.topic AND o.ordered_by = head.ordered_by AND o.number > head.number)`,
+        FROM ${outbox} head WHERE head.id = $1
+          AND o.id = ANY ($1::bigint || ARRAY(SELECT id FROM ${outbox} WHERE number IS NOT NULL))
+          AND (o.id = head.id OR o.topic = head.topic AND o.ordered_by = head.ordered_by AND o.number > head.number)`,
       summary: `SELECT (SELECT extract(epoch FROM added) * 1000 FROM ${outbox} WHERE refused IS NULL ORDER BY id LIMIT 1)
           AS oldest_ms, (SELECT count(*) FROM ${outbox} WHERE refused IS NOT NULL) AS refused,
           (SELECT count(*) FROM (SELECT 1 FROM ${outbox} WHERE number IS NULL AND refused IS NULL
@@ -72,12 +99,13 @@ export class OutboxStatements {
 
   /** Runs in the user's transaction and passes driver errors through unchanged. */
   async append(tx: PostgresQuerier, records: readonly OutboxRecord[]): Promise<void> {
-    await tx.query(this.#withNotify(this.#sql.append), [
-      records.map(({ topic }) => topic),
-      records.map(({ orderedBy }) => orderedBy ?? null),
-      records.map(({ payload }) => (payload === null ? null : asBuffer(payload))),
-      records.map(({ headers }) => headers),
+    const rows = records.map(({ topic, orderedBy, payload, headers }) => [
+      topic,
+      orderedBy,
+      payload && base64(payload),
+      headers,
     ]);
+    await tx.query(this.#withNotify(this.#sql.append), [JSON.stringify(rows)]);
   }
 
   async claimed(run: RunStatement): Promise<readonly ClaimedRow[]> {
@@ -87,9 +115,12 @@ export class OutboxStatements {
 
   async claim(
     run: RunStatement,
-    { limit, exceptTopics }: Parameters<OutboxLead['claim']>[0],
+    { limit, maxBytes = Infinity, exceptTopics }: Parameters<OutboxLead['claim']>[0],
   ): Promise<readonly ClaimedRow[]> {
-    const { rows } = await run('claiming messages', this.#sql.claim, [limit, [...exceptTopics]]);
+    const { rows } =
+      exceptTopics.length === 0
+        ? await run('claiming messages', this.#sql.claim, [limit, maxBytes])
+        : await run('claiming messages', this.#sql.claimExcept, [limit, maxBytes, [...exceptTopics]]);
     return rows.map(claimedRow).sort((a, b) => a.number - b.number);
   }
 
@@ -135,7 +166,8 @@ export class OutboxStatements {
 
   /** Adds a NOTIFY to `statement`, which wakes the leader on commit. */
   #withNotify(statement: string): string {
-    const news = this.#notifies ? `, pg_notify('${this.channel}', '')` : '';
+    // Prisma cannot read a column of type `void`.
+    const news = this.#notifies ? `, pg_notify('${this.channel}', '')::text` : '';
     return `WITH changed AS (${statement} RETURNING 1) SELECT count(*) AS changed${news} FROM changed`;
   }
 }
@@ -150,12 +182,11 @@ function outboxRow(row: PostgresRow): OutboxRow {
     id: Number(id),
     topic: String(topic),
     orderedBy: typeof orderedBy === 'string' ? orderedBy : undefined,
-    payload: payload instanceof Uint8Array ? payload : null,
+    payload: payload === null ? null : Buffer.from(payload as string, 'base64'),
     headers: String(headers),
   };
 }
 
-/** The driver would encode other byte views as text. */
-function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+function base64(bytes: Uint8Array): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64');
 }

@@ -1,6 +1,7 @@
 // SQL for the outbox tables. Call each method in a transaction.
 import type { OutboxRecord } from '../../core/records/outbox-record.js';
 import { MAX_WAITING_COUNTED, nextOutboxNumber } from '../../core/records/outbox-record.js';
+import { takeBytes } from '../../core/records/outbox-size.js';
 import type { ClaimedRow, OutboxLead, OutboxRow, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
 import { preparedStatements } from './prepared-statements.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement } from './sqlite-driver.js';
@@ -8,6 +9,19 @@ import type { SqliteConnection, SqliteRow, SqliteStatement } from './sqlite-driv
 /** Epoch milliseconds from the host clock. One process's clock may be paused while others run. */
 const NOW = `CAST(round((julianday('now') - 2440587.5) * 86400000) AS INTEGER)`;
 const COLUMNS = 'id, topic, ordered_by, payload, headers';
+const WAITING = 'number IS NULL AND refused_ms IS NULL';
+const NOT_BLOCKED = `NOT EXISTS (SELECT 1 FROM pulsework_outbox r INDEXED BY pulsework_outbox_refused
+  WHERE r.refused_ms IS NOT NULL AND r.topic = o.topic AND r.ordered_by = o.ordered_by)`;
+const BY_TOPIC = 'pulsework_outbox o INDEXED BY pulsework_outbox_topic';
+const CLAIMABLE = `SELECT id FROM pulsework_outbox o WHERE ${WAITING} AND ${NOT_BLOCKED} ORDER BY id LIMIT ?`;
+/** Jumps from topic to topic in the index, so that the backlog of an excluded topic is not read. */
+const CLAIMABLE_EXCEPT = `WITH RECURSIVE topics (name) AS (
+    SELECT min(topic) FROM ${BY_TOPIC} WHERE ${WAITING}
+    UNION ALL
+    SELECT (SELECT min(topic) FROM ${BY_TOPIC} WHERE ${WAITING} AND topic > name) FROM topics WHERE name IS NOT NULL)
+  SELECT ids.value AS id FROM topics, json_each((SELECT json_group_array(id) FROM (
+    SELECT id FROM ${BY_TOPIC} WHERE ${WAITING} AND topic = name AND ${NOT_BLOCKED} ORDER BY id LIMIT ?))) AS ids
+  WHERE name NOT IN (SELECT value FROM json_each(?)) ORDER BY 1 LIMIT ?`;
 
 /** The relay leader and its remaining lease, by the host clock. */
 export interface SqliteLeader {
@@ -77,23 +91,27 @@ export class SqliteOutboxStatements {
     return this.#sql(sql).get() !== undefined;
   }
 
-  claim({ limit, exceptTopics, nowMs }: Parameters<OutboxLead['claim']>[0]): readonly ClaimedRow[] {
-    const rows = this.#sql(
-      `SELECT ${COLUMNS} FROM pulsework_outbox o
-       WHERE number IS NULL AND refused_ms IS NULL AND topic NOT IN (SELECT value FROM json_each(?)) AND NOT EXISTS (
-         SELECT 1 FROM pulsework_outbox r
-         WHERE r.refused_ms IS NOT NULL AND r.topic = o.topic AND r.ordered_by = o.ordered_by)
-       ORDER BY id LIMIT ?`,
-    ).all(JSON.stringify(exceptTopics), limit);
+  claim({ limit, maxBytes, exceptTopics, nowMs }: Parameters<OutboxLead['claim']>[0]): readonly ClaimedRow[] {
+    const ids =
+      exceptTopics.length === 0
+        ? this.#sql(CLAIMABLE).all(limit)
+        : this.#sql(CLAIMABLE_EXCEPT).all(limit, JSON.stringify(exceptTopics), limit);
+    const rows = takeBytes(this.#load(ids), maxBytes);
     if (rows.length === 0) return [];
     const last = Number(this.#sql('SELECT last_number FROM pulsework_outbox_relay').get()?.['last_number']);
     const first = nextOutboxNumber(last, nowMs);
     this.#sql('UPDATE pulsework_outbox_relay SET last_number = ?').run(first + rows.length - 1);
     const number = this.#sql('UPDATE pulsework_outbox SET number = ? WHERE id = ?');
     return rows.map((row, place) => {
-      number.run(first + place, row['id'] as number);
-      return { ...outboxRow(row), number: first + place };
+      number.run(first + place, row.id);
+      return { ...row, number: first + place };
     });
+  }
+
+  /** Loads rows on demand, so that payloads beyond the byte limit stay on disk. */
+  *#load(ids: readonly SqliteRow[]): Iterable<OutboxRow> {
+    const select = this.#sql(`SELECT ${COLUMNS} FROM pulsework_outbox WHERE id = ?`);
+    for (const { id } of ids) yield outboxRow(select.get(Number(id)) as SqliteRow);
   }
 
   delete(ids: readonly number[]): void {

@@ -1,0 +1,79 @@
+// Rows per second while the relay drains a backlog from PostgreSQL to a real broker. To compare with another version,
+// set PULSEWORK_BENCH_BASELINE to a built checkout of it.
+import { randomBytes } from 'node:crypto';
+import { resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
+import pg from 'pg';
+import type * as Core from '../../src/index.js';
+import type * as Postgres from '../../src/postgres.js';
+import type * as Wire from '../../src/wire.js';
+import type * as Server from '../../test/support/servers/postgres/postgres-server.js';
+import type { Benchmark, Measurement } from '../harness/variant.js';
+import { prepareBroker, requiredVariable } from '../wire/wire-broker.js';
+import { newTopic } from '../wire/wire-load.js';
+import { QUIET, prepareLink, serviceUrlOf } from '../worker/setup.js';
+
+const ROWS = 50_000;
+const KEYS = 1_000;
+/** A round ends after this long, or when the backlog is empty. */
+const ROUND_MS = 5_000;
+const BASELINE = 'PULSEWORK_BENCH_BASELINE';
+const DATABASE = 'PULSEWORK_BENCH_OUTBOX_DATABASE';
+const SERVER_MODULE = '../../test/support/servers/postgres/postgres-server.js';
+
+export const relayBenchmarks: readonly Benchmark[] = [0, 1].map((eachWayMs) => ({
+  name: `outbox/${eachWayMs}ms`,
+  processes: 1,
+  rounds: 3,
+  prepare: async () => {
+    const missing = (await prepareDatabase()) ?? (await prepareBroker());
+    if (missing === undefined) await prepareLink(eachWayMs);
+    return missing;
+  },
+  variants: [
+    {
+      name: 'baseline',
+      warmUpRounds: 1,
+      unavailable: () => (process.env[BASELINE] === undefined ? `${BASELINE} is not set` : undefined),
+      measure: () => drainBacklog(pathToFileURL(resolve(requiredVariable(BASELINE), 'dist/src')).href, eachWayMs),
+    },
+    { name: 'relay', warmUpRounds: 3, baseline: 'baseline', measure: () => drainBacklog('../../src', eachWayMs) },
+  ],
+}));
+
+async function prepareDatabase(): Promise<string | undefined> {
+  const { PostgresServer, postgresMissing } = (await import(SERVER_MODULE)) as typeof Server;
+  const missing = postgresMissing();
+  if (missing === undefined)
+    process.env[DATABASE] ??= (await PostgresServer.start({ fsync: 'on', full_page_writes: 'on' })).url;
+  return missing;
+}
+
+/** @param source the folder with the entry points of the version to measure */
+async function drainBacklog(source: string, eachWayMs: number): Promise<Measurement> {
+  const { Runtime, topic } = (await import(`${source}/index.js`)) as typeof Core;
+  const { postgresOutbox } = (await import(`${source}/postgres.js`)) as typeof Postgres;
+  const { wire } = (await import(`${source}/wire.js`)) as typeof Wire;
+  const pool = new pg.Pool({ connectionString: requiredVariable(DATABASE) });
+  const schema = `bench_${randomBytes(6).toString('hex')}`;
+  const outbox = postgresOutbox({ pool, schema });
+  await outbox.open();
+  const orders = topic(newTopic());
+  const messages = Array.from({ length: KEYS }, (_, n) => orders.message('x'.repeat(190), { key: `key-${n}` }));
+  const client = await pool.connect();
+  for (let added = 0; added < ROWS; added += KEYS) await outbox.add(client, ...messages);
+  await client.query(`ANALYZE ${schema}.outbox`);
+  client.release();
+
+  const transport = wire({ serviceUrl: serviceUrlOf(eachWayMs) });
+  const runtime = await Runtime.start({ transport, handlers: [], outbox, logger: QUIET });
+  const relayed = (): number => runtime.outboxHealth()?.relayed ?? 0;
+  const startedMs = performance.now();
+  while (relayed() < ROWS && performance.now() - startedMs < ROUND_MS) await sleep(10);
+  const nanoseconds = ((performance.now() - startedMs) * 1e6) / relayed();
+  await runtime.drain();
+  await pool.query(`DROP SCHEMA ${schema} CASCADE`);
+  await pool.end();
+  return { 'ns/message': nanoseconds };
+}

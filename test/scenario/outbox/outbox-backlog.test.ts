@@ -1,0 +1,74 @@
+// The relay's wake-ups and memory limits, in virtual time.
+import { bytesCodec, topic } from 'pulsework';
+import type { OutgoingMessage, Plugin } from 'pulsework';
+import { memoryOutbox } from 'pulsework/testing';
+import { expect, it, onTestFinished } from 'vitest';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
+
+const mails = topic('mails');
+
+function setUp() {
+  const world = new World();
+  onTestFinished(() => world.end());
+  const outbox = memoryOutbox({ clock: world.clock });
+  const add = (...messages: readonly OutgoingMessage[]): void => {
+    const tx = outbox.begin();
+    outbox.add(tx, ...messages);
+    tx.commit();
+  };
+  return { world, outbox, add };
+}
+
+it('rejects a message in place of the transaction', () => {
+  const { outbox } = setUp();
+  for (const first of [mails.message(1), [mails.message(1)]])
+    expect(() => outbox.add(first as never)).toThrow('takes your open transaction first, then messages, got a message');
+});
+
+it('relays a commit that arrives during a claim without waiting for the poll', async () => {
+  const { world, outbox, add } = setUp();
+  const claim = outbox.store.claim.bind(outbox.store);
+  outbox.store.claim = (options) => {
+    outbox.store.claim = claim;
+    const rows = claim(options);
+    add(mails.message('late'));
+    return rows;
+  };
+  await world.start({ handlers: [], outbox });
+  await world.clock.advanceBy(10);
+  expect((await world.read('mails')).map(payloadOf)).toEqual(['late']);
+});
+
+it('drains a backlog without waiting for the poll', async () => {
+  const { world, outbox, add } = setUp();
+  const latency: Plugin = {
+    name: 'latency',
+    aroundPublish: async (request, next) => {
+      await new Promise<void>((resolve) => void world.clock.setTimer(1, resolve));
+      return next(request);
+    },
+  };
+  add(...Array.from({ length: 3_000 }, (_, n) => mails.message(n)));
+  const runtime = await world.start({ handlers: [], outbox, plugins: [latency] });
+  await world.clock.advanceBy(500);
+  expect(runtime.outboxHealth()).toMatchObject({ relayed: 3_000, claimed: 0 });
+});
+
+it.each([
+  { topics: 1, claimed: 16 },
+  { topics: 6, claimed: 66 },
+])('holds $claimed MiB for $topics stalled topics and still relays others', async ({ topics, claimed }) => {
+  const { world, outbox, add } = setUp();
+  const outage: Plugin = {
+    name: 'outage',
+    aroundPublish: (request, next) =>
+      request.topic.includes('stalled') ? Promise.reject(new Error('down')) : next(request),
+  };
+  const payload = new Uint8Array(1024 * 1024);
+  for (let n = 0; n < topics; n++)
+    add(...Array.from({ length: 20 }, () => topic(`stalled-${n}`, { codec: bytesCodec }).message(payload)));
+  add(mails.message(1), mails.message(2));
+  const runtime = await world.start({ handlers: [], outbox, plugins: [outage] });
+  await world.clock.advanceBy(10);
+  expect(runtime.outboxHealth()).toMatchObject({ relayed: 2, claimed });
+});
