@@ -34,6 +34,13 @@ export type {
   PostgresOutboxOptions,
   PostgresStoreOptions,
 } from './stores/postgres/postgres-options.js';
+export {
+  fromDrizzle,
+  fromKnex,
+  fromKysely,
+  fromPostgresJs,
+  fromPrisma,
+} from './stores/postgres/transaction-adapters.js';
 export type { AsyncOutbox } from './runtime/effects/outbox.js';
 
 /**
@@ -60,8 +67,8 @@ export function postgresIdempotencyStore(options: PostgresStoreOptions): Idempot
 
 /**
  * Creates a transactional outbox. Call `await outbox.add(client, ...)` with a `pg` client that has an open transaction.
- * One runtime with this outbox relays the messages. It holds one connection, so connect directly or through a proxy in
- * session mode.
+ * One runtime with this outbox relays the messages. It holds one connection, so `pool` must connect directly or in
+ * session mode. Your own transactions may use any pool, or a query library through an adapter such as `fromPrisma`.
  * @throws ConfigurationError if an option is invalid or unknown.
  */
 export function postgresOutbox(options: PostgresOutboxOptions): AsyncOutbox<PostgresQuerier> {
