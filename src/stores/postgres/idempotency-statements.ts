@@ -33,8 +33,11 @@ export class IdempotencyStatements {
       record: `UPDATE ${table} SET outcome = coalesce(outcome, $3::text),
         until = CASE WHEN outcome IS NULL THEN ${later('$4')} ELSE until END WHERE key = $1 AND owner = $2`,
       release: `DELETE FROM ${table} WHERE key = $1 AND owner = $2 AND outcome IS NULL`,
-      remove: `DELETE FROM ${table} WHERE key IN (SELECT key FROM ${table} WHERE until <= ${now}
-        AND (outcome IS NOT NULL OR until <= ${now} - ${ABANDONED_AFTER}) LIMIT $1 FOR UPDATE SKIP LOCKED)`,
+      // The clock is volatile, so only a subquery makes it usable as an index bound. ORDER BY and the array keep the plan
+      // on the indexes whatever the statistics say.
+      remove: `DELETE FROM ${table} WHERE key = ANY (ARRAY(SELECT key FROM ${table} WHERE until <= (SELECT ${now})
+        AND CASE WHEN outcome IS NULL THEN until <= ${now} - ${ABANDONED_AFTER} ELSE true END
+        ORDER BY until LIMIT $1 FOR UPDATE SKIP LOCKED))`,
     };
   }
 
