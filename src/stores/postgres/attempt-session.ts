@@ -47,11 +47,14 @@ export class AttemptSession {
 
   /** @throws PulseworkError STORE_* */
   async open(): Promise<void> {
+    await this.#database.ready();
+    await this.#database.requireOwnSessions('postgresAttemptStore');
     await this.#ensureConnected();
   }
 
   /** Calls `act`, and retries once if the connection broke. @throws PulseworkError STORE_* */
   async run<T>(doing: string, act: (client: PostgresClient, processNumber: number) => Promise<T>): Promise<T> {
+    this.#database.capacity.checkWaiting();
     for (let tries = 1; ; tries++) {
       const connection = await this.#ensureConnected();
       try {
@@ -79,6 +82,7 @@ export class AttemptSession {
 
   async #connect(): Promise<Connection> {
     const client = await this.#database.connect('connecting');
+    this.#database.capacity.held.add(client);
     const connection: Connection = { client, processNumber: 0, isLost: false };
     client.on('error', () => this.#lost(connection));
     try {
@@ -119,6 +123,7 @@ export class AttemptSession {
     if (connection.isLost) return;
     connection.isLost = true;
     if (this.#connection === connection) this.#connection = undefined;
+    this.#database.capacity.held.delete(connection.client);
     connection.client.release(true);
   }
 

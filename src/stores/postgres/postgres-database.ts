@@ -1,7 +1,9 @@
 // Runs statements on the user's pool. Migrates the Pulsework schema before first use, and retries statements that
 // conflict with another transaction.
-import type { PulseworkError } from '../../core/base/errors.js';
+import { PulseworkError } from '../../core/base/errors.js';
 import type { Clock } from '../../ports/clock.js';
+import { PoolCapacity } from './pool-capacity.js';
+import { sharesSessions } from './pooler-detection.js';
 import type { PostgresClient, PostgresPool, PostgresQuerier, PostgresResult } from './postgres-client.js';
 import { isConflict, postgresError } from './postgres-errors.js';
 import { migrate, MIGRATIONS } from './postgres-format.js';
@@ -22,11 +24,14 @@ export interface PostgresDatabaseOptions {
 export class PostgresDatabase {
   /** Names the store in errors. */
   readonly name: string;
+  readonly capacity: PoolCapacity;
   readonly #options: PostgresDatabaseOptions;
   #ready: Promise<void> | undefined;
+  #sharesSessions: Promise<boolean> | undefined;
 
   constructor(options: PostgresDatabaseOptions) {
     this.name = `postgres ${options.schema}`;
+    this.capacity = new PoolCapacity(options.pool, this.name);
     this.#options = options;
   }
 
@@ -48,7 +53,7 @@ export class PostgresDatabase {
    * @throws PulseworkError STORE_*; if the connection was lost, the statement may have committed
    */
   query(doing: string, text: string, values?: unknown[]): Promise<PostgresResult> {
-    return this.#withRetries(doing, () => this.#options.pool.query(text, values));
+    return this.#withRetries(doing, () => this.#pool().query(text, values));
   }
 
   /**
@@ -64,15 +69,45 @@ export class PostgresDatabase {
   async connect(doing: string): Promise<PostgresClient> {
     try {
       await this.ready();
-      return await this.#options.pool.connect();
+      return await this.#pool().connect();
     } catch (error) {
       throw this.failed(doing, error);
     }
   }
 
+  /** Whether a pooler shares server sessions between clients. The answer is cached. @throws PulseworkError STORE_* */
+  sharesSessions(): Promise<boolean> {
+    const { pool, clock } = this.#options;
+    this.#sharesSessions ??= this.#withClient((client) => sharesSessions(pool, client, clock)).catch(
+      (error: unknown) => {
+        this.#sharesSessions = undefined;
+        throw this.failed('connecting', error);
+      },
+    );
+    return this.#sharesSessions;
+  }
+
+  /**
+   * Call before changing the state of a session.
+   * @param factory the function that created the store, for the error message
+   * @throws PulseworkError NOT_SUPPORTED behind a pooler in transaction mode, or STORE_*
+   */
+  async requireOwnSessions(factory: string): Promise<void> {
+    if (!(await this.sharesSessions())) return;
+    throw new PulseworkError(
+      'NOT_SUPPORTED',
+      `store "${this.name}": the pool connects through a pooler in transaction mode, such as PgBouncer, which cannot hold a session lock; give ${factory}() a pool that connects directly or in session mode`,
+    );
+  }
+
   /** Converts a server or driver error. */
   failed(doing: string, thrown: unknown): PulseworkError {
     return postgresError(this.name, doing, thrown);
+  }
+
+  #pool(): PostgresPool {
+    this.capacity.check();
+    return this.#options.pool;
   }
 
   async #migrate(): Promise<void> {
@@ -98,18 +133,28 @@ export class PostgresDatabase {
   }
 
   async #withClient<T>(act: (client: PostgresClient) => Promise<T>): Promise<T> {
-    const client = await this.#options.pool.connect();
+    const client = await this.#pool().connect();
     let isLost = false;
     // Pending queries also reject, so the error is not lost.
     const lost = (): void => void (isLost = true);
     client.on('error', lost);
     try {
+      checkTextResults(client, this.name);
       return await act(client);
     } finally {
       client.off('error', lost);
       client.release(isLost);
     }
   }
+}
+
+/** `pg` decodes binary results as UTF-8, which corrupts numbers and payloads. */
+function checkTextResults(client: PostgresClient, store: string): void {
+  if (!('binary' in client) || client.binary !== true) return;
+  throw new PulseworkError(
+    'NOT_SUPPORTED',
+    `store "${store}": the "binary" pool option corrupts query results; give the store a pool without it`,
+  );
 }
 
 async function inTransaction<T>(

@@ -1,10 +1,11 @@
 // A PostgreSQL OutboxStore shared by several processes. The relay leader holds an advisory lock and runs all its
 // statements on that connection. A leader that crashes or disconnects loses the lock and can no longer write.
-import { PulseworkError } from '../../core/base/errors.js';
+import { ConfigurationError, PulseworkError } from '../../core/base/errors.js';
 import type { OutboxRecord } from '../../core/records/outbox-record.js';
 import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
 import type { RunStatement } from './idempotency-statements.js';
 import { OutboxStatements } from './outbox-statements.js';
+import type { PoolCapacity } from './pool-capacity.js';
 import type { PostgresClient, PostgresQuerier } from './postgres-client.js';
 import type { PostgresDatabase } from './postgres-database.js';
 import { postgresError } from './postgres-errors.js';
@@ -20,6 +21,8 @@ const IDLE_TIMEOUT = `SELECT set_config(name, '15s', false) FROM pg_catalog.pg_s
  */
 const ON_DISK = `SELECT set_config(name, 'on', false) FROM pg_catalog.pg_settings
   WHERE name = 'synchronous_commit' AND setting = 'off'`;
+/** An outbox is usually empty when it is analysed. With those statistics, the planner would scan or sort a whole backlog. */
+const USE_INDEXES = 'SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_sort = off; SET jit = off';
 const LOCK = 'SELECT pg_try_advisory_lock(hashtextextended($1, 0)) AS taken';
 
 export interface PostgresOutboxSettings {
@@ -47,14 +50,27 @@ export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
     return this.#database.ready();
   }
 
-  append(tx: PostgresQuerier, records: readonly OutboxRecord[]): Promise<void> {
-    return this.#statements.append(tx, records);
+  checkRelay(): Promise<void> {
+    return this.#database.requireOwnSessions('postgresOutbox');
+  }
+
+  isPool(tx: PostgresQuerier): boolean {
+    return 'totalCount' in tx;
+  }
+
+  async append(tx: PostgresQuerier, records: readonly OutboxRecord[]): Promise<void> {
+    if (typeof (tx as Partial<PostgresQuerier>).query !== 'function')
+      throw new ConfigurationError([
+        'outbox.add needs a "pg" client; wrap other transactions with fromPrisma, fromDrizzle, fromKysely, fromKnex or fromPostgresJs from "pulsework/postgres"',
+      ]);
+    await this.#statements.append(tx, records);
   }
 
   async lead(): Promise<OutboxLead | undefined> {
+    await this.checkRelay();
     const doing = 'becoming the leader of the outbox';
     const client = await this.#database.connect(doing);
-    const lead = new PostgresLead(client, this.#statements, this.name);
+    const lead = new PostgresLead(client, this.#statements, this.#database);
     try {
       const { rows } = await client.query(LOCK, [this.#lock]);
       if (rows[0]?.['taken'] !== true) {
@@ -63,6 +79,7 @@ export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
       }
       await client.query(IDLE_TIMEOUT);
       await client.query(ON_DISK);
+      await client.query(USE_INDEXES);
       await lead.listen();
       return lead;
     } catch (error) {
@@ -88,6 +105,7 @@ class PostgresLead implements OutboxLead {
   readonly #client: PostgresClient;
   readonly #statements: OutboxStatements;
   readonly #store: string;
+  readonly #capacity: PoolCapacity;
   readonly #run: RunStatement;
   readonly #lost = (): void => {
     this.#state = this.#state === 'leading' ? 'lost' : this.#state;
@@ -97,10 +115,11 @@ class PostgresLead implements OutboxLead {
   #report: () => void = () => undefined;
   #state: 'leading' | 'lost' | 'ended' = 'leading';
 
-  constructor(client: PostgresClient, statements: OutboxStatements, store: string) {
+  constructor(client: PostgresClient, statements: OutboxStatements, database: PostgresDatabase) {
     this.#client = client;
     this.#statements = statements;
-    this.#store = store;
+    this.#store = database.name;
+    this.#capacity = database.capacity;
     this.#run = (doing, text, values) => this.#query(doing, text, values);
     client.on('error', this.#lost);
   }
@@ -114,6 +133,7 @@ class PostgresLead implements OutboxLead {
     this.#client.on('notification', () => this.#report());
     await this.#client.query(`LISTEN ${this.#statements.channel}`);
     this.#outboxId = await this.#statements.outboxId(this.#run);
+    this.#capacity.held.add(this.#client);
   }
 
   /** Returns the unmodified connection to the pool if the lock was not acquired. */
@@ -139,7 +159,9 @@ class PostgresLead implements OutboxLead {
     return this.#statements.refuse(this.#run, id, reason);
   }
 
-  summary(): Promise<OutboxSummary> {
+  async summary(): Promise<OutboxSummary> {
+    // The error ends the leadership, which frees the connection for the waiting caller.
+    this.#capacity.checkWaiting();
     return this.#statements.summary(this.#run);
   }
 
@@ -152,6 +174,7 @@ class PostgresLead implements OutboxLead {
     if (state === 'ended') return;
     this.#state = 'ended';
     this.#report = () => undefined;
+    this.#capacity.held.delete(this.#client);
     try {
       // Unlock explicitly, so that the next leader need not wait for the connection to close.
       if (state === 'leading') await this.#client.query('SELECT pg_advisory_unlock_all()');

@@ -1,0 +1,138 @@
+// The PostgreSQL stores behind PgBouncer, and on pools with unusual options.
+import pg from 'pg';
+import { Runtime, consoleLogger, topic } from 'pulsework';
+import type { RuntimeOptions } from 'pulsework';
+import { embedded } from 'pulsework/embedded';
+import {
+  postgresAttemptStore,
+  postgresEffects,
+  postgresIdempotencyStore,
+  postgresOutbox,
+  postgresWorkflowStore,
+} from 'pulsework/postgres';
+import { describe, expect, onTestFinished } from 'vitest';
+import { KEY, begun, entry, writeOf } from '../../src/testing/conformance/workflow-store/workflow-store-case.js';
+import { pgbouncerMissing, startPgBouncer } from '../support/servers/postgres/pgbouncer.js';
+import { test } from '../support/servers/postgres/postgres-test.js';
+
+const mails = topic('mails');
+const PATIENT = { timeout: 60_000 };
+const SUCCESS = { version: 1, kind: 'success', messages: [] } as const;
+
+async function start(options: Partial<RuntimeOptions>) {
+  const lines: string[] = [];
+  const logger = consoleLogger({ level: 'warn', write: (line) => void lines.push(line) });
+  const runtime = await Runtime.start({ transport: embedded(), handlers: [], logger, ...options });
+  onTestFinished(async () => void (await runtime.close()));
+  return { runtime, lines };
+}
+
+describe('behind PgBouncer', () => {
+  test.beforeEach(({ skip }) => {
+    const missing = pgbouncerMissing();
+    skip(missing !== undefined, missing);
+  });
+
+  test.for(['server_round_robin = 0', 'server_round_robin = 1', 'default_pool_size = 1'])(
+    'the relay and the attempt store fail at start in transaction mode (%s)',
+    async (setting, { postgres }) => {
+      const { schema } = postgres;
+      const connectionString = await startPgBouncer(postgres.url, `pool_mode = transaction\n${setting}`);
+      const application = postgres.newPool({ connectionString });
+      await Promise.all([1, 2].map(() => application.query('SELECT pg_sleep(0.05)')));
+      const pool = postgres.newPool({ connectionString, max: 1 });
+      await expect(start({ outbox: postgresOutbox({ pool, schema }) })).rejects.toThrow('pooler in transaction mode');
+      await expect(postgresAttemptStore({ pool, schema }).open()).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
+    },
+  );
+
+  test('everything else works in transaction mode and leaves the session unchanged', async ({ postgres }) => {
+    const { schema } = postgres;
+    const connectionString = await startPgBouncer(postgres.url, 'pool_mode = transaction\ndefault_pool_size = 1');
+    const pool = postgres.newPool({ connectionString });
+    const state = `SELECT name FROM pg_settings WHERE source = 'session' AND name <> 'application_name'
+      UNION SELECT locktype FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()
+      UNION SELECT name FROM pg_prepared_statements UNION SELECT pg_listening_channels() ORDER BY 1`;
+    const before = (await pool.query(state)).rows;
+    const outbox = postgresOutbox({ pool, schema });
+    await outbox.open();
+    await expect(outbox.store.lead()).rejects.toThrow('transaction mode');
+    await expect(postgresAttemptStore({ pool, schema }).open()).rejects.toThrow('transaction mode');
+
+    const answer = await postgresEffects({ pool, schema }).begin('key', { ttlMs: 600_000, waitMs: 60_000 });
+    if (answer.kind !== 'begun') expect.unreachable();
+    await outbox.add(answer.transaction.tx, mails.message('hello'));
+    await answer.transaction.commit(SUCCESS);
+    const claim = await postgresIdempotencyStore({ pool, schema }).claim('key', 'me', { leaseMs: 1, nowMs: 0 });
+    expect(claim.kind).toBe('recorded');
+    const workflows = postgresWorkflowStore({ pool, schema });
+    await workflows.open();
+    await workflows.write(KEY, writeOf(await begun(workflows), { entries: [entry(0)] }));
+    expect((await workflows.read(KEY))?.journal).toEqual([entry(0)]);
+    await workflows.close();
+    expect((await pool.query(state)).rows).toEqual(before);
+
+    const { runtime } = await start({ outbox: postgresOutbox({ pool: postgres.pool, schema }) });
+    await expect.poll(() => runtime.outboxHealth()?.relayed, PATIENT).toBeGreaterThan(0);
+    await runtime.drain();
+  });
+
+  test('session mode has one relay leader and a working attempt store', async ({ postgres }) => {
+    const connectionString = await startPgBouncer(postgres.url, 'pool_mode = session');
+    const options = () => ({ pool: postgres.newPool({ connectionString, max: 1 }), schema: postgres.schema });
+    const lead = await postgresOutbox(options()).store.lead();
+    expect(lead).toBeDefined();
+    expect(await postgresOutbox(options()).store.lead()).toBeUndefined();
+    await lead?.end();
+    const attempts = postgresAttemptStore(options());
+    expect(await attempts.open()).toEqual({ records: 0, suspects: 0 });
+    await attempts.close();
+  });
+});
+
+describe('a pool that is too small', () => {
+  test('fails the start if the attempt store leaves no connection for the relay', async ({ postgres }) => {
+    const options = { pool: postgres.newPool({ max: 1 }), schema: postgres.schema };
+    const starting = start({ attemptStore: postgresAttemptStore(options), outbox: postgresOutbox(options) });
+    await expect(starting).rejects.toThrow('raise the "max" pool option above 1');
+  });
+
+  test('makes the relay log an error and free its connection for the application', async ({ postgres }) => {
+    const pool = postgres.newPool({ max: 1 });
+    const { runtime, lines } = await start({ outbox: postgresOutbox({ pool, schema: postgres.schema }) });
+    await expect.poll(() => runtime.outboxHealth()?.role, PATIENT).toBe('leading');
+    await pool.query('SELECT 1');
+    await expect.poll(() => lines.join(), PATIENT).toContain('the connection pool is too small');
+    await runtime.drain();
+  });
+});
+
+test('a pool with binary results is rejected', async ({ postgres }) => {
+  const pool = postgres.newPool({ binary: true } as pg.PoolConfig);
+  await expect(postgresOutbox({ pool, schema: postgres.schema }).open()).rejects.toThrow('"binary" pool option');
+});
+
+test('a custom bytea parser does not change payloads', async ({ postgres }) => {
+  const types = new pg.TypeOverrides();
+  types.setTypeParser(pg.types.builtins.BYTEA, String);
+  const { store } = postgresOutbox({ pool: postgres.newPool({ types }), schema: postgres.schema });
+  await store.open();
+  const payload = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
+  await store.append(postgres.pool, [{ topic: 'mails', orderedBy: undefined, payload, headers: '{}' }]);
+  const lead = await store.lead();
+  expect(await lead?.claim({ limit: 9, exceptTopics: [], nowMs: 0 })).toMatchObject([{ payload }]);
+  await lead?.end();
+});
+
+test('outbox.add warns once about a pool, and never about a client', async ({ postgres: { pool, schema } }) => {
+  const outbox = postgresOutbox({ pool, schema });
+  const { runtime, lines } = await start({ outbox });
+  const warnings = () => lines.filter((line) => line.includes('outbox.add received a pool'));
+  const client = await pool.connect();
+  await outbox.add(client, mails.message(1));
+  client.release();
+  expect(warnings()).toEqual([]);
+  for (const n of [2, 3]) await outbox.add(pool, mails.message(n));
+  expect(warnings()).toHaveLength(1);
+  await runtime.drain();
+});
