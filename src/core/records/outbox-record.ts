@@ -33,6 +33,8 @@ type Headers = Omit<RecordedMessage, 'topic' | 'payload'> & {
 
 /** Format version of `headers`. Increase it for incompatible changes. */
 const VERSION = 1;
+/** A relay that knows only version 1 would publish these rows without their schema or encryption. */
+const VERSION_WITH_PRODUCER = 2;
 
 /** @param replyTo full name of the reply topic chosen by the requester. */
 export function outboxRecord(topic: string, message: EncodedMessage, replyTo?: string): OutboxRecord {
@@ -43,12 +45,13 @@ export function outboxRecord(topic: string, message: EncodedMessage, replyTo?: s
   } = recordedMessage(new PreparedMessage(topic, { ...message, payload: null }));
   const { key, orderingKey } = rest;
   const order = key ?? (orderingKey === undefined ? undefined : { ordering: orderingKey });
+  const version = message.schema === undefined && message.producer === undefined ? VERSION : VERSION_WITH_PRODUCER;
   return {
     topic: replyTo ?? topic,
     // JSON distinguishes string keys from binary keys, and escapes characters that databases reject.
     orderedBy: order === undefined ? undefined : JSON.stringify(order),
     payload: message.payload,
-    headers: JSON.stringify({ version: VERSION, ...(replyTo !== undefined && { hasFullName: true }), ...rest }),
+    headers: JSON.stringify({ version, ...(replyTo !== undefined && { hasFullName: true }), ...rest }),
   };
 }
 
@@ -65,7 +68,7 @@ export function messageOfOutbox({
   headers,
 }: Pick<OutboxRecord, 'topic' | 'payload' | 'headers'>): OutboxMessage {
   const { version, hasFullName, ...rest } = JSON.parse(headers) as Headers;
-  if (version !== VERSION)
+  if (version !== VERSION && version !== VERSION_WITH_PRODUCER)
     throw new PulseworkError(
       'STORE_FORMAT_UNKNOWN',
       `an outbox message has unsupported format version ${describeValue(version)}; upgrade Pulsework`,

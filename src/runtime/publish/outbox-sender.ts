@@ -57,7 +57,7 @@ export class OutboxSender {
   async send(row: ClaimedRow): Promise<void> {
     const { message, hasFullName } = this.#read(row);
     const topic = this.#topicOf(row, hasFullName);
-    const publisher = await this.#publisher(topic, outboxLane(row));
+    const publisher = await this.#publisher(topic, outboxLane(row), message);
     let sending: Promise<void> | undefined;
     const publish = this.#parts.plugins.wrapPublish((request) => {
       sending = this.#publish(publisher, request.message, row.number);
@@ -113,9 +113,11 @@ export class OutboxSender {
     }
   }
 
-  async #publisher(topic: string, lane: number): Promise<Publisher> {
+  async #publisher(topic: string, lane: number, { producer, schema }: EncodedMessage): Promise<Publisher> {
+    // The lanes share the topic, and each sends one message at a time.
+    const request = { ...producer, schema, accessMode: undefined, batching: undefined };
     try {
-      return await this.#producers.get(topic, { producerName: `outbox-${this.#outboxId}-${lane}` });
+      return await this.#producers.get(topic, { ...request, producerName: `outbox-${this.#outboxId}-${lane}` });
     } catch (error) {
       throw saysTopicRefuses(error) ? refused(error) : error;
     }
