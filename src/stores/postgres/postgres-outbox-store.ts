@@ -22,7 +22,8 @@ const IDLE_TIMEOUT = `SELECT set_config(name, '15s', false) FROM pg_catalog.pg_s
 const ON_DISK = `SELECT set_config(name, 'on', false) FROM pg_catalog.pg_settings
   WHERE name = 'synchronous_commit' AND setting = 'off'`;
 /** An outbox is usually empty when it is analysed. With those statistics, the planner would scan or sort a whole backlog. */
-const USE_INDEXES = 'SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_sort = off; SET jit = off';
+const USE_INDEXES = `SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_sort = off;
+  SET enable_hashjoin = off; SET enable_mergejoin = off; SET jit = off`;
 const LOCK = 'SELECT pg_try_advisory_lock(hashtextextended($1, 0)) AS taken';
 
 export interface PostgresOutboxSettings {
