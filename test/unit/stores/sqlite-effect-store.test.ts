@@ -14,7 +14,7 @@ const DONE = recordedOutcome(success(), []);
 const TIMES = { ttlMs: 60_000, waitMs: 5_000 };
 const [OFF, NORMAL, FULL, EXTRA] = [0, 1, 2, 3];
 
-describe.each(Object.entries(sqliteDrivers))('effects in SQLite (%s)', (_name, Database) => {
+describe.each(Object.entries(sqliteDrivers))('effects in SQLite (%s)', (driverName, Database) => {
   function newPlace(settings: readonly string[] = []) {
     const folder = mkdtempSync(join(tmpdir(), 'pulsework-effects-'));
     const path = join(folder, 'service.db');
@@ -83,7 +83,10 @@ describe.each(Object.entries(sqliteDrivers))('effects in SQLite (%s)', (_name, D
   });
 
   it.each(['OFF', 'MEMORY'])('refuses a file that a crash would damage: journal_mode = %s', async (mode) => {
-    const { database } = newPlace([`journal_mode = ${mode}`]);
+    const { database, connection } = newPlace();
+    // By default, better-sqlite3 ignores a request to turn the journal off.
+    if (driverName === 'better-sqlite3') (database as SqliteDatabase & { unsafeMode(): void }).unsafeMode();
+    connection.pragma(`journal_mode = ${mode}`);
     await expect(sqliteEffects({ database }).open()).rejects.toMatchObject({ code: 'STORE_NOT_DURABLE' });
     await expect(sqliteOutbox({ database }).open()).rejects.toThrow(/PRAGMA journal_mode = WAL/);
   });
