@@ -17,12 +17,14 @@ import type { PublishWork } from '../replay/command.js';
 import type { ChildEnd, EventMessage } from '../events/event-message.js';
 import { eventTopicName } from '../events/event-message.js';
 import { messageIdOf } from '../events/workflow-ids.js';
+import type { Audience } from '../../runtime/base/payload-encoder.js';
 
 /** Length to which an error message is truncated if the event is too large. */
 const MAX_ERROR_BYTES = 4 * 1024;
 
 export interface OutgoingRowsOptions {
   readonly clock: Clock;
+  readonly audience?: Audience | undefined;
   /** Resolves a full topic name. Throws if the name is invalid. */
   readonly fullName: (name: string) => string;
   /** The broker's message size limit, which is known once the transport connects. */
@@ -48,7 +50,7 @@ export class OutgoingRows {
   /** Treats a throwing schema as a rejected publish, so that the workflow keeps its earlier progress. */
   async #encoded(outgoing: OutgoingMessage, messageId: string): Promise<EncodedMessage> {
     try {
-      return await encodeMessage(outgoing, this.#options.clock, { messageId });
+      return await encodeMessage(outgoing, this.#options.clock, { messageId }, this.#options.audience);
     } catch (error) {
       if (error instanceof PulseworkError) throw error;
       const text = `message for topic ${JSON.stringify(outgoing.topic.name)}: its schema threw: ${toError(error).message}`;
