@@ -8,7 +8,9 @@ import { WireClient, wire } from '../../src/wire.js';
 import type { WireConsumer, WireConsumerOptions } from '../../src/wire.js';
 import { runExactlyOnce } from '../campaign/exactly-once/exactly-once-run.js';
 import { Runtime, defineHandler, success, topic } from '../../src/index.js';
+import { closedAfterTest } from '../support/closed-after-test.js';
 import { runProgram } from '../support/process/run-node.js';
+import { SILENT } from '../support/pulsar-client/message-kit.js';
 import { textOf } from '../architecture/source-files.js';
 import { eventually, receive, receiveAll, texts } from '../support/received.js';
 import type { ConformanceCase } from '../../src/testing.js';
@@ -250,3 +252,35 @@ function needsBatches({ needs = [] }: ConformanceCase): boolean {
 function asShared({ serviceUrl, adminUrl, proxies }: RealPulsar): SharedPulsar {
   return new SharedPulsar({ serviceUrl, adminUrl, proxies });
 }
+
+describe('a transactional handler in the middle of a Java batch', PATIENT, () => {
+  test.for(['shutdown', 'unload'])('commits each message once and empties the backlog after %s', async (event, { broker, java }) => {
+    const { serviceUrl, admin } = broker;
+    const [source, output] = [`batch-${event}`, `batch-${event}-output`];
+    const values = Array.from({ length: 8 }, (_, n) => String(n));
+    let interruption: Promise<unknown> | undefined;
+    const handler = defineHandler({
+      name: 'copy',
+      source: topic(source),
+      subscription: 's',
+      transactional: true,
+      concurrency: 1,
+      handle: async ({ payload }) => {
+        if (payload === 3 && event === 'unload') await (interruption ??= admin.unload(source));
+        else if (payload === 3) interruption ??= first.drain({ deadlineMs: PATIENT.timeout }).then(start);
+        return success(topic(output).message(payload));
+      },
+    });
+    const start = async () => closedAfterTest(await Runtime.start({ transport: wire({ serviceUrl }), handlers: [handler], logger: SILENT }));
+    await admin.createSubscription(output, 'keeper');
+    const first: Runtime = await start();
+    await java.produce(serviceUrl, source, values.map((value) => ({ value })), { batching: 'on' });
+
+    await expect.poll(async () => (await admin.stats(source)).subscriptions['s']?.msgBacklog, { timeout: 120_000 }).toBe(0);
+    await interruption;
+    await using world = await connected(broker);
+    const consumer = await world.read(output, { subscription: 'keeper' });
+    expect([...texts(await receive(consumer, values.length))].sort()).toEqual(values);
+    await nothing(consumer);
+  });
+});

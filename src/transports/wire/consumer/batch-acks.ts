@@ -56,6 +56,8 @@ export class BatchAcks {
   readonly #here = new EntryMap<BatchEntry>();
   /** Keyed by position, oldest first. */
   readonly #elsewhere = new Map<string, BatchEntry>();
+  /** The `own` sets of partly acknowledged batches from earlier registrations. Keyed by position, oldest first. */
+  readonly #earlier = new Map<string, AckSet>();
   /** Applies to the next registration only: after that, somebody else may have moved the cursor. */
   #seekTarget: MessageId | undefined;
 
@@ -70,6 +72,7 @@ export class BatchAcks {
       left.intersect(entry.own.words());
       entry.left = left;
     } else entry = new BatchEntry(position, left);
+    if (this.#earlier.size > 0) this.#restore(entry);
     if (gone !== undefined) entry.own.subtract(gone);
     if (this.#elsewhere.size > 0) this.#elsewhere.delete(textOf(position));
     this.#here.set(position, entry);
@@ -142,11 +145,28 @@ export class BatchAcks {
 
   /** Starts a new registration. */
   clear(): void {
+    for (const { position, own } of [...this.#elsewhere.values(), ...this.#here.values()]) {
+      const earlier = this.#earlier.get(textOf(position));
+      if (earlier !== undefined) earlier.intersect(own.words());
+      else if (own.count < own.size) this.#earlier.set(textOf(position), own);
+    }
+    for (const oldest of this.#earlier.keys()) if (this.#earlier.size > MAX_ELSEWHERE) this.#earlier.delete(oldest);
     this.#here.clear();
     this.#elsewhere.clear();
     if (this.#seekTarget !== undefined)
       this.#known(this.#seekTarget).acknowledgeThrough(this.#seekTarget.batchIndex - 1);
     this.#seekTarget = undefined;
+  }
+
+  /**
+   * A broker without batch index acknowledgement withholds committed messages, but still needs an acknowledgement of the
+   * whole entry. Messages that it does redeliver are not restored, because the cursor may have been reset.
+   */
+  #restore({ position, left, own }: BatchEntry): void {
+    const earlier = this.#earlier.get(textOf(position));
+    this.#earlier.delete(textOf(position));
+    if (earlier?.size !== own.size) return;
+    for (let index = 0; index < own.size; index++) if (!earlier.has(index) && !left.has(index)) own.clear(index);
   }
 
   #find(position: EntryPosition): BatchEntry | undefined {
