@@ -43,12 +43,15 @@ interface WaitingMember extends BatchMember {
   readonly reject: (error: unknown) => void;
 }
 
+/** The parts of one batch, which run one after the other. */
+type Parts = readonly (readonly WaitingMember[])[];
+
 export class BatchCollector {
   readonly #options: BatchCollectorOptions;
   /** Oldest first. */
   readonly #waiting: WaitingMember[] = [];
-  /** The halves of batches that threw. They run before new batches. */
-  readonly #halves: (readonly WaitingMember[])[] = [];
+  /** The remaining parts of batches that threw. They run before new batches. */
+  readonly #splits: Parts[] = [];
   #waitingBytes = 0;
   #running = 0;
   #flushing = false;
@@ -79,18 +82,18 @@ export class BatchCollector {
   /** Rejects every delivery that has not started. */
   interrupt(reason: Error): void {
     this.#waitingBytes = 0;
-    for (const { reject } of [...this.#halves.splice(0).flat(), ...this.#waiting.splice(0)]) reject(reason);
+    for (const { reject } of [...this.#splits.splice(0).flat(2), ...this.#waiting.splice(0)]) reject(reason);
   }
 
   close(): void {
     this.#timer?.cancel();
     this.#waiting.length = 0;
-    this.#halves.length = 0;
+    this.#splits.length = 0;
   }
 
   #startDue(): void {
-    while (this.#running < this.#options.concurrency && (this.#halves.length > 0 || this.#isDue()))
-      void this.#start(this.#halves.shift() ?? this.#take());
+    while (this.#running < this.#options.concurrency && (this.#splits.length > 0 || this.#isDue()))
+      void this.#start(this.#splits.shift() ?? [this.#take()]);
     this.#setTimer();
   }
 
@@ -138,45 +141,46 @@ export class BatchCollector {
     }
   }
 
-  async #start(taken: readonly WaitingMember[]): Promise<void> {
+  async #start([taken = [], ...rest]: Parts): Promise<void> {
     // A plugin can end a run early by returning an outcome without awaiting the handler.
     const collecting = taken.filter(({ run }) => run.collecting);
     const members = collecting.filter((member) => this.#mayStart(member));
-    if (members.length === 0) return;
+    if (members.length === 0) return rest.length === 0 ? undefined : this.#start(rest);
     this.#running++;
     const batch = new RunningBatch(() => {
       this.#running--;
+      if (rest.length > 0) this.#splits.unshift(rest);
       this.#startDue();
     });
     for (const { run } of members) run.begin(batch);
     try {
       this.#answer(members, await this.#handle(members));
     } catch (error) {
-      this.#threw(members, error);
+      rest.unshift(...this.#splitOrReject(members, error));
     }
     batch.end();
   }
 
   /** The halves run within the same attempt. An interrupted run cannot continue, because its signal has aborted. */
-  #threw(members: readonly WaitingMember[], error: unknown): void {
+  #splitOrReject(members: readonly WaitingMember[], error: unknown): Parts {
     const { splitsOn, onSplit } = this.#options;
     const mayContinue = ({ run }: WaitingMember): boolean => run.begun && run.interruption === undefined;
     const splits = members.length > 1 && members.some(mayContinue) && splitsOn?.(error) === true;
     for (const member of members) if (!splits || !mayContinue(member)) member.reject(error);
-    if (!splits) return;
+    if (!splits) return [];
     const again = members.filter(mayContinue);
     for (const { delivery, run } of again) {
       onSplit?.(delivery);
       run.collect();
     }
     const middle = Math.ceil(again.length / 2);
-    this.#halves.unshift(again.slice(0, middle), again.slice(middle));
+    return [again.slice(0, middle), again.slice(middle)];
   }
 
-  /** A pause or disconnect may have occurred since the delivery joined. */
+  /** A pause, disconnect or interruption may have occurred since the delivery joined. */
   #mayStart({ delivery, run, reject }: WaitingMember): boolean {
-    if (this.#options.mayStart(delivery)) return true;
-    reject(run.putOff());
+    if (run.interruption === undefined && this.#options.mayStart(delivery)) return true;
+    reject(run.interruption ?? run.putOff());
     return false;
   }
 

@@ -11,8 +11,10 @@ beforeEach(() => void (world = new World()));
 afterEach(() => world.end());
 
 /** A batch whose first message was acknowledged comes again whole, and the first call after that fails. */
-async function copyNotAcknowledged(fault: FaultPlan['fault']): Promise<void> {
-  const plan = { at: 0, fault, clock: world.clock };
+async function copyNotAcknowledged(fault: FaultPlan['fault']): Promise<readonly string[]> {
+  const calls: string[] = [];
+  world.broker.inject({ seed: 1, duplicate: { probability: 1, afterMs: 60 } });
+  const plan = { at: 0, fault, clock: world.clock, onCall: (call: string) => void calls.push(call) };
   const transport = new FaultyTransport(embedded({ broker: world.broker }), plan);
   await world.start({
     transport,
@@ -33,15 +35,17 @@ async function copyNotAcknowledged(fault: FaultPlan['fault']): Promise<void> {
   await world.publishBatch('accounts', ['a1', 'a2'], { key: 'a' });
   await world.clock.advanceBy(50);
   plan.at = transport.counted + 1;
-  world.broker.unload('accounts');
+  return calls;
 }
 
 it.each(['throws', 'rejects-late', 'hangs'] as const)(
   'a copy whose acknowledgement %s is acknowledged again, and so keeps no key waiting (K-54)',
   async (fault) => {
-    await copyNotAcknowledged(fault);
+    const calls = await copyNotAcknowledged(fault);
     await world.clock.advanceBy(minutes(1));
     expect(world.backlog('accounts', 's')).toBe(0);
+    // Two messages, the copy and its retry.
+    expect(calls.filter((call) => call === 'acknowledge')).toHaveLength(4);
   },
 );
 

@@ -1,0 +1,51 @@
+// A batch handler that throws is called again with halves of the batch, until the failing messages are alone.
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import type { HandlerOptions } from '../../../src/index.js';
+import { defineHandler, hours, poison, success, topic } from '../../../src/index.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
+
+class RowError extends Error {}
+
+let world: World;
+beforeEach(() => void (world = new World()));
+afterEach(() => world.end());
+
+const ROWS = Array.from({ length: 100 }, (_, n) => n);
+const BAD = [7, 63];
+
+async function insertRows(options: HandlerOptions, forMs: number) {
+  const sizes: number[] = [];
+  const inserted: unknown[] = [];
+  const handler = defineHandler({
+    ...options,
+    name: 'insert',
+    source: topic('rows'),
+    subscription: 's',
+    batch: {},
+    handle: (deliveries) => {
+      sizes.push(deliveries.length);
+      if (deliveries.some(({ payload }) => BAD.includes(payload as number))) throw new RowError('constraint violated');
+      inserted.push(...deliveries.map(({ payload, attempt }) => [payload, attempt]));
+      return success();
+    },
+  });
+  await world.start({ handlers: [handler] });
+  for (const row of ROWS) await world.publish('rows', row);
+  await world.clock.advanceBy(forMs);
+  return { sizes, inserted };
+}
+
+it.each<[string, HandlerOptions]>([
+  ['default options', {}],
+  ['a single attempt', { redelivery: { maxDeliveries: 1 } }],
+  ['a rule that makes the error permanent', { onError: [{ errorClass: RowError, outcome: (error: Error) => poison(error) }] }],
+])('dead-letters only the bad rows with %s', async (_, options) => {
+  const { inserted } = await insertRows({ ...options, concurrency: 1 }, hours(1));
+  expect(inserted).toEqual(ROWS.filter((row) => !BAD.includes(row)).map((row) => [row, 1]));
+  expect((await world.deadLetters('rows', 's')).map(payloadOf)).toEqual(BAD);
+});
+
+it('does not split a batch during an outage', async () => {
+  const { sizes } = await insertRows({ outage: [{ dependency: 'database', errors: [RowError] }] }, 500);
+  expect(sizes).toEqual([100]);
+});

@@ -1,0 +1,129 @@
+// Retries, shutdowns and cursor resets with producer batches, on a broker that forgets partly acknowledged batches.
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { EmbeddedBroker, embedded } from '../../../src/embedded.js';
+import type { Delivery, HandlerOptions, Outcome, Runtime } from '../../../src/index.js';
+import { defer, defineHandler, fatal, minutes, retry, retryAfter, success, topic } from '../../../src/index.js';
+import { World } from '../../support/fixtures/runtime-world.js';
+
+let world: World;
+let broker: EmbeddedBroker;
+let runs: number[];
+
+beforeEach(() => {
+  world = new World();
+  broker = new EmbeddedBroker({ clock: world.clock, batchIndexAck: false });
+  runs = [];
+});
+afterEach(() => world.end());
+
+const range = (count: number, first = 0): number[] => Array.from({ length: count }, (_, n) => first + n);
+const sorted = (values: readonly number[]): number[] => [...values].sort((a, b) => a - b);
+const backlog = (): number | undefined => broker.stats('jobs').subscriptions.get('s')?.backlog;
+const warnings = () => world.log.filter(({ message }) => message.includes('unfinished producer batches'));
+
+async function publish(values: readonly number[], key?: string): Promise<void> {
+  await broker.publishBatch(
+    'jobs',
+    values.map((n) => ({ payload: Buffer.from(String(n)), properties: {}, key })),
+  );
+}
+
+/** Starts a worker whose handler takes 100 ms. */
+function start(
+  options: HandlerOptions = {},
+  outcomeOf: (delivery: Delivery) => Outcome = () => success(),
+): Promise<Runtime> {
+  const handle = async (delivery: Delivery): Promise<Outcome> => {
+    runs.push(delivery.payload as number);
+    await new Promise<void>((resolve) => world.clock.setTimer(100, resolve));
+    return outcomeOf(delivery);
+  };
+  const handler = defineHandler({ ...options, name: 'jobs', source: topic('jobs'), subscription: 's', handle });
+  return world.start({ transport: embedded({ broker }), handlers: [handler] });
+}
+
+/** Fails the first run of message 4. */
+const failsOnce =
+  (failure: Outcome) =>
+  ({ payload }: Delivery): Outcome =>
+    payload === 4 && runs.filter((n) => n === 4).length === 1 ? failure : success();
+
+it.each([false, true])(
+  'a failing message runs maxDeliveries times and its neighbours once (retryTopic: %s)',
+  async (retryTopic) => {
+    const options = { retryTopic, redelivery: { maxDeliveries: 3 } };
+    await Promise.all(range(4).map(() => start(options, ({ payload }) => (payload === 4 ? retry('bad') : success()))));
+    await publish(range(10));
+    await world.clock.advanceBy(minutes(5));
+    expect([sorted(runs), backlog()]).toEqual([sorted([...range(10), 4, 4]), 0]);
+  },
+);
+
+describe('a graceful shutdown', () => {
+  it.each<HandlerOptions>([{}, { retryTopic: true }, { type: 'failover' }, { type: 'key-shared', ordering: 'key' }])(
+    'finishes the started batch and does not start the next one: %j',
+    async (options) => {
+      const worker = await start(options);
+      // A Failover consumer becomes active after a delay.
+      await world.clock.advanceBy(5_000);
+      await publish(range(100), 'a');
+      await publish(range(100, 100), 'a');
+      await world.clock.advanceBy(250);
+      expect(await world.drain(worker)).toEqual({ complete: true, stillRunning: [] });
+      expect(runs).toEqual(range(100));
+      await start(options);
+      await world.clock.advanceBy(minutes(1));
+      expect([runs, backlog(), warnings()]).toEqual([range(200), 0, []]);
+    },
+  );
+
+  it.each([
+    ['waits for a short retry', {}, retryAfter(2_000)],
+    ['moves a long retry to the retry topic', { retryTopic: true }, retryAfter(minutes(1))],
+    ['moves a deferral to the retry topic', { retryTopic: true }, defer(8_000)],
+  ])('%s', async (_, options, failure) => {
+    const worker = await start(options, failsOnce(failure));
+    await publish(range(50));
+    await world.clock.advanceBy(150);
+    await world.drain(worker);
+    await start(options);
+    await world.clock.advanceBy(minutes(2));
+    expect([sorted(runs), backlog(), warnings()]).toEqual([sorted([...range(50), 4]), 0, []]);
+  });
+
+  it('leaves a batch with a long retry at once, and warns', async () => {
+    const worker = await start({}, failsOnce(retryAfter(minutes(1))));
+    await publish(range(10));
+    await world.clock.advanceBy(150);
+    void worker.drain();
+    await world.clock.advanceBy(1);
+    expect(worker.state).toBe('closed');
+    expect(warnings()).toMatchObject([{ fields: { batches: 1, messages: 9 } }]);
+  });
+
+  it('stops starting runs before the deadline', async () => {
+    const worker = await start({ concurrency: 1 });
+    await publish(range(100));
+    await world.clock.advanceBy(50);
+    expect(await world.drain(worker, 1_000)).toEqual({ complete: true, stillRunning: [] });
+    expect([runs, warnings().length]).toEqual([range(9), 1]);
+  });
+
+  it('runs nothing more after a fatal outcome', async () => {
+    const worker = await start({ concurrency: 1 }, failsOnce(fatal('broken')));
+    const closed = expect(worker.closed).rejects.toThrow('broken');
+    await publish(range(10));
+    await world.clock.advanceBy(minutes(1));
+    await closed;
+    expect(runs).toEqual(range(5));
+  });
+});
+
+it('repeats an interrupted batch in order, including the message that was running', async () => {
+  await start({ type: 'key-shared', ordering: 'key' });
+  await publish(range(4), 'a');
+  await world.clock.advanceBy(210);
+  broker.unload('jobs');
+  await world.clock.advanceBy(minutes(1));
+  expect([runs, backlog()]).toEqual([[0, 1, 2, 0, 1, 2, 3], 0]);
+});
