@@ -14,6 +14,7 @@ export class ProducerCache {
   readonly #keys: Map<Publisher, string> = new Map();
   /** The key of the producer that holds a name or exclusive access on a topic. */
   readonly #holders: Map<string, string> = new Map();
+  readonly #exclusive: WeakSet<Publisher> = new WeakSet();
   /** Short stand-ins for schema definitions, which would make keys slow to compare. */
   readonly #schemaNumbers: Map<string, number> = new Map();
 
@@ -35,6 +36,7 @@ export class ProducerCache {
     opening.then(
       (publisher) => {
         if (this.#byKey.get(key) === opening) this.#keys.set(publisher, key);
+        if ((request.accessMode ?? 'shared') !== 'shared') this.#exclusive.add(publisher);
       },
       () => {
         if (this.#byKey.get(key) === opening) this.#byKey.delete(key);
@@ -52,6 +54,9 @@ export class ProducerCache {
   failed(publisher: Publisher, { kind, error }: PublishFailure): void {
     const key = this.#keys.get(publisher);
     if (key === undefined || (kind !== 'destination' && !isClosed(error))) return;
+    // Reopening would take the topic back from the producer that fenced this one.
+    const isFenced = error instanceof TransportError && error.code === 'PRODUCER_FENCED';
+    if (isFenced && this.#exclusive.has(publisher)) return;
     this.#keys.delete(publisher);
     this.#byKey.delete(key);
     containRejection(this.#close(publisher));

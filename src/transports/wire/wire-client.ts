@@ -197,8 +197,8 @@ export class WireClient {
       new ConsumerDeadLetters({
         policy: resolved.deadLetterPolicy,
         subscription: spec.subscription,
-        openPublisher: (topic, initialSubscription) =>
-          this.publisher(topic, { initialSubscription, batching: false, chunking: true }),
+        openPublisher: (topic, initialSubscription, encryptWith?: readonly string[]) =>
+          this.publisher(topic, { initialSubscription, encryptWith, batching: false, chunking: true }),
         acknowledge: (id) => consumer.acknowledge([id]),
       });
     const redelivery = new ConsumerRedelivery(
