@@ -1,6 +1,13 @@
 // Pure state transitions of a workflow record, shared by all stores.
 import { hasEnded } from '../core/records/workflow-journal.js';
-import type { KnownWorkflow, NewWorkflow, WorkflowChange, WorkflowKey, WorkflowRecord } from './workflow-store.js';
+import type {
+  KnownWorkflow,
+  NewWorkflow,
+  WorkflowChange,
+  WorkflowKey,
+  WorkflowRecord,
+  WorkflowVersion,
+} from './workflow-store.js';
 
 /** A record without its wake time, which stores index separately. */
 export type WorkflowState = Omit<WorkflowRecord, 'wakeMs'>;
@@ -30,6 +37,14 @@ export function endsLease(
   hasEventBehind: (seq: number) => boolean,
 ): boolean {
   return hasEnded(status) || (release !== undefined && !hasEventBehind(release.seen));
+}
+
+/** Applies the `versions` filter of a request. */
+export function hasVersion(
+  { name, version }: WorkflowVersion,
+  versions: readonly WorkflowVersion[] | undefined,
+): boolean {
+  return versions?.some((each) => each.name === name && each.version === version) ?? true;
 }
 
 /** Whether a cached workflow is current. The seed detects a reused id. */

@@ -109,7 +109,12 @@ export interface LeaseRequest {
   readonly leaseMs: number;
 }
 
+/** Identifies a workflow definition. */
+export type WorkflowVersion = Pick<WorkflowRecord, 'name' | 'version'>;
+
 export interface AcquireRequest extends LeaseRequest {
+  /** Only workflows with one of these definitions. Ignoring this slows down rolling deploys. @default any */
+  readonly versions?: readonly WorkflowVersion[] | undefined;
   /** Identifies the journal that the owner has cached. @default nothing */
   readonly known?: KnownWorkflow | undefined;
 }
@@ -195,6 +200,8 @@ export interface WorkflowFilter {
 export interface DueQuestion {
   /** Only workflows of these names. */
   readonly names: readonly string[];
+  /** Only workflows with one of these definitions. Ignoring this slows down rolling deploys. @default any */
+  readonly versions?: readonly WorkflowVersion[] | undefined;
   /** The latest wake time to include. */
   readonly beforeMs: number;
   readonly limit: number;
@@ -202,6 +209,22 @@ export interface DueQuestion {
 
 export interface DueWorkflow extends WorkflowKey {
   readonly wakeMs: number;
+}
+
+export interface WorkflowNews {
+  readonly ended: boolean;
+  /** The `seq` of the newest event, or 0. Consumed events may count. */
+  readonly inboxSeq: number;
+}
+
+/** Reports changes made by any process. Reports only reduce latency: they may be repeated, late or lost. */
+export interface WorkflowChanges {
+  /**
+   * Calls `listener` after the workflow ends or receives an event.
+   * @param intervalMs the delay that the caller accepts, for stores that poll
+   * @returns the function that stops watching. Calling it twice is allowed.
+   */
+  watch(key: WorkflowKey, intervalMs: number, listener: (news: WorkflowNews) => void): () => void;
 }
 
 /**
@@ -212,6 +235,8 @@ export interface DueWorkflow extends WorkflowKey {
 export interface WorkflowStore {
   /** For logs and errors, e.g. `sqlite /var/lib/billing/workflows.db`. */
   readonly name: string;
+  /** Without it, workers poll each workflow, and notice changes up to one scan interval later. */
+  readonly changes?: WorkflowChanges | undefined;
   /** Opens the store, creating it if necessary. Each `open` needs one `close`. */
   open(): Promise<void>;
   /** Extra calls are allowed. */

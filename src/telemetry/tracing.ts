@@ -40,7 +40,13 @@ export class Tracing {
     this.#carrier = carrier;
     this.#attributes = new SpanAttributes(options);
     const openSpans = this.#openSpans;
-    this.workflows = new WorkflowTracing({ tracer, carrier, openSpans, redact: options.redact });
+    this.workflows = new WorkflowTracing({
+      tracer,
+      carrier,
+      openSpans,
+      redact: options.redact,
+      traceMode: options.traceMode,
+    });
   }
 
   /**

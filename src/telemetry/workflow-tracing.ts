@@ -28,6 +28,7 @@ export interface WorkflowTracingParts {
   readonly carrier: MessageCarrier;
   readonly openSpans: OpenSpans;
   readonly redact: Redact | undefined;
+  readonly traceMode: 'parent' | 'link';
 }
 
 /** Results that mark the span as an error. */
@@ -79,7 +80,15 @@ export class WorkflowTracing {
     const attributes = { [names.WORKFLOW_NAME]: workflow, [names.WORKFLOW_ID]: id };
     const span = tracer.startSpan(`${kind} ${workflow}`, { kind: SpanKind.PRODUCER, attributes }, parent);
     span.end();
-    return carrier.inject(trace.setSpan(parent, span), {});
+    if (this.#parts.traceMode === 'parent' || kind !== 'start') return carrier.inject(trace.setSpan(parent, span), {});
+    const links = [{ context: span.spanContext() }];
+    const root = tracer.startSpan(
+      `create ${workflow}`,
+      { kind: SpanKind.CONSUMER, attributes, links, root: true },
+      parent,
+    );
+    root.end();
+    return carrier.inject(trace.setSpan(parent, root), {});
   }
 
   #startStep({ command, name, attempt }: StepStart, workflow: Attributes, parent: Context): StepObserver {

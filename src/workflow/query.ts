@@ -1,10 +1,11 @@
-// Answers a query by replaying the workflow's journal. No commands are performed.
+// Answers a query by replaying the workflow's journal and then its pending events. No commands are performed.
 import { toError } from '../core/base/errors.js';
 import type { WorkflowKey } from '../ports/workflow-store.js';
 import { Execution } from './replay/execution.js';
 import { plainValue } from './define/plain-value.js';
 import { checkedStored } from './define/planned-workflow.js';
 import { WorkflowError, keyOf } from './define/workflow-errors.js';
+import { Inbox } from './worker/inbox.js';
 import type { WorkflowMachine } from './workflow-machine.js';
 
 export async function answerOf(machine: WorkflowMachine, key: WorkflowKey, name: string): Promise<unknown> {
@@ -20,6 +21,7 @@ export async function answerOf(machine: WorkflowMachine, key: WorkflowKey, name:
   const execution = new Execution(workflow, snapshot.record, machine);
   await execution.replay(snapshot.journal);
   if (execution.problem !== undefined) throw execution.problem;
+  await applyPendingEvents(execution, new Inbox(snapshot.inbox), machine);
   const answer = execution.queries.get(name);
   if (answer === undefined) {
     const known = [...execution.queries.keys()].join(', ') || 'none';
@@ -37,4 +39,18 @@ export async function answerOf(machine: WorkflowMachine, key: WorkflowKey, name:
   if ('value' in checked) return checked.value;
   const message = `query ${JSON.stringify(name)} of workflow ${keyOf(key)} does not match its schema: ${checked.problem}`;
   throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, about);
+}
+
+/** Makes a signal visible to its sender before a worker has recorded it. */
+async function applyPendingEvents(
+  execution: Execution,
+  inbox: Inbox,
+  { clock, random }: WorkflowMachine,
+): Promise<void> {
+  if (inbox.has('terminate')) return;
+  while (!execution.isOver) {
+    const taken = await inbox.next(execution, { nowMs: clock.now(), random });
+    if (taken === undefined) return;
+    if (taken.entry !== undefined) await execution.apply(taken.entry);
+  }
 }

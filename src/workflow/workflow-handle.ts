@@ -35,8 +35,7 @@ export interface WorkflowHandle<Out = unknown> {
   readonly name: string;
   readonly id: string;
   /**
-   * Waits for the workflow's result. Resolves immediately when the workflow ends on this worker, otherwise within one
-   * scan interval.
+   * Waits for the workflow's result. Keeps waiting while the store is down.
    * @throws WorkflowError WORKFLOW_FAILED, WORKFLOW_CANCELLED or WORKFLOW_TERMINATED; WORKFLOW_NOT_FOUND if the
    * workflow was purged before its result was read
    * @throws PulseworkError CALL_TIMED_OUT after `timeoutMs`; ALREADY_CLOSED if the runtime closes first
@@ -52,7 +51,7 @@ export interface WorkflowHandle<Out = unknown> {
   terminate(): Promise<void>;
   /** Resumes a stuck workflow; see `Workflows.resume`. */
   resume(): Promise<void>;
-  /** Returns the current state, or undefined until a worker has processed the start. */
+  /** Returns the current state, or undefined if the workflow does not exist. */
   describe(): Promise<WorkflowRecord | undefined>;
   /** Returns the record and journal. @throws WorkflowError WORKFLOW_NOT_FOUND */
   history(): Promise<WorkflowHistory>;
@@ -64,6 +63,9 @@ export interface WorkflowHandle<Out = unknown> {
    */
   events(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterableIterator<WorkflowProgress>;
 }
+
+/** The shortest interval between reads after a store error, or if the store does not report changes. */
+const MIN_POLL_MS = 50;
 
 /** Implements `WorkflowHandle.result`. */
 export async function resultOf(
@@ -77,62 +79,58 @@ export async function resultOf(
   check.throwIfAny();
   const { clock } = machine;
   let wasThere = false;
-  const untilMs = options.timeoutMs === undefined ? Infinity : clock.elapsedMs() + options.timeoutMs;
-  for (;;) {
-    const pause = pauseUntilEnd(machine, key, Math.min(untilMs, clock.elapsedMs() + machine.scanIntervalMs));
-    const record = await machine
-      .storeOnce('reading a workflow', (store) => store.get(key))
-      .catch((error: unknown) => pause.failed(error));
-    if (record !== undefined && hasEnded(record.status)) {
-      pause.cancel();
-      return ended(machine, record, record.status);
-    }
-    if (record === undefined && wasThere) {
-      pause.cancel();
-      const message = `workflow ${keyOf(key)} was purged: it ended more than \`retentionMs\` ago`;
-      throw new WorkflowError('WORKFLOW_NOT_FOUND', message, { workflow: key });
-    }
-    wasThere = record !== undefined;
-    if (clock.elapsedMs() >= untilMs) {
-      pause.cancel();
-      throw new PulseworkError('CALL_TIMED_OUT', `workflow ${keyOf(key)} did not end within ${options.timeoutMs} ms`);
-    }
-    if ((await pause.over) === 'closed')
-      throw new PulseworkError(
-        'ALREADY_CLOSED',
-        `stopped waiting for workflow ${keyOf(key)}: the runtime is closed; the workflow can continue on another worker`,
-      );
-  }
-}
-
-interface Pause {
-  readonly over: Promise<'look' | 'closed'>;
-  cancel(): void;
-  failed(error: unknown): never;
-}
-
-/** Call before reading the store, so that a concurrent completion is not missed. */
-function pauseUntilEnd(machine: WorkflowMachine, { name, id }: WorkflowKey, untilMs: number): Pause {
-  let settle: (why: 'look' | 'closed') => void = () => undefined;
-  const over = new Promise<'look' | 'closed'>((resolve) => (settle = resolve));
-  const unwatch = machine.watch((ended) => {
-    if (ended === undefined) settle('closed');
-    else if (ended.name === name && ended.id === id) settle('look');
-  });
-  const timer = machine.clock.setTimer(Math.max(0, untilMs - machine.clock.elapsedMs()), () => settle('look'));
-  const cancel = (): void => {
-    unwatch();
+  const startedMs = clock.elapsedMs();
+  const untilMs = startedMs + (options.timeoutMs ?? Infinity);
+  let cause: unknown;
+  let isAwake = false;
+  let resume: (() => void) | undefined;
+  const wake = (): void => {
+    isAwake = true;
+    resume?.();
+  };
+  const pause = async (delayMs: number): Promise<void> => {
+    const timer = clock.setTimer(Math.max(0, Math.min(delayMs, untilMs - clock.elapsedMs())), wake);
+    if (!isAwake) await new Promise<void>((resolve) => (resume = resolve));
+    isAwake = false;
     timer.cancel();
   };
-  void over.then(cancel);
-  return {
-    over,
-    cancel,
-    failed: (error) => {
-      cancel();
-      throw error;
-    },
-  };
+  // Watch before reading, so that a concurrent completion is not missed.
+  const unwatch = machine.ends.watch(key, wake);
+  try {
+    while (!machine.ends.isClosed) {
+      cause = undefined;
+      const record = await machine
+        .storeOnce('reading a workflow', (store) => store.get(key))
+        .catch((error: unknown) => void (cause = error));
+      if (record !== undefined && hasEnded(record.status)) return await ended(machine, record, record.status);
+      if (record !== undefined) wasThere = true;
+      else if (wasThere && cause === undefined) throw purged(key);
+      if (clock.elapsedMs() >= untilMs)
+        throw new PulseworkError(
+          'CALL_TIMED_OUT',
+          `workflow ${keyOf(key)} did not end within ${options.timeoutMs} ms`,
+          { cause },
+        );
+      await pause(readIntervalMs(machine, clock.elapsedMs() - startedMs, cause !== undefined));
+    }
+  } finally {
+    unwatch();
+  }
+  throw new PulseworkError(
+    'ALREADY_CLOSED',
+    `stopped waiting for workflow ${keyOf(key)}: the runtime is closed; the workflow can continue on another worker`,
+  );
+}
+
+/** Without notifications, polling adds at most a tenth to the time waited. */
+function readIntervalMs({ changes, scanIntervalMs }: WorkflowMachine, waitedMs: number, hasFailed: boolean): number {
+  if (changes !== undefined && !hasFailed) return scanIntervalMs;
+  return Math.min(scanIntervalMs, Math.max(MIN_POLL_MS, waitedMs / 10));
+}
+
+function purged(workflow: WorkflowKey): WorkflowError {
+  const message = `workflow ${keyOf(workflow)} was purged: it ended more than \`retentionMs\` ago`;
+  return new WorkflowError('WORKFLOW_NOT_FOUND', message, { workflow });
 }
 
 async function ended(machine: WorkflowMachine, record: WorkflowRecord, status: WorkflowStatus): Promise<unknown> {

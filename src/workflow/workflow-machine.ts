@@ -1,6 +1,6 @@
 // The runtime extension behind `Workflows`. Connects the store, activations, relay and event handlers.
 import { PulseworkError, toError } from '../core/base/errors.js';
-import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowVersion, WorkflowRecord, WorkflowStore } from '../ports/workflow-store.js';
 import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
 import { OperationStalls } from '../runtime/base/operation-stalls.js';
 import { PortCalls } from '../runtime/base/port-calls.js';
@@ -16,6 +16,12 @@ import type { OutgoingRowsOptions } from './worker/outgoing-rows.js';
 import type { BoundWorkflows } from './define/workflow-plans.js';
 import type { PlannedWorkflow } from './define/planned-workflow.js';
 import { ProgressFeed } from './worker/progress-feed.js';
+import { EndWatchers } from './end-watchers.js';
+import { WAKE_ONLY } from './events/marker-event.js';
+import { DirectEvents } from './worker/direct-events.js';
+import type { IntakeParts } from './worker/event-intake.js';
+import { MarkerPublisher } from './worker/marker-publisher.js';
+import { StrandedWorkflows } from './worker/stranded-workflows.js';
 import { Relay } from './worker/relay.js';
 import { WorkflowCounts } from './worker/workflow-counts.js';
 import { WorkflowTelemetry } from './worker/workflow-telemetry.js';
@@ -25,11 +31,10 @@ import type { ResolvedWorkflowsOptions } from './workflows-options.js';
 const BEATS_PER_LEASE = 3;
 /** A failed store call is retried by the next scan at the latest. Its stall waits this much longer for that. */
 const RETRY_MARGIN_MS = 10_000;
-const BLOCKED_PAGE = 100;
 /** Caps warnings about unregistered children, in case their names are generated dynamically. */
 const MAX_CHILD_WARNINGS = 100;
 
-export class WorkflowMachine implements ActivationParts, RuntimeExtension {
+export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExtension {
   readonly clock: ActivationParts['clock'];
   readonly logger: ActivationParts['logger'];
   readonly promiseScope: ActivationParts['promiseScope'];
@@ -44,6 +49,11 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
   readonly outgoing: OutgoingRowsOptions;
   readonly handlers: RuntimeExtension['handlers'];
   readonly names: readonly string[];
+  readonly registered: readonly WorkflowVersion[];
+  readonly changes: ActivationParts['changes'];
+  readonly ends: EndWatchers;
+  readonly directEvents: DirectEvents = new DirectEvents(this);
+  readonly #markers: MarkerPublisher;
   readonly #options: ResolvedWorkflowsOptions;
   readonly #bound: BoundWorkflows;
   readonly #calls: PortCalls;
@@ -54,12 +64,15 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
   /** Unregistered child workflow names that were already logged. */
   readonly #unregisteredChildren = new Set<string>();
   #releaseGlobals: (() => void) | undefined;
-  /** Callers waiting for a workflow to end. */
-  readonly #watchers = new Set<(key: WorkflowKey | undefined) => void>();
 
   constructor(options: ResolvedWorkflowsOptions, bound: BoundWorkflows, context: ExtensionContext) {
     const { clock, logger, environment, callTimeoutMs, transport } = context.options;
     const { leaseMs, scanIntervalMs, concurrency, retentionMs } = options;
+    if (transport.isVolatile === true && options.store.name !== 'memory')
+      logger.warn(
+        'the workflow store is durable, but the broker is in memory: a restart loses published messages and remote step requests; use embedded({ store: sqliteStore({ path }) })',
+        { store: options.store.name },
+      );
     this.clock = clock;
     this.logger = logger;
     this.leaseMs = leaseMs;
@@ -72,6 +85,10 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
     this.heartbeatMs = Math.min(leaseMs / BEATS_PER_LEASE, scanIntervalMs);
     this.owner = `${environment.host}:${environment.processId}-${this.newSeed()}`;
     this.names = [...new Set(bound.workflows.map(({ name }) => name))];
+    this.registered = bound.workflows.map(({ name, options: { version } }) => ({ name, version }));
+    this.changes = options.store.changes;
+    this.ends = new EndWatchers(this.changes);
+    this.#markers = new MarkerPublisher(context, this.owner);
     this.#options = options;
     const guard = options.globalGuard ?? context.globalGuard;
     this.promiseScope = guard.promiseScope;
@@ -85,7 +102,11 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
     this.#relay = new Relay({
       parts: this,
       stalls: context.stalls,
-      publish: (pending) => context.publishers.publishAll([pending], undefined),
+      publish: (pending) =>
+        this.directEvents.relay(pending).then(
+          (left) => left && context.publishers.publishAll([left], undefined),
+          (error: unknown) => ({ kind: 'passing', error: toError(error), topic: pending.topic }),
+        ),
     });
     const { names } = this;
     this.#counts = new WorkflowCounts({
@@ -95,24 +116,22 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
       telemetry: this.telemetry,
       names,
     });
+    const stranded = new StrandedWorkflows(this, (key, terminates) => this.wake(key, terminates));
     const onScan = (): void => {
+      void stranded.check();
       this.#relay.wake();
       this.#counts.look();
     };
-    this.#activations = new Activations({ parts: this, names, concurrency, scanIntervalMs, retentionMs, onScan });
-    this.handlers = names.map((name) =>
-      eventHandler(name, {
-        store: (what, call) => this.store(what, call),
-        clock,
-        logger,
-        newSeed: () => this.newSeed(),
-        feed: this.feed,
-        telemetry: this.telemetry,
-        storeName: options.store.name,
-        versions: this.versions(name),
-        onEvent: (key) => this.#activations.wake(key),
-      }),
-    );
+    this.#activations = new Activations({ parts: this, concurrency, scanIntervalMs, retentionMs, onScan });
+    this.handlers = names.map((name) => eventHandler(name, this));
+  }
+
+  get storeName(): string {
+    return this.#options.store.name;
+  }
+
+  get retentionMs(): number {
+    return this.#options.retentionMs;
   }
 
   get scanIntervalMs(): number {
@@ -126,7 +145,6 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
       leaseMs: this.leaseMs,
     });
     this.#activations.start();
-    void this.#retryBlocked();
   }
 
   async drain(): Promise<void> {
@@ -160,7 +178,8 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
     this.feed.close();
     this.#counts.close();
     this.#releaseGlobals?.();
-    for (const watcher of this.#watchers) watcher(undefined);
+    this.#markers.close();
+    this.ends.close();
   }
 
   store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
@@ -226,30 +245,19 @@ export class WorkflowMachine implements ActivationParts, RuntimeExtension {
   }
 
   onEnded(key: WorkflowKey): void {
-    for (const watcher of this.#watchers) watcher(key);
+    this.ends.ended(key);
   }
 
-  /** @param onEnd called for each workflow that ends on this worker, and with undefined on close */
-  watch(onEnd: (key: WorkflowKey | undefined) => void): () => void {
-    this.#watchers.add(onEnd);
-    return () => void this.#watchers.delete(onEnd);
+  wake(key: WorkflowKey, terminates: boolean): void {
+    this.#activations.wake(key, terminates);
   }
 
-  /** Retries blocked workflows, because this deploy may fix them. Any that are missed are retried later. */
-  async #retryBlocked(): Promise<void> {
-    try {
-      for (const name of this.names) {
-        let after: WorkflowRecord | undefined;
-        do {
-          const filter = { name, status: 'blocked', after, limit: BLOCKED_PAGE } as const;
-          const page = await this.storeOnce('listing blocked workflows', (store) => store.list(filter));
-          for (const { id } of page) this.#activations.wake({ name, id });
-          after = page.length === BLOCKED_PAGE ? page.at(-1) : undefined;
-        } while (after !== undefined);
-      }
-    } catch (error) {
-      this.logger.warn('blocked workflows could not be listed', { error: toError(error) });
-    }
+  dispatch(key: WorkflowKey, terminates: boolean): void {
+    if (!this.names.includes(key.name) || !this.#activations.accept(key, terminates)) this.sendMarker(key, WAKE_ONLY);
+  }
+
+  sendMarker(key: WorkflowKey, sentMs: number): void {
+    void this.#markers.send(key, sentMs);
   }
 }
 

@@ -24,7 +24,11 @@ export interface WorkflowsOptions {
   readonly definitions: readonly GivenDefinition[];
   /** Creates class instances, for example `inversifyResolver(container)`. @default `new WorkflowClass()` */
   readonly resolve?: HandlerResolver | undefined;
-  /** Maximum active workflows on this worker. Waiting workflows do not count. @default 100 */
+  /**
+   * Maximum active workflows on this worker. Waiting workflows do not count. Each workflow type can always run a tenth
+   * of this number, even if other types occupy the rest.
+   * @default 100
+   */
   readonly concurrency?: number | undefined;
   /** How long an unresponsive worker keeps a workflow before another can take over. @default 30 s */
   readonly leaseMs?: number | undefined;

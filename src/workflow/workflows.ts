@@ -1,4 +1,4 @@
-// The public workflow client. Changes are published as events; reads go directly to the store.
+// The public workflow client. Changes are sent as events; reads go directly to the store.
 import { describeValue } from '../core/base/errors.js';
 import type { PulseworkError } from '../core/base/errors.js';
 import { WORKFLOW_STATUSES } from '../core/records/workflow-journal.js';
@@ -7,9 +7,10 @@ import type { WorkflowFilter, WorkflowKey, WorkflowRecord } from '../ports/workf
 import { extenderOf, shareResolver } from '../runtime/extension.js';
 import type { WorkflowInput, WorkflowReference, WorkflowResult } from './define/definition.js';
 import { referencedName } from './define/definition.js';
-import type { EventMessage } from './events/event-message.js';
-import { isStringMap, eventTopic } from './events/event-message.js';
+import { isStringMap } from './events/event-message.js';
+import { EventSender } from './event-sender.js';
 import { followed } from './follow.js';
+import { openStore } from './open-store.js';
 import { answerOf } from './query.js';
 import { plainValue } from './define/plain-value.js';
 import { checkedValue } from './define/planned-workflow.js';
@@ -43,7 +44,7 @@ export class Workflows {
    * Opens the store and subscriptions, and resumes stored workflows. Leaves nothing open if it fails. Concurrent
    * calls on one runtime take effect one after the other. A drain cancels a call in progress with ILLEGAL_STATE.
    * @throws ConfigurationError listing every problem in the options and definitions
-   * @throws PulseworkError START_FAILED, ILLEGAL_STATE
+   * @throws PulseworkError START_FAILED, ILLEGAL_STATE; CALL_TIMED_OUT if the store does not open within `callTimeoutMs`
    * @example
    * const workflows = await Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: [checkout] });
    */
@@ -54,7 +55,7 @@ export class Workflows {
     let opened: { close(): Promise<void> }[] = [resolver];
     try {
       const bound = await bindWorkflows(resolved.unbound, resolver);
-      await resolved.store.open();
+      await openStore(resolved.runtime, resolved.store);
       opened.push(resolved.store);
       let machine!: WorkflowMachine;
       await extenderOf(resolved.runtime)?.((context) => {
@@ -69,17 +70,17 @@ export class Workflows {
     }
   }
 
-  readonly #runtime: WorkflowsOptions['runtime'];
+  readonly #sender: EventSender;
   readonly #machine: WorkflowMachine;
 
   private constructor({ runtime }: Pick<WorkflowsOptions, 'runtime'>, machine: WorkflowMachine) {
-    this.#runtime = runtime;
+    this.#sender = new EventSender(runtime, machine);
     this.#machine = machine;
   }
 
   /**
-   * Starts a workflow on any available worker. Resolves once the broker confirms the start event. Has no effect if a
-   * workflow with this name and id exists, even a finished one.
+   * Starts a workflow on any available worker. Resolves once the workflow is stored or, while the store is down,
+   * once the broker confirms the start. Has no effect if a workflow with this name and id exists, even a finished one.
    * @throws WorkflowError WORKFLOW_VALUE_INVALID, or WORKFLOW_NOT_FOUND if the name is not registered
    * @throws the same errors as `publish`
    * @example
@@ -96,7 +97,14 @@ export class Workflows {
     if ('problem' in checked) throw invalid(key, `its input does not match the schema: ${checked.problem}`);
     const input = plainValue(options.input, `the input of workflow ${keyOf(key)}`);
     const { attributes } = options;
-    await this.#send(key, { v: 1, id: key.id, kind: 'start', version: newest?.options.version, input, attributes });
+    await this.#sender.send(key, {
+      v: 1,
+      id: key.id,
+      kind: 'start',
+      version: newest?.options.version,
+      input,
+      attributes,
+    });
     return this.handle(workflow, key.id);
   }
 
@@ -119,7 +127,7 @@ export class Workflows {
   }
 
   /**
-   * Sends a signal to `flow.signal`. Resolves once the broker confirms it. A signal that arrives before the workflow
+   * Sends a signal to `flow.signal`. Resolves once it is durable, like `start`. A signal that arrives before the workflow
    * starts is kept for 24 hours. A signal that arrives after it ends is dropped.
    * @throws WorkflowError WORKFLOW_VALUE_INVALID if the newest definition rejects the signal name or payload
    * @example
@@ -149,7 +157,7 @@ export class Workflows {
     if ('problem' in checked) throw invalid(key, `signal ${JSON.stringify(name)}: ${checked.problem}`);
     const plain = plainValue(payload, `signal ${JSON.stringify(name)}`);
     const eventId = options.eventId ?? this.#newId();
-    await this.#send(key, { v: 1, id, kind: 'signal', eventId, name, payload: plain });
+    await this.#sender.send(key, { v: 1, id, kind: 'signal', eventId, name, payload: plain });
   }
 
   /**
@@ -178,7 +186,7 @@ export class Workflows {
     return this.#tell(workflow, id, 'resume');
   }
 
-  /** Returns the current state, or undefined if the workflow does not exist or its start is not processed yet. */
+  /** Returns the current state, or undefined if the workflow does not exist. */
   async describe(workflow: WorkflowReference, id: string): Promise<WorkflowRecord | undefined> {
     const key = this.#keyOf(workflow, id);
     return this.#machine.storeOnce('reading a workflow', (store) => store.get(key));
@@ -223,11 +231,7 @@ export class Workflows {
   }
 
   #tell(workflow: WorkflowReference, id: string, kind: 'cancel' | 'terminate' | 'resume'): Promise<void> {
-    return this.#send(this.#keyOf(workflow, id), { v: 1, id, kind, eventId: this.#newId() });
-  }
-
-  async #send(key: WorkflowKey, event: EventMessage): Promise<void> {
-    await this.#runtime.publisher(eventTopic(key.name)).publish(event, { key: key.id });
+    return this.#sender.send(this.#keyOf(workflow, id), { v: 1, id, kind, eventId: this.#newId() });
   }
 
   #startKey(workflow: WorkflowReference, options: StartOptions): WorkflowKey {

@@ -13,6 +13,8 @@ import type {
   NewWorkflow,
   OutgoingRequest,
   TakenOutgoing,
+  WorkflowChanges,
+  WorkflowNews,
   WorkflowEvent,
   WorkflowFilter,
   WorkflowKey,
@@ -23,7 +25,7 @@ import type {
   WriteAnswer,
 } from '../../ports/workflow-store.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
-import { endsLease, isStill } from '../../ports/workflow-state.js';
+import { endsLease, hasVersion, isStill } from '../../ports/workflow-state.js';
 import type { KeptSignals, KeptWorkflow, Wake } from './kept-workflow.js';
 import { changeWorkflow, compareWakes, keyText, matches, newWorkflow, recordOf, wakeOf } from './kept-workflow.js';
 import { OutgoingQueue } from './outgoing-queue.js';
@@ -37,6 +39,8 @@ export function memoryWorkflowStore(): WorkflowStore {
 
 class InMemory implements WorkflowStore {
   readonly name = 'memory';
+  readonly changes: WorkflowChanges = { watch: (key, _intervalMs, listener) => this.#watch(keyText(key), listener) };
+  readonly #listeners: Map<string, Set<(news: WorkflowNews) => void>> = new Map();
   readonly #workflows = new Map<string, KeptWorkflow>();
   /** Signals for workflows that have not started. */
   readonly #signals = new Map<string, KeptSignals>();
@@ -80,6 +84,7 @@ class InMemory implements WorkflowStore {
     if (kept.eventIds.has(event.eventId)) return 'known';
     this.#put(kept, arrived);
     this.#setWakeTime(kept, Math.max(nowMs, kept.leaseUntilMs));
+    this.#notify(key, { ended: false, inboxSeq: arrived.seq });
     return 'added';
   }
 
@@ -87,6 +92,7 @@ class InMemory implements WorkflowStore {
     this.#requireOpen();
     const kept = this.#workflows.get(keyText(key));
     if (kept === undefined || hasEnded(kept.state.status) || kept.leaseUntilMs > lease.nowMs) return undefined;
+    if (!hasVersion(kept.state, lease.versions)) return undefined;
     kept.epoch += 1;
     kept.owner = lease.owner;
     kept.leaseUntilMs = lease.nowMs + lease.leaseMs;
@@ -128,15 +134,16 @@ class InMemory implements WorkflowStore {
     this.#outgoing.add(key, structuredClone(write.outgoing));
     const answer = { writeVersion: ++kept.writeVersion, released: this.#released(kept, write) };
     kept.lastWrite = { epoch: write.epoch, answer };
+    if (hasEnded(kept.state.status)) this.#notify(key, { ended: true, inboxSeq: 0 });
     return answer;
   }
 
-  async due({ names, beforeMs, limit }: DueQuestion): Promise<readonly DueWorkflow[]> {
+  async due({ names, versions, beforeMs, limit }: DueQuestion): Promise<readonly DueWorkflow[]> {
     this.#requireOpen();
     const found: DueWorkflow[] = [];
     for (const { wakeMs, kept } of this.#wakes.from(() => true)) {
       if (found.length === limit || wakeMs > beforeMs) break;
-      if (names.includes(kept.key.name)) found.push({ ...kept.key, wakeMs });
+      if (names.includes(kept.key.name) && hasVersion(kept.state, versions)) found.push({ ...kept.key, wakeMs });
     }
     return found;
   }
@@ -199,6 +206,18 @@ class InMemory implements WorkflowStore {
       if (kept.events.length === 0) this.#signals.delete(text);
     }
     return purged;
+  }
+
+  #watch(text: string, listener: (news: WorkflowNews) => void): () => void {
+    const listeners = this.#listeners.get(text) ?? new Set();
+    this.#listeners.set(text, listeners.add(listener));
+    return () => {
+      if (listeners.delete(listener) && listeners.size === 0) this.#listeners.delete(text);
+    };
+  }
+
+  #notify(key: WorkflowKey, news: WorkflowNews): void {
+    for (const listener of this.#listeners.get(keyText(key)) ?? []) listener(news);
   }
 
   #keep(key: WorkflowKey, event: InboxEvent, untilMs: number): 'added' | 'known' {

@@ -1,6 +1,7 @@
 // Detects, creates and migrates the Pulsework schema. Safe when several processes start at once.
 import { PulseworkError } from '../../core/base/errors.js';
 import type { PostgresQuerier } from './postgres-client.js';
+import { postgresError } from './postgres-errors.js';
 
 /**
  * Migration n upgrades version n to n + 1; version 0 is an empty schema. Unqualified names resolve to that schema.
@@ -159,7 +160,11 @@ export async function migrate(
     await client.query('COMMIT');
   } catch (error) {
     await client.query('ROLLBACK').catch(() => undefined);
-    throw error;
+    // A missing index only costs speed, so a user without DDL privileges can still upgrade.
+    const lacksOnlyIndexes =
+      seen.version === migrations.length &&
+      additions.slice(seen.additions).every((sql) => sql.startsWith('CREATE INDEX'));
+    if (!lacksOnlyIndexes || postgresError(name, 'migrating', error).code !== 'STORE_NOT_WRITABLE') throw error;
   }
 }
 
@@ -185,7 +190,12 @@ async function applyMigrations(
   await client.query('UPDATE format SET version = $1', [migrations.length]);
 }
 
-async function applyAdditions(client: PostgresQuerier, schema: string, applied: number, additions: readonly string[]): Promise<void> {
+async function applyAdditions(
+  client: PostgresQuerier,
+  schema: string,
+  applied: number,
+  additions: readonly string[],
+): Promise<void> {
   await client.query(`SET LOCAL search_path = ${quotedName(schema)}`);
   for (const addition of additions.slice(applied)) await client.query(addition);
   await client.query('ALTER TABLE format ADD COLUMN IF NOT EXISTS additions integer');
@@ -209,7 +219,8 @@ async function checkedFormat(
     throw unknownFormat(name, 'the schema contains tables that Pulsework did not create; set another "schema"');
   const found = await client.query(`SELECT * FROM ${quotedName(schema)}.format`);
   const version = Number(found.rows[0]?.['version']);
-  if (!Number.isInteger(version)) throw unknownFormat(name, 'the "format" table was not created by Pulsework; set another "schema"');
+  if (!Number.isInteger(version))
+    throw unknownFormat(name, 'the "format" table was not created by Pulsework; set another "schema"');
   if (version > migrations.length)
     throw unknownFormat(
       name,

@@ -6,6 +6,7 @@ import { toError } from '../../core/base/errors.js';
 import { SharedOpening } from '../../core/records/shared-opening.js';
 import { storedText } from '../../core/records/stored-text.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
+import { PolledWorkflowChanges } from '../../ports/workflow-changes.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
 import type {
   AcquireRequest,
@@ -17,9 +18,11 @@ import type {
   NewWorkflow,
   OutgoingRequest,
   TakenOutgoing,
+  WorkflowChanges,
   WorkflowEvent,
   WorkflowFilter,
   WorkflowKey,
+  WorkflowNews,
   WorkflowRecord,
   WorkflowSnapshot,
   WorkflowStore,
@@ -39,6 +42,7 @@ const UNIQUE_VIOLATION = '23505';
 
 export class PostgresWorkflowStore implements WorkflowStore {
   readonly name: string;
+  readonly changes: WorkflowChanges;
   readonly #database: PostgresDatabase;
   readonly #schema: string;
   readonly #statements: WorkflowStatements;
@@ -46,6 +50,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   readonly #opening: SharedOpening;
 
   constructor(database: PostgresDatabase, schema: string) {
+    this.changes = new PolledWorkflowChanges(database.clock, (keys) => this.#news(keys));
     this.name = database.name;
     this.#database = database;
     this.#schema = schema;
@@ -133,8 +138,8 @@ export class PostgresWorkflowStore implements WorkflowStore {
     return answerOf(last);
   }
 
-  async due({ names, beforeMs, limit }: DueQuestion): Promise<readonly DueWorkflow[]> {
-    const rows = await this.#query('scanning for due workflows', this.#statements.due(names, beforeMs, limit));
+  async due(question: DueQuestion): Promise<readonly DueWorkflow[]> {
+    const rows = await this.#query('scanning for due workflows', this.#statements.due(question));
     return rows.map((row) => {
       const { name, id } = JSON.parse(String(row['beginning'])) as WorkflowKey;
       return { name, id, wakeMs: Number(row['wake_ms']) };
@@ -188,6 +193,15 @@ export class PostgresWorkflowStore implements WorkflowStore {
     await this.#query(doing, this.#statements.purgeSignals(times.nowMs));
     const [row] = await this.#query(doing, this.#statements.purge(times.endedBeforeMs, times.limit));
     return Number(row?.['purged']);
+  }
+
+  async #news(keys: readonly WorkflowKey[]): Promise<readonly (WorkflowNews | undefined)[]> {
+    const texts = keys.map(workflowKey);
+    const rows = await this.#query('watching workflows', this.#statements.news(texts));
+    const byKey = new Map(
+      rows.map((row) => [row['key'], { ended: row['ended_ms'] !== null, inboxSeq: Number(row['last_event']) }]),
+    );
+    return texts.map((text) => byKey.get(text));
   }
 
   async #isAppended(statement: Statement): Promise<boolean> {

@@ -3,6 +3,7 @@
 // the workflow row: epoch, version, lease expiry and the last event number.
 import type {
   AcquireRequest,
+  DueQuestion,
   OutgoingRequest,
   WorkflowChange,
   WorkflowFilter,
@@ -107,7 +108,7 @@ export class WorkflowStatements {
    * Returns a row with the journal and inbox if the lease was acquired. `is_current` is false if a concurrent statement
    * changed them. Omits the journal if the caller has it cached.
    */
-  acquire(key: WorkflowKey, { owner, nowMs, leaseMs, known }: AcquireRequest): Statement {
+  acquire(key: WorkflowKey, { owner, nowMs, leaseMs, known, versions }: AcquireRequest): Statement {
     const { list: values, put } = new Values();
     const named = put(workflowKey(key), 'text');
     const now = put(nowMs, 'double precision');
@@ -115,7 +116,7 @@ export class WorkflowStatements {
     const [version, seed] = [put(known?.writeVersion ?? null, 'bigint'), put(json(known?.seed), 'text')];
     const text = `WITH held AS (
         UPDATE ${this.workflows} SET epoch = epoch + 1, owner = ${put(storedText(owner), 'text')}, until_ms = ${until}, wake_ms = ${until}
-        WHERE key = ${named} AND ended_ms IS NULL AND until_ms <= ${now}
+        WHERE key = ${named} AND ended_ms IS NULL AND until_ms <= ${now} AND ${versionFilter(versions, put)}
         RETURNING number, epoch, write_version, last_event, ${RECORD_COLUMNS}),
       seen AS (
         SELECT w.number, w.write_version AS version, w.last_event AS event, ${inboxText(this.#events, 'w.number')},
@@ -194,10 +195,20 @@ export class WorkflowStatements {
     return { text, values: [workflowKey(key)] };
   }
 
-  due(names: readonly string[], beforeMs: number, limit: number): Statement {
+  due({ names, versions, beforeMs, limit }: DueQuestion): Statement {
+    const { list: values, put } = new Values();
     const text = `SELECT beginning, wake_ms FROM ${this.workflows}
-      WHERE wake_ms IS NOT NULL AND wake_ms <= $2 AND name = ANY ($1::text[]) ORDER BY wake_ms, name, id LIMIT $3`;
-    return { text, values: [names.map(storedText), beforeMs, limit] };
+      WHERE wake_ms IS NOT NULL AND wake_ms <= ${put(beforeMs, 'double precision')}
+        AND name = ANY (${put(names.map(storedText), 'text[]')}) AND ${versionFilter(versions, put)}
+      ORDER BY wake_ms, name, id LIMIT ${put(limit, 'bigint')}`;
+    return { text, values };
+  }
+
+  news(keys: readonly string[]): Statement {
+    return {
+      text: `SELECT key, ended_ms, last_event FROM ${this.workflows} WHERE key = ANY ($1::text[])`,
+      values: [keys],
+    };
   }
 
   hasOutgoing(owner: string, nowMs: number): Statement {
@@ -324,6 +335,13 @@ export class WorkflowStatements {
   #newestEvent(workflow: string): string {
     return `coalesce((SELECT max(e.seq) FROM ${this.#events} e WHERE e.workflow = ${workflow}.number), 0)`;
   }
+}
+
+function versionFilter(versions: DueQuestion['versions'], put: Values['put']): string {
+  if (versions === undefined) return 'true';
+  const wanted = versions.map(({ name, version }) => `${version}/${storedText(name)}`);
+  // With `= ANY`, the planner would expect few matches and might sort all due rows instead of following the wake index.
+  return `array_position(${put(wanted, 'text[]')}, version || '/' || name) IS NOT NULL`;
 }
 
 function outgoingKey({ name, id }: WorkflowKey): string {

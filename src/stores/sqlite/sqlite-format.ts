@@ -92,7 +92,10 @@ export interface SqliteFormat {
 export function fileFormat(migrations: readonly string[] = MIGRATIONS, additions: Additions = ADDITIONS): SqliteFormat {
   return {
     check: (connection, name) => checkFormat(connection, name, migrations),
-    migrate: (connection, name) => {migrate(connection, name, migrations); applyAdditions(connection, additions);},
+    migrate: (connection, name) => {
+      migrate(connection, name, migrations);
+      applyAdditions(connection, additions);
+    },
   };
 }
 
@@ -102,7 +105,10 @@ function checkFormat(connection: SqliteConnection, name: string, migrations: rea
   if (applicationId !== APPLICATION_ID) {
     const isEmpty = connection.prepare('SELECT 1 FROM sqlite_schema LIMIT 1').get() === undefined;
     if (!isEmpty || applicationId !== 0 || version !== 0)
-      throw unknownFormat(name, 'the database was not created by Pulsework; use another path, or move the file away to start with an empty store');
+      throw unknownFormat(
+        name,
+        'the database was not created by Pulsework; use another path, or move the file away to start with an empty store',
+      );
   }
   if (version > migrations.length)
     throw unknownFormat(

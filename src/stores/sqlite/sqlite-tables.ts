@@ -116,16 +116,20 @@ const TABLE_ADDITIONS: Additions = {
 };
 
 /** Leaves all other tables untouched. */
-export function tablesFormat(migrations: readonly string[] = TABLE_MIGRATIONS, additions: Additions = TABLE_ADDITIONS): SqliteFormat {
+export function tablesFormat(
+  migrations: readonly string[] = TABLE_MIGRATIONS,
+  additions: Additions = TABLE_ADDITIONS,
+): SqliteFormat {
   return {
     check: (connection, name) => void checkedVersion(connection, name, migrations.length),
     migrate: (connection, name) => {
       const version = checkedVersion(connection, name, migrations.length);
       if (version < migrations.length) {
-      if (version === 0) connection.exec('CREATE TABLE pulsework_format (version INTEGER NOT NULL)');
-      for (const migration of migrations.slice(version)) connection.exec(migration);
-      connection.exec(`DELETE FROM pulsework_format; INSERT INTO pulsework_format VALUES (${migrations.length})`);}
-applyAdditions(connection, additions);
+        if (version === 0) connection.exec('CREATE TABLE pulsework_format (version INTEGER NOT NULL)');
+        for (const migration of migrations.slice(version)) connection.exec(migration);
+        connection.exec(`DELETE FROM pulsework_format; INSERT INTO pulsework_format VALUES (${migrations.length})`);
+      }
+      applyAdditions(connection, additions);
     },
   };
 }

@@ -1,7 +1,14 @@
 // A SQLite WorkflowStore that processes on one host can share. Calls resolve after the commit. If the store opened the
 // file itself, commits are synced to disk.
 import { hasEnded } from '../../core/records/workflow-journal.js';
-import { CONSUMED_IDS_KEPT, changedState, endsLease, isStill, newState } from '../../ports/workflow-state.js';
+import {
+  CONSUMED_IDS_KEPT,
+  changedState,
+  endsLease,
+  hasVersion,
+  isStill,
+  newState,
+} from '../../ports/workflow-state.js';
 import type {
   AcquireRequest,
   AcquiredWorkflow,
@@ -12,6 +19,7 @@ import type {
   NewWorkflow,
   OutgoingRequest,
   TakenOutgoing,
+  WorkflowChanges,
   WorkflowEvent,
   WorkflowFilter,
   WorkflowKey,
@@ -21,6 +29,7 @@ import type {
   WorkflowWrite,
   WriteAnswer,
 } from '../../ports/workflow-store.js';
+import { PolledWorkflowChanges } from '../../ports/workflow-changes.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
 import type { SqliteFileOptions } from './sqlite-file.js';
 import { SqliteFile } from './sqlite-file.js';
@@ -30,6 +39,7 @@ import { leaseLost } from '../../core/records/lease-lost.js';
 
 export class SqliteWorkflowStore implements WorkflowStore {
   readonly name: string;
+  readonly changes: WorkflowChanges;
   readonly #file: SqliteFile;
   #opened: WorkflowStatements | undefined;
   #openings = 0;
@@ -37,6 +47,9 @@ export class SqliteWorkflowStore implements WorkflowStore {
   constructor(options: SqliteFileOptions) {
     this.name = options.name;
     this.#file = new SqliteFile(options);
+    this.changes = new PolledWorkflowChanges(options.clock, (keys) =>
+      this.#read((statements) => keys.map((key) => statements.news(key))),
+    );
   }
 
   async open(): Promise<void> {
@@ -79,10 +92,14 @@ export class SqliteWorkflowStore implements WorkflowStore {
     });
   }
 
-  acquire(key: WorkflowKey, { owner, nowMs, leaseMs, known }: AcquireRequest): Promise<AcquiredWorkflow | undefined> {
+  acquire(
+    key: WorkflowKey,
+    { owner, nowMs, leaseMs, known, versions }: AcquireRequest,
+  ): Promise<AcquiredWorkflow | undefined> {
     return this.#write((statements) => {
       const row = statements.find(key);
       if (row === undefined || hasEnded(row.state.status) || row.untilMs > nowMs) return undefined;
+      if (!hasVersion(row.state, versions)) return undefined;
       const held = { ...row, epoch: row.epoch + 1, wakeMs: nowMs + leaseMs };
       statements.hold(row.number, held.epoch, owner, held.wakeMs);
       const { epoch, writeVersion } = held;

@@ -12,6 +12,7 @@ import type {
   TakenOutgoing,
   WorkflowFilter,
   WorkflowKey,
+  WorkflowNews,
   WorkflowRecord,
 } from '../../ports/workflow-store.js';
 import type { WorkflowState } from '../../ports/workflow-state.js';
@@ -43,6 +44,12 @@ export class WorkflowStatements {
     const sql = `SELECT ${COLUMNS} FROM pulsework_workflow WHERE name = ? AND id = ?`;
     const row = this.#sql(sql).get(storedText(name), storedText(id));
     return row && workflowRow(row);
+  }
+
+  news({ name, id }: WorkflowKey): WorkflowNews | undefined {
+    const sql = 'SELECT number, ended_ms FROM pulsework_workflow WHERE name = ? AND id = ?';
+    const row = this.#sql(sql).get(storedText(name), storedText(id));
+    return row && { ended: row['ended_ms'] !== null, inboxSeq: this.newestEvent(Number(row['number'])) };
   }
 
   /** @returns the new row's number */
@@ -168,12 +175,20 @@ export class WorkflowStatements {
     return rows.map((row) => JSON.parse(String(row['event'])) as Omit<InboxEvent, 'seq'>);
   }
 
-  due({ names, beforeMs, limit }: DueQuestion): readonly DueWorkflow[] {
+  due({ names, versions, beforeMs, limit }: DueQuestion): readonly DueWorkflow[] {
     const marks = names.map(() => '?').join(', ');
+    const wanted =
+      versions === undefined
+        ? null
+        : JSON.stringify(versions.map(({ name, version }) => `${version}/${storedText(name)}`));
+    // SQLite cannot parse a deeply nested state. Such a row is returned, and `acquire` checks its version.
     const sql = `SELECT state, wake_ms FROM pulsework_workflow
-      WHERE wake_ms IS NOT NULL AND wake_ms <= ? AND name IN (${marks}) ORDER BY wake_ms, name, id LIMIT ?`;
+      WHERE wake_ms IS NOT NULL AND wake_ms <= ? AND name IN (${marks})
+        AND CASE WHEN ? IS NULL OR NOT json_valid(state) THEN 1
+          ELSE json_extract(state, '$.version') || '/' || name IN (SELECT value FROM json_each(?)) END
+      ORDER BY wake_ms, name, id LIMIT ?`;
     return this.#sql(sql)
-      .all(beforeMs, ...names.map(storedText), limit)
+      .all(beforeMs, ...names.map(storedText), wanted, wanted, limit)
       .map((row) => {
         const { name, id } = JSON.parse(String(row['state'])) as WorkflowKey;
         return { name, id, wakeMs: Number(row['wake_ms']) };

@@ -6,7 +6,7 @@ import { OptionChecker, days, hours, minutes, seconds } from '../../core/base/op
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { Logger } from '../../ports/logger.js';
 import type { Telemetry } from '../../ports/telemetry.js';
-import type { WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
+import type { DueWorkflow, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import type { HandlerResolver } from '../../runtime/plan/handler-classes.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { Runtime } from '../../runtime/runtime.js';
@@ -29,6 +29,7 @@ import type { GivenDefinition } from '../../workflow/define/workflow-plans.js';
 import type { StartOptions } from '../../workflow/workflows.js';
 import { Workflows } from '../../workflow/workflows.js';
 import { GLOBAL_GUARD } from '../../workflow/workflows-options.js';
+import { MAX_WAITS } from '../../workflow/worker/new-commands.js';
 import { FakeClock } from '../faults/fake-clock.js';
 import { CrashableClock } from '../faults/crashable-clock.js';
 import { LastWarning, describeUnfinished } from './unfinished-workflow.js';
@@ -185,10 +186,18 @@ export class WorkflowTest implements AsyncDisposable {
       if (record?.status === 'blocked' || record?.status === 'stuck') return undefined;
       // Consider all workflows, because this workflow may be waiting for another.
       const [next] = await this.#store.due({ names: this.#names, beforeMs: untilMs, limit: 1 });
-      if (next === undefined) return undefined;
+      if (next === undefined || (await this.#onlyRepeatsRequest(next))) return undefined;
       await this.clock.advanceBy(Math.max(seconds(1), next.wakeMs - this.clock.now()));
     }
     return undefined;
+  }
+
+  /** Whether nothing is due but the repeat of a remote request. The test broker loses nothing, so it would not help. */
+  async #onlyRepeatsRequest(next: DueWorkflow): Promise<boolean> {
+    if (next.wakeMs - this.clock.now() <= TAKE_OVER_MS || (await this.#hasPendingTimer())) return false;
+    const waits = (await this.#store.get(next))?.waits ?? [];
+    // A full list may omit a timer.
+    return waits.length < MAX_WAITS && waits.some(({ command }) => command === 'step' || command === 'compensate');
   }
 
   /** Whether any running workflow has a pending timer or step timeout. */

@@ -6,7 +6,7 @@ import type { Topic } from '../../core/message/topic.js';
 import { topic } from '../../core/message/topic.js';
 import type { WorkflowEvent, WorkflowParent } from '../../ports/workflow-store.js';
 import { isWorkflowName } from '../define/definition.js';
-import { isJournalError, isStepDone } from './step-address.js';
+import { isJournalError, isStepDone } from '../../core/records/step-address.js';
 
 export const EVENT_SUBSCRIPTION = 'pulsework-workflows';
 
@@ -55,12 +55,28 @@ export const eventSchema: StandardSchemaV1<EventMessage, EventMessage> = {
     version: 1,
     vendor: 'pulsework',
     validate: (value) => {
-      const problems = problemsOf(value);
+      const problems = isNewerFormat(value) ? [] : problemsOf(value);
       if (problems.length > 0) return { issues: problems.map((message) => ({ message })) };
       return { value: value as EventMessage };
     },
   },
 };
+
+/** An event of a later release passes the schema unchecked, so that the handler can keep it for an upgraded worker. */
+export function isNewerFormat(value: unknown): boolean {
+  const { v } = (value ?? {}) as { readonly v?: unknown };
+  return typeof v === 'number' && Number.isInteger(v) && v > 1;
+}
+
+/** Returns undefined unless the payload is a valid event. */
+export function parsedEvent(payload: Uint8Array | null): EventMessage | undefined {
+  try {
+    const value: unknown = JSON.parse(new TextDecoder().decode(payload ?? undefined));
+    return problemsOf(value).length === 0 ? (value as EventMessage) : undefined;
+  } catch {
+    return undefined;
+  }
+}
 
 function problemsOf(value: unknown): readonly string[] {
   if (typeof value !== 'object' || value === null) return [`an event must be an object, got ${describeValue(value)}`];

@@ -13,8 +13,8 @@ import type { WorkflowReference } from '../define/definition.js';
 import { referencedName } from '../define/definition.js';
 import { eventTopic } from './event-message.js';
 import { plainValue } from '../define/plain-value.js';
-import type { StepAddress, StepDone } from './step-address.js';
-import { STEP_PROPERTY, stepAddress } from './step-address.js';
+import type { StepAddress, StepDone } from '../../core/records/step-address.js';
+import { STEP_PROPERTY, stepAddress } from '../../core/records/step-address.js';
 import { messageIdOf } from './workflow-ids.js';
 
 type Asked = Pick<Delivery, 'properties'>;
@@ -71,7 +71,7 @@ export function stepResult(delivery: Asked, value?: unknown, ...messages: readon
  * of the handler's. If no workflow sent the message, this returns `retry(reason)`, `retryAfter(ms, reason)` or
  * `poison(reason)`.
  *
- * Throwing, returning `retry` or dead-lettering does not notify the workflow, which keeps waiting.
+ * Throwing or returning `retry` uses the handler's policy. If the request is dead-lettered, the step fails.
  * @throws ConfigurationError
  * @example
  * return stepFailure(delivery, 'unknown address', { retry: false });

@@ -1,7 +1,13 @@
 // Dependencies shared by all activations.
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
-import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
+import type {
+  WorkflowChanges,
+  WorkflowKey,
+  WorkflowVersion,
+  WorkflowRecord,
+  WorkflowStore,
+} from '../../ports/workflow-store.js';
 import type { Command } from '../replay/command.js';
 import type { ExecutionHost } from '../replay/execution.js';
 import type { StepContext } from '../define/definition.js';
@@ -21,6 +27,10 @@ export interface ActivationParts extends ExecutionHost {
   readonly random: () => number;
   /** Identifies this worker as the lease owner. */
   readonly owner: string;
+  readonly names: readonly string[];
+  /** The definitions that this worker can run. */
+  readonly registered: readonly WorkflowVersion[];
+  readonly changes: WorkflowChanges | undefined;
   readonly leaseMs: number;
   readonly heartbeatMs: number;
   readonly kept: ExecutionCache;
@@ -35,6 +45,7 @@ export interface ActivationParts extends ExecutionHost {
   workFor(workflow: WorkflowKey, command: Command): ((context: StepContext) => unknown) | undefined;
   /** Called when a child workflow is started. */
   onChild(name: string): void;
+  sendMarker(key: WorkflowKey, sentMs: number): void;
   onOutgoing(): void;
   onEnded(key: WorkflowKey): void;
 }

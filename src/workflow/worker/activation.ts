@@ -23,14 +23,15 @@ import { OutgoingRows } from './outgoing-rows.js';
 import { dueEntry, stepInBackoff, newEntries, waitsOf, wakeMsOf } from './new-commands.js';
 import type { AttemptEnd, StepFacts } from '../replay/step-end.js';
 import { StepRun } from './step-run.js';
-import { remoteAttempt } from './remote-steps.js';
+import { TimeoutBarrier } from './timeout-barrier.js';
+import { nextAttemptMs, remoteAttempt } from './remote-steps.js';
 import { idempotencyKeyOf } from '../events/workflow-ids.js';
 import { WorkflowError, keyOf, workflowCancelled } from '../define/workflow-errors.js';
 import { journalError } from '../../core/records/workflow-journal.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
 import { commandText } from '../replay/command.js';
 
-/** Retry delay for an unregistered version. Another worker or a later deploy may have it. */
+/** Retry delay for an unregistered version, with a custom store that does not filter by version. */
 const POSTPONE_MS = minutes(1);
 /** Retry delay for blocked workflows. Workers also retry them at startup; this covers overlapping deploys. */
 const BLOCKED_MS = minutes(10);
@@ -44,6 +45,7 @@ export class Activation {
   readonly #reporter: ActivationReporter;
   readonly #log: ActivationLog;
   readonly #rows: OutgoingRows;
+  readonly #barrier: TimeoutBarrier;
   readonly #batch = new PendingWrite();
   readonly #running = new Map<Command, StepRun>();
   readonly #ended: { readonly run: StepRun; readonly end: AttemptEnd }[] = [];
@@ -58,18 +60,20 @@ export class Activation {
     this.key = key;
     this.#parts = parts;
     this.#lease = new Lease(key, parts, () => this.wake());
+    this.#barrier = new TimeoutBarrier((nowMs) => parts.sendMarker(key, nowMs));
     this.#reporter = new ActivationReporter(parts);
     this.#log = new ActivationLog(key, parts.logger);
     this.#rows = new OutgoingRows(parts.outgoing, (properties) => this.#reporter.carried(properties));
   }
 
   /**
+   * @param terminates a terminate event is pending, which needs no definition
    * @returns the next wake time, or undefined if only an event can wake the workflow or another worker holds it
    * @throws store errors, including WORKFLOW_LEASE_LOST; a later activation resumes the work
    */
-  async run(): Promise<number | undefined> {
+  async run(terminates: boolean): Promise<number | undefined> {
     const kept = this.#parts.kept.take(this.key);
-    const acquired = await this.#lease.acquire(kept?.known);
+    const acquired = await this.#lease.acquire(kept?.known, terminates);
     if (acquired === undefined) return undefined;
     this.#wasAcquired = true;
     this.#reporter.begin(acquired);
@@ -176,7 +180,9 @@ export class Activation {
       if (ended !== undefined) await this.#attemptEnded(ended.run, ended.end);
       else if (this.#isAtEnd) return;
       else if (!(await this.#takeEvent())) {
-        const due = dueEntry(this.#execution, this.#facts);
+        const facts = this.#facts;
+        if (this.#barrier.holds(this.#execution.open, facts.nowMs)) return;
+        const due = dueEntry(this.#execution, facts);
         if (due === undefined) return;
         await this.#record(due);
       }
@@ -206,6 +212,7 @@ export class Activation {
     const taken = await this.#inbox.next(this.#execution, this.#facts);
     if (taken === undefined) return false;
     this.#batch.consumed.push(taken.event.seq);
+    this.#barrier.consumed(taken.event);
     if (taken.dropped !== undefined) this.#log.dropped(taken.event, taken.dropped);
     if (taken.entry !== undefined) await this.#record(taken.entry);
     if (taken.entry?.kind === 'cancelled')
@@ -265,8 +272,7 @@ export class Activation {
       (command) =>
         command.step !== undefined &&
         !command.stuck &&
-        !command.isSent &&
-        command.nextMs <= nowMs &&
+        nextAttemptMs(command) <= nowMs &&
         !this.#running.has(command) &&
         which(command),
     );
@@ -304,7 +310,7 @@ export class Activation {
   async #release(): Promise<{ readonly wakeMs: number | undefined } | undefined> {
     const nowMs = this.#parts.clock.now();
     const isStuck = this.#execution.open.some(({ stuck }) => stuck);
-    const wakeMs = wakeMsOf(this.#execution);
+    const wakeMs = wakeMsOf(this.#execution, this.#barrier.heldUntilMs);
     // More work became due in the meantime. Keep the lease unless the worker is shutting down.
     if (!this.#draining && wakeMs !== undefined && wakeMs <= nowMs) return undefined;
     const error = this.#execution.open.find(({ stuck }) => stuck)?.stuckBy;
@@ -392,7 +398,9 @@ export class Activation {
   /** Waits for a wake-up or the next due time. */
   async #waitForWork(): Promise<void> {
     if (!this.#batch.isEmpty) await this.#write({ status: 'running', waits: this.#waits() });
-    const wakeMs = wakeMsOf(this.#execution, (command) => !this.#running.has(command));
+    // Work that cannot start now must not set the timer, or this loop would spin.
+    const mayStart = (command: Command): boolean => !this.#draining && !this.#running.has(command);
+    const wakeMs = this.#execution.isOver ? undefined : wakeMsOf(this.#execution, this.#barrier.heldUntilMs, mayStart);
     const delayMs = (wakeMs ?? Infinity) - this.#parts.clock.now();
     const timer =
       delayMs === Infinity ? undefined : this.#parts.clock.setTimer(Math.max(0, delayMs), () => this.wake());

@@ -6,6 +6,8 @@ import type { Timer } from '../../ports/clock.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { Activation } from './activation.js';
 import type { ActivationParts } from './activation-parts.js';
+import type { ActivationSlot } from './activation-queue.js';
+import { ActivationQueue } from './activation-queue.js';
 import { keyText } from '../events/workflow-ids.js';
 
 /** Maximum workflows per scan. A full page brings the next scan forward. */
@@ -13,6 +15,8 @@ const SCAN_LIMIT = 1_000;
 const PURGE_LIMIT = 1_000;
 /** Minimum delay between scans after a full page. */
 const MIN_SCAN_MS = 100;
+/** How long other workers have to pick up a workflow before the worker that offered it tries itself. */
+const HANDOVER_MS = seconds(1);
 /** Delay after a failed scan. */
 const RETRY_MS = seconds(5);
 /** Finished workflows may outlive `retentionMs` by this much. */
@@ -20,7 +24,6 @@ const PURGE_INTERVAL_MS = hours(1);
 
 export interface ActivationsOptions {
   readonly parts: ActivationParts;
-  readonly names: readonly string[];
   readonly concurrency: number;
   readonly scanIntervalMs: number;
   readonly retentionMs: number;
@@ -31,8 +34,10 @@ export interface ActivationsOptions {
 export class Activations {
   readonly #options: ActivationsOptions;
   readonly #active = new Map<string, Activation>();
-  /** In arrival order. */
-  readonly #queue = new Map<string, WorkflowKey>();
+  readonly #queue: ActivationQueue;
+  /** Active workflows that received a terminate event, which their activation may miss. */
+  readonly #terminating: Set<string> = new Set();
+  #requestFill!: () => void;
   readonly #timers = new Map<string, { readonly wakeMs: number; readonly timer: Timer }>();
   #scan: Timer | undefined;
   #purgedMs = -Infinity;
@@ -41,6 +46,8 @@ export class Activations {
 
   constructor(options: ActivationsOptions) {
     this.#options = options;
+    this.#queue = new ActivationQueue(options.concurrency);
+    void this.#fillOnRequest();
   }
 
   start(): void {
@@ -48,13 +55,24 @@ export class Activations {
   }
 
   /** Activates a workflow that is due or has a new event. */
-  wake(key: WorkflowKey): void {
+  wake(key: WorkflowKey, terminates = false): void {
     const text = keyText(key);
-    if (!this.#isOpen) return;
     const active = this.#active.get(text);
-    if (active !== undefined) active.wake();
-    else this.#queue.set(text, key);
-    this.#fill();
+    if (active !== undefined) {
+      active.wake();
+      if (terminates) this.#terminating.add(text);
+    } else if (this.#isOpen) {
+      this.#queue.add(text, key, terminates);
+      this.#requestFill();
+    }
+  }
+
+  /** Like `wake`, unless this worker is busy or shutting down. @returns false if other workers should be told */
+  accept(key: WorkflowKey, terminates: boolean): boolean {
+    const runsHere = terminates || this.#active.has(keyText(key)) || !this.#queue.isBusy(key.name);
+    if (runsHere) this.wake(key, terminates);
+    else this.#wakeAt(key, this.#options.parts.clock.now() + HANDOVER_MS);
+    return runsHere && this.#isOpen;
   }
 
   /** Stops scheduling, and resolves once running activations finish. */
@@ -82,21 +100,22 @@ export class Activations {
     this.#queue.clear();
   }
 
-  #fill(): void {
-    for (const [text, key] of this.#queue) {
-      if (this.#active.size >= this.#options.concurrency) return;
-      this.#queue.delete(text);
-      const activation = new Activation(key, this.#options.parts);
-      this.#active.set(text, activation);
-      void this.#run(text, key, activation);
+  /** Starts activations from its own loop, so that steps do not inherit a caller's AsyncLocalStorage context. */
+  async #fillOnRequest(): Promise<void> {
+    while (this.#isOpen) {
+      await new Promise<void>((resolve) => (this.#requestFill = resolve));
+      for (let slot = this.#queue.take(); slot !== undefined; slot = this.#queue.take()) void this.#run(slot);
     }
   }
 
-  async #run(text: string, key: WorkflowKey, activation: Activation): Promise<void> {
+  async #run(slot: ActivationSlot): Promise<void> {
+    const { text, key } = slot;
+    const activation = new Activation(key, this.#options.parts);
+    this.#active.set(text, activation);
     let wakeMs: number | undefined;
     let hasFailed = false;
     try {
-      wakeMs = await activation.run();
+      wakeMs = await activation.run(slot.terminates);
     } catch (error) {
       // Any worker can resume the workflow once the lease expires.
       const isLost = error instanceof PulseworkError && error.code === 'WORKFLOW_LEASE_LOST';
@@ -105,15 +124,18 @@ export class Activations {
       if (isLost) logger.info('workflow lease lost; another worker may take over', about);
       else logger.warn('the worker could not run a workflow and will try again', about);
       hasFailed = true;
-      // A failed acquire may still have taken the lease, so wait for it to expire.
+      // A failed acquire may still have taken the lease, so wait for it to expire. An earlier timer would hide this one.
+      this.#cancel(text);
       wakeMs = this.#options.parts.clock.now() + this.#options.parts.leaseMs;
     }
     this.#active.delete(text);
+    slot.release();
+    const terminates = this.#terminating.delete(text);
     if (this.#isOpen) {
       // The activation may have missed a wake-up just before it ended.
-      if (activation.wasWoken && !hasFailed) this.wake(key);
+      if (activation.wasWoken && !hasFailed) this.wake(key, terminates);
       else this.#wakeLater(key, activation, wakeMs);
-      this.#fill();
+      this.#requestFill();
     }
     if (this.#active.size === 0) this.#onIdle?.();
   }
@@ -144,19 +166,11 @@ export class Activations {
   }
 
   async #scanNow(): Promise<void> {
-    const { parts, names, scanIntervalMs } = this.#options;
-    let nextMs = scanIntervalMs;
+    const { parts, scanIntervalMs } = this.#options;
+    let nextMs: number;
     try {
       const nowMs = parts.clock.now();
-      const question = { names, beforeMs: nowMs + scanIntervalMs, limit: SCAN_LIMIT };
-      const due = await parts.store('scanning for due workflows', (store) => store.due(question));
-      // A full page means that more workflows may be due after the last one.
-      const last = due.length === SCAN_LIMIT ? due.at(-1) : undefined;
-      if (last !== undefined) nextMs = Math.min(scanIntervalMs, Math.max(MIN_SCAN_MS, last.wakeMs - nowMs));
-      for (const { name, id, wakeMs } of due) {
-        if (wakeMs > nowMs) this.#wakeAt({ name, id }, wakeMs);
-        else if (!this.#active.has(keyText({ name, id }))) this.wake({ name, id });
-      }
+      nextMs = await this.#wakeDue(parts.names, nowMs);
       await this.#purge(nowMs);
     } catch (error) {
       parts.logger.warn('the scan for due workflows failed', { error: toError(error) });
@@ -165,6 +179,24 @@ export class Activations {
     if (!this.#isOpen) return;
     this.#options.onScan();
     this.#scan = parts.clock.setTimer(nextMs, () => void this.#scanNow());
+  }
+
+  /** @returns the delay until the next scan */
+  async #wakeDue(names: readonly string[], nowMs: number): Promise<number> {
+    const { parts, scanIntervalMs } = this.#options;
+    const question = { names, versions: parts.registered, beforeMs: nowMs + scanIntervalMs, limit: SCAN_LIMIT };
+    const due = await parts.store('scanning for due workflows', (store) => store.due(question));
+    for (const { name, id, wakeMs } of due) {
+      if (wakeMs > nowMs) this.#wakeAt({ name, id }, wakeMs);
+      else if (!this.#active.has(keyText({ name, id }))) this.wake({ name, id });
+    }
+    // A full page means that more workflows may be due after the last one.
+    const last = due.length === SCAN_LIMIT ? due.at(-1) : undefined;
+    if (last === undefined) return scanIntervalMs;
+    // The backlog of one type must not hide the others.
+    const others = names.filter((name) => name !== last.name);
+    const othersMs = others.length === 0 ? scanIntervalMs : await this.#wakeDue(others, nowMs);
+    return Math.min(othersMs, Math.max(MIN_SCAN_MS, last.wakeMs - nowMs));
   }
 
   async #purge(nowMs: number): Promise<void> {

@@ -3,7 +3,7 @@ import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { InboxEvent } from '../../ports/workflow-store.js';
 import type { ChildEnd } from '../events/event-message.js';
 import { answeredEntry } from './remote-steps.js';
-import type { StepDone } from '../events/step-address.js';
+import type { StepDone } from '../../core/records/step-address.js';
 import type { StepFacts } from '../replay/step-end.js';
 import type { Execution } from '../replay/execution.js';
 import { checkedStored } from '../define/planned-workflow.js';

@@ -17,6 +17,8 @@ import { WorkflowError, keyOf } from '../define/workflow-errors.js';
 
 /** Delay before retrying a write with an unknown result. */
 const RETRY_MS = seconds(1);
+/** How soon an active workflow notices an event that another worker stored. */
+const WATCH_MS = 250;
 
 export class Lease {
   readonly #key: WorkflowKey;
@@ -27,6 +29,7 @@ export class Lease {
   #untilMs = -Infinity;
   #inboxSeq = 0;
   #heartbeat: Timer | undefined;
+  #unwatch: (() => void) | undefined;
   #lost = false;
   /** Interrupts the retry delay. */
   #onLost: (() => void) | undefined;
@@ -44,12 +47,16 @@ export class Lease {
     return this.#acquired.record;
   }
 
-  /** @param known the cached version; if it is still current, the journal is not loaded */
-  async acquire(known?: KnownWorkflow): Promise<AcquiredWorkflow | undefined> {
+  /**
+   * @param known the cached version; if it is still current, the journal is not loaded
+   * @param anyVersion also acquires a workflow that this worker has no definition for
+   */
+  async acquire(known: KnownWorkflow | undefined, anyVersion: boolean): Promise<AcquiredWorkflow | undefined> {
+    const versions = anyVersion ? undefined : this.#parts.registered;
     const { clock, leaseMs, owner } = this.#parts;
     const nowMs = clock.now();
     const acquired = await this.#parts.store('acquiring a workflow', (store) =>
-      store.acquire(this.#key, { owner, nowMs, leaseMs, known }),
+      store.acquire(this.#key, { owner, nowMs, leaseMs, known, versions }),
     );
     if (acquired === undefined) return undefined;
     this.#acquired = acquired;
@@ -57,6 +64,9 @@ export class Lease {
     this.#inboxSeq = acquired.inbox.at(-1)?.seq ?? 0;
     this.#untilMs = nowMs + leaseMs;
     this.#schedule();
+    this.#unwatch = this.#parts.changes?.watch(this.#key, WATCH_MS, ({ inboxSeq }) =>
+      clock.nextTurn(() => this.#sawEvent(inboxSeq)),
+    );
     return acquired;
   }
 
@@ -96,8 +106,15 @@ export class Lease {
 
   /** Stops renewing the lease. */
   end(): void {
+    this.#unwatch?.();
     this.#heartbeat?.cancel();
     this.#heartbeat = undefined;
+  }
+
+  #sawEvent(seq: number): void {
+    if (seq <= this.#inboxSeq) return;
+    this.#inboxSeq = seq;
+    this.#onNews();
   }
 
   #schedule(): void {
@@ -119,8 +136,7 @@ export class Lease {
         return;
       }
       this.#untilMs = nowMs + leaseMs;
-      if (renewed.inboxSeq > this.#inboxSeq) this.#onNews();
-      this.#inboxSeq = Math.max(this.#inboxSeq, renewed.inboxSeq);
+      this.#sawEvent(renewed.inboxSeq);
     } catch (error) {
       this.#parts.logger.warn('workflow lease was not renewed', { ...this.#fields, error: toError(error) });
     } finally {

@@ -7,14 +7,14 @@ import type { ActivationParts } from './activation-parts.js';
 import type { Command } from '../replay/command.js';
 import type { Execution } from '../replay/execution.js';
 import type { OutgoingRows } from './outgoing-rows.js';
-import { unansweredEntry } from './remote-steps.js';
+import { nextAttemptMs, unansweredEntry } from './remote-steps.js';
 import type { StepFacts } from '../replay/step-end.js';
 import { messageIdOf } from '../events/workflow-ids.js';
 
 type Parts = Pick<ActivationParts, 'clock' | 'newest' | 'onChild'>;
 
 /** Caps the list of waits, which is informational and part of every write. */
-const MAX_WAITS = 100;
+export const MAX_WAITS = 100;
 
 export interface NewEntries {
   readonly commands: readonly CommandEntry[];
@@ -103,11 +103,20 @@ export function dueEntry(execution: Execution, facts: StepFacts): JournalEntry |
   return first.kind === 'signal' ? { ...entry, timedOut: true } : entry;
 }
 
-/** Returns when the next wait or step is due. @param which selects the steps to consider; all by default */
-export function wakeMsOf(execution: Execution, which: (command: Command) => boolean = () => true): number | undefined {
+/**
+ * Returns when the next wait or step is due.
+ * @param heldUntilMs the earliest time to return for a wait
+ * @param which selects the steps to consider; all by default
+ */
+export function wakeMsOf(
+  execution: Execution,
+  heldUntilMs: number,
+  which: (command: Command) => boolean = () => true,
+): number | undefined {
   const times = execution.open.flatMap((command) => {
-    if (command.step === undefined || command.isSent) return command.dueMs ?? [];
-    return command.stuck || !which(command) ? [] : command.nextMs;
+    const { step, isSent, dueMs, stuck } = command;
+    if ((step === undefined || isSent) && dueMs !== undefined) return Math.max(dueMs, heldUntilMs);
+    return step === undefined || stuck || !which(command) ? [] : nextAttemptMs(command);
   });
   return times.length === 0 ? undefined : Math.max(0, Math.min(...times));
 }

@@ -1,6 +1,7 @@
 // Requests and replies of remote steps. The request is stored in the same write as its attempt, so neither exists
 // without the other. A workflow that waits for a reply needs only its stored row.
 import { durationText } from '../../core/base/duration-text.js';
+import { hours } from '../../core/base/options.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { OutgoingRow } from '../../ports/workflow-store.js';
 import type { Command, RemoteWork } from '../replay/command.js';
@@ -9,12 +10,21 @@ import type { Execution } from '../replay/execution.js';
 import type { OutgoingRows } from './outgoing-rows.js';
 import { idempotencyKeyOf, messageIdOf } from '../events/workflow-ids.js';
 import { checkedStored } from '../define/planned-workflow.js';
-import type { StepAddress, StepDone } from '../events/step-address.js';
-import { STEP_PROPERTY } from '../events/step-address.js';
+import type { StepAddress, StepDone } from '../../core/records/step-address.js';
+import { STEP_PROPERTY } from '../../core/records/step-address.js';
 import type { StepFacts } from '../replay/step-end.js';
 import { attemptFailed, permanentFailure } from '../replay/step-end.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { recordedCause } from '../define/recorded-error.js';
+
+/** The broker may drop a request or its reply. Without a timeout, the request is repeated after this time, doubling. */
+const RESEND_MS = hours(1);
+
+/** Returns when a step starts its next attempt or repeats an unanswered request. */
+export function nextAttemptMs({ isSent, nextMs, dueMs, startedMs = 0, lost }: Command): number {
+  if (!isSent) return nextMs;
+  return dueMs === undefined ? startedMs + RESEND_MS * 2 ** lost : Infinity;
+}
 
 /** Builds the next attempt. Fails permanently if the message cannot be built or can never be sent. */
 export async function remoteAttempt(
@@ -26,7 +36,8 @@ export async function remoteAttempt(
 ): Promise<{ readonly entry: JournalEntry; readonly outgoing: readonly OutgoingRow[] }> {
   const { name, id, run } = execution.record;
   const { at, name: step } = command;
-  const attempt = command.attempts + 1;
+  // A repeated request keeps its attempt number and message id, so that the handler can deduplicate it.
+  const attempt = command.isSent ? command.attempts : command.attempts + 1;
   const about = { name, id, run, at, step, attempt, idempotencyKey: idempotencyKeyOf(execution, at) };
   try {
     const payload = input();

@@ -158,7 +158,7 @@ it.each(['parent', 'link'] as const)('all of a workflow are in one trace (traceM
   const own = sdk.spans.filter(({ name }) => /^(activate|step) /.test(name));
   expect(own).toHaveLength(5);
   expect(new Set(own.map((span) => span.spanContext().traceId)).size).toBe(1);
-  const sent = sdk.span('send persistent://public/default/pulsework-workflow-good').spanContext().traceId;
+  const sent = sdk.span('start good').spanContext().traceId;
   expect(own[0]?.spanContext().traceId === sent).toBe(traceMode === 'parent');
 });
 

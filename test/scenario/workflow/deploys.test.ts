@@ -58,19 +58,15 @@ class Deploy {
 
 const all = (version: number, status: string) => IDS.map((id) => `${id} ${version} ${status}`).toSorted();
 
-it('what the new process starts waits for it where the old one is asked, and so do its signals', async () => {
+it('workflows of a new version complete while an old worker is still running', async () => {
   const deploy = new Deploy();
-  const old = await deploy.process(before);
+  await deploy.process(before);
   const young = await deploy.process(before, after);
   await deploy.pass(Promise.all(IDS.map((id) => young.workflows.start(after, { id, input: { text: id } }))));
   await deploy.pass(Promise.all(IDS.map((id) => young.workflows.signal(after, id, 'go', null))));
-  await deploy.pass(old.runtime.close(), minutes(1));
 
   expect(await deploy.ends()).toEqual(all(2, 'completed'));
-  expect(deploy.warnings).toEqual([
-    'workflow start deferred until a worker with the requested version receives it',
-    { workflow: 'job', id: expect.any(String) as string, version: 2 },
-  ]);
+  expect(deploy.warnings).toEqual([]);
   await deploy.close();
 });
 

@@ -92,7 +92,7 @@ it('a handler that gave the work up is named', async () => {
   const told = await toldOf((flow) => flow.step('label', { topic: labels, input: 1 }), undefined, {
     handlers: [gaveUp],
   });
-  expect(told).toContain('the last warning was: ');
+  expect(told).toContain('handler "Labels.print" abandoned the request');
   expect(told).toContain('no paper');
 });
 

@@ -23,7 +23,7 @@ import {
   workflowEvents,
 } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
-import { STEP_PROPERTY } from '../../../src/workflow/events/step-address.js';
+import { STEP_PROPERTY } from '../../../src/core/records/step-address.js';
 import type { Charge } from '../../support/workflow/charging.js';
 import { INPUT, Order, START, charger, charges } from '../../support/workflow/charging.js';
 

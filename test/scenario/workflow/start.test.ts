@@ -98,7 +98,7 @@ describe('values from outside', () => {
 
   it.each([
     ['no event at all', 'text', /an event must be an object/],
-    ['an event of another version', { v: 2, id: '1', kind: 'start', input: { n: 1 } }, /"v" must be 1/],
+    ['an event with an invalid format number', { v: 0, id: '1', kind: 'start', input: { n: 1 } }, /"v" must be 1/],
     ['an event without an id', { v: 1, kind: 'cancel', eventId: 'e' }, /"id" must be a non-empty string/],
     ['an unknown kind', { v: 1, id: '1', kind: 'pause', eventId: 'e' }, /"kind" must be one of start, signal/],
     [

@@ -10,6 +10,7 @@ import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import type { WorkflowHandle, WorkflowStore, WorkflowsOptions } from 'pulsework/workflow';
 import { Workflows, memoryWorkflowStore } from 'pulsework/workflow';
 import { describe, expect } from 'vitest';
+import { systemClock } from '../../../src/system/system-clock.js';
 import { test } from '../servers/postgres/postgres-test.js';
 
 type WorkerOptions = Partial<WorkflowsOptions & Pick<RuntimeOptions, 'handlers' | 'transport'>>;
@@ -19,7 +20,7 @@ export const eventually = <T>(read: () => T) => expect.poll(read, { timeout: 60_
 
 /** Workers that share one broker and one database. */
 export class Fleet {
-  readonly broker = new EmbeddedBroker();
+  readonly broker = new EmbeddedBroker({ clock: systemClock });
   /** The warnings and errors of all workers. */
   readonly logs: string[] = [];
   readonly newStore: () => WorkflowStore;

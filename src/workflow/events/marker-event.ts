@@ -1,0 +1,24 @@
+// A marker is an event that a worker publishes to a workflow's own topic. Events of one id are stored in order, so its
+// arrival proves that all events published before it are in the inbox. It has the form of a child's result for run 0,
+// which older releases store and then ignore.
+import type { EventMessage } from './event-message.js';
+
+/** The time of a marker that only wakes the workflow on the worker that receives it. It is not stored. */
+export const WAKE_ONLY = -1;
+
+export function markerEvent(id: string, sentMs: number, unique: string): EventMessage {
+  return { v: 1, id, kind: 'child-ended', eventId: `marker/${unique}`, payload: { run: 0, at: 0, sentMs } };
+}
+
+/** Returns when a marker was sent, or undefined for any other event. */
+export function markerTime({
+  kind,
+  payload,
+}: {
+  readonly kind: string;
+  readonly payload?: unknown;
+}): number | undefined {
+  if (kind !== 'child-ended') return undefined;
+  const { sentMs } = payload as { readonly sentMs?: unknown };
+  return typeof sentMs === 'number' ? sentMs : undefined;
+}

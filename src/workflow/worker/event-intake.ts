@@ -1,0 +1,199 @@
+// Validates an event and writes it to the store. Shared by the event topic, callers and the relay.
+import type { ErrorCode } from '../../core/base/errors.js';
+import { PulseworkError, isRefusedForGood, toError } from '../../core/base/errors.js';
+import { hours } from '../../core/base/options.js';
+import type { MessageProperties } from '../../core/message/properties.js';
+import type { StepDone } from '../../core/records/step-address.js';
+import { journalError } from '../../core/records/workflow-journal.js';
+import type { WorkflowEvent, WorkflowKey, WorkflowParent } from '../../ports/workflow-store.js';
+import type { ActivationParts } from './activation-parts.js';
+import type { ChildEnd, EventMessage } from '../events/event-message.js';
+import { exceededLimit } from '../events/event-limits.js';
+import { markerTime } from '../events/marker-event.js';
+import type { PlannedWorkflow } from '../define/planned-workflow.js';
+import { checkedStored } from '../define/planned-workflow.js';
+import { WorkflowError, keyOf } from '../define/workflow-errors.js';
+
+/** How long a signal is kept if it arrives before its workflow starts. */
+const EARLY_SIGNAL_MS = hours(24);
+/** Errors that no single event can cause. */
+const OUTAGES: readonly ErrorCode[] = ['STORE_FULL', 'STORE_NOT_WRITABLE', 'ALREADY_CLOSED'];
+
+export interface IntakeParts extends Pick<
+  ActivationParts,
+  'store' | 'storeOnce' | 'clock' | 'logger' | 'newSeed' | 'feed' | 'telemetry'
+> {
+  readonly storeName: string;
+  /** Returns the registered versions of a workflow, newest first. */
+  versions(name: string): readonly PlannedWorkflow[];
+  /** Queues the workflow on this worker. */
+  wake(key: WorkflowKey, terminates: boolean): void;
+  /** Like `wake`, but lets the broker choose a worker if this one is busy. */
+  dispatch(key: WorkflowKey, terminates: boolean): void;
+}
+
+/** `stored` includes duplicates and events that come too late. `unknown` means that the workflow does not exist. */
+export type Intake =
+  | { readonly kind: 'stored' | 'unknown' }
+  | { readonly kind: 'invalid'; readonly error: Error }
+  | { readonly kind: 'child-rejected'; readonly parent: string; readonly reply: EventMessage };
+
+const STORED: Intake = { kind: 'stored' };
+
+type StartEvent = Extract<EventMessage, { kind: 'start' }>;
+
+/** @throws store errors */
+export async function storeEvent(
+  name: string,
+  event: EventMessage,
+  context: MessageProperties | undefined,
+  parts: IntakeParts,
+): Promise<Intake> {
+  const key = { name, id: event.id };
+  try {
+    const problem = exceededLimit(event) ?? (await problemOf(key, event, parts));
+    if (problem !== undefined) {
+      const error = new PulseworkError('WORKFLOW_VALUE_INVALID', `workflow ${keyOf(key)}: ${problem}`);
+      const failure = failedResult(event, error);
+      if (failure !== undefined) return await happened(key, failure, context, parts);
+      return rejectEvent(key, event, error, parts);
+    }
+    if (event.kind !== 'start') return await happened(key, event, context, parts);
+    return (await started(key, event, context, parts)) ? STORED : await handleExisting(key, event, parts);
+  } catch (error) {
+    if (isRefusedForGood(error)) return rejectEvent(key, event, toError(error), parts);
+    throw error;
+  }
+}
+
+/** Distinguishes an outage from an event that cannot be stored, by writing a signal that expires immediately. */
+export async function isStoreDown(error: unknown, parts: IntakeParts): Promise<boolean> {
+  if (error instanceof PulseworkError && OUTAGES.includes(error.code)) return true;
+  const probe: WorkflowEvent = { kind: 'signal', name: 'probe', eventId: parts.newSeed() };
+  const times = { nowMs: parts.clock.now(), keepMs: 0 };
+  try {
+    await parts.storeOnce('probing the workflow store', (store) =>
+      store.append({ name: 'pulsework/probe', id: 'probe' }, probe, times),
+    );
+    return false;
+  } catch {
+    return true;
+  }
+}
+
+/** Replaces the unacceptable result of a child or remote step with a failure, because the workflow is waiting for it. */
+function failedResult(event: EventMessage, error: Error): Exclude<EventMessage, StartEvent> | undefined {
+  if (event.kind !== 'child-ended' && event.kind !== 'step-done') return undefined;
+  const { run, at, attempt } = event.payload as StepDone;
+  const payload = { run, at, error: journalError(error), ...(event.kind === 'step-done' && { attempt, retry: false }) };
+  return { v: 1, id: event.id, kind: event.kind, eventId: `invalid/${run}/${at}/${payload.attempt ?? 0}`, payload };
+}
+
+/** A rejected child start is reported to the waiting parent. */
+function rejectEvent(key: WorkflowKey, event: EventMessage, error: Error, { logger }: IntakeParts): Intake {
+  if (event.kind !== 'start' || event.parent === undefined) return { kind: 'invalid', error };
+  const { name, id, run, at } = event.parent;
+  logger.error('child workflow could not be started', {
+    workflow: key.name,
+    id: key.id,
+    parent: keyOf(event.parent),
+    error,
+  });
+  const eventId = `workflow/${key.name}/${key.id}/refused/${name}/${id}/${run}/${at}`;
+  const payload: ChildEnd = { run, at, error: journalError(error) };
+  return { kind: 'child-rejected', parent: name, reply: { v: 1, id, kind: 'child-ended', eventId, payload } };
+}
+
+/** Usually a duplicate start. If this parent did not start the workflow, fail the child: it would never report back. */
+async function handleExisting(key: WorkflowKey, event: StartEvent, parts: IntakeParts): Promise<Intake> {
+  const { parent } = event;
+  if (parent === undefined || (await isChildOf(parent, key, parts))) return STORED;
+  const rule = `workflow ${keyOf(key)} already exists and was not started by this parent; use a different child id`;
+  return rejectEvent(key, event, new WorkflowError('WORKFLOW_FAILED', rule, { workflow: key }), parts);
+}
+
+/** Also true if the workflow does not exist. */
+async function isChildOf(parent: WorkflowParent, key: WorkflowKey, parts: IntakeParts): Promise<boolean> {
+  const known = await parts.store('reading a workflow', (store) => store.get(key));
+  if (known === undefined) return true;
+  const { name, id, run, at } = known.parent ?? {};
+  return name === parent.name && id === parent.id && run === parent.run && at === parent.at;
+}
+
+/** @returns whether the workflow was created */
+async function started(
+  key: WorkflowKey,
+  event: StartEvent,
+  context: MessageProperties | undefined,
+  parts: IntakeParts,
+): Promise<boolean> {
+  const { input, attributes = {}, parent } = event;
+  const version = versionToStart(event, parts.versions(key.name))?.options.version ?? event.version ?? 0;
+  const kept = context === undefined ? {} : { context };
+  const workflow = { version, input, seed: parts.newSeed(), attributes, parent, ...kept };
+  const atMs = parts.clock.now();
+  const isNew = await parts.store('starting a workflow', (store) => store.start(key, workflow, atMs));
+  if (!isNew || !parts.feed.hasListeners) return isNew;
+  const progress = { workflow: key.name, id: key.id, run: 1, atMs, kind: 'started', version } as const;
+  parts.feed.tell(progress);
+  return true;
+}
+
+async function happened(
+  key: WorkflowKey,
+  { eventId, kind, name, payload, parent }: Exclude<EventMessage, StartEvent>,
+  context: MessageProperties | undefined,
+  parts: IntakeParts,
+): Promise<Intake> {
+  // Callers choose signal event ids and may use the same id for signals with different names.
+  const ownId = kind === 'signal' ? `${name}/${eventId}` : eventId;
+  const event = { eventId: ownId, kind, name, payload, ...(context !== undefined && { context }) };
+  const times = { nowMs: parts.clock.now(), keepMs: EARLY_SIGNAL_MS };
+  const answer =
+    parent === undefined || (await isChildOf(parent, key, parts))
+      ? await parts.store('storing a workflow event', (store) => store.append(key, event, times))
+      : 'of another parent';
+  if (answer === 'unknown') return { kind: 'unknown' };
+  if ((answer === 'ended' || answer === 'of another parent') && markerTime(event) === undefined)
+    parts.logger.info('workflow event ignored', { workflow: key.name, id: key.id, event: kind, name, answer });
+  return STORED;
+}
+
+/** Returns the reason if the event is permanently invalid. */
+async function problemOf(key: WorkflowKey, event: EventMessage, parts: IntakeParts): Promise<string | undefined> {
+  const versions = parts.versions(key.name);
+  if (event.kind === 'start') {
+    const checked = await checkedStored(versionToStart(event, versions)?.options.input, event.input);
+    return 'problem' in checked ? `its input does not match the schema: ${checked.problem}` : undefined;
+  }
+  if (event.kind !== 'signal') return undefined;
+  const problems = await Promise.all(versions.map(({ options }) => signalProblem(event, options.signals)));
+  // An older version may accept a signal that the newest version rejects.
+  if (problems.includes(undefined)) return undefined;
+  const known = await parts.store('reading a workflow', (kept) => kept.get(key));
+  const isElsewhere = known !== undefined && !versions.some(({ options }) => options.version === known.version);
+  return isElsewhere ? undefined : problems[0];
+}
+
+/**
+ * Selects the version that validated the input, or the newest version if that one was removed.
+ * @returns undefined if the requested version is newer than any on this worker; the worker that runs it validates the input
+ */
+function versionToStart({ version }: StartEvent, versions: readonly PlannedWorkflow[]): PlannedWorkflow | undefined {
+  const [newest] = versions;
+  if (version === undefined) return newest;
+  const own = versions.find(({ options }) => options.version === version);
+  return own ?? (version > (newest?.options.version ?? 0) ? undefined : newest);
+}
+
+async function signalProblem(
+  { name = '', payload }: WorkflowEvent,
+  signals: PlannedWorkflow['options']['signals'],
+): Promise<string | undefined> {
+  if (signals === undefined) return undefined;
+  if (!Object.hasOwn(signals, name)) return `its definition does not declare the signal ${JSON.stringify(name)}`;
+  const checked = await checkedStored(signals[name], payload);
+  return 'problem' in checked
+    ? `signal ${JSON.stringify(name)} does not match its schema: ${checked.problem}`
+    : undefined;
+}

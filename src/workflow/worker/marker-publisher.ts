@@ -1,0 +1,53 @@
+// Publishes markers in the background. The timeout barrier repeats a marker that does not arrive.
+import { minutes } from '../../core/base/options.js';
+import { jsonCodec } from '../../core/message/codec.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { OperationStalls } from '../../runtime/base/operation-stalls.js';
+import type { ExtensionContext } from '../../runtime/extension.js';
+import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
+import { eventTopicName } from '../events/event-message.js';
+import { markerEvent } from '../events/marker-event.js';
+
+/** Bounds memory while the broker is unreachable. Further markers are dropped. */
+const MAX_PENDING = 10_000;
+
+export class MarkerPublisher {
+  readonly #context: ExtensionContext;
+  readonly #owner: string;
+  readonly #stalls: OperationStalls;
+  #sent = 0;
+  #pending = 0;
+
+  constructor(context: ExtensionContext, owner: string) {
+    const { options, stalls } = context;
+    this.#context = context;
+    this.#owner = owner;
+    this.#stalls = new OperationStalls({
+      clock: options.clock,
+      stalls,
+      scope: { kind: 'publish' },
+      expiryMs: minutes(2),
+    });
+  }
+
+  async send({ name, id }: WorkflowKey, sentMs: number): Promise<void> {
+    if (this.#pending >= MAX_PENDING) return;
+    const topic = this.#context.fullName(eventTopicName(name));
+    const payload = jsonCodec.encode(markerEvent(id, sentMs, `${this.#owner}/${++this.#sent}`));
+    const message = { payload, key: id, properties: {} };
+    const publish: PendingPublish = { kind: 'message', topic, message, isRelayed: true, receipt: undefined };
+    this.#pending += 1;
+    const failure = await this.#context.publishers.publishAll([publish], undefined);
+    this.#pending -= 1;
+    if (failure === undefined) this.#stalls.clear(topic);
+    else
+      this.#stalls.failed(
+        topic,
+        new Error(`workflow timeouts are delayed until ${topic} accepts messages: ${failure.error.message}`),
+      );
+  }
+
+  close(): void {
+    this.#stalls.close();
+  }
+}

@@ -1,0 +1,79 @@
+// Finds workflows that the scan for due work misses during a deploy: blocked ones that this worker may be able to run,
+// and overdue ones whose version no worker has.
+import { toError } from '../../core/base/errors.js';
+import { minutes } from '../../core/base/options.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { ActivationParts } from './activation-parts.js';
+
+const PAGE = 100;
+/** A workflow that stays due for this long has probably no worker. */
+const OVERDUE_MS = minutes(1);
+/** The error with which a release that predates journal formats blocks a newer journal. */
+const BLOCKED_BY_OLDER_RELEASE = /the history has [^,]*"journal format 2\b/;
+
+type Wake = (key: WorkflowKey, terminates: boolean) => void;
+
+export class StrandedWorkflows {
+  readonly #parts: ActivationParts;
+  readonly #wake: Wake;
+  #isFirst = true;
+  #isChecking = false;
+  /** Keeps the average cost at one page of blocked workflows per scan. */
+  #scansToSkip = 0;
+  #nextOverdueCheckMs = -Infinity;
+
+  constructor(parts: ActivationParts, wake: Wake) {
+    this.#parts = parts;
+    this.#wake = wake;
+  }
+
+  /** Call with each scan. */
+  async check(): Promise<void> {
+    if (this.#isChecking) return;
+    this.#isChecking = true;
+    try {
+      if (this.#scansToSkip > 0) this.#scansToSkip -= 1;
+      else await this.#retryBlocked();
+      if (this.#parts.clock.now() >= this.#nextOverdueCheckMs) await this.#reportOverdue();
+    } catch (error) {
+      // The scan reports an outage of the store.
+      this.#parts.logger.debug('blocked and overdue workflows could not be listed', { error: toError(error) });
+    } finally {
+      this.#isChecking = false;
+    }
+  }
+
+  /** The first check retries all blocked workflows, because this deploy may fix them. */
+  async #retryBlocked(): Promise<void> {
+    let after: WorkflowRecord | undefined;
+    do {
+      const filter = { status: 'blocked', after, limit: PAGE } as const;
+      const page = await this.#parts.storeOnce('listing blocked workflows', (store) => store.list(filter));
+      for (const { name, id, version, error } of page) {
+        const mayRun = this.#isFirst || BLOCKED_BY_OLDER_RELEASE.test(error?.message ?? '');
+        if (mayRun && this.#parts.workflowFor({ name, version }) !== undefined) this.#wake({ name, id }, false);
+      }
+      after = page.length === PAGE ? page.at(-1) : undefined;
+      if (after !== undefined) this.#scansToSkip += 1;
+    } while (after !== undefined);
+    this.#isFirst = false;
+  }
+
+  async #reportOverdue(): Promise<void> {
+    const parts = this.#parts;
+    const nowMs = parts.clock.now();
+    this.#nextOverdueCheckMs = nowMs + OVERDUE_MS;
+    const question = { names: parts.names, beforeMs: nowMs - OVERDUE_MS, limit: PAGE };
+    for (const { name, id } of await parts.storeOnce('listing overdue workflows', (store) => store.due(question))) {
+      const record = await parts.storeOnce('reading a workflow', (store) => store.get({ name, id }));
+      if (record === undefined || parts.workflowFor(record) !== undefined) continue;
+      const inbox = await parts.storeOnce('reading workflow events', (store) => store.inbox({ name, id }, 0));
+      if (inbox.some(({ kind }) => kind === 'terminate')) this.#wake({ name, id }, true);
+      else
+        parts.logger.warn(
+          'workflow is overdue and its version is not registered on this worker; deploy that version or terminate the workflow',
+          { workflow: name, id, version: record.version },
+        );
+    }
+  }
+}

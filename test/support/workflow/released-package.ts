@@ -1,0 +1,44 @@
+// Builds the released commit from this clone's history and loads it beside the current source.
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { build } from 'esbuild';
+import type * as Core from 'pulsework';
+import type * as Postgres from 'pulsework/postgres';
+import type * as Sqlite from 'pulsework/sqlite';
+import type * as Workflow from 'pulsework/workflow';
+import { ROOT } from '../../architecture/source-files.js';
+import { RELEASE } from '../../compat/stored-data.js';
+
+export type Package = typeof Core & typeof Postgres & typeof Sqlite & typeof Workflow;
+
+export const hasRelease = spawnSync('git', ['cat-file', '-e', RELEASE], { cwd: ROOT }).status === 0;
+
+export async function releasedPackage(): Promise<Package> {
+  // Inside the package, so that its dependencies are found.
+  const cache = join(ROOT, 'node_modules', '.cache');
+  mkdirSync(cache, { recursive: true });
+  const dir = mkdtempSync(join(cache, 'pulsework-release-'));
+  try {
+    execFileSync('git', ['archive', '-o', join(dir, 'src.tar'), RELEASE, 'src'], { cwd: ROOT });
+    execFileSync('tar', ['xf', 'src.tar'], { cwd: dir });
+    const contents = ['index', 'postgres', 'sqlite', 'workflow']
+      .map((name) => `export * from './src/${name}.ts';`)
+      .join('');
+    const outfile = join(dir, 'release.mjs');
+    await build({
+      stdin: { contents, resolveDir: dir },
+      outfile,
+      bundle: true,
+      platform: 'node',
+      format: 'esm',
+      target: 'node20',
+      packages: 'external',
+      keepNames: true,
+    });
+    return (await import(pathToFileURL(outfile).href)) as Package;
+  } finally {
+    rmSync(dir, { recursive: true, force: true });
+  }
+}
