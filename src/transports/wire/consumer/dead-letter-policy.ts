@@ -47,7 +47,11 @@ export function checkDeadLetterPolicy(
 export interface ConsumerDeadLettersOptions {
   readonly policy: DeadLetterPolicy;
   readonly subscription: string;
-  readonly openPublisher: (topic: string, initialSubscription: string | undefined) => Promise<Publisher>;
+  readonly openPublisher: (
+    topic: string,
+    initialSubscription: string | undefined,
+    encryptWith?: readonly string[],
+  ) => Promise<Publisher>;
   readonly acknowledge: (id: MessageId) => Promise<void>;
 }
 
@@ -89,7 +93,15 @@ export class ConsumerDeadLetters {
   }
 
   /** Publishes the dead letter, waits for its receipt, and then acknowledges the message. */
-  async move({ id, payload, key, orderingKey, eventTimeMs, properties: original }: ReceivedMessage): Promise<void> {
+  async move({
+    id,
+    payload,
+    key,
+    orderingKey,
+    eventTimeMs,
+    properties: original,
+    producer,
+  }: ReceivedMessage): Promise<void> {
     const { policy, subscription, openPublisher, acknowledge } = this.#options;
     const {
       deadLetterTopic: topic = deadLetterTopicName(id.topic, subscription),
@@ -98,14 +110,17 @@ export class ConsumerDeadLetters {
     const properties = copyProperties(original);
     properties['REAL_TOPIC'] ??= withoutPartition(id.topic);
     properties['ORIGIN_MESSAGE_ID'] ??= formatMessageId(id);
-    const opening = this.#publishers.get(topic) ?? openPublisher(topic, initial === false ? undefined : initial);
-    this.#publishers.set(topic, opening);
+    const encryptWith = producer?.encryptWith;
+    const name = JSON.stringify([topic, encryptWith]);
+    const opening =
+      this.#publishers.get(name) ?? openPublisher(topic, initial === false ? undefined : initial, encryptWith);
+    this.#publishers.set(name, opening);
     try {
       const publisher = await opening;
       await publisher.publish({ payload, key, orderingKey, eventTimeMs, properties }, publisher.nextSequenceId());
     } catch (error) {
       // The broker may have closed the producer permanently.
-      if (this.#publishers.get(topic) === opening) void this.#closePublisher(topic);
+      if (this.#publishers.get(name) === opening) void this.#closePublisher(name);
       throw error;
     }
     await acknowledge(id);
@@ -113,13 +128,13 @@ export class ConsumerDeadLetters {
 
   async close(): Promise<void> {
     this.#last.clear();
-    await Promise.all([...this.#publishers.keys()].map((topic) => this.#closePublisher(topic)));
+    await Promise.all([...this.#publishers.keys()].map((name) => this.#closePublisher(name)));
   }
 
   /** Never rejects. A failure to open was already reported by `move`. */
-  async #closePublisher(topic: string): Promise<void> {
-    const opening = this.#publishers.get(topic);
-    this.#publishers.delete(topic);
+  async #closePublisher(name: string): Promise<void> {
+    const opening = this.#publishers.get(name);
+    this.#publishers.delete(name);
     await opening?.then((publisher) => publisher.close()).catch(() => undefined);
   }
 }
