@@ -301,8 +301,7 @@ export class DeliveryRegistry {
     // A message seen for the first time may have been in the receiver queue, so it is not a redelivery.
     if (batch.hasSeen(index)) this.#answered(message.id);
     if (batch.done.has(index)) {
-      const isCopy = this.#confirmsAcks || this.#duplicates.isExpected(message.id);
-      if (isCopy && !batch.wasDoneEarlier(index)) return COPY_OF_ACKNOWLEDGED;
+      if (this.#confirmsAcks && !batch.wasDoneEarlier(index)) return COPY_OF_ACKNOWLEDGED;
       batch.repeatFrom(index, (later) => !later.outlivesConnection && !this.#isConnected(later.message));
     }
     const record = batch.records.get(index);
