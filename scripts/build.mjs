@@ -10,6 +10,7 @@ import { EMIT, ROOT, runStep } from './step.mjs';
 
 const DIST = join(ROOT, 'dist');
 const COMMONJS = join(DIST, 'cjs');
+const SPECIFIER = /(?<=(?:from |import\()['"])[^'"]+/g;
 const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
 
 /** @param {string[]} modules */
@@ -36,15 +37,38 @@ async function emitCommonJs(modules) {
  */
 function shareDeclarations(declarations) {
   const entries = Object.values(manifest.exports).flatMap(({ types }) => (types ? [join(ROOT, types)] : []));
-  for (const file of declarations) {
-    const text = readFileSync(file, 'utf8');
+  const texts = new Map(declarations.map((file) => [file, readFileSync(file, 'utf8')]));
+  const kept = new Set([...entries, ...usersOfPeers(texts)]);
+  for (const [file, text] of texts) {
     const moved = join(COMMONJS, relative(DIST, file));
     mkdirSync(dirname(moved), { recursive: true });
     writeFileSync(moved, text);
-    const redirect = (path) => relative(dirname(file), join(dirname(moved), path)).replaceAll(sep, '/');
-    if (entries.includes(file)) writeFileSync(file, text.replace(/(?<=(?:from |import\()['"])\.[^'"]+/g, redirect));
+    const redirect = (path) =>
+      !path.startsWith('.') || kept.has(declarationAt(file, path))
+        ? path
+        : relative(dirname(file), join(dirname(moved), path)).replaceAll(sep, '/');
+    if (kept.has(file)) writeFileSync(file, text.replace(SPECIFIER, redirect));
     else rmSync(file);
   }
+}
+
+/**
+ * The declarations that import a peer dependency, directly or not. They need a copy for each module system, because
+ * the peer may have incompatible types for each.
+ * @param {Map<string, string>} texts
+ */
+function usersOfPeers(texts) {
+  const importers = (test) =>
+    [...texts].flatMap(([file, text]) => (text.match(SPECIFIER)?.some((path) => test(path, file)) ? [file] : []));
+  const peers = Object.keys(manifest.peerDependencies);
+  const users = new Set(importers((path) => peers.some((peer) => `${path}/`.startsWith(`${peer}/`))));
+  for (const user of users)
+    for (const importer of importers((path, file) => declarationAt(file, path) === user)) users.add(importer);
+  return users;
+}
+
+function declarationAt(importer, path) {
+  return join(dirname(importer), path.replace(/\.js$/, '.d.ts'));
 }
 
 rmSync(DIST, { recursive: true, force: true });
