@@ -1,5 +1,4 @@
 // A reference that services can hold before its target has started.
-import { endsWithin } from '../../core/base/ends-within.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import type { Clock } from '../../ports/clock.js';
@@ -11,7 +10,7 @@ const WAIT_MS = seconds(30);
 export class LateReference<T extends object> {
   readonly #name: string;
   readonly #clock: Clock;
-  readonly #waiting = new Set<() => void>();
+  readonly #waiting = new Set<(target: T) => void>();
   #target: T | undefined;
 
   constructor(name: string, clock: Clock = systemClock) {
@@ -22,22 +21,25 @@ export class LateReference<T extends object> {
   /** Sets the target and resumes the calls that wait for it. */
   set(target: T): void {
     this.#target = target;
-    for (const resume of this.#waiting) resume();
+    for (const resume of this.#waiting) resume(target);
+    this.#waiting.clear();
   }
 
   /** Returns the target. @throws PulseworkError ILLEGAL_STATE if `set` is not called within 30 s. */
-  async get(): Promise<T> {
-    if (this.#target === undefined) {
-      let resume!: () => void;
-      const isSet = new Promise<void>((resolve) => (resume = resolve));
+  get(): Promise<T> {
+    if (this.#target !== undefined) return Promise.resolve(this.#target);
+    // `set` resolves this promise directly, so that a later call cannot overtake it.
+    return new Promise((resolve, reject) => {
+      const resume = (target: T): void => {
+        timer.cancel();
+        resolve(target);
+      };
+      const timer = this.#clock.setTimer(WAIT_MS, () => {
+        this.#waiting.delete(resume);
+        const message = `${this.#name} was not set within ${WAIT_MS} ms; call set() after startup, and do not await it in a hook that startup waits for, such as @postConstruct or onModuleInit`;
+        reject(new PulseworkError('ILLEGAL_STATE', message));
+      });
       this.#waiting.add(resume);
-      await endsWithin(this.#clock, isSet, WAIT_MS);
-      this.#waiting.delete(resume);
-    }
-    if (this.#target !== undefined) return this.#target;
-    throw new PulseworkError(
-      'ILLEGAL_STATE',
-      `${this.#name} was not set within ${WAIT_MS} ms; call set() after startup, and do not await it in a hook that startup waits for, such as @postConstruct or onModuleInit`,
-    );
+    });
   }
 }
