@@ -1,0 +1,82 @@
+// Packs the working tree once, and installs it into copies of the projects in ./projects, outside the checkout.
+import { execFile } from 'node:child_process';
+import { cpSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+const ROOT = fileURLToPath(new URL('../..', import.meta.url));
+const PROJECTS = ['commonjs', 'esm'] as const;
+const BUILD_INPUTS = ['src', 'decorators', 'scripts', 'package.json', 'tsconfig.json', 'tsconfig.build.json'];
+export const TIMEOUT_MS = 900_000;
+
+export interface Setup {
+  readonly title: string;
+  readonly project: (typeof PROJECTS)[number];
+  /** Arguments for Node. */
+  readonly args: readonly string[];
+  readonly output: RegExp;
+}
+
+/** Omits the settings of this project's own test run. */
+const env = {
+  ...Object.fromEntries(
+    Object.entries(process.env).filter(
+      ([name]) => !/^(VITEST|PULSEWORK_|FORCE_COLOR|npm_config_local_prefix)/.test(name),
+    ),
+  ),
+  NO_COLOR: '1',
+};
+
+function run(cwd: string, command: string, ...args: string[]): Promise<string> {
+  return new Promise((resolve, reject) => {
+    execFile(command, args, { cwd, env, timeout: TIMEOUT_MS }, (error, stdout) => {
+      if (error === null) resolve(stdout.trim());
+      else reject(new Error(`${error.message}\n${stdout}`));
+    });
+  });
+}
+
+export class ConsumerLab {
+  readonly #folder = mkdtempSync(join(tmpdir(), 'pulsework-consumer-'));
+
+  /** Installs each project from its lock file, and compiles it in both decorator modes. */
+  async prepare(): Promise<void> {
+    const tarball = await this.#pack();
+    for (const name of PROJECTS) {
+      const project = join(this.#folder, name);
+      for (const part of ['shared', name])
+        cpSync(join(ROOT, 'test/consumer/projects', part), project, { recursive: true });
+      await run(
+        project,
+        'npm',
+        'install',
+        '--strict-peer-deps',
+        '--prefer-offline',
+        '--ignore-scripts',
+        '--no-audit',
+        tarball,
+      );
+      for (const config of ['tsconfig.json', 'tsconfig.standard.json'])
+        await run(project, process.execPath, 'node_modules/typescript/bin/tsc', '-p', config);
+    }
+  }
+
+  run({ project, args }: Setup, node: string = process.execPath): Promise<string> {
+    return run(join(this.#folder, project), node, ...args);
+  }
+
+  remove(): void {
+    rmSync(this.#folder, { recursive: true, force: true });
+  }
+
+  /** Builds a copy, because other checks rebuild the checkout's dist at the same time. */
+  async #pack(): Promise<string> {
+    const copy = join(this.#folder, 'package');
+    for (const path of BUILD_INPUTS) cpSync(join(ROOT, path), join(copy, path), { recursive: true });
+    symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'));
+    // Otherwise npm builds twice.
+    await run(copy, 'npm', 'pkg', 'delete', 'scripts.prepare');
+    return join(copy, (await run(copy, 'npm', 'pack', '--silent', '--ignore-scripts=false')).split('\n').at(-1)!);
+  }
+}

@@ -1,0 +1,17 @@
+// Runs the packed package in each supported toolchain.
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { ConsumerLab, TIMEOUT_MS } from './consumer-lab.js';
+import { SETUPS } from './setups.js';
+
+let lab: ConsumerLab;
+
+beforeAll(() => (lab = new ConsumerLab()).prepare(), TIMEOUT_MS);
+afterAll(() => lab.remove(), TIMEOUT_MS);
+
+it.each(SETUPS.map((setup) => [setup.title, setup] as const))(
+  'retries a message: %s',
+  { timeout: TIMEOUT_MS },
+  async (_, setup) => {
+    expect(await lab.run(setup)).toMatch(setup.output);
+  },
+);

@@ -1,0 +1,1 @@
+export { PulseworkError, idempotent, retry } from 'pulsework';

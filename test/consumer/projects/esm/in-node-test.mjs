@@ -1,0 +1,4 @@
+import { mock } from 'node:test';
+
+mock.timers.enable();
+await import('./legacy/main.js');

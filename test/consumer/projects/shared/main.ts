@@ -1,0 +1,3 @@
+import { runBilling } from './billing.js';
+
+void runBilling().then(console.log);

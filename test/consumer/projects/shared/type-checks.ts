@@ -1,0 +1,48 @@
+// Compiled but not run: both decorator modes reject the same mistakes.
+import { success } from 'pulsework';
+import type { Delivery, Outcome } from 'pulsework';
+import { Subscribe } from 'pulsework/decorators';
+import { Workflow } from 'pulsework/workflow';
+import type { Flow } from 'pulsework/workflow';
+import { orders, text } from './billing.js';
+
+export class Methods {
+  @Subscribe(orders, { batch: { maxMessages: 2 } })
+  batch(_: readonly Delivery<string>[]): Outcome {
+    return success();
+  }
+  // @ts-expect-error a batch handler takes an array
+  @Subscribe(orders, { batch: { maxMessages: 2 } })
+  single(_: Delivery<string>): Outcome {
+    return success();
+  }
+  // @ts-expect-error the payload is a string
+  @Subscribe(orders)
+  wrongPayload(_: Delivery<number>): Outcome {
+    return success();
+  }
+  // @ts-expect-error the payload may be any string
+  @Subscribe(orders)
+  narrowPayload(_: Delivery<'A-1'>): Outcome {
+    return success();
+  }
+  // @ts-expect-error a handler returns an outcome
+  @Subscribe(orders)
+  noOutcome(): void {}
+  // @ts-expect-error a handler is not static
+  @Subscribe(orders)
+  static onClass(): Outcome {
+    return success();
+  }
+  // @ts-expect-error a handler is not a field
+  @Subscribe(orders)
+  field = (): Outcome => success();
+}
+
+// @ts-expect-error the input is a string
+@Workflow('wrong-input', { version: 1, input: text })
+export class WrongInput {
+  async run(_: Flow, input: number): Promise<number> {
+    return input;
+  }
+}

@@ -1,0 +1,65 @@
+// Injection by type and message scope, on the project's version of Inversify.
+import 'reflect-metadata';
+import { deepStrictEqual, rejects } from 'node:assert';
+import { Container, inject, injectable } from 'inversify';
+import { retry, success } from 'pulsework';
+import type { Delivery, Outcome } from 'pulsework';
+import { Handler, Subscribe } from 'pulsework/decorators';
+import { DELIVERY, inversifyResolver } from 'pulsework/inversify';
+import { testRuntime } from 'pulsework/testing';
+import { orders } from './billing.js';
+
+@injectable()
+class Ledger {
+  readonly lines: string[] = [];
+  [Symbol.dispose](): void {
+    this.lines.push('the singleton was disposed');
+  }
+}
+
+@injectable()
+class Session {
+  constructor(
+    @inject(DELIVERY) readonly delivery: Delivery<string>,
+    readonly ledger: Ledger,
+  ) {}
+  [Symbol.dispose](): void {
+    this.ledger.lines.push(`${this.delivery.payload} ${this.delivery.attempt}`);
+  }
+}
+
+@Handler({ subscription: 'scoped' })
+class Scoped {
+  constructor(readonly session: Session) {}
+  @Subscribe(orders)
+  charge(): Outcome {
+    return this.session.delivery.attempt === 1 ? retry() : success();
+  }
+}
+
+@Handler({ subscription: 'singleton' })
+class Singleton {
+  runs = 0;
+  @Subscribe(orders)
+  charge(): Outcome {
+    return ++this.runs <= 2 ? retry() : success();
+  }
+}
+
+async function main(): Promise<void> {
+  const container = new Container();
+  container.bind(Session).toSelf().inRequestScope();
+  await rejects(testRuntime({ handlers: [Scoped], resolve: inversifyResolver(container) }), {
+    code: 'CONFIGURATION_INVALID',
+  });
+  container.bind(Ledger).toSelf().inSingletonScope();
+  const kit = await testRuntime({ handlers: [Scoped, Singleton], resolve: inversifyResolver(container) });
+  await Promise.all(['acme', 'globex'].map((tenant) => kit.publish(orders, tenant)));
+  await kit.advanceBy(5_000);
+  await kit.close();
+  deepStrictEqual(container.get(Ledger).lines.sort(), ['acme 1', 'acme 2', 'globex 1', 'globex 2']);
+  deepStrictEqual(kit.outcomes().filter(({ outcome }) => outcome === 'success').length, 4);
+  console.log(...new Set(kit.outcomes().map(({ outcome }) => outcome)));
+}
+
+void main();
