@@ -152,8 +152,10 @@ function bindable(handlerClass: HandlerClass, options: ClassOptions, methods: re
     instance = checkedInstance(handlerClass, resolved, methods);
   };
   const resolve = async (resolver: Resolver, logger: Logger): Promise<void> => {
-    if (scope === 'singleton' || !(await resolver.isScoped(handlerClass, scope === 'message')))
-      return bind(await resolver.resolve(handlerClass));
+    if (scope === 'singleton' || !(await resolver.isScoped(handlerClass, scope === 'message'))) {
+      bind(await resolver.resolve(handlerClass));
+      return;
+    }
     callScoped = async (method, input) => {
       const run = new RunScope(input);
       try {

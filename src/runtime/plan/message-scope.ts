@@ -44,7 +44,8 @@ export class RunScope implements MessageScope {
     this.#services = undefined;
     for (const service of services.reverse() as (Partial<AsyncDisposable & Disposable> | undefined)[]) {
       try {
-        await (service?.[Symbol.asyncDispose] ?? service?.[Symbol.dispose])?.call(service);
+        const dispose: (() => unknown) | undefined = service?.[Symbol.asyncDispose] ?? service?.[Symbol.dispose];
+        await dispose?.call(service);
       } catch (error) {
         const { handler, originId: messageId } = this.batch?.[0] ?? this.delivery;
         logger.error('disposing a message-scoped service failed', { handler, messageId, error: toError(error) });

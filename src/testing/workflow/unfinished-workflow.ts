@@ -4,6 +4,7 @@ import type { LogFields, Logger } from '../../ports/logger.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { commandText } from '../../workflow/replay/command.js';
 import { keyOf } from '../../workflow/define/workflow-errors.js';
+import { isError } from '../../core/base/errors.js';
 
 /** Keeps the last warning. Logs are silent in tests, but often hold the only explanation of a stall. */
 export class LastWarning {
@@ -27,7 +28,7 @@ export class LastWarning {
 
 function textOf(message: string, fields: LogFields = {}): string {
   const { reason, error } = fields;
-  const why = reason ?? (error instanceof Error ? error.message : undefined);
+  const why = reason ?? (isError(error) ? error.message : undefined);
   return typeof why === 'string' ? `${message} (${why})` : message;
 }
 
