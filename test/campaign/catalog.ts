@@ -18,6 +18,7 @@ import { outboxKillsCampaign } from './outbox-kills/outbox-kills-campaign.js';
 import { outageCampaign } from './outage/outage-campaign.js';
 import { redeliveryDelayCampaign } from './redelivery-delay/redelivery-delay-campaign.js';
 import { retryRulesCampaign } from './retry-rules/retry-rules-campaign.js';
+import { consumersCampaign } from './consumers/consumers-campaign.js';
 import { soakCampaign } from './soak/soak-campaign.js';
 import { transactionKillsCampaign } from './transaction-kills/transaction-kills-campaign.js';
 import { transactionsCampaign } from './transactions/transactions-campaign.js';
@@ -49,5 +50,6 @@ export const CAMPAIGNS: readonly Campaign[] = [
   outageCampaign,
   redeliveryDelayCampaign,
   brokerScaleCampaign,
+  consumersCampaign,
   soakCampaign,
 ];
