@@ -102,6 +102,7 @@ test('each order is written once and told, and each workflow ends right, whateve
   cutting.abort();
   await cutter;
   const results = await Promise.all(started.map((handle) => handle.result()));
+  const seeds = await Promise.all(started.map(async (handle) => (await handle.describe())?.seed));
   await everythingTold;
   await runtime.drain();
 
@@ -110,7 +111,9 @@ test('each order is written once and told, and each workflow ends right, whateve
   await own.query(`DROP SCHEMA ${schema}_ledger CASCADE`);
   expect(rows.map(({ id }) => id).sort()).toEqual(ids);
   expect([...told].sort()).toEqual(ids);
-  expect(results).toEqual(started.map(({ id }, place) => [place * EVERY, `parcel/${id}/1/0`, `parcel/${id}/1/2`]));
+  expect(results).toEqual(
+    started.map(({ id }, place) => [place * EVERY, ...[0, 2].map((at) => `parcel/${id}/1/${at}@${seeds[place]}`)]),
+  );
   expect(cuts).toBeGreaterThan(0);
   expect(pool.waitingCount).toBe(0);
 });

@@ -63,8 +63,8 @@ function undoneProblems(story: Story, { record, journal }: WorkflowSnapshot, { e
 /** What was done belongs to a step whose result is recorded, or its last failure. */
 function effectProblems({ workflows, effects }: Seen): readonly string[] {
   const recorded = new Set(
-    workflows.flatMap(({ record: { name, id, run }, journal }) =>
-      [...finalEnds(journal)].map((at) => `${name}/${id}/${run}/${at}`),
+    workflows.flatMap(({ record: { name, id, run, seed }, journal }) =>
+      [...finalEnds(journal)].map((at) => `${name}/${id}/${run}/${at}@${seed}`),
     ),
   );
   return effects.flatMap(({ key, what }) => {
@@ -76,9 +76,9 @@ function effectProblems({ workflows, effects }: Seen): readonly string[] {
 /** A completed one has sent its message, under the one id, the others none. */
 function messageProblems({ topic, workflow }: Story, { workflows, messageIds }: Seen): readonly string[] {
   if (topic === undefined) return [];
-  const expected = workflows.flatMap(({ record: { name, id, run, status }, journal }) => {
+  const expected = workflows.flatMap(({ record: { name, id, run, seed, status }, journal }) => {
     if (name !== workflow || status !== 'completed') return [];
-    return completedOf(journal, 'publish').map(({ at }) => `workflow/${name}/${id}/${run}/${at}`);
+    return completedOf(journal, 'publish').map(({ at }) => `workflow/${name}/${id}/${run}/${at}@${seed}`);
   });
   if (isDeepStrictEqual(messageIds.toSorted(), expected.toSorted())) return [];
   return [`the messages of ${topic} are ${messageIds.join(', ')}; right: ${expected.join(', ')}`];

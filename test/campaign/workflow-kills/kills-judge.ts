@@ -118,6 +118,6 @@ function receiptProblems(ended: readonly EndedWorkflow[], receipts: readonly str
   return [`receipts ${came.join(', ')} came; right is ${expected.toSorted().join(', ')}`];
 }
 
-function keyOf({ name, id, run }: EndedWorkflow['record'], at: number): string {
-  return `${name}/${id}/${run}/${at}`;
+function keyOf({ name, id, run, seed }: EndedWorkflow['record'], at: number): string {
+  return `${name}/${id}/${run}/${at}@${seed}`;
 }

@@ -151,7 +151,8 @@ describe('a step that has its result is not run again', () => {
     await clock.advanceBy(seconds(1));
 
     const { journal } = await workflows.history(job, '1');
-    expect(journal.map(({ kind }) => kind)).toEqual(['command', 'attempt', 'completed', 'ended']);
+    expect(journal[0]).toMatchObject({ format: 2 });
+    expect(journal.slice(1).map(({ kind }) => kind)).toEqual(['command', 'attempt', 'completed', 'ended']);
     await Promise.all([runtime.close(), clock.advanceBy(seconds(1))]);
   });
 });

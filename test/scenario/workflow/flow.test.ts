@@ -214,7 +214,9 @@ it('a workflow begins anew with another input, an empty journal and the signals 
   expect((await test.describe(Job, '1'))?.run).toBe(3);
 
   expect(await test.result(Job, '1')).toEqual([1, 2, 3]);
-  expect((await test.history(Job, '1')).journal.filter(({ kind }) => kind === 'command')).toHaveLength(3);
+  expect(
+    (await test.history(Job, '1')).journal.filter((entry) => entry.kind === 'command' && entry.at >= 0),
+  ).toHaveLength(3);
 });
 
 it('a sleep until a point in time that has passed is over at once', async () => {

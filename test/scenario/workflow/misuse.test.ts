@@ -59,8 +59,7 @@ const CHANGED: readonly [string, () => unknown, string][] = [
   ['a promise that was not awaited', () => ({ charge: Promise.resolve(1) }), '.charge is an instance of Promise'],
   ['a WeakMap', () => new WeakMap(), 'it is an instance of WeakMap'],
   ['a boxed number', () => [new Number(5)], '.0 is an instance of Number'],
-  // oxlint-disable-next-line no-sparse-arrays
-  ['a hole', () => [1, , 3], '.1 is undefined'],
+  ['an invalid Date', () => new Date(Number.NaN), 'an invalid Date'],
   [
     'a getter that throws',
     () => ({
@@ -128,7 +127,7 @@ describe('a parent hears that its child was not started', () => {
 describe('queries', () => {
   it('an answer is plain data, and one that asks the flow for something is refused', async () => {
     const asked = job(async (flow) => {
-      flow.query('date', () => new Date(0));
+      flow.query('pattern', () => /a/);
       flow.query('later', async () => 5);
       flow.query('step', () => flow.step('x', () => 1));
       await flow.signal('end');
@@ -137,7 +136,7 @@ describe('queries', () => {
     await test.start(asked, START);
     await test.advanceBy(1);
 
-    await expect(test.query(asked, '1', 'date')).rejects.toMatchObject({ code: 'WORKFLOW_VALUE_INVALID' });
+    await expect(test.query(asked, '1', 'pattern')).rejects.toMatchObject({ code: 'WORKFLOW_VALUE_INVALID' });
     expect(await test.query(asked, '1', 'later')).toBe(5);
     await expect(test.query(asked, '1', 'step')).rejects.toThrow('was requested inside a step or a query');
   });

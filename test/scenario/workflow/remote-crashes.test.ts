@@ -67,8 +67,8 @@ function endedRight({ effects }: World, run: CrashedRun, fails: boolean): void {
   expect(record?.status, where).toBe(fails ? 'failed' : 'completed');
   if (!fails) expect(record?.result, where).toBe('lamp, sofa');
   // Nothing is done under another key; repeats, of which a service sees the key, come before what follows.
-  const lamp = 'charge lamp order/A-1/1/0';
-  const rest = fails ? 'refund lamp order/A-1/1/2' : 'charge sofa order/A-1/1/1';
+  const lamp = `charge lamp order/A-1/1/0@${record?.seed}`;
+  const rest = fails ? `refund lamp order/A-1/1/2@${record?.seed}` : `charge sofa order/A-1/1/1@${record?.seed}`;
   expect([...new Set(effects)], where).toEqual([lamp, rest]);
   expect(effects.lastIndexOf(lamp), where).toBeLessThan(effects.indexOf(rest));
 }

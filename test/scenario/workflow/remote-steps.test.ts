@@ -23,7 +23,8 @@ it('a handler gets the payload and what it belongs to, and its result is that of
 
   expect(await test.result(Order, 'A-1')).toBe('charged ch-A-1');
   const workflowKey = { name: 'order', id: 'A-1' };
-  const call = { workflow: workflowKey, step: 'charge', idempotencyKey: 'order/A-1/1/0', attempt: 1 };
+  const seed = (await test.describe('order', 'A-1'))?.seed;
+  const call = { workflow: workflowKey, step: 'charge', idempotencyKey: `order/A-1/1/0@${seed}`, attempt: 1 };
   expect(seen).toEqual([{ payload: INPUT, key: 'A-1', ...call }]);
   const history = await test.history(Order, 'A-1');
   expect(history.journal.map(({ kind }) => kind)).toEqual(['command', 'attempt', 'completed', 'ended']);
@@ -179,7 +180,8 @@ it('is undone by a handler too, with its result, in reverse order', async () => 
   await test.start(Undone, START);
 
   await expect(test.result(Undone, 'A-1')).rejects.toThrow(/nobody is at home/);
-  expect(log).toEqual(['pack', 'unpack', 'refund ch-1 1 order/A-1/1/3', 'refund ch-1 2 order/A-1/1/3']);
+  const seed = (await test.describe('order', 'A-1'))?.seed;
+  expect(log).toEqual(['pack', 'unpack', `refund ch-1 1 order/A-1/1/3@${seed}`, `refund ch-1 2 order/A-1/1/3@${seed}`]);
 });
 
 it('a compensation whose payload cannot be made is stuck, and goes on after a repair', async () => {

@@ -120,10 +120,9 @@ it('dependencyDown and defer spend no attempt; the waits for what is down double
 
 it.each([
   ['an outcome for handlers', () => success(), /success\(\), which only message handlers may return/],
-  ['a Date', () => ({ at: new Date(0) }), /must be plain JSON-serializable data.*\.at is an instance of Date/],
+  ['a RegExp', () => ({ at: /a/ }), /blocked.*\.at is an instance of RegExp/],
   ['NaN', () => [Number.NaN], /\[0\] is NaN|\.0 is NaN/],
-  ['a Map', () => new Map(), /an instance of Map/],
-])('a step that returns %s fails for good and says why', async (_what, run, says) => {
+])('a step that returns %s is not retried, and the error says why', async (_what, run, says) => {
   const Job = oneStep(run);
   await using test = await testWorkflow(Job);
   await test.start(Job, START);

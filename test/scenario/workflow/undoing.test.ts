@@ -119,7 +119,7 @@ it('a cancelled workflow may still tidy up in its own way, and complete', async 
   expect(await test.result(Job, '1')).toBe('tidied');
 });
 
-it('a step that runs is told of the cancellation; cut short it runs again, so that what it did is known and undone', async () => {
+it('with onCancel: rerun, an aborted step runs again and is compensated', async () => {
   const log: string[] = [];
   const Job = workflow(async (flow) => {
     const done = await flow.step(
@@ -129,7 +129,7 @@ it('a step that runs is told of the cancellation; cut short it runs again, so th
         if (attempt > 1) return idempotencyKey;
         return new Promise<string>((_, reject) => signal.addEventListener('abort', () => reject(new Error('cut'))));
       },
-      { compensate: (key) => void log.push(`refund ${key}`) },
+      { onCancel: 'rerun', compensate: (key) => void log.push(`refund ${key}`) },
     );
     await flow.sleep('after', minutes(1));
     return done;
@@ -139,10 +139,10 @@ it('a step that runs is told of the cancellation; cut short it runs again, so th
   await test.cancel(Job, '1');
 
   await expect(test.result(Job, '1')).rejects.toMatchObject({ code: 'WORKFLOW_CANCELLED' });
-  expect(log).toEqual(['charge 1', 'charge 2', 'refund job/1/1/0']);
+  expect(log).toEqual(['charge 1', 'charge 2', `refund ${test.runs[0]?.idempotencyKey}`]);
 });
 
-it('the same across a crash between the cancellation and the repeat', async () => {
+it('a cancelled step that is lost in a crash can still report a result to compensate', async () => {
   const log: string[] = [];
   let hangs = true;
   const Job = workflow(async (flow) => {

@@ -5,10 +5,16 @@ import type { CommandKind, JournalEntry } from '../../../src/workflow.js';
 export function finalEnds(journal: readonly JournalEntry[]): ReadonlySet<number> {
   const over = new Set<number>();
   const waiting = new Set<number>();
+  const runningAtCancel = new Set<number>();
+  const running = new Set<number>();
   for (const entry of journal) {
     if (entry.kind === 'completed' || entry.kind === 'failed') over.add(entry.at);
     if (entry.kind === 'attempt') waiting.delete(entry.at);
     if (entry.kind === 'attempt-failed') waiting.add(entry.at);
+    if (entry.kind === 'attempt' && entry.sent !== true) running.add(entry.at);
+    if (entry.kind === 'cancelled') for (const at of running) runningAtCancel.add(at);
+    // A local step that fails after a cancellation is not retried either.
+    if (entry.kind === 'attempt-failed' && runningAtCancel.has(entry.at)) over.add(entry.at);
     if (entry.kind === 'cancelled') for (const at of waiting) over.add(at);
   }
   return over;

@@ -22,7 +22,7 @@ function done(at: number): JournalEntry {
 }
 
 function effect(at: number, what: string, number = 1): Effect {
-  return { key: `${KEY}/${at}`, attempt: number, what };
+  return { key: `${KEY}/${at}@s`, attempt: number, what };
 }
 
 const JOURNAL = [
@@ -43,6 +43,7 @@ function ended(journal: readonly JournalEntry[], more: object = {}): EndedWorkfl
     name: 'fulfil-order',
     id: 'w0',
     run: 1,
+    seed: 's',
     status: 'completed',
     result: { orderId: 'w0', chargeId: 'ch-w0' },
   };
@@ -53,7 +54,7 @@ function judged(
   journal: readonly JournalEntry[] = JOURNAL,
   effects: readonly Effect[] = EFFECTS,
   more: object = {},
-  receipts: readonly string[] = [`workflow/${KEY}/2`],
+  receipts: readonly string[] = [`workflow/${KEY}/2@s`],
 ): readonly string[] {
   return judgedKills(COUNT, [ended(journal, more)], { effects, receipts });
 }
@@ -74,13 +75,13 @@ it('finds a workflow that is not there, one that has not ended, another end and 
 });
 
 it('finds a step that ran again after its end was recorded', () => {
-  expect(judged([...JOURNAL, attempt(1, 2)])).toEqual([`attempt 2 of ${KEY}/1 began after its end was recorded`]);
+  expect(judged([...JOURNAL, attempt(1, 2)])).toEqual([`attempt 2 of ${KEY}/1@s began after its end was recorded`]);
   expect(judged([...JOURNAL, done(1)])).toContainEqual('command 1 of fulfil-order w0 has two ends');
   expect(judged(JOURNAL, [...EFFECTS, effect(1, 'reserve w0', 2)])).toEqual([
-    `"reserve w0" was done in attempt 2 of ${KEY}/1, which is not recorded`,
+    `"reserve w0" was done in attempt 2 of ${KEY}/1@s, which is not recorded`,
   ]);
   expect(judged(JOURNAL, [...EFFECTS, effect(1, 'reserve w0')])).toEqual([
-    `"reserve w0" was done twice in attempt 1 of ${KEY}/1`,
+    `"reserve w0" was done twice in attempt 1 of ${KEY}/1@s`,
   ]);
 });
 
@@ -100,7 +101,7 @@ it('finds what was done by a step without a recorded end, but for one that was g
   };
   const open = [...JOURNAL, command(3, 'step', 'more'), attempt(3), failed];
   const effects = [...EFFECTS, effect(3, 'more w0')];
-  expect(judged(open, effects)).toEqual([`"more w0" was done, and the end of ${KEY}/3 is not recorded`]);
+  expect(judged(open, effects)).toEqual([`"more w0" was done, and the end of ${KEY}/3@s is not recorded`]);
   expect(judged([...open, { kind: 'cancelled', atMs: 0 }], effects)).toEqual([]);
 });
 
@@ -123,6 +124,6 @@ it('finds what was not undone, was undone in another order, or in a workflow tha
 
 it('finds a message that did not come, and one that nobody sent', () => {
   expect(judged(JOURNAL, EFFECTS, {}, [])).toEqual([expect.stringContaining('receipts  came')]);
-  expect(judged(JOURNAL, EFFECTS, {}, [`workflow/${KEY}/2`, `workflow/${KEY}/2`])).toEqual([]);
-  expect(judged(JOURNAL, EFFECTS, {}, [`workflow/${KEY}/2`, 'other'])).toHaveLength(1);
+  expect(judged(JOURNAL, EFFECTS, {}, [`workflow/${KEY}/2@s`, `workflow/${KEY}/2@s`])).toEqual([]);
+  expect(judged(JOURNAL, EFFECTS, {}, [`workflow/${KEY}/2@s`, 'other'])).toHaveLength(1);
 });
