@@ -1,5 +1,5 @@
 // Rows per second while the relay drains a backlog from PostgreSQL to a real broker. To compare with another version,
-// set PULSEWORK_BENCH_BASELINE to a built checkout of it.
+// set PULSEWORK_BENCH_OTHER_BUILD to a built checkout of it.
 import { randomBytes } from 'node:crypto';
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -18,7 +18,7 @@ const ROWS = 50_000;
 const KEYS = 1_000;
 /** A round ends after this long, or when the backlog is empty. */
 const ROUND_MS = 5_000;
-const BASELINE = 'PULSEWORK_BENCH_BASELINE';
+const BASELINE = 'PULSEWORK_BENCH_OTHER_BUILD';
 const DATABASE = 'PULSEWORK_BENCH_OUTBOX_DATABASE';
 const SERVER_MODULE = '../../test/support/servers/postgres/postgres-server.js';
 

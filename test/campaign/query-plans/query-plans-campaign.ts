@@ -1,0 +1,26 @@
+// `query-plans`: no recurring statement of a PostgreSQL store scans a table of a million rows.
+import { PostgresServer, postgresMissing } from '../../support/servers/postgres/postgres-server.js';
+import type { Campaign } from '../campaign.js';
+import { findScans } from './query-plans.js';
+import { WORKLOADS } from './workloads.js';
+
+export const queryPlansCampaign: Campaign = {
+  name: 'query-plans',
+  says: 'runs the PostgreSQL stores on a million rows with stale and fresh statistics; no statement may scan a table',
+  defaultRuns: 1,
+  runLimitMs: 900_000,
+  choices: { tables: ['all', ...Object.keys(WORKLOADS)] },
+  setUp: async () => postgresMissing(),
+  async run(seed, _minutes, { tables = 'all' }) {
+    const server = await PostgresServer.start({ shared_buffers: '256MB' });
+    const check = { url: server.url, schema: 'plans', rows: 1_000_000, analysedAt: seed % 2 === 0 ? 0 : 20 };
+    const scans: string[] = [];
+    try {
+      for (const [name, workload] of Object.entries(WORKLOADS))
+        if (tables === 'all' || tables === name) scans.push(...(await findScans(workload, check)));
+      return scans;
+    } finally {
+      await server.stop();
+    }
+  },
+};

@@ -1,0 +1,90 @@
+// Runs the recurring operations of the PostgreSQL stores on large tables. The server's auto_explain module reports how
+// many rows each statement read.
+import pg from 'pg';
+import { MAX_WAITING_COUNTED } from '../../../src/core/records/outbox-record.js';
+import { postgresOutbox } from '../../../src/postgres.js';
+import type { Workload } from './workloads.js';
+
+/** No statement of the workloads needs more. */
+const MAX_ROWS_READ = 2_000;
+const EXPLAIN = ['log_min_duration=0', 'log_analyze=on', 'log_timing=off', 'log_format=json', 'log_level=notice'];
+
+interface PlanNode {
+  readonly 'Node Type': string;
+  readonly 'Relation Name'?: string;
+  readonly 'Index Name'?: string;
+  readonly 'Actual Rows': number;
+  readonly 'Actual Loops': number;
+  readonly 'Rows Removed by Filter'?: number;
+  readonly Plans?: readonly PlanNode[];
+}
+
+export interface PlanCheck {
+  readonly url: string;
+  readonly schema: string;
+  readonly rows: number;
+  /** The size of the tables when the stale statistics are gathered. */
+  readonly analysedAt: number;
+}
+
+/** Describes each statement that read too many rows, first with stale statistics and then with fresh ones. */
+export async function findScans(
+  workload: Workload,
+  { url, schema, rows, analysedAt }: PlanCheck,
+): Promise<readonly string[]> {
+  const admin = new pg.Pool({ connectionString: url, options: `-c search_path=${schema}` });
+  const options = [
+    '-c session_preload_libraries=auto_explain',
+    ...EXPLAIN.map((setting) => `-c auto_explain.${setting}`),
+  ].join(' ');
+  const pool = new pg.Pool({ connectionString: url, options });
+  const plans: string[] = [];
+  pool.on('connect', (client) => client.on('notice', ({ message = '' }) => void plans.push(message)));
+  const tables = Object.keys(workload.fill);
+  const fill = async (first: number, last: number): Promise<void> => {
+    for (const [table, select] of Object.entries(workload.fill))
+      await admin.query(`INSERT INTO ${table} ${select} FROM generate_series(${first}, ${last}) n`);
+  };
+  const run = async (statistics: string): Promise<string[]> => {
+    await workload.run({ pool, schema }, statistics);
+    if (plans.length === 0) throw new Error('auto_explain reported no plans');
+    return plans.splice(0).flatMap((plan) => scansOf(plan).map((scan) => `${statistics} statistics: ${scan}`));
+  };
+  try {
+    await postgresOutbox({ pool: admin, schema }).open();
+    for (const table of tables) await admin.query(`ALTER TABLE ${table} SET (autovacuum_enabled = off)`);
+    await fill(1, analysedAt);
+    await admin.query(`VACUUM ANALYZE ${tables.join()}`);
+    await fill(analysedAt + 1, rows);
+    const stale = await run('stale');
+    await admin.query(`ANALYZE ${tables.join()}`);
+    return [...new Set([...stale, ...(await run('fresh'))])];
+  } finally {
+    void pool.end();
+    await admin.query(`DROP SCHEMA ${schema} CASCADE`);
+    await admin.end();
+  }
+}
+
+function scansOf(notice: string): string[] {
+  const { 'Query Text': text, Plan } = JSON.parse(notice.slice(notice.indexOf('{'))) as {
+    'Query Text': string;
+    Plan: PlanNode;
+  };
+  return nodesOf(Plan).flatMap((node) => {
+    const table = node['Relation Name'];
+    const read = (node['Actual Rows'] + (node['Rows Removed by Filter'] ?? 0)) * node['Actual Loops'];
+    if (table === undefined || table.startsWith('pg_') || read <= allowedRows(text)) return [];
+    return `${node['Node Type']} of ${node['Index Name'] ?? table} read ${read} rows in ${text.replace(/\s+/g, ' ').slice(0, 110)}`;
+  });
+}
+
+/** Two counts read more by design. The outbox caps its count, and `maxRecords` caps the attempt table. */
+function allowedRows(text: string): number {
+  if (text.includes('AS waiting')) return MAX_WAITING_COUNTED + MAX_ROWS_READ;
+  return /count\(\*\).* FROM \S+\.attempt\b/.test(text) ? Infinity : MAX_ROWS_READ;
+}
+
+function nodesOf(node: PlanNode): PlanNode[] {
+  return [node, ...(node.Plans ?? []).flatMap(nodesOf)];
+}

@@ -1,0 +1,105 @@
+// The table contents and the recurring operations of each PostgreSQL store.
+import { postgresAttemptStore, postgresOutbox, postgresWorkflowStore } from '../../../src/postgres.js';
+import type { PostgresPool } from '../../../src/postgres.js';
+import { IdempotencyStatements } from '../../../src/stores/postgres/idempotency-statements.js';
+import type { RunStatement } from '../../../src/stores/postgres/idempotency-statements.js';
+import {
+  KEEP,
+  LEASE,
+  begun,
+  entry,
+  signal,
+  writeOf,
+} from '../../../src/testing/conformance/workflow-store/workflow-store-case.js';
+
+export interface Workload {
+  /** By table: the columns, and a SELECT of the values for row number `n`. */
+  readonly fill: Readonly<Record<string, string>>;
+  /** @param key differs between calls */
+  run(options: { readonly pool: PostgresPool; readonly schema: string }, key: string): Promise<void>;
+}
+
+const idempotency: Workload = {
+  fill: { idempotency: `(key, owner, outcome, until) SELECT n, 'old', '{}', now() + (n - 100) * interval '1 hour'` },
+  async run({ pool, schema }, key) {
+    const statements = new IdempotencyStatements(schema);
+    const run: RunStatement = (_, text, values) => pool.query(text, values);
+    for (const owner of ['me', 'other']) await statements.claim(run, key, owner, 600_000);
+    await statements.renew(run, key, 'me', 600_000);
+    await statements.record(run, key, 'me', { version: 1, kind: 'success', messages: [] }, 600_000);
+    await statements.release(run, key, 'me');
+    await statements.remove(run);
+  },
+};
+
+const attempts: Workload = {
+  fill: {
+    attempt: `(key, state, attempts, deaths, process, touched) SELECT n, CASE WHEN n < 9 THEN 'open' ELSE 'closed' END, 1, 0, -1, n`,
+  },
+  async run(options, key) {
+    const store = postgresAttemptStore({ ...options, maxRecords: 1_000_000 });
+    await store.open();
+    await store.find(key);
+    await store.begin(key, { attempt: 1, alone: false });
+    await store.end(key, { attempts: 1, notBeforeMs: undefined });
+    await store.delete(key);
+    await store.close();
+  },
+};
+
+const outbox: Workload = {
+  fill: {
+    outbox: `(topic, ordered_by, payload, headers) SELECT CASE WHEN n % 5000 = 0 THEN 'rare' ELSE 'busy' END, n % 100, 'x', '{}'`,
+  },
+  async run(options) {
+    const { store } = postgresOutbox(options);
+    const lead = await store.lead();
+    if (lead === undefined) throw new Error('the outbox already has a leader');
+    for (const exceptTopics of [[], ['busy'], ['rare']]) {
+      const [first = 0, ...rest] = (await lead.claim({ limit: 512, exceptTopics, nowMs: 0 })).map(({ id }) => id);
+      await lead.claimed();
+      await lead.refuse(first, { reason: 'too large', nowMs: 0 });
+      await lead.summary();
+      await lead.delete(rest);
+    }
+    for (const { id } of await store.refused(100)) await store.skip(id);
+    await lead.end();
+  },
+};
+
+const workflows: Workload = {
+  fill: {
+    workflow: `(key, name, id, beginning, created_ms, version, run, run_started_ms, seed, status, waits, ended_ms)
+      SELECT n, 'fulfil', n, '{}', n, 1, 1, n, '""', 'completed', '[]', n`,
+    workflow_attribute: '(attribute, workflow) SELECT n, n',
+    workflow_entry: `(workflow, entry) SELECT n, '{}'`,
+    workflow_event: '(workflow, seq, event_id) SELECT n, 1, n',
+    workflow_signal: `(key, event_id, event, until_ms) SELECT n, n, '{}', n`,
+    workflow_outgoing: `(workflow, key, message_id, message) SELECT n, '["fulfil","' || n || '"]', n, '{"messageId":"' || n || '"}'`,
+  },
+  async run(options, id) {
+    const store = postgresWorkflowStore(options);
+    const key = { name: 'fulfil', id };
+    await store.open();
+    await store.append(key, signal('early'), KEEP);
+    const lease = await begun(store, key);
+    for (const eventId of ['early', 'late']) await store.append(key, signal(eventId), KEEP);
+    await store.renew(key, lease.epoch, LEASE);
+    await store.inbox(key, 0);
+    await store.write(key, writeOf(lease, { entries: [entry(0)], consumed: [1], release: { seen: 1, wakeMs: 5 } }));
+    await store.due({ names: [key.name], beforeMs: 10_000, limit: 100 });
+    await store.count([key.name]);
+    await store.write(
+      key,
+      writeOf(lease, { expectedVersion: lease.writeVersion + 1, change: { status: 'completed', result: 1 } }),
+    );
+    await store.get(key);
+    await store.read(key);
+    await store.list({ status: 'blocked', limit: 100 });
+    await store.sent((await store.takeOutgoing({ ...LEASE, limit: 20 })).map(({ messageId }) => messageId));
+    await store.purge({ nowMs: 100, endedBeforeMs: 500, limit: 100 });
+    await store.close();
+  },
+};
+
+export const WORKLOADS: Readonly<Record<string, Workload>> = { idempotency, attempts, outbox, workflows };
