@@ -6,6 +6,7 @@ import { heldBenchmark } from './runtime/held-benchmark.js';
 import { orderingBenchmark } from './runtime/ordering-benchmark.js';
 import { orderingWireBenchmark } from './wire/ordering-wire-benchmark.js';
 import { recoveryBenchmark } from './broker/recovery-benchmark.js';
+import { relayBenchmarks } from './outbox/relay-benchmark.js';
 import { runtimeBenchmark } from './runtime/runtime-benchmark.js';
 import { telemetryBenchmark } from './telemetry/telemetry-benchmark.js';
 import { trackerBenchmark } from './runtime/tracker-benchmark.js';
@@ -39,6 +40,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   transactionalBenchmark,
   transactionalWireBenchmark,
   attemptStoreBenchmark,
+  ...relayBenchmarks,
   durableBenchmark,
   recoveryBenchmark,
   workflowBenchmark,

@@ -14,6 +14,7 @@ import { nackScheduleCampaign } from './nack-schedule/nack-schedule-campaign.js'
 import { orderingModelCampaign } from './ordering-model/ordering-model-campaign.js';
 import { otelLinesCampaign } from './otel-lines/otel-lines-campaign.js';
 import { orderingKillsCampaign } from './ordering-kills/ordering-kills-campaign.js';
+import { queryPlansCampaign } from './query-plans/query-plans-campaign.js';
 import { outboxKillsCampaign } from './outbox-kills/outbox-kills-campaign.js';
 import { outageCampaign } from './outage/outage-campaign.js';
 import { redeliveryDelayCampaign } from './redelivery-delay/redelivery-delay-campaign.js';
@@ -36,6 +37,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
   durableKillsCampaign,
   orderingKillsCampaign,
   outboxKillsCampaign,
+  queryPlansCampaign,
   exactlyOnceCampaign,
   wireCutsCampaign,
   clusterCampaign,
