@@ -64,10 +64,10 @@ async function endedRight({ effects }: World, run: CrashedRun, isPacked: boolean
     run.workflows.map(({ status }) => status),
     where,
   ).toEqual([isPacked ? 'completed' : 'failed']);
-  const done = ['charge order/A-1/1/0', 'reserve'];
+  const done = [`charge order/A-1/1/0@${run.workflows[0]?.seed}`, 'reserve'];
   expect(once(effects), where).toEqual(isPacked ? done : [...done, 'release', 'refund 5']);
   const sent = await run.messageIds('receipts');
-  expect(sent, where).toEqual(isPacked ? ['workflow/order/A-1/1/4'] : []);
+  expect(sent, where).toEqual(isPacked ? [`workflow/order/A-1/1/4@${run.workflows[0]?.seed}`] : []);
   if (!isPacked) return;
   expect(run.workflows[0]?.result, where).toEqual({ charge: 5 });
 }
