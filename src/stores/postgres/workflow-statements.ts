@@ -216,7 +216,7 @@ export class WorkflowStatements {
     return { text, values: [storedText(owner), nowMs] };
   }
 
-  /** Requires a lock, because the statement cannot see concurrent claims. */
+  /** Requires a lock, because the statement cannot see concurrent claims. OFFSET 0 prevents a join over the table. */
   takeOutgoing({ owner, nowMs, leaseMs, limit, exceptWorkflows = [] }: OutgoingRequest): Statement {
     const isOthers = (table: string): string =>
       `(${table}.owner <> $1::text AND ${table}.until_ms > $2::double precision)`;
@@ -224,10 +224,10 @@ export class WorkflowStatements {
         SELECT own.seq FROM ${this.#outgoing} own
         WHERE own.key <> ALL ($5::text[]) AND ${isOthers('own')} IS NOT TRUE AND NOT EXISTS (
           SELECT 1 FROM ${this.#outgoing} earlier
-          WHERE earlier.workflow = own.workflow AND earlier.seq < own.seq AND ${isOthers('earlier')})
+          WHERE earlier.workflow = own.workflow AND earlier.seq < own.seq AND ${isOthers('earlier')} OFFSET 0)
         ORDER BY own.seq LIMIT $4),
-      taken AS (UPDATE ${this.#outgoing} o SET owner = $1::text, until_ms = $3 FROM picked
-        WHERE o.seq = picked.seq RETURNING o.seq, o.key, o.message)
+      taken AS (UPDATE ${this.#outgoing} o SET owner = $1::text, until_ms = $3
+        WHERE o.seq = ANY (ARRAY(SELECT seq FROM picked)) RETURNING o.seq, o.key, o.message)
       SELECT key, message FROM taken ORDER BY seq`;
     return { text, values: [storedText(owner), nowMs, nowMs + leaseMs, limit, exceptWorkflows.map(outgoingKey)] };
   }
@@ -278,15 +278,18 @@ export class WorkflowStatements {
     return { text, values };
   }
 
+  /** A null limit is no limit. The planner cannot see its value, so it prefers the index even with stale statistics. */
   purgeSignals(nowMs: number): Statement {
-    return { text: `DELETE FROM ${this.#signals} WHERE until_ms <= $1`, values: [nowMs] };
+    const text = `DELETE FROM ${this.#signals} WHERE seq = ANY (ARRAY(
+      SELECT seq FROM ${this.#signals} WHERE until_ms <= $1 ORDER BY until_ms LIMIT (SELECT NULL::bigint)))`;
+    return { text, values: [nowMs] };
   }
 
   /** Skips workflows that another process is purging. */
   purge(endedBeforeMs: number, limit: number): Statement {
-    const of = (table: string): string => `DELETE FROM ${table} t USING gone WHERE t.workflow = gone.number`;
-    const text = `WITH gone AS (DELETE FROM ${this.workflows} WHERE number IN (
-          SELECT number FROM ${this.workflows} WHERE ended_ms < $1 ORDER BY ended_ms LIMIT $2 FOR UPDATE SKIP LOCKED)
+    const of = (table: string): string => `DELETE FROM ${table} WHERE workflow = ANY (ARRAY(SELECT number FROM gone))`;
+    const text = `WITH gone AS (DELETE FROM ${this.workflows} WHERE number = ANY (ARRAY(
+          SELECT number FROM ${this.workflows} WHERE ended_ms < $1 ORDER BY ended_ms LIMIT $2 FOR UPDATE SKIP LOCKED))
         RETURNING number),
       attributes AS (${of(this.#attributes)}), entries AS (${of(this.#entries)}), events AS (${of(this.#events)})
       SELECT count(*) AS purged FROM gone`;
