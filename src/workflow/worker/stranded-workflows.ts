@@ -2,14 +2,16 @@
 // and overdue ones whose version no worker has.
 import { toError } from '../../core/base/errors.js';
 import { minutes } from '../../core/base/options.js';
+import { formatMarker } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import { JOURNAL_FORMAT } from '../replay/journal-format.js';
 import type { ActivationParts } from './activation-parts.js';
 
 const PAGE = 100;
 /** A workflow that stays due for this long has probably no worker. */
 const OVERDUE_MS = minutes(1);
-/** The error with which a release that predates journal formats blocks a newer journal. */
-const BLOCKED_BY_OLDER_RELEASE = /the history has [^,]*"journal format 2\b/;
+/** An older release quotes the format marker in the error with which it blocks a newer journal. */
+const MARKER_NAME = formatMarker(JOURNAL_FORMAT, 0).name;
 
 type Wake = (key: WorkflowKey, terminates: boolean) => void;
 
@@ -50,7 +52,7 @@ export class StrandedWorkflows {
       const filter = { status: 'blocked', after, limit: PAGE } as const;
       const page = await this.#parts.storeOnce('listing blocked workflows', (store) => store.list(filter));
       for (const { name, id, version, error } of page) {
-        const mayRun = this.#isFirst || BLOCKED_BY_OLDER_RELEASE.test(error?.message ?? '');
+        const mayRun = this.#isFirst || error?.message.includes(MARKER_NAME) === true;
         if (mayRun && this.#parts.workflowFor({ name, version }) !== undefined) this.#wake({ name, id }, false);
       }
       after = page.length === PAGE ? page.at(-1) : undefined;
