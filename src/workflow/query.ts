@@ -8,6 +8,8 @@ import { WorkflowError, keyOf } from './define/workflow-errors.js';
 import { Inbox } from './worker/inbox.js';
 import type { WorkflowMachine } from './workflow-machine.js';
 
+const MAX_ASSUMED_PUBLISHES = 1_000;
+
 export async function answerOf(machine: WorkflowMachine, key: WorkflowKey, name: string): Promise<unknown> {
   const snapshot = await machine.storeOnce('reading a workflow', (store) => store.read(key));
   const about = { workflow: key };
@@ -48,8 +50,17 @@ async function applyPendingEvents(
   { clock, random }: WorkflowMachine,
 ): Promise<void> {
   if (inbox.has('terminate')) return;
-  while (!execution.isOver) {
-    const taken = await inbox.next(execution, { nowMs: clock.now(), random });
+  // The limit stops a workflow that publishes in an endless loop.
+  for (let publishes = 0; !execution.isOver && publishes < MAX_ASSUMED_PUBLISHES;) {
+    const nowMs = clock.now();
+    // A worker completes a publish without waiting, before it takes the next event.
+    const publish = execution.open.find(({ kind }) => kind === 'publish');
+    if (publish !== undefined) {
+      publishes += 1;
+      await execution.apply({ kind: 'completed', at: publish.at, atMs: nowMs });
+      continue;
+    }
+    const taken = await inbox.next(execution, { nowMs, random });
     if (taken === undefined) return;
     if (taken.entry !== undefined) await execution.apply(taken.entry);
   }

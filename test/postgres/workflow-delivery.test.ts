@@ -14,7 +14,10 @@ const echo = define('echo', (flow) => flow.signal('go'));
 const cart = define('cart', async (flow) => {
   const items: unknown[] = [];
   flow.query('items', () => items);
-  for (;;) items.push(await flow.signal('add'));
+  for (;;) {
+    items.push(await flow.signal('add'));
+    await flow.publish('cart-sizes', items.length);
+  }
 });
 
 onEveryStore('a query sees the start and the signals that preceded it, on any worker', async (fleet) => {
@@ -187,8 +190,9 @@ onEveryStore('slow steps in every slot stall neither other types nor terminate()
   let running = 0;
   const report = define('report', (flow) => flow.step('slow', () => (running++, work.opened)));
   const { workflows } = await fleet.worker([report, echo], { concurrency: IDS.length });
-  for (const id of [...IDS, 'queued']) await workflows.start(report, { id, input: 0 });
+  for (const id of IDS) await workflows.start(report, { id, input: 0 });
   await eventually(() => running).toBe(IDS.length);
+  await workflows.start(report, { id: 'queued', input: 0 });
   const quick = await workflows.start(echo, { id: 'a', input: 0 });
   await quick.signal('go', 1);
   await workflows.terminate(report, 'queued');
