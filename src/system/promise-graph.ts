@@ -7,7 +7,9 @@ export class PromiseNode {
   caller: PromiseNode | undefined;
   /** Whether `caller` was taken from the functions that were still starting. */
   suspendedCaller = false;
-  /** Where a promise without a parent was created. V8 formats the stack only if it is read. */
+  /** The promise whose `new Promise` executor may have created this subscription. */
+  enclosing: PromiseNode | undefined;
+  /** Where the promise was created. V8 formats the stack only if it is read. */
   readonly origin: { stack?: string } = {};
   hasParent = false;
   isRace = false;
@@ -23,16 +25,20 @@ export class PromiseNode {
 export class PromiseGraph {
   /** Async functions that started in the current microtask and are not suspended yet, innermost last. */
   #starting: PromiseNode[] = [];
+  /** All promises without a parent that were created in the current microtask. */
+  #created: PromiseNode[] = [];
   #running: PromiseNode | undefined;
 
   /** A microtask begins that resumes or resolves `node`. */
   enter(node: PromiseNode | undefined): void {
     this.#starting = [];
+    this.#created = [];
     this.#running = node;
   }
 
   started(node: PromiseNode): void {
     this.#starting.push(node);
+    this.#created.push(node);
   }
 
   subscribed(node: PromiseNode, to: readonly PromiseNode[]): void {
@@ -46,16 +52,11 @@ export class PromiseGraph {
     node.hasParent = true;
     // The only microtask that runs for a promise without a parent adopts the promise that it was resolved with.
     if (this.#running?.hasParent === false) this.#running.returned = node;
-    const suspended = this.#innermost();
+    node.enclosing = innermost(this.#created);
+    const suspended = innermost(this.#starting);
+    this.#starting.pop();
     node.suspendedCaller = suspended !== undefined;
     node.caller = suspended ?? this.#resumed();
-  }
-
-  #innermost(): PromiseNode | undefined {
-    for (;;) {
-      const node = this.#starting.pop();
-      if (node === undefined || (!node.isSettled && node.subscribers.length === 0)) return node;
-    }
   }
 
   #resumed(): PromiseNode | undefined {
@@ -64,13 +65,20 @@ export class PromiseGraph {
   }
 }
 
+/** Discards promises whose creation is over, and returns the last remaining one. */
+function innermost(nodes: PromiseNode[]): PromiseNode | undefined {
+  nodes.length = nodes.findLastIndex((node) => !node.isSettled && node.subscribers.length === 0) + 1;
+  return nodes.at(-1);
+}
+
 /** Whether every path from `start` ends in a decided race. When in doubt, the promise counts as still needed. */
 export function hasLostRace(start: PromiseNode): boolean {
   const reached = new Set([start]);
   let hasLost = false;
   for (const node of reached) {
-    if (node.isRace && node.isSettled) hasLost = true;
+    if (node.isSettled && (node.isRace || isInConstructor(node))) hasLost = true;
     else if (node.subscribers.length > 0) for (const subscriber of node.subscribers) reached.add(subscriber);
+    else if (node.enclosing !== undefined && [node, node.enclosing].every(isInConstructor)) reached.add(node.enclosing);
     else if (node.caller !== undefined && waitsFor(node.caller, node)) reached.add(node.caller);
     else return false;
   }
@@ -81,5 +89,10 @@ function waitsFor(caller: PromiseNode, node: PromiseNode): boolean {
   if (caller.isSettled) return false;
   if (caller.returned !== undefined) return caller.returned === node;
   // A promise that is resolved by hand has no function body.
-  return !/new Promise|withResolvers/.test(String(caller.origin.stack));
+  return !isInConstructor(caller);
+}
+
+/** True for a promise that is resolved by hand, and for the subscriptions in its executor, which race to resolve it. */
+function isInConstructor({ origin }: PromiseNode): boolean {
+  return /new Promise|withResolvers/.test(String(origin.stack));
 }

@@ -8,6 +8,8 @@ import { PromiseGraph, PromiseNode, hasLostRace } from './promise-graph.js';
 const COMBINATORS = ['race', 'any', 'all', 'allSettled'] as const;
 /** Enough to see past Node's hook dispatcher to the `Promise` constructor. */
 const ORIGIN_FRAMES = 2;
+/** A subscription also has frames for `then` and for the executor. */
+const SUBSCRIPTION_FRAMES = 5;
 
 const tracked = new WeakMap<object, { readonly scope: SystemPromiseScope; readonly node: PromiseNode }>();
 /** The scope whose code is running. */
@@ -95,12 +97,13 @@ function install(): void {
 function init(promise: Promise<unknown>, parent: Promise<unknown> | undefined): void {
   if (current === undefined) return;
   const node = current.track(promise);
-  if (parent !== undefined) return current.graph.subscribed(node, nodesOf([parent]));
+  if (parent === undefined) current.graph.started(node);
+  else current.graph.subscribed(node, nodesOf([parent]));
+  if (parent !== undefined && node.enclosing === undefined) return;
   const limit = Error.stackTraceLimit;
-  Reflect.set(Error, 'stackTraceLimit', ORIGIN_FRAMES);
+  Reflect.set(Error, 'stackTraceLimit', parent === undefined ? ORIGIN_FRAMES : SUBSCRIPTION_FRAMES);
   Error.captureStackTrace(node.origin, init);
   Reflect.set(Error, 'stackTraceLimit', limit);
-  current.graph.started(node);
 }
 
 function before(promise: Promise<unknown>): void {
