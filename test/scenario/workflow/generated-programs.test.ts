@@ -1,0 +1,8 @@
+// A sample of the `workflow-programs` campaign.
+import { expect, it } from 'vitest';
+import { workflowProgramsCampaign } from '../../campaign/workflow-programs/workflow-programs-campaign.js';
+
+it('generated workflows behave the same with replay as in plain memory', { timeout: 300_000 }, async () => {
+  for (let seed = 1; seed <= 200; seed++)
+    expect(await workflowProgramsCampaign.run(seed, 0, {}), `seed ${seed}`).toEqual([]);
+});
