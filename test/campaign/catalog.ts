@@ -26,6 +26,7 @@ import { transactionsCampaign } from './transactions/transactions-campaign.js';
 import { wireCutsCampaign } from './wire-cuts/wire-cuts-campaign.js';
 import { workflowCrashesCampaign } from './workflow-crashes/workflow-crashes-campaign.js';
 import { workflowKillsCampaign } from './workflow-kills/workflow-kills-campaign.js';
+import { workflowProgramsCampaign } from './workflow-programs/workflow-programs-campaign.js';
 
 export const CAMPAIGNS: readonly Campaign[] = [
   conformanceCampaign,
@@ -47,6 +48,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
   transactionKillsCampaign,
   workflowCrashesCampaign,
   workflowKillsCampaign,
+  workflowProgramsCampaign,
   nackScheduleCampaign,
   otelLinesCampaign,
   outageCampaign,
