@@ -23,11 +23,20 @@ export interface OutboxRecord {
  */
 export const OUTBOX_LANES = 16;
 
+/**
+ * During a backlog, a lane sends through this many extra producers at once. Only a backlog opens them, because each costs
+ * the broker one producer per partition. Never change these two numbers: a row that moved to another producer could be
+ * dropped as a duplicate.
+ */
+export const BACKLOG_SLOTS = 4;
+const BACKLOG_AFTER_MS = 1_000;
+
 /** Caps the cost of counting waiting rows, which happens once a second. */
 export const MAX_WAITING_COUNTED = 100_000;
 
 type Headers = Omit<RecordedMessage, 'topic' | 'payload'> & {
   readonly version: unknown;
+  readonly addedMs?: number | undefined;
   readonly hasFullName?: boolean | undefined;
 };
 
@@ -37,7 +46,7 @@ const VERSION = 1;
 const VERSION_WITH_PRODUCER = 2;
 
 /** @param replyTo full name of the reply topic chosen by the requester. */
-export function outboxRecord(topic: string, message: EncodedMessage, replyTo?: string): OutboxRecord {
+export function outboxRecord(topic: string, message: EncodedMessage, replyTo?: string, addedMs?: number): OutboxRecord {
   const {
     topic: _topic,
     payload: _payload,
@@ -51,7 +60,7 @@ export function outboxRecord(topic: string, message: EncodedMessage, replyTo?: s
     // JSON distinguishes string keys from binary keys, and escapes characters that databases reject.
     orderedBy: order === undefined ? undefined : JSON.stringify(order),
     payload: message.payload,
-    headers: JSON.stringify({ version, ...(replyTo !== undefined && { hasFullName: true }), ...rest }),
+    headers: JSON.stringify({ version, addedMs, ...(replyTo !== undefined && { hasFullName: true }), ...rest }),
   };
 }
 
@@ -80,6 +89,25 @@ export function messageOfOutbox({
 /** Chooses a stable lane by key, or by row id for a message without a key. */
 export function outboxLane({ id, orderedBy }: { readonly id: number; readonly orderedBy: string | undefined }): number {
   return orderedBy === undefined ? id % OUTBOX_LANES : murmur3(orderedBy) % OUTBOX_LANES;
+}
+
+/**
+ * Chooses an extra producer of the lane for a row that was claimed late. The choice uses only stored values, so every leader
+ * resends a row through the same producer. Rows from releases without slots have no `addedMs`.
+ */
+export function backlogSlot(row: OutboxRecord & { readonly id: number; readonly number: number }): number | undefined {
+  const { id, number, orderedBy, headers } = row;
+  if (number / 1_000 - addedMsOf(headers) <= BACKLOG_AFTER_MS) return undefined;
+  return Math.floor((orderedBy === undefined ? id : murmur3(orderedBy)) / OUTBOX_LANES) % BACKLOG_SLOTS;
+}
+
+function addedMsOf(headers: string): number {
+  try {
+    return (JSON.parse(headers) as Headers).addedMs ?? Infinity;
+  } catch {
+    // Publishing the row reports the problem.
+    return Infinity;
+  }
 }
 
 /**

@@ -111,7 +111,7 @@ export abstract class Outbox<Tx = never> {
       checkTopic(message);
       const { topic, replyTo } = message;
       const recordOf = (encoded: EncodedMessage): OutboxRecord =>
-        outboxRecord(topic.name, withContext(encoded, context), replyTo);
+        outboxRecord(topic.name, withContext(encoded, context), replyTo, this.#clock.now());
       const provenance = origin?.provenanceOf(message) ?? {};
       if (message instanceof PreparedMessage) return recordOf(withProvenance(message.message, provenance));
       const encoded = encodeMessageNow(message, this.#clock, provenance, outboxAudiences.get(this));

@@ -1,8 +1,9 @@
-// Publishes rows to one topic sequentially. A transient failure is retried before any later row, which preserves order
-// and keeps broker deduplication from dropping the retry.
+// Publishes rows to one topic, sequentially for each producer. A transient failure is retried before any later row of that
+// producer, which preserves key order and keeps broker deduplication from dropping the retry.
 import { exponentialBackoff } from '../../core/outcome/backoff.js';
 import { toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
+import { BACKLOG_SLOTS, backlogSlot } from '../../core/records/outbox-record.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { ClaimedRow } from '../../ports/outbox-store.js';
 import { RowRefused } from './outbox-sender.js';
@@ -13,22 +14,25 @@ const backoff = exponentialBackoff({ minMs: 100, maxMs: seconds(30), jitter: 'eq
 export interface OutboxLaneParts {
   readonly clock: Clock;
   readonly random: () => number;
-  readonly send: (row: ClaimedRow) => Promise<void>;
+  readonly send: (row: ClaimedRow, slot: number | undefined) => Promise<void>;
   readonly published: (row: ClaimedRow) => void;
-  /** Blocks the lane until `drop` or `stop`. No later row with the key may be sent before the rejection is stored. */
+  /** Blocks the row's producer until `drop` or `stop`. No later row with the key may be sent before the rejection is stored. */
   readonly refused: (row: ClaimedRow, reason: string) => void;
   readonly failed: (row: ClaimedRow, error: Error, againInMs: number) => void;
 }
 
+interface QueuedRow {
+  readonly row: ClaimedRow;
+  readonly slot: number | undefined;
+  /** The latest attempt to publish the row. */
+  sending?: Promise<void>;
+  retry?: Timer;
+}
+
 export class OutboxLane {
   readonly #parts: OutboxLaneParts;
-  #rows: ClaimedRow[] = [];
-  #running: Promise<void> | undefined;
-  #timer: Timer | undefined;
-  #resume: () => void = () => undefined;
+  #queue: QueuedRow[] = [];
   #stopped = false;
-  /** Consecutive transient failures. */
-  #failures = 0;
 
   constructor(parts: OutboxLaneParts) {
     this.#parts = parts;
@@ -36,57 +40,63 @@ export class OutboxLane {
 
   /** Rows must be added in sequence order. */
   add(row: ClaimedRow): void {
-    this.#rows.push(row);
-    if (!this.#stopped) this.#running ??= this.#run();
+    this.#queue.push({ row, slot: backlogSlot(row) });
+    this.#sendNext();
   }
 
   /** Removes a rejected row and later rows with its key, whose numbers are void. @returns the removed rows. */
   drop(refused: ClaimedRow): readonly ClaimedRow[] {
     const { orderedBy, topic } = refused;
-    const isVoid = (row: ClaimedRow): boolean =>
+    const isVoid = ({ row }: QueuedRow): boolean =>
       row === refused || (orderedBy !== undefined && row.orderedBy === orderedBy && row.topic === topic);
-    const dropped = this.#rows.filter(isVoid);
-    this.#rows = this.#rows.filter((row) => !isVoid(row));
-    this.#resume();
-    return dropped;
+    const dropped = this.#queue.filter(isVoid);
+    this.#queue = this.#queue.filter((queued) => !isVoid(queued));
+    this.#sendNext();
+    return dropped.map(({ row }) => row);
   }
 
-  /** Stops sending and waits for the publish in flight. */
+  /** Stops sending and waits for the publishes in flight. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    this.#timer?.cancel();
-    this.#resume();
-    await this.#running;
+    for (const { retry } of this.#queue) retry?.cancel();
+    await Promise.all(this.#queue.flatMap(({ sending }) => sending ?? []));
   }
 
-  async #run(): Promise<void> {
-    while (!this.#stopped) {
-      const [row] = this.#rows;
-      if (row === undefined) break;
-      try {
-        await this.#parts.send(row);
-      } catch (error) {
-        await this.#waitAfterFailure(row, toError(error));
-        continue;
-      }
-      this.#failures = 0;
-      this.#rows.shift();
-      this.#parts.published(row);
-    }
-    this.#running = undefined;
-  }
-
-  async #waitAfterFailure(row: ClaimedRow, error: Error): Promise<void> {
+  /**
+   * Starts the first row of each slot. A row without a slot is sent alone, after all earlier rows: it may share a key with
+   * them, and a leader from an older release would resend them through its producer.
+   */
+  #sendNext(): void {
     if (this.#stopped) return;
-    const { clock, random, failed, refused } = this.#parts;
-    const over = new Promise<void>((resolve) => (this.#resume = resolve));
-    if (error instanceof RowRefused) refused(row, error.message);
-    else {
-      const delayMs = backoff(this.#failures, random);
-      this.#failures += 1;
-      failed(row, error, delayMs);
-      this.#timer = clock.setTimer(delayMs, this.#resume);
+    const busy: number[] = [];
+    for (const queued of this.#queue) {
+      if (queued.slot === undefined) {
+        if (busy.length === 0) queued.sending ??= this.#send(queued, 0);
+        return;
+      }
+      if (busy.includes(queued.slot)) continue;
+      queued.sending ??= this.#send(queued, 0);
+      if (busy.push(queued.slot) === BACKLOG_SLOTS) return;
     }
-    await over;
+  }
+
+  async #send(queued: QueuedRow, failures: number): Promise<void> {
+    try {
+      await this.#parts.send(queued.row, queued.slot);
+    } catch (error) {
+      if (!this.#stopped) this.#failed(queued, toError(error), failures);
+      return;
+    }
+    this.#queue.splice(this.#queue.indexOf(queued), 1);
+    this.#parts.published(queued.row);
+    this.#sendNext();
+  }
+
+  #failed(queued: QueuedRow, error: Error, failures: number): void {
+    const { clock, random, failed, refused } = this.#parts;
+    if (error instanceof RowRefused) return refused(queued.row, error.message);
+    const delayMs = backoff(failures, random);
+    failed(queued.row, error, delayMs);
+    queued.retry = clock.setTimer(delayMs, () => void (queued.sending = this.#send(queued, failures + 1)));
   }
 }

@@ -119,7 +119,7 @@ export class OutboxLanes {
     const lane: OutboxLane = new OutboxLane({
       clock,
       random,
-      send: (sent) => sender.send(sent),
+      send: (sent, slot) => sender.send(sent, slot),
       published: (done) => this.#done(done),
       refused: (refused, reason) => this.#refused(lane, refused, reason),
       failed: (failed, error, againInMs) => this.#failed(failed, error, againInMs),

@@ -1,4 +1,4 @@
-// Publishes outbox rows with one producer per topic and lane. Producer names derive from the outbox, so broker
+// Publishes outbox rows with one producer per topic, lane and slot. Producer names derive from the outbox, so broker
 // deduplication works across processes and only one process can publish in a lane. Repeating a sequence id is safe only
 // because a producer has one row in flight and never moves past an unconfirmed row.
 import { PulseworkError, TransportError, toError } from '../../core/base/errors.js';
@@ -54,10 +54,11 @@ export class OutboxSender {
   }
 
   /** Resolves on the broker's receipt. @throws RowRefused for a permanent failure. Other errors are transient. */
-  async send(row: ClaimedRow): Promise<void> {
+  async send(row: ClaimedRow, slot: number | undefined): Promise<void> {
     const { message, hasFullName } = this.#read(row);
     const topic = this.#topicOf(row, hasFullName);
-    const publisher = await this.#publisher(topic, outboxLane(row), message);
+    const lane = slot === undefined ? `${outboxLane(row)}` : `${outboxLane(row)}-${slot}`;
+    const publisher = await this.#publisher(topic, lane, message);
     let sending: Promise<void> | undefined;
     const publish = this.#parts.plugins.wrapPublish((request) => {
       sending = this.#publish(publisher, request.message, row.number);
@@ -113,7 +114,7 @@ export class OutboxSender {
     }
   }
 
-  async #publisher(topic: string, lane: number, { producer, schema }: EncodedMessage): Promise<Publisher> {
+  async #publisher(topic: string, lane: string, { producer, schema }: EncodedMessage): Promise<Publisher> {
     // The lanes share the topic, and each sends one message at a time.
     const request = { ...producer, schema, accessMode: undefined, batching: undefined };
     try {

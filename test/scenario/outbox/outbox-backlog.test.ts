@@ -1,6 +1,7 @@
 // The relay's wake-ups and memory limits, in virtual time.
 import { bytesCodec, topic } from 'pulsework';
 import type { OutgoingMessage, Plugin } from 'pulsework';
+import { EmbeddedBroker } from 'pulsework/embedded';
 import { memoryOutbox } from 'pulsework/testing';
 import { expect, it, onTestFinished } from 'vitest';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
@@ -71,4 +72,38 @@ it.each([
   const runtime = await world.start({ handlers: [], outbox, plugins: [outage] });
   await world.clock.advanceBy(10);
   expect(runtime.outboxHealth()).toMatchObject({ relayed: 2, claimed });
+});
+
+it('sends 64 late rows at once, and stores each once and in key order through failures and takeovers', async () => {
+  const { world, outbox, add } = setUp();
+  Object.assign(world, { broker: new EmbeddedBroker({ clock: world.clock, deduplication: true }) });
+  const keys = Array.from({ length: 200 }, (_, n) => `key-${n}`);
+  const addRound = (round: number): void => add(...keys.map((key) => mails.message(round, { key })));
+  let calls = 0;
+  const unreliable: Plugin = {
+    name: 'unreliable',
+    aroundPublish: async (request, next) => {
+      const call = ++calls;
+      await new Promise<void>((resolve) => void world.clock.setTimer(2 + (call % 5), resolve));
+      if (call % 11 === 0) throw new Error('not sent');
+      await next(request);
+      if (call % 13 === 0) throw new Error('receipt lost');
+    },
+  };
+  add(...Array.from({ length: 64 }, () => mails.message('no key')));
+  for (const round of [0, 1]) addRound(round);
+  await world.clock.advanceBy(2_000);
+  addRound(2);
+  await world.start({ handlers: [], outbox, plugins: [unreliable] });
+  await world.clock.advanceBy(1);
+  expect(calls).toBe(64);
+  for (let takeovers = 0; takeovers < 5; takeovers++) {
+    outbox.store.leaderDies();
+    await world.clock.advanceBy(400);
+  }
+  await world.clock.advanceBy(20_000);
+
+  const stored = await world.read('mails');
+  expect(stored).toHaveLength(64 + 3 * keys.length);
+  for (const key of keys) expect(stored.filter((mail) => mail.key === key).map(payloadOf)).toEqual([0, 1, 2]);
 });
