@@ -16,6 +16,8 @@ export interface PeerMessage {
 }
 
 export interface PeerProducerOptions {
+  /** Java only: the URL of a key to encrypt with, under the name `app`. */
+  readonly publicKey?: string | undefined;
   /** `by-key` makes one batch for each key. All messages of one call go out together. @default 'off' */
   readonly batching?: 'off' | 'on' | 'by-key' | undefined;
   /** Messages in a batch at most. @default 1000 */
@@ -34,6 +36,8 @@ export interface PeerProducerOptions {
 }
 
 export interface PeerSubscriptionOptions {
+  /** Java only: the URL of a key to decrypt with. */
+  readonly privateKey?: string | undefined;
   readonly subscription: string;
   /** @default 'exclusive' */
   readonly type?: 'exclusive' | 'failover' | 'shared' | 'key-shared' | undefined;

@@ -181,6 +181,7 @@ public final class PulsarPeer {
         if (batching.equals("by-key")) builder.batcherBuilder(BatcherBuilder.KEY_BASED);
         if (request.has("accessMode")) builder.accessMode(ProducerAccessMode.valueOf(request.get("accessMode").asText()));
         if (request.has("producerName")) builder.producerName(request.get("producerName").asText());
+        if (request.has("publicKey")) builder.addEncryptionKey("app").defaultCryptoKeyReader(request.get("publicKey").asText());
         if (request.has("chunkBytes")) {
             builder.enableChunking(true).chunkMaxMessageSize(request.get("chunkBytes").asInt());
         }
@@ -217,6 +218,7 @@ public final class PulsarPeer {
             .negativeAckRedeliveryDelay(request.path("negativeAckDelayMs").asLong(60_000), TimeUnit.MILLISECONDS)
             .enableRetry(request.path("enableRetry").asBoolean(false));
         if (request.has("consumerName")) builder.consumerName(request.get("consumerName").asText());
+        if (request.has("privateKey")) builder.defaultCryptoKeyReader(request.get("privateKey").asText());
         if (request.has("deadLetter")) builder.deadLetterPolicy(deadLetterPolicy(request.get("deadLetter")));
         int number = consumerNumbers.incrementAndGet();
         consumers.put(number, new Opened(builder.subscribe(), new ConcurrentHashMap<>(), new AtomicInteger()));
