@@ -272,7 +272,7 @@ export class Activation {
       (command) =>
         command.step !== undefined &&
         !command.stuck &&
-        nextAttemptMs(command) <= nowMs &&
+        nextAttemptMs(command, this.#execution) <= nowMs &&
         !this.#running.has(command) &&
         which(command),
     );

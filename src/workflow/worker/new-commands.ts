@@ -116,7 +116,7 @@ export function wakeMsOf(
   const times = execution.open.flatMap((command) => {
     const { step, isSent, dueMs, stuck } = command;
     if ((step === undefined || isSent) && dueMs !== undefined) return Math.max(dueMs, heldUntilMs);
-    return step === undefined || stuck || !which(command) ? [] : nextAttemptMs(command);
+    return step === undefined || stuck || !which(command) ? [] : nextAttemptMs(command, execution);
   });
   return times.length === 0 ? undefined : Math.max(0, Math.min(...times));
 }

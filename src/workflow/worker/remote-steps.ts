@@ -21,9 +21,11 @@ import { recordedCause } from '../define/recorded-error.js';
 const RESEND_MS = hours(1);
 
 /** Returns when a step starts its next attempt or repeats an unanswered request. */
-export function nextAttemptMs({ isSent, nextMs, dueMs, startedMs = 0, lost }: Command): number {
+export function nextAttemptMs({ isSent, nextMs, dueMs, startedMs = 0, lost }: Command, execution: Execution): number {
   if (!isSent) return nextMs;
-  return dueMs === undefined ? startedMs + RESEND_MS * 2 ** lost : Infinity;
+  // Runs from journal format 1 have no seed in their ids. They keep the rule that they started with: one request.
+  const repeats = dueMs === undefined && execution.idSeed !== undefined;
+  return repeats ? startedMs + RESEND_MS * 2 ** lost : Infinity;
 }
 
 /** Builds the next attempt. Fails permanently if the message cannot be built or can never be sent. */
