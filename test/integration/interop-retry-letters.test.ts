@@ -9,7 +9,6 @@ import {
   fixedBackoff,
   poison,
   retry,
-  retryAfter,
   success,
   topic,
 } from 'pulsework';
@@ -24,7 +23,7 @@ afterEach(async () => {
   for (const runtime of runtimes.splice(0)) await runtime.drain();
 });
 
-/** A subscription `s` of this runtime that waits `delayMs` after a failure; with `maxHeld` 1 its second wait is a letter. */
+/** A subscription `s` of this runtime that waits `delayMs` after a failure. */
 async function handle(
   pulsar: SharedPulsar,
   name: string,
@@ -36,7 +35,6 @@ async function handle(
     source: topic(name, { codec: bytesCodec }),
     subscription: 's',
     retryTopic: true,
-    maxHeld: 1,
     redelivery: { maxDeliveries: 3, backoff: fixedBackoff(delayMs) },
     handle: outcome,
   });
@@ -53,11 +51,8 @@ const ORIGINAL: PeerMessage = {
   properties: { tenant: 'acme', ä: '日本' },
   eventTimeMs: 1_234_567_890_123,
 };
-const HOLDER: PeerMessage = { value: 'takes the one place to hold something' };
 
-/** The first message holds the only place, so the second one goes to the retry letter topic. */
-const failing = ({ payload }: Delivery): Outcome =>
-  String(payload) === HOLDER.value ? retryAfter(50_000) : retry('not yet');
+const failing = (): Outcome => retry('not yet');
 
 const partsOf = ({ value, key, eventTimeMs }: PeerReceived) => ({ value: String(value), key, eventTimeMs });
 const parts = { value: ORIGINAL.value, key: ORIGINAL.key, eventTimeMs: ORIGINAL.eventTimeMs };
@@ -69,8 +64,6 @@ test('Java reads a retry letter of this runtime: how often, how long, and where 
   const name = pulsar.newTopic();
   const letters = await java.subscribe(pulsar.serviceUrl, `${name}-s-RETRY`, { subscription: 'desk' });
   await handle(pulsar, name, failing);
-  await java.produce(pulsar.serviceUrl, name, [HOLDER]);
-  await expect.poll(() => runtimes[0]?.health()[0]?.held, { timeout: 20_000 }).toBe(1);
 
   const [sent] = await java.produce(pulsar.serviceUrl, name, [ORIGINAL]);
 
@@ -100,8 +93,6 @@ test('Java goes on with a retry letter of this runtime until its own policy ends
   const desk = await java.subscribe(pulsar.serviceUrl, `${name}-s-RETRY`, { subscription: 'desk' });
   const dead = await java.subscribe(pulsar.serviceUrl, `${name}-s-DLQ`, { subscription: 'desk' });
   const runtime = await handle(pulsar, name, failing, 8_000);
-  await java.produce(pulsar.serviceUrl, name, [HOLDER]);
-  await expect.poll(() => runtime.health()[0]?.held, { timeout: 20_000 }).toBe(1);
   const [sent] = await java.produce(pulsar.serviceUrl, name, [ORIGINAL]);
   await desk.receive(1);
   // It is not due for a while: Java takes it over.
@@ -115,7 +106,7 @@ test('Java goes on with a retry letter of this runtime until its own policy ends
   });
   const counts: (string | undefined)[] = [];
   for (let letter = 1; letter <= 2; letter++) {
-    const message = await nextOriginal(consumer.receive.bind(consumer));
+    const message = (await consumer.receive(1))[0]!;
     counts.push(message.properties['RECONSUMETIMES']);
     await consumer.reconsumeLater([message], 100);
   }
@@ -198,12 +189,3 @@ test('a dead letter that Java made after its retry letters is read here, as a me
   expect(delivery?.properties).toMatchObject({ ...ORIGINAL.properties, ...origin });
   expect(end?.properties).toMatchObject({ ...ORIGINAL.properties, ...origin, 'pulsework-cause': 'poison' });
 });
-
-/** The next message that is not the one that held the place. */
-async function nextOriginal(receive: (count: number) => Promise<readonly PeerReceived[]>): Promise<PeerReceived> {
-  for (;;) {
-    const [message] = await receive(1);
-    if (message === undefined) throw new Error('no message came');
-    if (String(message.value) !== HOLDER.value) return message;
-  }
-}

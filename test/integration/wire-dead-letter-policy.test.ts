@@ -1,4 +1,5 @@
 // The standalone consumer's dead letter policy on a real broker.
+import { generateKeyPairSync } from 'node:crypto';
 import { expect } from 'vitest';
 import { WireClient } from '../../src/wire.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
@@ -32,6 +33,30 @@ test.for([
   await expect
     .poll(async () => (await pulsar.admin.stats(topic)).subscriptions['s']?.msgBacklog, { timeout: WAIT_MS })
     .toBe(0);
+});
+
+test('encrypts the dead letter of an encrypted message', async ({ pulsar }) => {
+  const topic = pulsar.newTopic();
+  const key = generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey.export({ type: 'pkcs8', format: 'pem' });
+  const client = closedAfterTest(new WireClient({ serviceUrl: pulsar.serviceUrl, encryptionKeys: { key } }));
+  const consumer = await client.subscribe({
+    topics: [topic],
+    subscription: 's',
+    deadLetterPolicy,
+    negativeAckRedeliveryDelayMs: 10,
+  });
+  const letters = await client.subscribe({ topics: [`${topic}-s-DLQ`], subscription: 's' });
+  const publisher = await client.publisher(topic, { encryptWith: ['key'] });
+  await publisher.publish({ payload: Buffer.from('secret'), properties: {} });
+
+  for (let count = 0; count < 1;) {
+    const message = (await receive(consumer, 1, WAIT_MS))[0]!;
+    consumer.negativeAcknowledge(message);
+    count = message.redeliveryCount;
+  }
+
+  const letter = (await receive(letters, 1, WAIT_MS))[0]!;
+  expect([textOf(letter), letter.producer?.encryptWith]).toEqual(['secret', ['key']]);
 });
 
 test.for([

@@ -45,8 +45,8 @@ export class HoldingLimits {
 
   /** Whether no more messages should wait in this worker, because `maxHeld` is reached or it is shutting down. */
   get full(): boolean {
-    const { registry, kept, plan, gate } = this.#options;
-    return gate.isDraining || registry.heldCount + kept.size >= plan.maxHeld;
+    const { plan, gate } = this.#options;
+    return gate.isDraining || this.#held >= plan.maxHeld;
   }
 
   /** A key whose ordering or quota queue is full, if any. */
@@ -69,6 +69,12 @@ export class HoldingLimits {
     );
   }
 
+  /** Excludes delayed messages that the broker released early, usually by less than a second. */
+  get #held(): number {
+    const { plan, registry, kept } = this.#options;
+    return registry.heldCount + kept.size - (plan.delaysInClient ? 0 : kept.early);
+  }
+
   get #bytes(): number {
     const { kept, lanes, ready } = this.#options;
     return kept.bytes + (lanes?.waitingBytes ?? 0) + ready.throttledBytes;
@@ -77,8 +83,8 @@ export class HoldingLimits {
   /** Whether receiving must pause. @param waiting whether it is already paused. */
   mustWait(waiting: boolean): boolean {
     const { plan, registry, kept, lanes, ready } = this.#options;
-    const held = registry.heldCount + kept.size;
-    const all = held + (lanes?.waiting ?? 0) + ready.throttled;
+    const held = this.#held;
+    const all = registry.heldCount + kept.size + (lanes?.waiting ?? 0) + ready.throttled;
     if (all === 0 && this.#warned.size === 0) return false;
     const maxAll = Math.max(MAX_UNACKNOWLEDGED, plan.maxHeld, plan.maxLaneMessages);
     const used = Math.max(held / plan.maxHeld, all / maxAll, this.#bytes / plan.maxHeldBytes);

@@ -7,6 +7,7 @@ export class KeptDeliveries {
   readonly #onDue: (record: DeliveryRecord) => void;
   /** A blocked message has no timer. */
   readonly #records: Map<DeliveryRecord, Timer | undefined> = new Map();
+  readonly #early: Set<DeliveryRecord> = new Set();
   #bytes = 0;
 
   /** @param onDue called once per due record, after it is removed. */
@@ -17,6 +18,11 @@ export class KeptDeliveries {
 
   get size(): number {
     return this.#records.size;
+  }
+
+  /** Number of records that wait only for their delivery time. */
+  get early(): number {
+    return this.#early.size;
   }
 
   get bytes(): number {
@@ -42,6 +48,7 @@ export class KeptDeliveries {
       this.#onDue(record);
     };
     this.#records.set(record, delayMs === Infinity ? undefined : this.#clock.setTimer(delayMs, due));
+    if (dueMs === record.message.deliverAtMs || dueMs === record.message.letter?.dueMs) this.#early.add(record);
     this.#bytes += record.payloadBytes;
   }
 
@@ -61,6 +68,7 @@ export class KeptDeliveries {
 
   remove(record: DeliveryRecord): void {
     this.#records.get(record)?.cancel();
+    this.#early.delete(record);
     if (this.#records.delete(record)) this.#bytes -= record.payloadBytes;
   }
 }

@@ -167,7 +167,7 @@ export class RetryProgram {
     const type = this.#shape.mode === 'ordered' ? 'key-shared' : 'shared';
     const spec = { topics: [TOPIC], subscription: 's', initialPosition: 'earliest', prefetch: 1 } as const;
     const operator = await transport.subscribe({ ...spec, type, consumerName: 'operator' });
-    await this.#finish(operator.seek!('earliest'));
+    await this.#finish(operator.seek('earliest'));
     await this.#finish(transport.close());
     await this.#clock.advanceBy(minutes(1));
     return this.#replayed;

@@ -4,7 +4,7 @@ import type { History, Job, Run } from './retry-program.js';
 import { BACKOFF_MS, MAX_DELIVERIES, RetryProgram, SHAPES } from './retry-program.js';
 
 /** Yields the violations for one job. */
-type Rule = (job: Job, runs: readonly Run[], history: History) => Iterable<string>;
+type Rule = (job: Job, runs: readonly Run[], history: History) => Generator<string, void, undefined>;
 
 const fails = ({ kind }: Job): boolean => kind === 'bad' || kind === 'false-outage';
 

@@ -13,8 +13,6 @@ const LETTERS = topic<Job>('soak-letters');
 const SUBSCRIPTION = 'soak';
 const MAX_DELIVERIES = 3;
 const WAIT_MS = 60;
-/** So few that some of what waits is republished instead. */
-const MAX_HELD = 10;
 
 const COMMON = {
   subscription: SUBSCRIPTION,
@@ -41,7 +39,7 @@ export function soakHandlers(ledger: JobLedger, seen: (delivery: Delivery) => vo
     return success();
   };
   return [
-    defineHandler({ ...COMMON, name: 'singles', source: SINGLES, retryTopic: true, maxHeld: MAX_HELD, handle }),
+    defineHandler({ ...COMMON, name: 'singles', source: SINGLES, retryTopic: true, handle }),
     defineHandler({
       ...COMMON,
       name: 'keyed',

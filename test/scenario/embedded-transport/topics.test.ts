@@ -146,12 +146,12 @@ describe('S-42: a subscription by pattern', () => {
     expect(subscription.topics()).toEqual(['orders-b-partition-0', 'orders-b-partition-1', 'orders-a'].map(name));
   });
 
-  it('leaves out its own retry and dead letter topics', async () => {
+  it('leaves out retry and dead letter topics', async () => {
     const test = new Topics();
     for (const topic of ['orders-a', 'orders-a-s-DLQ', 'orders-a-s-RETRY', 'orders-a-t-DLQ'])
       await test.publish(['x'], {}, topic);
     const subscription = await test.open(byPattern);
-    expect(subscription.topics()).toEqual(['orders-a', 'orders-a-t-DLQ'].map(name));
+    expect(subscription.topics()).toEqual([name('orders-a')]);
   });
 
   it('takes topics that come later, and new partitions, at once', async () => {

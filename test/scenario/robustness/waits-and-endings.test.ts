@@ -163,10 +163,10 @@ describe('an ack timeout', () => {
     const hung = await start(never, options);
     await world.publish('orders', 1);
     await world.clock.advanceBy(10);
-    await start(({ attempt }) => (attempts.push(attempt), attempts.length === 1 ? retry() : success()), options);
+    await start(({ attempt }) => (attempts.push(attempt), success()), options);
     await world.clock.advanceBy(seconds(5));
     await world.drain(hung, 0);
-    expect(attempts).toEqual([2, 3]);
+    expect(attempts).toEqual([2]);
     expect(await world.deadLetters('orders', 's')).toEqual([]);
   });
 

@@ -1,5 +1,6 @@
 // Failing, hanging and delayed messages must reach their limit without holding up healthy messages.
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { EmbeddedBroker, embedded } from '../../../src/embedded.js';
 import type { Delivery, HandlerOptions, Outcome } from '../../../src/index.js';
 import {
   defer,
@@ -15,6 +16,7 @@ import {
 } from '../../../src/index.js';
 import { AttemptMemory, memoryAttemptStore } from '../../../src/stores/memory/memory-attempt-store.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
+import { STOCK_BROKER } from '../../support/fixtures/stock-broker.js';
 
 type Handle = (delivery: Delivery) => Outcome | Promise<Outcome>;
 
@@ -50,6 +52,19 @@ describe('many waiting messages', { timeout: 180_000 }, () => {
 
     expect(world.backlog('t', 's')).toBe(2_100);
     expect(logged(world, 'managedLedgerMaxUnackedRangesToPersist')).toBe(options === ORDERED ? 0 : 1);
+  });
+
+  it('do not count towards maxHeld, or run, when the broker releases them early', async () => {
+    const world = newWorld();
+    const broker = new EmbeddedBroker({ ...STOCK_BROKER, clock: world.clock });
+    const handlers = [
+      handler(({ attempt }) => (attempt === 1 ? retryAfter(900) : success()), { retryTopic: true, maxHeld: 1 }),
+    ];
+    const runtime = await world.start({ transport: embedded({ broker }), handlers });
+    for (let i = 0; i < 5; i++) await broker.publish('t', { payload: Buffer.from('1'), properties: {} });
+    await world.clock.advanceBy(899);
+
+    expect(runtime.health()[0]).toMatchObject({ state: 'running', kept: 5 });
   });
 
   it('cause one warning before the subscription pauses', async () => {

@@ -55,8 +55,9 @@ describe('a pattern never means', () => {
     expect(patternOf('.*', 'non-persistent').matches(full('orders'))).toBe(false);
   });
 
-  it('means the dead letters of other subscriptions', () => {
-    expect(patternOf('.*').matches(full('orders-shipping-DLQ'))).toBe(true);
+  it('the dead letters of other subscriptions, unless it asks for them', () => {
+    const patterns = [patternOf('.*'), patternOf('.*-DLQ'), patternOf('.*-[A-Z]+'), patternOf('.*').withLetterTopics()];
+    expect(patterns.map((each) => each.matches(full('orders-shipping-DLQ')))).toEqual([false, true, true, true]);
   });
 });
 

@@ -60,7 +60,7 @@ describe('the text', () => {
                       after delivery 9: 4 min 16 s, delayed nack
         deferrals     a deferred message waits in memory
         deliverAt     the broker keeps a delayed message until it is due
-        limit         1000 messages may wait for a retry or delay in this worker; at that limit, the subscription pauses
+        limit         40000 messages may wait for a retry or delay in this worker; at that limit, the subscription pauses
         last failure  the message is dead-lettered to persistent://public/default/jobs-workers-DLQ, where it is retained for subscription workers
                       a permanently rejected dead letter is retried, and the original stays unacknowledged
                       the last attempt ends at most 8 min 31 s and the time of 10 runs after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome
@@ -107,11 +107,11 @@ describe('the text', () => {
                       this handler pauses while another handler reports that the bank is down
                       every other error is retried
         deliveries    4 at most, handler timeout 30 s, abandoned after another 5 s; the message is redelivered after an ack timeout of 1 min
-        waits         after delivery 1: 1 min, delayed nack
+        waits         after delivery 1: 1 min, sent to the retry topic
                       after deliveries 2 to 3: 2 min, sent to the retry topic
         deferrals     a deferred message waits in memory; if its delay exceeds 1 min, it is sent to persistent://public/default/jobs-workers-RETRY
         deliverAt     the broker keeps a delayed message until it is due
-        limit         1000 messages may wait for a retry or delay in this worker; at that limit, all further retries go to the retry topic
+        limit         40000 messages may wait for a retry or delay in this worker; at that limit, the subscription pauses
         last failure  the message is dead-lettered to persistent://public/default/jobs-workers-DLQ, where it is retained for subscription workers
                       a permanently rejected dead letter goes to persistent://public/default/too-large
                       the last attempt ends at most 7 min 20 s after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome
@@ -122,8 +122,6 @@ describe('the text', () => {
             the message is retried without counting the crash, so a message that crashes the worker causes a crash loop
           after an outgoing message was published, before the acknowledgement:
             the handler runs again and republishes its outgoing messages, each with the same pulsework-message-id
-          during a delayed nack:
-            the message is redelivered at once, skipping the remaining delay, and the broker has not counted the last failure
           while waiting in memory:
             the message is redelivered at once, skipping the remaining delay
           after the message was copied to the retry topic, before the acknowledgement:
@@ -157,7 +155,7 @@ describe('the text', () => {
         waits         none: a message is delivered once
         deferrals     a deferred message waits in memory
         deliverAt     the worker keeps a delayed message in memory until it is due
-        limit         1000 messages may wait for a retry or delay in this worker; at that limit, the subscription pauses
+        limit         40000 messages may wait for a retry or delay in this worker; at that limit, the subscription pauses
         last failure  the message stays unacknowledged and blocks its key until you call release() or skip(); after skip():
                       the message is dead-lettered to persistent://public/default/jobs-workers-DLQ, where it is retained for subscription workers
                       a permanently rejected dead letter is retried, and the original stays unacknowledged
