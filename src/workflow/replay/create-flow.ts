@@ -91,13 +91,7 @@ export function createFlow(execution: FlowHost): Flow {
     },
     failure: (message: string, options: { readonly cause?: unknown } = {}) =>
       new WorkflowError('WORKFLOW_FAILED', message, { workflow: { name: record.name, id: record.id }, ...options }),
-    continueAsNew: (input: unknown) => {
-      try {
-        return execution.continueAsNew(plainValue(input, 'the input of continueAsNew()'));
-      } catch (error) {
-        return refused(execution, toError(error).message);
-      }
-    },
+    continueAsNew: (input: unknown) => continued(execution, input),
   };
   return flow as unknown as Flow;
 }
@@ -114,6 +108,14 @@ function isName(name: unknown): name is string {
 function refused(execution: FlowHost, sentence: string): Promise<never> {
   execution.refuse(sentence);
   return new Promise(() => undefined);
+}
+
+function continued(execution: FlowHost, input: unknown): Promise<never> {
+  try {
+    return execution.continueAsNew(plainValue(input, 'the input of continueAsNew()'));
+  } catch (error) {
+    return refused(execution, toError(error).message);
+  }
 }
 
 function registered(execution: FlowHost, name: string, answer: () => unknown): void {

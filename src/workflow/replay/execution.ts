@@ -148,8 +148,10 @@ export class Execution {
 
   /** Starts the method and runs it to the end of the journal, or until `problem` is set. */
   async replay(journal: readonly JournalEntry[]): Promise<void> {
-    if (journal.some((entry) => (markedFormat(entry) ?? 1) > JOURNAL_FORMAT))
-      return this.refuse('a newer version of Pulsework wrote this history; upgrade this worker');
+    if (journal.some((entry) => (markedFormat(entry) ?? 1) > JOURNAL_FORMAT)) {
+      this.refuse('a newer version of Pulsework wrote this history; upgrade this worker');
+      return;
+    }
     this.#format = new JournalFormat(journal);
     this.#recorded = journal.filter((entry) => entry.kind === 'command').filter(({ format }) => format === undefined);
     this.#replayRemaining = journal.length;
@@ -354,8 +356,10 @@ export class Execution {
     command.inDoubt = false;
     const schema = entry.timedOut === true ? undefined : command.resultSchema;
     const checked = await checkedStored(schema, entry.value);
-    if ('problem' in checked)
-      return this.refuse(`recorded ${commandText(command)} no longer matches its schema: ${checked.problem}`);
+    if ('problem' in checked) {
+      this.refuse(`recorded ${commandText(command)} no longer matches its schema: ${checked.problem}`);
+      return;
+    }
     const { value } = checked;
     if (command.work.command === 'step') this.#compensations.add(command, value);
     return this.#runTurn(() => command.resolve(value));
@@ -394,14 +398,7 @@ export class Execution {
       const { watch } = this.workflow;
       const value = await (watch === undefined ? run() : watch((sentence) => this.refuse(sentence), run));
       if (this.#continued !== undefined) return;
-      if (this.#endsCancelled || (this.#cancelsNext && this.#format.current > 1)) throw workflowCancelled();
-      // Pending branches may still change the returned object.
-      const result = this.#format.current > 1 ? snapshot(value) : value;
-      await this.#whenSettled(true);
-      // Report a bug in an async function that the method never awaited.
-      const bug = this.promises.unhandled().find(isProgrammingError);
-      if (bug !== undefined && this.#format.initial > 1) throw bug;
-      this.ending ??= { kind: 'completed', value: result };
+      await this.#returned(value);
     } catch (error) {
       if (isProgrammingError(error)) {
         this.problem ??= methodProblem(error);
@@ -414,6 +411,18 @@ export class Execution {
         await this.issue(command.name, { command: 'compensate', step: undo }).promise;
       this.ending ??= { kind: isCancellation(error) ? 'cancelled' : 'failed', error };
     }
+  }
+
+  /** Completes the workflow. @throws a cancellation or a bug that the method has not seen */
+  async #returned(value: unknown): Promise<void> {
+    if (this.#endsCancelled || (this.#cancelsNext && this.#format.current > 1)) throw workflowCancelled();
+    // Pending branches may still change the returned object.
+    const result = this.#format.current > 1 ? snapshot(value) : value;
+    await this.#whenSettled(true);
+    // Report a bug in an async function that the method never awaited.
+    const bug = this.promises.unhandled().find(isProgrammingError);
+    if (bug !== undefined && this.#format.initial > 1) throw bug;
+    this.ending ??= { kind: 'completed', value: result };
   }
 
   /** Waits for pending work after the method ends. Withdraws sleeps and signals, and children if it failed. */

@@ -15,7 +15,7 @@ export const workflowProgramsCampaign: Campaign = {
   defaultRuns: 20_000,
   async run(seed) {
     const report = await fc.check(fc.asyncProperty(programs, compare), { seed, numRuns: 1, plugins: [fc.unbiased()] });
-    return report.failed ? [`${String(report.errorInstance)} in ${JSON.stringify(report.counterexample?.[0])}`] : [];
+    return report.failed ? [`${String(report.errorInstance)} in ${JSON.stringify(report.counterexample)}`] : [];
   },
   summary: () => [...endings].map(([status, count]) => `${count} ${status}`).join(', '),
 };
