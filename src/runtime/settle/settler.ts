@@ -218,15 +218,20 @@ export class Settler {
     if (transactions !== undefined)
       return this.#transacted(record, pending, await transactions.perform(record, messages, pending));
     const failure =
-      (await followUps.encode(record, messages, pending)) ?? (await this.#publishEncoded(record, pending));
+      (await followUps.encode(record, messages, pending)) ??
+      (await this.#inWindow(record, pending, followUps.publish(pending)));
     return failure === undefined ? this.#acknowledge(record, pending) : this.#followUpFailed(record, pending, failure);
   }
 
-  async #publishEncoded(record: DeliveryRecord, pending: PendingSettlement): Promise<PublishFailure | undefined> {
-    const { followUps, slots } = this.#options;
-    const publishing = followUps.publish(pending);
+  /** Frees the delivery's slot while it waits for the receipts of its outgoing messages, retry letter or dead letter. */
+  async #inWindow(
+    record: DeliveryRecord,
+    pending: PendingSettlement,
+    publishing: Promise<PublishFailure | undefined>,
+  ): Promise<PublishFailure | undefined> {
+    const { slots } = this.#options;
     if (!record.hasSlot) return publishing;
-    const [count, bytes] = [pending.publishes?.length ?? 0, retainedBytes(record, pending)];
+    const [count, bytes] = [pending.publishes?.length ?? 1, retainedBytes(record, pending)];
     let failure: PublishFailure | undefined;
     try {
       slots.publishSent(count, bytes);
@@ -290,7 +295,11 @@ export class Settler {
     pending: PendingSettlement,
     settlement: DeadLetterSettlement,
   ): Promise<Disposition> {
-    const failure = await this.#options.deadLetters.publish(record, settlement, pending);
+    const failure = await this.#inWindow(
+      record,
+      pending,
+      this.#options.deadLetters.publish(record, settlement, pending),
+    );
     if (failure === undefined) return this.#abandon(record, pending, settlement);
     const backoff = isPermanent(failure) ? REFUSED_BACKOFF : REPEAT_BACKOFF;
     return this.#again(record, pending, 'publishing the dead letter', failure, backoff);
@@ -318,7 +327,7 @@ export class Settler {
   async #republish(record: DeliveryRecord, pending: PendingSettlement, settlement: Redeliver): Promise<Disposition> {
     const { retryLetters, reporter } = this.#options;
     if (retryLetters === undefined) throw new Error('the handler has no retry topic');
-    const failure = await retryLetters.publish(record, settlement, pending);
+    const failure = await this.#inWindow(record, pending, retryLetters.publish(record, settlement, pending));
     if (failure === undefined) {
       const attempts = settlement.spendsAttempt ? record.attempt : record.attempt - 1;
       const disposition = await this.#acknowledge(record, pending);

@@ -240,6 +240,16 @@ describe('outgoing messages in the window', () => {
     expect(worker.mostPublishing).toBeLessThanOrEqual(256 + 16);
   });
 
+  it.each<[string, HandlerOptions]>([
+    ['retry letters', { retryTopic: true }],
+    ['dead letters', { redelivery: { maxDeliveries: 1 } }],
+  ])('include %s, so that failures do not occupy the slots', async (_, options) => {
+    const worker = await new Worker().send(200);
+    await worker.start(() => retry('failed'), options);
+    await worker.clock.advanceBy(5 * RECEIPT_MS);
+    expect(worker.runs).toEqual(range(200));
+  });
+
   it('count towards the byte limit', async () => {
     const worker = await new Worker().send(100);
     const large = (): Outcome => success(receipts.message('x'.repeat(1_000)));
