@@ -105,9 +105,7 @@ describe.each([
   test('a cursor reset runs the finished neighbours of a waiting message again', async ({ jobs }) => {
     const worker = await jobs.start(({ payload }) => (payload === 9 ? retryAfter(hours(1)) : success()));
     await jobs.publish(range(10), 10);
-    await expect
-      .poll(() => worker.health(), PATIENT)
-      .toMatchObject([{ kept: 1, running: 0, pendingSettlements: 0 }]);
+    await expect.poll(() => worker.health(), PATIENT).toMatchObject([{ kept: 1, running: 0, pendingSettlements: 0 }]);
     // The official client sends acknowledgements in the background, in order.
     await jobs.publish([10], 1);
     await expect.poll(jobs.backlog, PATIENT).toBe(1);

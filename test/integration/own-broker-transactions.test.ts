@@ -254,33 +254,44 @@ function asShared({ serviceUrl, adminUrl, proxies }: RealPulsar): SharedPulsar {
 }
 
 describe('a transactional handler in the middle of a Java batch', PATIENT, () => {
-  test.for(['shutdown', 'unload'])('commits each message once and empties the backlog after %s', async (event, { broker, java }) => {
-    const { serviceUrl, admin } = broker;
-    const [source, output] = [`batch-${event}`, `batch-${event}-output`];
-    const values = Array.from({ length: 8 }, (_, n) => String(n));
-    let interruption: Promise<unknown> | undefined;
-    const handler = defineHandler({
-      name: 'copy',
-      source: topic(source),
-      subscription: 's',
-      transactional: true,
-      concurrency: 1,
-      handle: async ({ payload }) => {
-        if (payload === 3 && event === 'unload') await (interruption ??= admin.unload(source));
-        else if (payload === 3) interruption ??= first.drain({ deadlineMs: PATIENT.timeout }).then(start);
-        return success(topic(output).message(payload));
-      },
-    });
-    const start = async () => closedAfterTest(await Runtime.start({ transport: wire({ serviceUrl }), handlers: [handler], logger: SILENT }));
-    await admin.createSubscription(output, 'keeper');
-    const first: Runtime = await start();
-    await java.produce(serviceUrl, source, values.map((value) => ({ value })), { batching: 'on' });
+  test.for(['shutdown', 'unload'])(
+    'commits each message once and empties the backlog after %s',
+    async (event, { broker, java }) => {
+      const { serviceUrl, admin } = broker;
+      const [source, output] = [`batch-${event}`, `batch-${event}-output`];
+      const values = Array.from({ length: 8 }, (_, n) => String(n));
+      let interruption: Promise<unknown> | undefined;
+      const handler = defineHandler({
+        name: 'copy',
+        source: topic(source),
+        subscription: 's',
+        transactional: true,
+        concurrency: 1,
+        handle: async ({ payload }) => {
+          if (payload === 3 && event === 'unload') await (interruption ??= admin.unload(source));
+          else if (payload === 3) interruption ??= first.drain({ deadlineMs: PATIENT.timeout }).then(start);
+          return success(topic(output).message(payload));
+        },
+      });
+      const start = async () =>
+        closedAfterTest(await Runtime.start({ transport: wire({ serviceUrl }), handlers: [handler], logger: SILENT }));
+      await admin.createSubscription(output, 'keeper');
+      const first: Runtime = await start();
+      await java.produce(
+        serviceUrl,
+        source,
+        values.map((value) => ({ value })),
+        { batching: 'on' },
+      );
 
-    await expect.poll(async () => (await admin.stats(source)).subscriptions['s']?.msgBacklog, { timeout: 120_000 }).toBe(0);
-    await interruption;
-    await using world = await connected(broker);
-    const consumer = await world.read(output, { subscription: 'keeper' });
-    expect([...texts(await receive(consumer, values.length))].sort()).toEqual(values);
-    await nothing(consumer);
-  });
+      await expect
+        .poll(async () => (await admin.stats(source)).subscriptions['s']?.msgBacklog, { timeout: 120_000 })
+        .toBe(0);
+      await interruption;
+      await using world = await connected(broker);
+      const consumer = await world.read(output, { subscription: 'keeper' });
+      expect([...texts(await receive(consumer, values.length))].sort()).toEqual(values);
+      await nothing(consumer);
+    },
+  );
 });

@@ -56,11 +56,6 @@ export class DuplicateFilter {
     if (this.#expected.size > MAX_EXPECTED && oldest !== undefined) this.#expected.delete(oldest);
   }
 
-  /** Whether this worker requested a redelivery while the entry was running. */
-  isExpected(id: MessageId): boolean {
-    return this.#findExpected(id) !== undefined;
-  }
-
   /** A cursor reset looks like any other disconnect, so messages that arrive afterwards must run. */
   connectionLost(lost: string): void {
     this.#current.clear();

@@ -38,7 +38,10 @@ async function insertRows(options: HandlerOptions, forMs: number) {
 it.each<[string, HandlerOptions]>([
   ['default options', {}],
   ['a single attempt', { redelivery: { maxDeliveries: 1 } }],
-  ['a rule that makes the error permanent', { onError: [{ errorClass: RowError, outcome: (error: Error) => poison(error) }] }],
+  [
+    'a rule that makes the error permanent',
+    { onError: [{ errorClass: RowError, outcome: (error: Error) => poison(error) }] },
+  ],
 ])('dead-letters only the bad rows with %s', async (_, options) => {
   const { inserted } = await insertRows({ ...options, concurrency: 1 }, hours(1));
   expect(inserted).toEqual(ROWS.filter((row) => !BAD.includes(row)).map((row) => [row, 1]));
