@@ -38,7 +38,8 @@ export async function resumeStoredData(postgres?: PostgresPlace): Promise<unknow
     const args = ['resume', dir, ...(postgres ? [postgres.url, postgres.schema] : [])];
     const { exit, stdout, stderr } = await runProgram(releaseFile('service.ts'), { args });
     if (exit !== 0) throw new Error(`the service exited with ${exit}: ${stderr}`);
-    return JSON.parse(stdout);
+    // This workflow had not started under the release, so it is a new run whose key ends in a random seed.
+    return JSON.parse(stdout.replace(/(order\/queued\/1\/0)@\w+/, '$1'));
   } finally {
     rmSync(dir, { recursive: true, force: true });
   }

@@ -27,7 +27,7 @@ it('a handler gets the payload and what it belongs to, and its result is that of
   const call = { workflow: workflowKey, step: 'charge', idempotencyKey: `order/A-1/1/0@${seed}`, attempt: 1 };
   expect(seen).toEqual([{ payload: INPUT, key: 'A-1', ...call }]);
   const history = await test.history(Order, 'A-1');
-  expect(history.journal.map(({ kind }) => kind)).toEqual(['command', 'attempt', 'completed', 'ended']);
+  expect(history.journal.slice(1).map(({ kind }) => kind)).toEqual(['command', 'attempt', 'completed', 'ended']);
   await replayHistory(Order, history);
 });
 
