@@ -17,6 +17,7 @@ import { runtimePublishBenchmark } from './wire/runtime-publish-benchmark.js';
 import { wireProduceBenchmark } from './wire/wire-produce-benchmark.js';
 import { latencyBenchmark } from './worker/latency-benchmark.js';
 import { memoryBenchmark } from './worker/memory-benchmark.js';
+import { publishBenchmark } from './worker/publish-benchmark.js';
 import { shareBenchmark } from './worker/share-benchmark.js';
 import { throughputBenchmarks } from './worker/throughput-benchmark.js';
 import { workflowBenchmark } from './workflow/workflow-benchmark.js';
@@ -25,6 +26,7 @@ import { workflowSleepersBenchmark } from './workflow/workflow-sleepers-benchmar
 export const BENCHMARKS: readonly Benchmark[] = [
   ...throughputBenchmarks,
   shareBenchmark,
+  publishBenchmark,
   latencyBenchmark,
   memoryBenchmark,
   runtimeBenchmark,

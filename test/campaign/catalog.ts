@@ -1,4 +1,5 @@
 // All campaigns, in the order in which `--help` lists them.
+import { batchedRetriesCampaign } from './batched-retries/batched-retries-campaign.js';
 import { brokerScaleCampaign } from './broker-scale/broker-scale-campaign.js';
 import type { Campaign } from './campaign.js';
 import { clusterCampaign } from './cluster/cluster-campaign.js';
@@ -42,6 +43,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
   exactlyOnceCampaign,
   wireCutsCampaign,
   clusterCampaign,
+  batchedRetriesCampaign,
   differentialCampaign,
   orderingModelCampaign,
   transactionsCampaign,
