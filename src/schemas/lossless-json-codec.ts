@@ -1,5 +1,5 @@
 // JSON with integers of any size.
-import { parse, stringify } from 'lossless-json';
+import { parse } from 'lossless-json';
 import type { Codec } from '../core/message/codec.js';
 import { jsonCodec, textCodec } from '../core/message/codec.js';
 
@@ -49,10 +49,21 @@ function rejectPrototypeKey(key: string, value: unknown): unknown {
   return value;
 }
 
-export function stringifyLossless(value: unknown): string {
-  const text = stringify(value, null, undefined, [
-    { test: (part) => part instanceof NumberText, stringify: (part) => (part as NumberText).text },
-  ]);
+/**
+ * Writes each bigint or NumberText as a marked string, then removes the marks. The library's `stringify` would write
+ * invalid JSON for a payload with an `isLosslessNumber` property.
+ */
+export function stringifyLossless(value: unknown, mark = '~#'): string {
+  let marked = 0;
+  const text = JSON.stringify(value, (_, part: unknown) => {
+    if (typeof part !== 'bigint' && !(part instanceof NumberText)) return part;
+    marked += 1;
+    return mark + (typeof part === 'bigint' ? String(part) : part.text);
+  }) as string | undefined;
   if (text === undefined) throw new TypeError('undefined, a function or a symbol cannot be encoded as JSON');
-  return text;
+  if (marked === 0) return text;
+  const [start = '', ...rest] = text.split(`"${mark}`);
+  // A string in the payload contains the mark.
+  if (rest.length > marked) return stringifyLossless(value, mark + mark);
+  return start + rest.map((piece) => piece.replace('"', '')).join('');
 }

@@ -3,6 +3,7 @@ import { toError } from '../core/base/errors.js';
 import type { AvroField, AvroRecord, AvroType } from '../core/message/avro-schema.js';
 import { branchesOf } from '../core/message/avro-schema.js';
 import { scalarOf } from './scalar-values.js';
+import { NumberText } from './lossless-json-codec.js';
 
 export type Fields = Record<string, unknown>;
 
@@ -77,7 +78,9 @@ const EXACT_TYPES: Readonly<Record<string, readonly string[]>> = {
 function distance(value: unknown, type: AvroType): number {
   if (type.type === 'record' && typeof value === 'object' && value !== null)
     return Object.keys(value).filter((key) => !type.fields.some(({ name }) => name === key)).length;
-  return EXACT_TYPES[typeof value]?.includes(type.type) === true ? 0 : 0.5;
+  // JSON numbers can also be read as strings, but any numeric branch is better.
+  if (type.type === 'string' && typeof value !== 'string') return 1;
+  return EXACT_TYPES[value instanceof NumberText ? 'number' : typeof value]?.includes(type.type) === true ? 0 : 0.5;
 }
 
 function asFields(value: unknown): Fields {

@@ -46,11 +46,6 @@ export function decodePayload(message: EncodedPayload, { codec, schema, tombston
   );
 }
 
-/** Like `decodePayload`, for bytes without a writer's schema. */
-export function readPayload(payload: Uint8Array | null, reader: PayloadReader): unknown {
-  return andThen(decodePayload({ payload }, reader), (read) => (read instanceof RoundedPayload ? read.payload : read));
-}
-
 function validate(value: unknown, schema: StandardSchemaV1 | undefined): unknown {
   return schema === undefined ? value : andThen(schema['~standard'].validate(value), checked);
 }

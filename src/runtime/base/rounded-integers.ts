@@ -1,5 +1,6 @@
 // Detects integers that JSON.parse has rounded, so that they are reported and never used to deduplicate.
 import type { Delivery } from '../../core/handler/delivery.js';
+import { PulseworkError } from '../../core/base/errors.js';
 
 export const LOSSLESS_ADVICE = 'use losslessJsonCodec from pulsework/schemas, which reads such integers as bigint';
 
@@ -84,3 +85,11 @@ export function usesRoundedInteger<P>(
 
 /** The deliveries whose payload lost digits. */
 export const roundedDeliveries: WeakMap<object, RoundedIntegers> = new WeakMap();
+
+/** A retry cannot restore the digits, so this error dead-letters the message at once. */
+export class RoundedKeyError extends PulseworkError {
+  constructor(maker: string, { field }: RoundedIntegers) {
+    const problem = `the "key" function of ${maker} uses an integer that lost digits (see ${field})`;
+    super('IDEMPOTENCY_KEY_INVALID', `${problem}; ${LOSSLESS_ADVICE}`);
+  }
+}

@@ -10,7 +10,7 @@ import type { Subscription, Transport } from '../../ports/transport.js';
 import type { HandlerPlan } from './handler-plan.js';
 import type { ResolvedRuntimeOptions } from './runtime-options.js';
 
-type Services = Pick<ResolvedRuntimeOptions, 'transport' | 'logger' | 'clock'>;
+type Services = Pick<ResolvedRuntimeOptions, 'transport' | 'logger' | 'clock' | 'callTimeoutMs'>;
 
 /** An unavailable output topic or registry must not prevent the start. */
 const CHECK_TIMEOUT_MS = 5_000;
@@ -25,7 +25,7 @@ const CODECS: Readonly<Record<string, string>> = {
 };
 
 /**
- * Checks the schemas, then subscribes.
+ * Subscribes, then checks the schemas. In this order, an unreachable broker is reported by the subscription.
  * @param subscribe receives the schema to declare to the broker, if all sources have the same one.
  * @throws TransportError NOT_SUPPORTED or SCHEMA_INCOMPATIBLE, with the remedy.
  */
@@ -35,15 +35,21 @@ export async function subscribeWithSchema(
   subscribe: (schema: SchemaInfo | undefined) => Promise<Subscription>,
 ): Promise<Subscription> {
   checkSupport(plan, services.transport);
-  await checkTopics(plan, services);
   const schemas = [...plan.readers.values()].map(({ codec }) => codec.pulsar?.schema);
   const isShared = new Set(schemas.map((schema) => schema && schemaIdentity(schema))).size === 1;
-  try {
-    return await subscribe(isShared ? schemas[0] : undefined);
-  } catch (error) {
+  const subscription = await subscribe(isShared ? schemas[0] : undefined).catch(async (error: unknown) => {
     if (!isIncompatible(error)) throw error;
+    // These checks can name the field or the right codec.
+    await checkTopics(plan, services);
     const upload = 'if the topic is in use without a schema, add one with "pulsar-admin schemas upload"';
     throw incompatible(`${error.message}; ${EVOLVE}; ${upload}`, error);
+  });
+  try {
+    await checkTopics(plan, services);
+    return subscription;
+  } catch (error) {
+    await subscription.close().catch(() => undefined);
+    throw error;
   }
 }
 
@@ -70,7 +76,7 @@ async function checkTopics({ readers, outputCodecs }: HandlerPlan, services: Ser
     const problem = await check;
     if (problem !== undefined) problems.push(problem);
   });
-  await endsWithin(services.clock, Promise.allSettled(checks), CHECK_TIMEOUT_MS);
+  await endsWithin(services.clock, Promise.allSettled(checks), Math.min(CHECK_TIMEOUT_MS, services.callTimeoutMs / 4));
   if (problems.length > 0) throw incompatible(problems.join('; '));
 }
 

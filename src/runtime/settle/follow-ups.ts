@@ -84,7 +84,11 @@ export class FollowUps {
     // A recorded message is sent unchanged, with its original id.
     if (outgoing instanceof PreparedMessage) return outgoing;
     const topic = this.#topicOf(outgoing);
-    return new PreparedMessage(topic, await encodeMessage(outgoing, this.#clock, this.#provenanceOf(record, index)));
+    const provenance = this.#provenanceOf(record, index);
+    return new PreparedMessage(
+      topic,
+      await encodeMessage(outgoing, this.#clock, provenance, this.#publishers.audience),
+    );
   }
 
   /** Returns the ids that link an outgoing message to its delivery. @throws PulseworkError PUBLISH_REFUSED */

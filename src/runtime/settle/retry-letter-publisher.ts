@@ -7,15 +7,16 @@ import type { RetryPlan } from '../plan/handler-plan.js';
 import type { Publishers } from '../publish/publishers.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { PendingSettlement } from '../state/pending-settlement.js';
+import { LetterSender } from './letter-sender.js';
 
 export class RetryLetterPublisher {
   readonly #retry: RetryPlan;
-  readonly #publishers: Publishers;
+  readonly #sender: LetterSender;
   readonly #clock: Clock;
 
   constructor(retry: RetryPlan, publishers: Publishers, clock: Clock) {
     this.#retry = retry;
-    this.#publishers = publishers;
+    this.#sender = new LetterSender(publishers);
     this.#clock = clock;
   }
 
@@ -35,7 +36,7 @@ export class RetryLetterPublisher {
     ];
     const [publish] = pending.publishes;
     if (publish === undefined || publish.receipt !== undefined) return undefined;
-    return this.#publishers.publishPlain(publish, pending.observer);
+    return this.#sender.send(publish, record, pending.observer);
   }
 
   #letter(record: DeliveryRecord, { delayMs, spendsAttempt }: Redeliver): ReturnType<typeof retryLetterMessage> {

@@ -133,6 +133,7 @@ function plainScript(url: string): Script {
       peer.send('PARTITIONED_METADATA_RESPONSE', { requestId, partitions: 0, response: 0 }),
     LOOKUP: ({ requestId }, peer) =>
       peer.send('LOOKUP_RESPONSE', { requestId, response: 1, brokerServiceUrl: url, brokerServiceUrlTls: url }),
+    GET_SCHEMA: ({ requestId }, peer) => peer.send('GET_SCHEMA_RESPONSE', { requestId }),
     PRODUCER: ({ requestId }, peer) => peer.send('PRODUCER_SUCCESS', { requestId, producerName: 'scripted-1' }),
     SEND: ({ producerId, sequenceId }, peer) =>
       peer.send('SEND_RECEIPT', { producerId, sequenceId, messageId: { ledgerId: 1, entryId: sequenceId } }),

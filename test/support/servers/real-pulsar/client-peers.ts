@@ -10,7 +10,7 @@ import { Peer } from './peer.js';
 import { runTool } from './processes.js';
 import { PulsarPeer } from './pulsar-peer.js';
 
-const PYTHON_CLIENT = 'pulsar-client==3.13.0';
+const PYTHON_CLIENT = 'pulsar-client[avro]==3.13.0';
 const PYTHON_PROGRAM = fileURLToPath(new URL('pulsar_peer.py', import.meta.url));
 const LOG_SETTINGS = fileURLToPath(new URL('log4j2-peer.xml', import.meta.url));
 const INSTALL_LIMIT_MS = 300_000;
@@ -35,9 +35,9 @@ async function answering(peer: Peer): Promise<PulsarPeer> {
 }
 
 /** The interpreter of an environment that has the client. */
-async function pythonWithClient(): Promise<string> {
+export async function pythonWithClient(): Promise<string> {
   const version = (await runTool('python3', ['-c', 'import sys; print("%d.%d" % sys.version_info[:2])'])).trim();
-  const folder = join(cacheFolder(), `python-${version}-${PYTHON_CLIENT.replace('==', '-')}`);
+  const folder = join(cacheFolder(), `python-${version}-${PYTHON_CLIENT.replace(/[[\]=]+/g, '-')}`);
   const python = join(folder, 'bin', 'python');
   const complete = join(folder, 'complete');
   if (existsSync(complete)) return python;
