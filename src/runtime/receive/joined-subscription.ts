@@ -11,9 +11,11 @@ import type { Subscription, SubscriptionState, Transport } from '../../ports/tra
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { ArrivedMessage } from '../state/arrived-message.js';
 import { receiveAgain } from './receive-retry.js';
+import { subscribeWithSchema } from '../plan/schema-checks.js';
 
 export interface OpeningOptions {
   readonly transport: Transport;
+  readonly callTimeoutMs: number;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -38,10 +40,12 @@ export async function openSubscription(plan: HandlerPlan, options: OpeningOption
   const { transport, ...watch } = options;
   const subscribe = (wanted: HandlerPlan['spec']): Promise<Subscription> =>
     transport.subscribe({ ...wanted, deliverUnreadable: true });
-  if (retry === undefined) return subscribe(spec);
+  const subscribeToSource = (): Promise<Subscription> =>
+    subscribeWithSchema(plan, options, (schema) => subscribe(schema === undefined ? spec : { ...spec, schema }));
+  if (retry === undefined) return subscribeToSource();
   const letters = await subscribe(retry.spec);
   try {
-    const own = await subscribe(spec);
+    const own = await subscribeToSource();
     return new JoinedSubscription({ own, letters, letterTopics: retry.spec.topics, handler: plan.name, ...watch });
   } catch (error) {
     await letters.close();
