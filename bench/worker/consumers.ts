@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import { createRequire } from 'node:module';
 import type * as Official from 'pulsar-client';
-import { Runtime, defineHandler, success, topic } from '../../src/index.js';
+import { Runtime, defineHandler, jsonCodec, success, topic } from '../../src/index.js';
 import type { HandlerOptions } from '../../src/index.js';
 import { WireClient, wire } from '../../src/wire.js';
 import type { Round } from './round.js';
@@ -69,13 +69,16 @@ export const officialLoop: Consume = async (serviceUrl, topicName, round) => {
   await client.close();
 };
 
-export function handler(options: Pick<HandlerOptions, 'type' | 'ordering'>, { publishes = false } = {}): Consume {
+export function handler(
+  options: Pick<HandlerOptions, 'type' | 'ordering'>,
+  { publishes = false, codec = jsonCodec } = {},
+): Consume {
   return async (serviceUrl, topicName, round) => {
     const output = topic(`${topicName}-output`, { payload: Order });
     const definition = defineHandler({
       ...options,
       name: 'worker',
-      source: topic(topicName, { payload: Order }),
+      source: topic(topicName, { payload: Order, codec }),
       subscription: randomUUID(),
       handle: async ({ payload }) => {
         round.count();

@@ -1,7 +1,9 @@
 // The topics and links of the worker benchmarks. The parent creates each one once, and the variants find it in the
 // environment.
 import { z } from 'zod';
-import { consoleLogger } from '../../src/index.js';
+import { avroCodec } from '../../src/avro.js';
+import { consoleLogger, jsonCodec } from '../../src/index.js';
+import type { Codec } from '../../src/index.js';
 import { WireClient } from '../../src/wire.js';
 import { requiredVariable } from '../wire/wire-broker.js';
 import { newTopic } from '../wire/wire-load.js';
@@ -18,14 +20,21 @@ export interface Backlog {
   readonly batched: boolean;
   /** Whether messages have one of 1,000 keys. A batch has a single key, as Key_Shared requires. */
   readonly keyed: boolean;
+  /** Whether orders are written with an Avro schema instead of as plain JSON. */
+  readonly avro?: boolean;
 }
 
+const AVRO_ORDER = avroCodec(Order, { name: 'Order' });
 const BATCH_SIZE = 100;
 const KEYS = 1_000;
 const BURST = 2_000;
 
 export function serviceUrlOf(eachWayMs: number): string {
   return requiredVariable(linkVariable(eachWayMs));
+}
+
+export function codecOf({ avro = false }: Backlog): Codec {
+  return avro ? AVRO_ORDER : jsonCodec;
 }
 
 export function topicOf(backlog: Backlog): string {
@@ -44,14 +53,19 @@ export async function prepareBacklog(backlog: Backlog): Promise<void> {
 }
 
 /** Publishes orders of 190 bytes, and retains them for later subscriptions. */
-export async function publishOrders(topic: string, { messages, batched, keyed }: Backlog): Promise<void> {
+export async function publishOrders(topic: string, backlog: Backlog): Promise<void> {
+  const { messages, batched, keyed } = backlog;
+  const codec = codecOf(backlog);
   const client = new WireClient({ serviceUrl: serviceUrlOf(0) });
   await (await client.subscribe({ topics: [topic], subscription: 'keeper', prefetch: 1 })).close();
-  const publisher = await client.publisher(topic, { batching: batched && { maxMessages: BATCH_SIZE } });
+  const publisher = await client.publisher(topic, {
+    schema: codec.pulsar?.schema,
+    batching: batched && { maxMessages: BATCH_SIZE },
+  });
   const publish = (n: number): Promise<unknown> => {
     const order = { id: `o-${String(n).padStart(7, '0')}`, cents: 10 + (n % 90), note: 'x'.repeat(151) };
     const key = keyed ? `key-${Math.floor(batched ? n / BATCH_SIZE : n) % KEYS}` : undefined;
-    return publisher.publish({ payload: Buffer.from(JSON.stringify(order)), key, properties: {} });
+    return publisher.publish({ payload: codec.encode(order), key, properties: {} });
   };
   for (let first = 0; first < messages; first += BURST)
     await Promise.all(Array.from({ length: Math.min(BURST, messages - first) }, (_, n) => publish(first + n)));
@@ -62,6 +76,6 @@ function linkVariable(eachWayMs: number): string {
   return eachWayMs === 0 ? 'PULSEWORK_BENCH_URL' : `PULSEWORK_BENCH_URL_${eachWayMs}`;
 }
 
-function topicVariable({ messages, batched, keyed }: Backlog): string {
-  return `PULSEWORK_BENCH_TOPIC_${messages}_${batched}_${keyed}`;
+function topicVariable({ messages, batched, keyed, avro = false }: Backlog): string {
+  return `PULSEWORK_BENCH_TOPIC_${messages}_${batched}_${keyed}_${avro}`;
 }

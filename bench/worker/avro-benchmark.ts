@@ -1,0 +1,35 @@
+// Compares an Avro handler with a JSON handler on the same orders. Batches and no network delay expose the decoding cost.
+import type { Benchmark, Variant } from '../harness/variant.js';
+import { prepareBroker } from '../wire/wire-broker.js';
+import { handler } from './consumers.js';
+import { Round } from './round.js';
+import { codecOf, prepareBacklog, serviceUrlOf, topicOf } from './setup.js';
+import type { Backlog } from './setup.js';
+
+const JSON_HANDLER = 'handler, JSON';
+const JSON_ORDERS: Backlog = { messages: 200_000, batched: true, keyed: false };
+const AVRO_ORDERS: Backlog = { ...JSON_ORDERS, avro: true };
+
+export const avroBenchmark: Benchmark = {
+  name: 'worker/avro',
+  processes: 1,
+  rounds: 9,
+  prepare: async () => {
+    const missing = await prepareBroker();
+    if (missing === undefined) await Promise.all([JSON_ORDERS, AVRO_ORDERS].map(prepareBacklog));
+    return missing;
+  },
+  variants: [variant(JSON_HANDLER, JSON_ORDERS), { ...variant('handler, Avro', AVRO_ORDERS), baseline: JSON_HANDLER }],
+};
+
+function variant(name: string, backlog: Backlog): Variant {
+  return {
+    name,
+    warmUpRounds: 3,
+    measure: async () => {
+      const round = new Round(backlog.messages);
+      await handler({}, { codec: codecOf(backlog) })(serviceUrlOf(0), topicOf(backlog), round);
+      return round.result;
+    },
+  };
+}
