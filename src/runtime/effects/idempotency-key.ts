@@ -1,7 +1,7 @@
 // Builds the storage key for `idempotent()` and `effects()`.
 import { PulseworkError, describeValue } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
-import { LOSSLESS_ADVICE, roundedDeliveries, usesRoundedInteger } from '../base/rounded-integers.js';
+import { RoundedKeyError, roundedDeliveries, usesRoundedInteger } from '../base/rounded-integers.js';
 
 /** Fits a database key column. */
 const MAX_KEY_LENGTH = 1_024;
@@ -25,7 +25,7 @@ export function idempotencyKey<P>(maker: string, options: KeyOptions<P>, deliver
     throw invalidKey(maker, `must return 1 to ${MAX_KEY_LENGTH} characters, got ${key.length}`);
   const rounded = roundedDeliveries.get(delivery);
   if (rounded !== undefined && usesRoundedInteger(delivery, rounded, options.key))
-    throw invalidKey(maker, `uses an integer that lost digits (see ${rounded.field}); ${LOSSLESS_ADVICE}`);
+    throw new RoundedKeyError(maker, rounded);
   return `${scope}\t${key}`;
 }
 

@@ -2,10 +2,11 @@
 // otherwise retried. An invalid outcome fails the run.
 import { PulseworkError, containRejection, describeValue, toError } from '../../core/base/errors.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
-import { dependencyDown, isOutcome, outcomeProblem, retry } from '../../core/outcome/outcome.js';
+import { dependencyDown, isOutcome, outcomeProblem, retry, undecodable } from '../../core/outcome/outcome.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import { outageBehind } from '../base/publish-failure.js';
 import { hasErrorClass } from '../../core/base/error-class.js';
+import { RoundedKeyError } from '../base/rounded-integers.js';
 
 export class OutcomeRules {
   readonly #plan: Pick<HandlerPlan, 'name' | 'ordering' | 'onError' | 'outage'>;
@@ -26,6 +27,7 @@ export class OutcomeRules {
   /** Applies the first matching rule, or retries. */
   ofError(thrown: unknown): Outcome {
     const error = toError(thrown);
+    if (hasErrorClass(error, RoundedKeyError)) return undecodable(error);
     return this.ruled(error) ?? retry(error);
   }
 
