@@ -79,7 +79,8 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     this.kept = new ExecutionCache(options.keptFrom);
     this.telemetry = new WorkflowTelemetry(context.telemetry);
     this.feed = new ProgressFeed(this.telemetry);
-    this.outgoing = { clock, fullName: context.fullName, maxMessageBytes: () => transport.maxMessageBytes };
+    const { audience } = context.publishers;
+    this.outgoing = { clock, audience, fullName: context.fullName, maxMessageBytes: () => transport.maxMessageBytes };
     this.random = environment.random;
     // The heartbeat also detects events that other workers append to an active workflow's inbox.
     this.heartbeatMs = Math.min(leaseMs / BEATS_PER_LEASE, scanIntervalMs);

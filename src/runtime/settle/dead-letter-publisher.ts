@@ -16,6 +16,7 @@ import type { PublishFailure } from '../base/publish-failure.js';
 import type { Publishers } from '../publish/publishers.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import { abandonedStepReply } from './abandoned-step.js';
+import { LetterSender } from './letter-sender.js';
 
 export interface DeadLetterPublisherOptions {
   readonly plan: HandlerPlan;
@@ -31,10 +32,12 @@ export interface DeadLetterPublisherOptions {
 
 export class DeadLetterPublisher {
   readonly #options: DeadLetterPublisherOptions;
+  readonly #sender: LetterSender;
   #failing: string | undefined;
 
   constructor(options: DeadLetterPublisherOptions) {
     this.#options = options;
+    this.#sender = new LetterSender(options.publishers);
   }
 
   /** The reason, if the last dead letter could not be published. */
@@ -70,7 +73,7 @@ export class DeadLetterPublisher {
     pending.publishes ??= [this.#publishTo(topic, this.#message(record, settlement))];
     const [letter] = pending.publishes;
     if (letter === undefined || letter.receipt !== undefined) return undefined;
-    const failure = await this.#options.publishers.publishPlain(letter, pending.observer);
+    const failure = await this.#sender.send(letter, record, pending.observer);
     this.#failing =
       failure === undefined ? undefined : `dead letters cannot be published to ${topic}: ${failure.error.message}`;
     if (failure === undefined) return undefined;
@@ -92,7 +95,7 @@ export class DeadLetterPublisher {
     const [letter] = pending.publishes ?? [];
     if (letter === undefined) return failure;
     const { topic, message } = letter;
-    const { plan, logger, publishers, calls, fullName } = this.#options;
+    const { plan, logger, calls, fullName } = this.#options;
     const { originId } = record;
     const said = this.#lineFields(record, pending, topic);
     const rule = plan.onDeadLetterRefused;
@@ -108,7 +111,7 @@ export class DeadLetterPublisher {
         return undefined;
       }
       const fallback = this.#publishTo(fullName(decision.fallbackTopic), message);
-      const second = await publishers.publishPlain(fallback, pending.observer);
+      const second = await this.#sender.send(fallback, record, pending.observer);
       if (second !== undefined) throw second.error;
       // Prevents a second publish if the acknowledgement has to be retried.
       pending.publishes = [fallback];
