@@ -131,9 +131,18 @@ export function recordedMessage({ topic: { name }, message }: PreparedMessage): 
 
 /** The inverse of `recordedMessage`. */
 export function preparedMessage(recorded: RecordedMessage): PreparedMessage {
-  const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = recorded;
-  return new PreparedMessage(recorded.topic, {
-    payload: payload === null ? null : bytes(payload),
+  const payload = recorded.payload === null ? null : bytes(recorded.payload);
+  return new PreparedMessage(recorded.topic, restoredMessage(recorded, payload));
+}
+
+/** Restores a message whose payload is stored separately. */
+export function restoredMessage(
+  recorded: Omit<RecordedMessage, 'topic' | 'payload'>,
+  payload: Uint8Array | null,
+): EncodedMessage {
+  const { key, orderingKey, properties, eventTimeMs, deliverAtMs } = recorded;
+  return {
+    payload,
     producer: recorded.producer,
     schema: recorded.schema,
     key: keyOf(key),
@@ -141,7 +150,7 @@ export function preparedMessage(recorded: RecordedMessage): PreparedMessage {
     properties: copyProperties(properties),
     eventTimeMs,
     deliverAtMs,
-  });
+  };
 }
 
 function keyOf(key: RecordedMessage['key']): MessageKey | undefined {
