@@ -38,6 +38,7 @@ import { OrderedNegativeAcks } from './state/ordered-negative-acks.js';
 import { Slots } from './state/slots.js';
 import { TopicConnections } from './state/topic-connections.js';
 import { SubscriptionStalls } from './subscription-stalls.js';
+import { withWriterSchemas } from './receive/schema-source.js';
 
 /** The services that all subscriptions of a runtime share. */
 export interface RunnerContext {
@@ -95,7 +96,8 @@ export function createPipeline(plan: HandlerPlan, subscription: Subscription, co
     stalls: new SubscriptionStalls(plan, context.stalls, clock),
     wake: () => loop.wake(),
   });
-  const receiver = new Receiver(shared);
+  const source = withWriterSchemas(subscription, plan, context.publishers.registry);
+  const receiver = new Receiver({ ...shared, subscription: source });
   const scheduler = new Scheduler({ ...shared, stalled: new StalledDeliveries(plan, context.calls.stalls) });
   const invoker = createInvoker(shared);
   const settler = createSettler(shared, scheduler.limits);

@@ -25,7 +25,7 @@ export type Admitted = DeliveryRecord | { readonly duplicateId: MessageId };
 
 export interface ReceiverOptions {
   readonly plan: HandlerPlan;
-  readonly subscription: Subscription;
+  readonly subscription: Pick<Subscription, 'receive'>;
   readonly connections: TopicConnections;
   readonly registry: DeliveryRegistry;
   readonly orderedNegativeAcks: OrderedNegativeAcks | undefined;
