@@ -1,6 +1,7 @@
 // What happens when a whole broker is killed, stands still or is stopped, and what it says to clients that are not who they
 // should be: one broker for this file, which no other test uses. Every message is counted, and none is missing.
-import { existsSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { afterAll, describe, expect } from 'vitest';
@@ -11,6 +12,7 @@ import {
   oauth2Authentication,
   tlsAuthentication,
   tokenAuthentication,
+  tokenFileAuthentication,
 } from '../../src/wire.js';
 import type { Authentication, TlsOptions, WireOptions } from '../../src/wire.js';
 import { CountingPublisher, consume, texts } from '../support/fixtures/fault-clients.js';
@@ -173,6 +175,28 @@ describe('who a client is', PATIENT, () => {
     const texts = await Promise.all(known.map((client, index) => exchange(client, `known-${index}`)));
     expect(texts).toEqual(['known-0', 'known-1', 'known-2']);
     for (const client of known) await client.close();
+  });
+
+  test('rotated token and certificate files take effect without a restart', async ({ broker }) => {
+    const pathOf = (name: string): string => join(broker.folder, `client.${name}`);
+    const issue = (days: number): void => {
+      const { cert, key } = security.authority.issue({ name: ADMIN, days });
+      const token = security.token(ADMIN, nowSeconds() + days * 86_400);
+      for (const [name, text] of Object.entries({ cert, key, token })) writeFileSync(pathOf(name), text);
+    };
+    issue(-1);
+    const rotating = [
+      connect(broker, tokenFileAuthentication(pathOf('token'))),
+      connect(broker, tlsAuthentication(), { tls: { ca, certFile: pathOf('cert'), keyFile: pathOf('key') } }),
+    ];
+    for (const client of rotating)
+      await expect(client.publisher('rotated')).rejects.toMatchObject({ code: 'AUTHENTICATION_FAILED' });
+
+    issue(1);
+    for (const [index, client] of rotating.entries()) {
+      expect(await exchange(client, `rotated-${index}`)).toBe(`rotated-${index}`);
+      await client.close();
+    }
   });
 
   test('it stays connected over the ends of its OAuth2 tokens', async ({ broker }) => {

@@ -32,7 +32,7 @@ export function wireFromEnv(
     return value === '' ? undefined : value;
   };
   const check = new OptionChecker('wireFromEnv');
-  check.object('overrides', overrides as unknown);
+  check.object('overrides', overrides);
   check.throwIfAny();
   const serviceUrl = overrides.serviceUrl ?? variable('PULSAR_URL') ?? '';
   const parsed = parseClientUrl(serviceUrl);
