@@ -3,7 +3,7 @@ import { describeValue, PulseworkError } from '../base/errors.js';
 import { murmur3 } from '../message/key-hash.js';
 import type { EncodedMessage } from '../message/message.js';
 import type { RecordedMessage } from './recorded-outcome.js';
-import { PreparedMessage, preparedMessage, recordedMessage } from './recorded-outcome.js';
+import { PreparedMessage, recordedMessage, restoredMessage } from './recorded-outcome.js';
 
 export interface OutboxRecord {
   /** Short or full topic name. The relaying runtime resolves it unless `headers` marks it as a full name. */
@@ -72,18 +72,17 @@ export interface OutboxMessage {
 
 /** @throws PulseworkError STORE_FORMAT_UNKNOWN if the format version is unsupported. */
 export function messageOfOutbox({
-  topic,
   payload,
   headers,
 }: Pick<OutboxRecord, 'topic' | 'payload' | 'headers'>): OutboxMessage {
-  const { version, hasFullName, ...rest } = JSON.parse(headers) as Headers;
+  const recorded = JSON.parse(headers) as Headers;
+  const { version, hasFullName } = recorded;
   if (version !== VERSION && version !== VERSION_WITH_PRODUCER)
     throw new PulseworkError(
       'STORE_FORMAT_UNKNOWN',
       `an outbox message has unsupported format version ${describeValue(version)}; upgrade Pulsework`,
     );
-  const message = { ...preparedMessage({ ...rest, topic, payload: null }).message, payload };
-  return { message, hasFullName: hasFullName === true };
+  return { message: restoredMessage(recorded, payload), hasFullName: hasFullName === true };
 }
 
 /** Chooses a stable lane by key, or by row id for a message without a key. */

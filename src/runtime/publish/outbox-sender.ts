@@ -115,10 +115,11 @@ export class OutboxSender {
   }
 
   async #publisher(topic: string, lane: string, { producer, schema }: EncodedMessage): Promise<Publisher> {
+    const producerName = `outbox-${this.#outboxId}-${lane}`;
     // The lanes share the topic, and each sends one message at a time.
-    const request = { ...producer, schema, accessMode: undefined, batching: undefined };
+    const request = { ...producer, schema, producerName, accessMode: undefined, batching: undefined };
     try {
-      return await this.#producers.get(topic, { ...request, producerName: `outbox-${this.#outboxId}-${lane}` });
+      return await this.#producers.get(topic, request);
     } catch (error) {
       throw saysTopicRefuses(error) ? refused(error) : error;
     }
@@ -128,7 +129,8 @@ export class OutboxSender {
 /** An unreadable row must still hold up its lane, because a newer version may publish it with the same number. */
 function namesFullTopic(row: ClaimedRow): boolean {
   try {
-    return messageOfOutbox(row).hasFullName;
+    // Most rows need no parsing.
+    return row.headers.includes('hasFullName') && messageOfOutbox(row).hasFullName;
   } catch {
     return false;
   }
