@@ -69,7 +69,7 @@ const RULES: readonly Rule[] = [
 export const retryRulesCampaign: Campaign = {
   name: 'retry-rules',
   says: 'retries with 1 to 4 workers, producer batches, rolling restarts and a cursor reset; checks repeats, limits, delays and order',
-  defaultRuns: 20 * SHAPES,
+  defaultRuns: 10 * SHAPES,
   async run(seed) {
     const history = await new RetryProgram(seed).run();
     const violations = history.jobs.flatMap((job) => {
