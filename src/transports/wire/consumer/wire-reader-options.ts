@@ -69,7 +69,7 @@ export function resolveReaderOptions(options: WireReaderOptions, random: () => n
   check.throwIfAny();
   const topic = topicOf(options);
   const name = `pulsework-reader-${random().toString(36).slice(2, 12)}`;
-  const spec: SubscriptionSpec = {
+  const spec: Omit<SubscriptionSpec, 'schema'> = {
     topics: [topic],
     subscription: name,
     type: 'exclusive',
