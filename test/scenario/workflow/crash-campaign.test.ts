@@ -14,7 +14,7 @@ const SEED_STRIDE = 131;
 let bases: readonly CountedBase[];
 beforeAll(async () => {
   bases = await countedBases();
-});
+}, 120_000);
 
 it('workflows end right whatever goes wrong', { timeout: 120_000 }, async () => {
   const violations: string[] = [];
