@@ -19,9 +19,9 @@ const MAX_TOPICS = 10_000;
 
 /** The transport's schema lookup, if it has one, with the call timeout. */
 export function schemaRegistry(transport: Transport, calls: PortCalls): Pick<Transport, 'schemaOf'> {
-  const fetch = transport.schemaOf?.bind(transport);
-  if (fetch === undefined) return {};
-  return { schemaOf: (topic, version) => calls.run(`fetching the schema of ${topic}`, () => fetch(topic, version)) };
+  const lookUp = transport.schemaOf?.bind(transport);
+  if (lookUp === undefined) return {};
+  return { schemaOf: (topic, version) => calls.run(`fetching the schema of ${topic}`, () => lookUp(topic, version)) };
 }
 
 /** Serves one subscription. */

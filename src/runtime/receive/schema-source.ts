@@ -24,10 +24,18 @@ export function withWriterSchemas(source: Source, plan: HandlerPlan, registry: P
       const found = registry.schemaOf === undefined ? declaredSchema(message, plan) : schemas.of(message);
       const schema = found instanceof Promise ? await found.catch((error: unknown) => failed(message, error)) : found;
       waiting = undefined;
-      if (schema !== 'deleted') return schema === message.schema ? message : { ...message, schema };
+      if (schema !== 'deleted') return withSchema(message, schema);
       return { ...message, unreadable: `its schema version 0x${message.schemaVersion} was deleted from the registry` };
     },
   };
+}
+
+/** Hot path: a copy with an added property would slow down every later stage that reads the message. */
+function withSchema(message: ReceivedMessage, schema: SchemaInfo | undefined): ReceivedMessage {
+  if (schema === message.schema) return message;
+  if (!Object.isExtensible(message)) return { ...message, schema };
+  (message as { schema: SchemaInfo | undefined }).schema = schema;
+  return message;
 }
 
 /** Without a registry, the handler's schema is the best guess: the broker accepted it as compatible. */
