@@ -95,12 +95,17 @@ export class BatchDrain {
 
   /** Whether waiting can still finish a batch. Call after starting all work that is possible now. */
   continues(): boolean {
-    const { pauses, receiver, slots, scheduler, plan } = this.#options;
+    const { pauses, receiver } = this.#options;
     if (!this.#hasTime || pauses.stopsRuns) return false;
     if (this.wantsMessage() && !pauses.any && !receiver.hasEnded) {
       if (!receiver.isReady) this.#limitReceive();
       return true;
     }
+    return this.#hasActiveMember();
+  }
+
+  #hasActiveMember(): boolean {
+    const { pauses, slots, scheduler, plan } = this.#options;
     const isWorking = slots.inProgress > 0 || (scheduler.hasReady && !pauses.has('outage'));
     for (const batch of this.#open) {
       if (batch.records.size === 0 && this.#arriving.get(batch.id.topic) !== batch) this.#open.delete(batch);
