@@ -1,0 +1,194 @@
+// The context of one invocation: common options, the application, the connection, prompts and cleanup.
+import { createInterface } from 'node:readline';
+import type { Command } from 'commander';
+import { toError } from '../core/base/errors.js';
+import { seconds, withoutAbsent } from '../core/base/options.js';
+import { defineConfig, deployedTopic } from '../operations/config.js';
+import type { PulseworkConfig } from '../operations/config.js';
+import { wireFromEnv } from '../transports/wire/wire-from-env.js';
+import type { WireOptions } from '../transports/wire/network/wire-options.js';
+import type { WireTransport } from '../transports/wire/wire-transport.js';
+import { runningDevUrl } from './dev-address.js';
+import { CliError, EXIT, EXIT_CODES_HELP } from './exit-codes.js';
+import type { ExitCode } from './exit-codes.js';
+import type { Host } from './host.js';
+import { findConfig, loadConfig, loadHandlers } from './load-config.js';
+import { Output } from './output.js';
+
+export interface CommandSpec {
+  readonly description: string;
+  /** Complete command lines for `--help`. */
+  readonly examples: readonly string[];
+  /** Adds `--config` and `--namespace`. @default true */
+  readonly config?: boolean;
+  /** Adds `--url`. @default true */
+  readonly connects?: boolean;
+  /** Adds `--json`. @default true */
+  readonly json?: boolean;
+  /** Adds `--yes`, which `confirm` reads. @default false */
+  readonly destructive?: boolean;
+}
+
+interface CommonOptions {
+  readonly config?: string;
+  readonly namespace?: string;
+  readonly url?: string;
+  readonly json?: boolean;
+  readonly yes?: boolean;
+}
+
+export class Cli {
+  readonly host: Host;
+  readonly out: Output;
+  /** Set this to report a failure after printing a result. Otherwise throw a `CliError`. */
+  exitCode: ExitCode = EXIT.ok;
+  readonly #cleanups: (() => unknown)[] = [];
+  #options: CommonOptions = {};
+  #config: Promise<PulseworkConfig> | undefined;
+  #interruption: AbortController | undefined;
+
+  constructor(host: Host) {
+    this.host = host;
+    this.out = new Output(host);
+  }
+
+  /** Adds a command with the common options and help text. */
+  command(parent: Command, nameAndArguments: string, spec: CommandSpec): Command {
+    const command = parent.command(nameAndArguments).description(spec.description);
+    if (spec.config !== false) {
+      command.option('-c, --config <file>', 'the config file (default: pulsework.config.ts or .js)');
+      command.option('--namespace <tenant/namespace>', 'the namespace of short topic names');
+    }
+    if (spec.connects !== false) command.option('--url <url>', 'the broker (default: PULSAR_URL, or a running "dev")');
+    if (spec.json !== false) command.option('--json', 'print JSON, one value per line');
+    if (spec.destructive === true) command.option('-y, --yes', 'do not ask for confirmation');
+    return command
+      .addHelpText('after', `\nExamples:\n  ${spec.examples.join('\n  ')}\n\n${EXIT_CODES_HELP}`)
+      .hook('preAction', () => void (this.#options = command.opts()));
+  }
+
+  get json(): boolean {
+    return this.#options.json === true;
+  }
+
+  /** Prints `value` with `--json`, and calls `readable` otherwise. */
+  report(value: unknown, readable: () => void): void {
+    if (this.json) this.out.json(value);
+    else readable();
+  }
+
+  /** Aborts on the first SIGINT or SIGTERM. A second signal, or any signal before this is read, ends the process. */
+  get signal(): AbortSignal {
+    if (this.#interruption !== undefined) return this.#interruption.signal;
+    const interruption = (this.#interruption = new AbortController());
+    const stopListening = (): void => listeners.forEach((remove) => remove());
+    const listeners = ['SIGINT', 'SIGTERM'].map((name) =>
+      this.host.signals.on(name, () => {
+        stopListening();
+        interruption.abort(new CliError('interrupted', EXIT.interrupted));
+      }),
+    );
+    this.defer(stopListening);
+    return interruption.signal;
+  }
+
+  /** The config with `--namespace` applied. It is empty if there is no config file. */
+  config(): Promise<PulseworkConfig> {
+    return (this.#config ??= this.#loadConfig());
+  }
+
+  /** Like `config`, for commands that need application code. The handlers of `modules` replace the configured ones. */
+  async application(modules: readonly string[] = []): Promise<PulseworkConfig> {
+    if (modules.length > 0) return { ...(await this.config()), handlers: await loadHandlers(this.host, modules) };
+    this.requireConfigFile();
+    return this.config();
+  }
+
+  requireConfigFile(): void {
+    if (findConfig(this.host, this.#options.config) !== undefined) return;
+    throw new CliError(
+      'found no pulsework.config.ts in this folder; pass --config, or run "pulsework init"',
+      EXIT.usage,
+    );
+  }
+
+  /** The `workflows` section of the config. Its store is not opened. */
+  async workflows(): Promise<NonNullable<PulseworkConfig['workflows']>> {
+    const { workflows } = await this.application();
+    if (workflows !== undefined) return workflows;
+    throw new CliError('the config has no workflows; add "workflows: { store, definitions }"', EXIT.usage);
+  }
+
+  /** The full name of a topic that the user typed. A full name is not mapped by the `topics` option. */
+  async topic(name: string): Promise<string> {
+    return deployedTopic(name.includes('://') ? {} : await this.config(), name);
+  }
+
+  /** The broker's address, or undefined if none is configured. */
+  get url(): string | undefined {
+    return this.#options.url ?? (this.host.env['PULSAR_URL']?.trim() || runningDevUrl(this.host.cwd));
+  }
+
+  /**
+   * Creates a transport that is closed when the command ends.
+   * @param defaults client options that the config can override.
+   */
+  async transport(defaults: Partial<WireOptions> = { operationTimeoutMs: seconds(10) }): Promise<WireTransport> {
+    const { connection = {} } = await this.config();
+    const { url: serviceUrl } = this;
+    if (serviceUrl === undefined)
+      throw new CliError(
+        'no broker address; set PULSAR_URL, pass --url, or start "pulsework dev" in this folder',
+        EXIT.usage,
+      );
+    const devUrl = runningDevUrl(this.host.cwd);
+    if (devUrl !== undefined && devUrl !== serviceUrl && this.#options.url === undefined)
+      this.out.note(`Using PULSAR_URL (${serviceUrl}). To use "pulsework dev" instead, pass --url ${devUrl}`);
+    const options = { ...defaults, ...withoutAbsent(connection), serviceUrl };
+    // The credentials and the admin address of a cluster do not apply to the development broker.
+    const transport =
+      serviceUrl === devUrl
+        ? wireFromEnv({ ...options, authentication: undefined, tls: undefined, adminUrl: undefined }, {})
+        : wireFromEnv(options, this.host.env);
+    this.defer(() => transport.close());
+    return transport;
+  }
+
+  /** Returns if the user agrees or passed `--yes`. @throws CliError otherwise */
+  async confirm(question: string): Promise<void> {
+    if (this.#options.yes === true) return;
+    const { stdin, stderr } = this.host;
+    this.out.note(question);
+    if (stdin.isTTY !== true) throw new CliError('cannot ask without a terminal; pass --yes to confirm', EXIT.usage);
+    stderr.write('[y/N] ');
+    const signal = this.#interruption?.signal;
+    const lines = createInterface({ input: stdin, signal });
+    const answer = await lines[Symbol.asyncIterator]().next();
+    lines.close();
+    signal?.throwIfAborted();
+    if (!/^y(es)?$/i.test(String(answer.value).trim())) throw new CliError('cancelled; nothing was changed');
+  }
+
+  /** Runs `cleanup` when the command ends, in reverse order of registration. */
+  defer(cleanup: () => unknown): void {
+    this.#cleanups.unshift(cleanup);
+  }
+
+  async close(): Promise<void> {
+    this.out.clearProgress();
+    for (const cleanup of this.#cleanups) {
+      try {
+        await cleanup();
+      } catch (error) {
+        this.out.note(`warning: cleanup failed: ${toError(error).message}`);
+      }
+    }
+  }
+
+  async #loadConfig(): Promise<PulseworkConfig> {
+    const file = findConfig(this.host, this.#options.config);
+    const config = file === undefined ? {} : await loadConfig(this.host, file);
+    const namespace = this.#options.namespace ?? (this.host.env['PULSEWORK_NAMESPACE'] || config.namespace);
+    return defineConfig({ ...config, namespace });
+  }
+}

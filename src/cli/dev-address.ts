@@ -1,0 +1,27 @@
+// The file through which other commands find a `pulsework dev` that runs in the same folder.
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import process from 'node:process';
+
+export const DEV_FOLDER = '.pulsework';
+
+/** @returns a function that removes the file. */
+export function announceDevUrl(cwd: string, url: string): () => void {
+  const path = join(cwd, DEV_FOLDER, 'dev.json');
+  mkdirSync(join(cwd, DEV_FOLDER), { recursive: true });
+  writeFileSync(join(cwd, DEV_FOLDER, '.gitignore'), '*\n');
+  writeFileSync(path, JSON.stringify({ url, pid: process.pid }));
+  return () => rmSync(path, { force: true });
+}
+
+export function runningDevUrl(cwd: string): string | undefined {
+  try {
+    const text = readFileSync(join(cwd, DEV_FOLDER, 'dev.json'), 'utf8');
+    const { url, pid } = JSON.parse(text) as { readonly url: string; readonly pid: number };
+    // Signal 0 only tests that the process exists.
+    process.kill(pid, 0);
+    return url;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,65 @@
+// Finds and imports the config file and handler modules.
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { toError } from '../core/base/errors.js';
+import { HANDLER_CLASS } from '../core/handler/handler-definition.js';
+import type { HandlerClass, HandlerClassDefinition, HandlerDefinition } from '../core/handler/handler-definition.js';
+import { defineConfig } from '../operations/config.js';
+import type { PulseworkConfig } from '../operations/config.js';
+import { CliError, EXIT } from './exit-codes.js';
+import type { Host } from './host.js';
+
+type AnyHandler = HandlerDefinition | HandlerClass;
+
+const CONFIG_FILES = ['ts', 'mts', 'cts', 'js', 'mjs', 'cjs'].map((extension) => `pulsework.config.${extension}`);
+
+export function findConfig(host: Host, given: string | undefined): string | undefined {
+  return given ?? (host.env['PULSEWORK_CONFIG'] || CONFIG_FILES.find((name) => existsSync(resolve(host.cwd, name))));
+}
+
+export async function loadConfig(host: Host, file: string): Promise<PulseworkConfig> {
+  const exported = (await exportsOf(host, file))['default'];
+  if (exported === undefined)
+    throw new CliError(`${file} has no default export; add: export default defineConfig({ handlers })`, EXIT.usage);
+  const config: unknown = await (typeof exported === 'function' ? (exported as () => unknown)() : exported);
+  return defineConfig(config as PulseworkConfig);
+}
+
+/** Every handler that the modules export, alone or in an array. */
+export async function loadHandlers(host: Host, files: readonly string[]): Promise<AnyHandler[]> {
+  const handlers: AnyHandler[] = [];
+  for (const file of files) {
+    const exports = await exportsOf(host, file);
+    // Node does not detect every named export of a CommonJS module.
+    const found = [...Object.values(exports), ...Object.values<unknown>({ ...(exports['default'] as object) })];
+    if (!('handlers' in exports) && (exports['default'] as PulseworkConfig | undefined)?.handlers !== undefined)
+      throw new CliError(`${file} is a config file; pass it with --config`, EXIT.usage);
+    handlers.push(...found.flat().filter(isHandler));
+  }
+  if (handlers.length > 0) return [...new Set(handlers)];
+  throw new CliError(
+    `found no handlers in ${files.join(', ')}; export a result of defineHandler() or a class with @Handler`,
+    EXIT.usage,
+  );
+}
+
+function isHandler(value: unknown): value is AnyHandler {
+  if (typeof value !== 'function') return (value as { kind?: unknown } | null | undefined)?.kind === 'handler';
+  const record = (value as { [HANDLER_CLASS]?: HandlerClassDefinition })[HANDLER_CLASS];
+  return Object.hasOwn(value, HANDLER_CLASS) && record?.defaults !== undefined;
+}
+
+async function exportsOf(host: Host, file: string): Promise<Readonly<Record<string, unknown>>> {
+  const path = resolve(host.cwd, file);
+  if (!existsSync(path)) throw new CliError(`${file} does not exist`, EXIT.usage);
+  try {
+    const exports = await host.importModule(path);
+    const compiled = exports['default'] as Readonly<Record<string, unknown>> | null | undefined;
+    return compiled?.['__esModule'] === true ? compiled : exports;
+  } catch (thrown) {
+    if (thrown instanceof CliError) throw thrown;
+    const { message, stack = '' } = toError(thrown);
+    const frames = stack.split('\n').filter((line) => /^\s+at .*:\d/.test(line) && !/node:|node_modules/.test(line));
+    throw new CliError([`cannot load ${file}: ${message}`, ...frames].join('\n'), EXIT.usage);
+  }
+}

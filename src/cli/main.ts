@@ -1,0 +1,43 @@
+// Assembles the `pulsework` command and turns its result into an exit code.
+import { Command, CommanderError } from 'commander';
+import { toError } from '../core/base/errors.js';
+import { VERSION } from '../core/base/version.js';
+import { Cli } from './cli.js';
+import { EXIT, EXIT_CODES_HELP, exitCodeOf } from './exit-codes.js';
+import type { ExitCode } from './exit-codes.js';
+import type { Host } from './host.js';
+
+export type AddCommand = (program: Command, cli: Cli) => void;
+
+const COMMANDS: readonly AddCommand[] = [];
+
+export function createProgram(cli: Cli, commands: readonly AddCommand[] = COMMANDS): Command {
+  const program = new Command('pulsework')
+    .description('Run and operate Pulsework applications.')
+    .version(VERSION)
+    .enablePositionalOptions()
+    .exitOverride()
+    .showHelpAfterError('Add --help for options and examples.')
+    .configureOutput({
+      writeOut: (text) => cli.out.text(text.trimEnd()),
+      writeErr: (text) => cli.out.note(text.trimEnd()),
+    })
+    .addHelpText('after', `\nExamples:\n  pulsework init my-worker\n  pulsework publish --help\n\n${EXIT_CODES_HELP}`);
+  for (const add of commands) add(program, cli);
+  return program;
+}
+
+export async function main(args: readonly string[], host: Host, commands?: readonly AddCommand[]): Promise<ExitCode> {
+  const cli = new Cli(host);
+  try {
+    await createProgram(cli, commands).parseAsync(args, { from: 'user' });
+    return cli.exitCode;
+  } catch (thrown) {
+    if (thrown instanceof CommanderError) return thrown.exitCode === 0 ? EXIT.ok : EXIT.usage;
+    const { message, stack = message } = toError(thrown);
+    cli.out.note(`error: ${host.env['PULSEWORK_LOG_LEVEL'] === 'debug' ? stack : message}`);
+    return exitCodeOf(thrown);
+  } finally {
+    await cli.close();
+  }
+}

@@ -1,0 +1,108 @@
+// All terminal output. Control characters are escaped and credentials are masked here, so commands need not do either.
+import type { Writable } from 'node:stream';
+import { systemClock } from '../system/system-clock.js';
+import type { Host } from './host.js';
+
+/** Control characters, line separators and the marks that reorder text. */
+const UNSAFE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu;
+const SECRET_VARIABLE = /^(PULSAR_\w*(TOKEN|SECRET|PASSPHRASE)|PGPASSWORD)$/;
+const URL_PASSWORD = /(:\/\/[^\s/:@"\\]{0,256}):[^\s/"\\]{1,1024}@/g;
+/** Masking a shorter value would garble unrelated text. */
+const MIN_SECRET_LENGTH = 10;
+const PROGRESS_INTERVAL_MS = 100;
+const CLEAR_LINE = '\r\u001b[K';
+
+/** Escapes as JSON does, so escaped JSON text keeps its value. */
+export function escapeText(text: string): string {
+  return text.replace(UNSAFE, (found) =>
+    found === '\n' ? '\\n' : `\\u${found.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+}
+
+/** One line of JSON. A bigint becomes a decimal string, bytes become `{ base64 }`, and a Map or Set an array. */
+export function toJson(value: unknown): string {
+  return JSON.stringify(value ?? null, function replace(this: Record<string, unknown>, key, converted: unknown) {
+    const original = this[key];
+    if (typeof original === 'bigint') return original.toString();
+    if (original instanceof Uint8Array) return { base64: Buffer.from(original).toString('base64') };
+    if (original instanceof Map || original instanceof Set) return [...(original as Iterable<unknown>)];
+    return converted;
+  });
+}
+
+export class Output {
+  readonly #host: Host;
+  readonly #secrets: readonly string[];
+  #progressAtMs = 0;
+  #showsProgress = false;
+
+  constructor(host: Host) {
+    this.#host = host;
+    this.#secrets = Object.entries(host.env)
+      .map(([name, value = '']) => (SECRET_VARIABLE.test(name) ? value.trim() : ''))
+      .filter((value) => value.length >= MIN_SECRET_LENGTH);
+  }
+
+  /** Prints one line of the result. Line breaks in `text` are escaped. */
+  line(text = ''): void {
+    this.#write(this.#host.stdout, this.#safe(text));
+  }
+
+  /** Prints text that has several lines, such as a stack trace. */
+  text(text: string): void {
+    for (const line of linesOf(text)) this.line(line);
+  }
+
+  /** Prints a value as one line of JSON. Nothing is masked, because programs read it as data. */
+  json(value: unknown): void {
+    this.#write(this.#host.stdout, escapeText(toJson(value)));
+  }
+
+  table(header: readonly string[], rows: readonly (readonly (string | number | undefined)[])[]): void {
+    const cells = [header, ...rows].map((row) => row.map((cell) => this.#safe(String(cell ?? '-'))));
+    const widths = header.map((_, at) => cells.reduce((width, row) => Math.max(width, row[at]?.length ?? 0), 0));
+    for (const row of cells) {
+      const padded = row.map((cell, at) => cell.padEnd(widths[at] ?? 0));
+      this.#write(this.#host.stdout, padded.join('  ').trimEnd());
+    }
+  }
+
+  /** Prints a hint, warning or error on standard error. */
+  note(text: string): void {
+    for (const line of linesOf(text)) this.#write(this.#host.stderr, this.#safe(line));
+  }
+
+  /** Updates the status line if standard error is a terminal. The next output erases it. */
+  progress(text: string): void {
+    const { stderr } = this.#host;
+    if (stderr.isTTY !== true || systemClock.now() - this.#progressAtMs < PROGRESS_INTERVAL_MS) return;
+    this.#progressAtMs = systemClock.now();
+    this.#showsProgress = true;
+    stderr.write(CLEAR_LINE + this.#safe(text).slice(0, (stderr.columns || 80) - 1));
+  }
+
+  clearProgress(): void {
+    if (this.#showsProgress) this.#host.stderr.write(CLEAR_LINE);
+    this.#showsProgress = false;
+  }
+
+  /** Waits while a slow reader is behind. Await it in loops that print without a limit. */
+  async drained(): Promise<void> {
+    const { stdout } = this.#host;
+    if (stdout.writableNeedDrain) await new Promise((resolve) => stdout.write('', resolve));
+  }
+
+  #safe(text: string): string {
+    const masked = this.#secrets.reduce((result, secret) => result.replaceAll(secret, '[redacted]'), text);
+    return escapeText(masked.replace(URL_PASSWORD, '$1:[redacted]@'));
+  }
+
+  #write(stream: Writable, line: string): void {
+    this.clearProgress();
+    stream.write(`${line}\n`);
+  }
+}
+
+function linesOf(text: string): string[] {
+  return text.replaceAll('\t', '    ').split(/\r?\n/);
+}

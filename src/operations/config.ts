@@ -1,0 +1,54 @@
+// The application description that the `pulsework` command and the operations API read.
+import { OptionChecker } from '../core/base/options.js';
+import { DEFAULT_NAMESPACE, namespaceProblem } from '../core/message/topic-name.js';
+import type { HealthEndpointOptions } from '../plugins/health-endpoint.js';
+import { topicResolver } from '../runtime/plan/handler-plan.js';
+import { RUNTIME_OPTION_NAMES } from '../runtime/plan/runtime-options.js';
+import type { RuntimeOptions } from '../runtime/plan/runtime-options.js';
+import type { WireOptions } from '../transports/wire/network/wire-options.js';
+import type { WorkflowsOptions } from '../workflow/workflows-options.js';
+
+/** The options of `Runtime.start` without the transport, plus the other parts of a worker. */
+export interface PulseworkConfig extends Omit<RuntimeOptions, 'transport' | 'handlers'> {
+  /** Decorated classes and results of `defineHandler`. @default none */
+  readonly handlers?: RuntimeOptions['handlers'] | undefined;
+  /** The options of `Workflows.start` without the runtime. @default no workflows */
+  readonly workflows?: Omit<WorkflowsOptions, 'runtime'> | undefined;
+  /** Client options that take precedence over the `PULSAR_*` variables. The address comes from `PULSAR_URL`. */
+  readonly connection?: Omit<WireOptions, 'serviceUrl'> | undefined;
+  /** Options of the health endpoint of `pulsework run`, or false for none. @default port 8081 on all interfaces */
+  readonly health?: Partial<HealthEndpointOptions> | false | undefined;
+}
+
+const NAMES = [...RUNTIME_OPTION_NAMES.filter((name) => name !== 'transport'), 'workflows', 'connection', 'health'];
+
+/**
+ * Types the default export of `pulsework.config.ts`.
+ * @throws ConfigurationError if an option is unknown or has the wrong shape. Startup validates the rest.
+ * @example
+ * export default defineConfig({ handlers: [chargeOrder] });
+ */
+export function defineConfig(config: PulseworkConfig): PulseworkConfig {
+  const check = new OptionChecker('config');
+  check.object('config', config, 'defineConfig({ handlers })');
+  check.throwIfAny();
+  check.unknownOptions(config, [...NAMES, 'transport'], '', NAMES);
+  if ('transport' in config) check.problem('remove "transport"; set PULSAR_URL and put client options in "connection"');
+  const { handlers = [], workflows, connection = {}, health = false, namespace = DEFAULT_NAMESPACE } = config;
+  if (!Array.isArray(handlers)) check.problem('"handlers" must be an array');
+  if (workflows !== undefined && check.object('workflows', workflows, '{ store, definitions }'))
+    check.required(workflows, { store: 'a workflow store', definitions: 'an array of workflows' }, 'workflows.');
+  if (check.object('connection', connection) && 'serviceUrl' in connection)
+    check.problem('remove "connection.serviceUrl"; set PULSAR_URL or pass --url');
+  if (health !== false) check.object('health', health, '{ port: 9000 }');
+  check.function('topics', config.topics);
+  const problem = namespaceProblem(namespace);
+  if (problem !== undefined) check.problem(problem);
+  check.throwIfAny();
+  return config;
+}
+
+/** The full name of a topic, as the application's runtime resolves it. */
+export function deployedTopic(config: PulseworkConfig, name: string): string {
+  return topicResolver(config.topics ?? ((same) => same), config.namespace ?? DEFAULT_NAMESPACE)(name);
+}
