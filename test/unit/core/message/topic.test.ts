@@ -10,7 +10,10 @@ describe('topic()', () => {
   });
 
   it.each([
-    [{ schema: z.string() }, 'topic "a": unknown option "schema", known options are payload, codec, encode, tombstones, producer'],
+    [
+      { schema: z.string() },
+      'topic "a": unknown option "schema", known options are payload, codec, encode, tombstones, producer',
+    ],
     [
       { payload: { id: 'string' } },
       'topic "a": "payload" must be a Standard Schema (zod, valibot, arktype, ...), got an object',
