@@ -40,6 +40,12 @@ export class ConsumerHandle {
     return this.#subscription.batchIndexAck;
   }
 
+  /** The topic's last stored entry, without a batch index. Undefined if there is none. */
+  lastMessage(): MessageId | undefined {
+    this.#checkConnected();
+    return this.#broker.lastMessage();
+  }
+
   /** Lets the broker send this many more messages. @throws PulseworkError CONFIGURATION_INVALID unless positive (S-13). */
   flow(permits: number): void {
     if (!Number.isSafeInteger(permits) || permits < 1) {

@@ -185,7 +185,7 @@ export class BrokerTopic {
     this.#terminated = true;
     this.#facts.store.changed?.({ kind: 'topic-terminated', topic: this.name });
     for (const subscription of this.#subscriptions.values()) subscription.topicTerminated();
-    return this.#lastMessage();
+    return this.lastMessage();
   }
 
   /**
@@ -239,7 +239,7 @@ export class BrokerTopic {
   }
 
   /** Skips entries that the store rejected. */
-  #lastMessage(): MessageId | undefined {
+  lastMessage(): MessageId | undefined {
     for (let position = this.log.end - 1; position >= this.log.first; position--) {
       const entry = this.log.entryAt(position);
       if (entry !== undefined) return this.#idOf(position, entry.batchSize);

@@ -10,6 +10,7 @@ import { redeliversSingly } from '../../core/message/subscription-spec.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import type { SeekTarget } from '../../core/message/topic-parts.js';
 import { groupedByPart, notOfSubscription, partOf, seeksMessage } from '../../core/message/topic-parts.js';
+import type { BacklogExtent } from '../../ports/backlog-browsing.js';
 import type { InTransaction } from '../../ports/transaction.js';
 import type { Subscription, SubscriptionState, TransportObserver } from '../../ports/transport.js';
 import { acknowledgingIn } from '../../transactions/acknowledging-in.js';
@@ -140,6 +141,17 @@ export class EmbeddedSubscription implements Subscription {
     const topics = [...this.#attachments.keys()].filter((topic) => broker.hasTopic(topic));
     const own = topics.map((topic) => broker.stats(topic).subscriptions.get(this.#spec.subscription));
     return own.reduce((sum, subscription) => sum + (subscription?.backlog ?? 0), 0);
+  }
+
+  /** The last message and the number of unacknowledged entries of each topic or partition. */
+  async backlogExtents(): Promise<ReadonlyMap<string, BacklogExtent>> {
+    this.#checkOpen();
+    const extents = new Map<string, BacklogExtent>();
+    for (const [topic, attachment] of this.#attachments) {
+      const entries = this.#parts.broker.stats(topic).subscriptions.get(this.#spec.subscription)?.backlog;
+      extents.set(topic, { last: attachment.connectedLink().handle.lastMessage(), entries });
+    }
+    return extents;
   }
 
   pause(): void {

@@ -227,6 +227,12 @@ export class EmbeddedTransport implements Transport {
     return ['the embedded broker would store messages in clear text; remove "encryptWith" or use pulsework/wire'];
   }
 
+  /** The full names of a namespace's persistent topics, with each partition listed separately. */
+  async listTopics(namespace: string): Promise<readonly string[]> {
+    if (!this.broker.isOpen) await this.#openBroker('listTopics');
+    return this.broker.topics().filter((topic) => topic.startsWith(`persistent://${namespace}/`));
+  }
+
   supportsSchema(): boolean {
     return true;
   }

@@ -7,7 +7,7 @@ import { isTopicMissing } from './cluster/missing-topic.js';
 import { retryTransient } from './network/retry-transient.js';
 import { resolvePublisherOptions } from './producer/publisher-options.js';
 import type { WirePublisherOptions } from './producer/publisher-options.js';
-import { alreadyClosed } from './network/server-errors.js';
+import { alreadyClosed, connectionLost } from './network/server-errors.js';
 import { NamedTopics, PatternTopics } from './cluster/topic-source.js';
 import { fetchSchema } from './cluster/topic-schema.js';
 import type { TopicSchema } from './cluster/topic-schema.js';
@@ -143,6 +143,23 @@ export class WireClient {
     const full = this.#use(topic);
     const { options, pool } = this.#context;
     return retryTransient(() => pool.askService((host) => fetchSchema(host, full, version)), options);
+  }
+
+  /**
+   * Returns the full names of a namespace's persistent topics, with each partition listed separately.
+   * @param namespace `tenant/namespace`.
+   * @throws TransportError
+   */
+  async listTopics(namespace: string): Promise<readonly string[]> {
+    this.#checkOpen();
+    this.#use(`${namespace}/lookup`);
+    const { options, pool } = this.#context;
+    const answer = await retryTransient(
+      () => pool.askService((host) => host.request('GET_TOPICS_OF_NAMESPACE', { namespace }, namespace)),
+      options,
+    );
+    if (answer.name === 'GET_TOPICS_OF_NAMESPACE_RESPONSE') return answer.body.topics ?? [];
+    throw connectionLost(`cannot list the topics of ${namespace}: unexpected response ${answer.name}`);
   }
 
   /** Whether the topic does not exist and the broker would not create it. Creates nothing. */

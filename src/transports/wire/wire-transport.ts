@@ -71,6 +71,10 @@ export class WireTransport implements Transport {
     return this.client.newTransaction(options);
   }
 
+  listTopics(namespace: string): Promise<readonly string[]> {
+    return this.client.listTopics(namespace);
+  }
+
   isTopicMissing(topic: string): Promise<boolean> {
     return this.client.isTopicMissing(topic);
   }

@@ -6,6 +6,7 @@ import type { EntryPosition, MessageId } from '../../../core/message/message-id.
 import { redeliversSingly } from '../../../core/message/subscription-spec.js';
 import { partitionOf } from '../../../core/message/topic-name.js';
 import type { SubscriptionState } from '../../../ports/transport.js';
+import type { BacklogExtent } from '../../../ports/backlog-browsing.js';
 import { StallSlot } from '../../../ports/stall-slot.js';
 import { Attachment } from '../cluster/attachment.js';
 import type { BrokerAddress, Connection, ConsumerSide } from '../network/connection.js';
@@ -270,6 +271,13 @@ export class TopicConsumer implements ConsumerSide {
   async lastMessage(): Promise<LastMessage> {
     const { topic } = this;
     return askLastMessage(this.checkConnected(), { topic, partition: this.#partition, consumerId: this.#id });
+  }
+
+  /** @throws TransportError */
+  async backlogExtent(): Promise<BacklogExtent> {
+    const { last } = await this.lastMessage();
+    const stats = await this.checkConnected().request('CONSUMER_STATS', { consumerId: this.#id }, this.topic);
+    return { last, entries: stats.name === 'CONSUMER_STATS_RESPONSE' ? stats.body.msgBacklog : undefined };
   }
 
   /** Whether the topic was terminated and all of it is acknowledged. */

@@ -15,6 +15,7 @@ import { groupedByPart, notOfSubscription, partOf, seeksMessage } from '../../..
 import { alreadyClosed } from '../network/server-errors.js';
 import type { ConsumerSpec } from './subscribe-command.js';
 import { SuspensionLog } from './ordered-negative-ack.js';
+import type { BacklogExtent } from '../../../ports/backlog-browsing.js';
 import { StallSlot } from '../../../ports/stall-slot.js';
 import { TopicConsumer } from './topic-consumer.js';
 import type { ConsumerOwner } from './topic-consumer.js';
@@ -226,6 +227,13 @@ export class WireSubscription implements Subscription {
     this.#checkOpen();
     const consumers = this.#consumers.all();
     return new Map(await Promise.all(consumers.map(async (one) => [one.topic, await one.lastMessage()] as const)));
+  }
+
+  /** The last message and the number of unacknowledged entries of each topic or partition. */
+  async backlogExtents(): Promise<ReadonlyMap<string, BacklogExtent>> {
+    this.#checkOpen();
+    const consumers = this.#consumers.all();
+    return new Map(await Promise.all(consumers.map(async (one) => [one.topic, await one.backlogExtent()] as const)));
   }
 
   /** The full names of the subscribed topics, with each partition listed separately. */

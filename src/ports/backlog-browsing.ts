@@ -1,0 +1,22 @@
+// The transport features that dead letter operations need.
+import type { MessageId } from '../core/message/message-id.js';
+import type { Subscription, Transport } from './transport.js';
+
+/** How far the backlog of one topic or partition reaches. */
+export interface BacklogExtent {
+  /** The topic's last message, which may be acknowledged. Undefined if the topic is empty. */
+  readonly last: MessageId | undefined;
+  /** Unacknowledged entries, counted no earlier than `last` was read. Undefined if the broker does not say. */
+  readonly entries: number | undefined;
+}
+
+export interface BrowsingSubscription extends Subscription {
+  /** By the full name of each topic or partition. */
+  backlogExtents(): Promise<ReadonlyMap<string, BacklogExtent>>;
+}
+
+export interface BrowsingTransport extends Transport {
+  /** The full names of a namespace's persistent topics, with each partition listed separately. */
+  listTopics(namespace: string): Promise<readonly string[]>;
+  subscribe(...spec: Parameters<Transport['subscribe']>): Promise<BrowsingSubscription>;
+}
