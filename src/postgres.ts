@@ -20,6 +20,7 @@ import {
 import { PostgresOutboxStore } from './stores/postgres/postgres-outbox-store.js';
 import { PostgresWorkflowStore } from './stores/postgres/postgres-workflow-store.js';
 import type { WorkflowStore } from './ports/workflow-store.js';
+import { realTurn } from './system/real-turns.js';
 import { systemClock } from './system/system-clock.js';
 
 export type {
@@ -98,5 +99,5 @@ export function postgresEffects(options: PostgresStoreOptions): EffectStore<Post
  */
 export function postgresWorkflowStore(options: PostgresStoreOptions): WorkflowStore {
   const { database, schema } = resolvePostgresOptions('postgresWorkflowStore', options, systemClock);
-  return new PostgresWorkflowStore(database, schema);
+  return new PostgresWorkflowStore(database, schema, realTurn);
 }

@@ -7,6 +7,7 @@ import { sharesSessions } from './pooler-detection.js';
 import type { PostgresClient, PostgresPool, PostgresQuerier, PostgresResult } from './postgres-client.js';
 import { isConflict, postgresError } from './postgres-errors.js';
 import { migrate, MIGRATIONS } from './postgres-format.js';
+import { PreparedStatements } from './prepared-statements.js';
 
 /** Maximum attempts after serialization failures or deadlocks. */
 const MAX_TRIES = 5;
@@ -26,6 +27,7 @@ export class PostgresDatabase {
   readonly name: string;
   readonly capacity: PoolCapacity;
   readonly #options: PostgresDatabaseOptions;
+  readonly #prepared: PreparedStatements;
   #ready: Promise<void> | undefined;
   #sharesSessions: Promise<boolean> | undefined;
 
@@ -33,6 +35,7 @@ export class PostgresDatabase {
     this.name = `postgres ${options.schema}`;
     this.capacity = new PoolCapacity(options.pool, this.name);
     this.#options = options;
+    this.#prepared = new PreparedStatements(options.clock);
   }
 
   get clock(): Clock {
@@ -54,6 +57,22 @@ export class PostgresDatabase {
    */
   query(doing: string, text: string, values?: unknown[]): Promise<PostgresResult> {
     return this.#withRetries(doing, () => this.#pool().query(text, values));
+  }
+
+  /** Lets `preparedQuery` prepare statements, unless the driver or a pooler rules that out. */
+  enablePreparing(): Promise<void> {
+    return this.#prepared.enableIfSupported(this.#options.pool, () => this.sharesSessions());
+  }
+
+  /**
+   * Like `query`, for a frequent statement whose best plan does not depend on its values.
+   * @param begin the SQL that starts a transaction around the statement
+   */
+  preparedQuery(doing: string, text: string, values: unknown[], begin?: string): Promise<PostgresResult> {
+    const act = (client: PostgresQuerier): Promise<PostgresResult> => this.#prepared.query(client, text, values);
+    if (begin !== undefined) return this.transaction(doing, act, begin);
+    if (!this.#prepared.isEnabled) return this.query(doing, text, values);
+    return this.#withRetries(doing, () => this.#withClient(act, true));
   }
 
   /**
@@ -125,14 +144,16 @@ export class PostgresDatabase {
       try {
         return await act();
       } catch (error) {
-        if (!isConflict(error) || tries === MAX_TRIES) throw postgresError(this.name, doing, error, tries);
+        const mayRetry = isConflict(error) || this.#prepared.disableAfter(error);
+        if (!mayRetry || tries === MAX_TRIES) throw postgresError(this.name, doing, error, tries);
         const { clock } = this.#options;
         await new Promise<void>((resolve) => void clock.setTimer(tries * RETRY_MS, resolve));
       }
     }
   }
 
-  async #withClient<T>(act: (client: PostgresClient) => Promise<T>): Promise<T> {
+  /** @param closesOnError closes the connection as `pool.query` does, because it may be dying or still busy */
+  async #withClient<T>(act: (client: PostgresClient) => Promise<T>, closesOnError: boolean = false): Promise<T> {
     const client = await this.#pool().connect();
     let isLost = false;
     // Pending queries also reject, so the error is not lost.
@@ -141,6 +162,9 @@ export class PostgresDatabase {
     try {
       checkTextResults(client, this.name);
       return await act(client);
+    } catch (error) {
+      if (closesOnError) lost();
+      throw error;
     } finally {
       client.off('error', lost);
       client.release(isLost);

@@ -1,7 +1,6 @@
 // A PostgreSQL WorkflowStore shared by several processes. A workflow's row lock serializes its updates. Starts and
 // early signals have no row yet and use an advisory lock on the key. Leases use the callers' clocks, but writes are
 // fenced by epoch, not by time.
-import { createHash } from 'node:crypto';
 import { toError } from '../../core/base/errors.js';
 import { SharedOpening } from '../../core/records/shared-opening.js';
 import { storedText } from '../../core/records/stored-text.js';
@@ -32,7 +31,11 @@ import type {
 import { isStill, newState } from '../../ports/workflow-state.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import type { PostgresDatabase } from './postgres-database.js';
-import { eventOf, recordOf, snapshotOf, takenOutgoing, workflowKey } from './workflow-rows.js';
+import type { WorkflowCall } from './workflow-calls.js';
+import { acquireCall, appendCall, eventText, keyCall, startCall, writeCall } from './workflow-calls.js';
+import type { GroupOperation } from './workflow-group-statements.js';
+import { WorkflowGroups, lockedBegin } from './workflow-groups.js';
+import { eventsOf, recordOf, snapshotOf, takenOutgoing, workflowKey } from './workflow-rows.js';
 import type { Statement } from './workflow-statements.js';
 import { WorkflowStatements } from './workflow-statements.js';
 import { leaseLost } from '../../core/records/lease-lost.js';
@@ -46,21 +49,24 @@ export class PostgresWorkflowStore implements WorkflowStore {
   readonly #database: PostgresDatabase;
   readonly #schema: string;
   readonly #statements: WorkflowStatements;
+  readonly #groups: WorkflowGroups;
   /** Counts the runtimes that have the store open. */
   readonly #opening: SharedOpening;
 
-  constructor(database: PostgresDatabase, schema: string) {
+  /** @param turn resolves in the next turn of the real event loop */
+  constructor(database: PostgresDatabase, schema: string, turn: () => Promise<void>) {
     this.changes = new PolledWorkflowChanges(database.clock, (keys) => this.#news(keys));
     this.name = database.name;
     this.#database = database;
     this.#schema = schema;
     this.#statements = new WorkflowStatements(schema);
+    this.#groups = new WorkflowGroups(database, schema, turn);
     this.#opening = new SharedOpening(`workflow store "${this.name}"`);
   }
 
   open(): Promise<void> {
     return this.#opening.open(
-      () => this.#database.ready(),
+      () => this.#database.ready().then(() => this.#database.enablePreparing()),
       () => undefined,
     );
   }
@@ -70,11 +76,8 @@ export class PostgresWorkflowStore implements WorkflowStore {
     return this.#opening.close(async () => undefined);
   }
 
-  start(key: WorkflowKey, workflow: NewWorkflow, nowMs: number): Promise<boolean> {
-    return this.#underLock('starting a workflow', workflowKey(key), async (client) => {
-      const begun = await run(client, this.#statements.start(newState(key, workflow, nowMs), nowMs));
-      return begun.length > 0;
-    });
+  async start(key: WorkflowKey, workflow: NewWorkflow, nowMs: number): Promise<boolean> {
+    return (await this.#grouped('start', startCall(newState(key, workflow, nowMs), nowMs))).length > 0;
   }
 
   async append(
@@ -82,15 +85,15 @@ export class PostgresWorkflowStore implements WorkflowStore {
     event: WorkflowEvent,
     { nowMs, keepMs }: { readonly nowMs: number; readonly keepMs: number },
   ): Promise<'added' | 'known' | 'ended' | 'unknown'> {
-    const text = JSON.stringify({ ...event, atMs: nowMs });
+    const call = appendCall(key, event, nowMs);
     for (;;) {
-      if (await this.#isAppended(this.#statements.append(key, event.eventId, text, nowMs))) return 'added';
+      if (await this.#isAppended(call)) return 'added';
       const [found] = await this.#query('storing a workflow event', this.#statements.look(key, event.eventId));
       if (found?.['ended'] === true) return 'ended';
       if (found?.['known'] === true) return 'known';
       if (found === undefined) {
         if (event.kind !== 'signal') return 'unknown';
-        const kept = await this.#keep(key, event.eventId, text, { nowMs, keepMs });
+        const kept = await this.#keep(key, event.eventId, eventText(event, nowMs), { nowMs, keepMs });
         if (kept !== undefined) return kept;
       }
       // The workflow started between the two statements, so retry.
@@ -99,7 +102,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
 
   async acquire(key: WorkflowKey, lease: AcquireRequest): Promise<AcquiredWorkflow | undefined> {
     const doing = 'acquiring a workflow';
-    const [row] = await this.#query(doing, this.#statements.acquire(key, lease));
+    const [row] = await this.#grouped('acquire', acquireCall(key, lease));
     if (row === undefined) return undefined;
     const [epoch, writeVersion] = [Number(row['epoch']), Number(row['write_version'])];
     const record = recordOf(row);
@@ -120,13 +123,14 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 
   async inbox(key: WorkflowKey, afterSeq: number): Promise<readonly InboxEvent[]> {
-    return (await this.#query('reading workflow events', this.#statements.inbox(key, afterSeq))).map(eventOf);
+    const [row] = await this.#grouped('inbox', keyCall(key, { seen: afterSeq }));
+    return eventsOf(row?.['inbox']);
   }
 
   async write(key: WorkflowKey, write: WorkflowWrite): Promise<WriteAnswer> {
     const doing = 'writing a workflow';
-    const [written] = await this.#query(doing, this.#statements.write(key, write));
-    if (written !== undefined) return answerOf(written);
+    const [written] = await this.#grouped('write', writeCall(key, write));
+    if (written !== undefined) return answerOf(write, written);
     const [last] = await this.#query(doing, this.#statements.lastWrite(key));
     // Writes within an epoch are sequential, so a match can only be a retry of the last write.
     const isRepeat =
@@ -135,7 +139,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
       Number(last['last_epoch']) === write.epoch &&
       Number(last['write_version']) === write.expectedVersion + 1;
     if (!isRepeat) throw leaseLost(key);
-    return answerOf(last);
+    return answerOf(write, last);
   }
 
   async due(question: DueQuestion): Promise<readonly DueWorkflow[]> {
@@ -160,7 +164,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 
   async get(key: WorkflowKey): Promise<WorkflowRecord | undefined> {
-    const [row] = await this.#query('reading a workflow', this.#statements.get(key));
+    const [row] = await this.#grouped('get', keyCall(key));
     return row && recordOf(row);
   }
 
@@ -204,9 +208,9 @@ export class PostgresWorkflowStore implements WorkflowStore {
     return texts.map((text) => byKey.get(text));
   }
 
-  async #isAppended(statement: Statement): Promise<boolean> {
+  async #isAppended(call: WorkflowCall): Promise<boolean> {
     try {
-      return (await this.#query('storing a workflow event', statement)).length > 0;
+      return (await this.#grouped('append', call)).length > 0;
     } catch (error) {
       const { code } = toError(toError(error).cause) as Error & { readonly code?: unknown };
       if (code === UNIQUE_VIOLATION) return false;
@@ -231,12 +235,17 @@ export class PostgresWorkflowStore implements WorkflowStore {
   /** Runs `act` under an advisory lock. It sees the changes of all earlier lock holders. */
   async #underLock<T>(doing: string, what: string, act: (client: PostgresQuerier) => Promise<T>): Promise<T> {
     this.#requireOpen();
-    return this.#database.transaction(doing, act, lockedBegin(`pulsework workflow of ${this.#schema} ${what}`));
+    return this.#database.transaction(doing, act, lockedBegin(this.#schema, [what]));
   }
 
   async #query(doing: string, { text, values }: Statement): Promise<readonly PostgresRow[]> {
     this.#requireOpen();
     return (await this.#database.query(doing, text, values)).rows;
+  }
+
+  #grouped(operation: GroupOperation, call: WorkflowCall): Promise<readonly PostgresRow[]> {
+    this.#requireOpen();
+    return this.#groups.run(operation, call);
   }
 
   #requireOpen(): void {
@@ -245,16 +254,10 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 }
 
-/** Begins a transaction with an advisory lock. READ COMMITTED lets it see commits made while it waited. */
-function lockedBegin(what: string): string {
-  const number = createHash('sha256').update(what).digest().readBigInt64BE();
-  return `BEGIN ISOLATION LEVEL READ COMMITTED; SELECT pg_advisory_xact_lock(${number})`;
-}
-
 async function run(client: PostgresQuerier, { text, values }: Statement): Promise<readonly PostgresRow[]> {
   return (await client.query(text, values)).rows;
 }
 
-function answerOf(row: PostgresRow): WriteAnswer {
-  return { writeVersion: Number(row['write_version']), released: row['was_released'] === true };
+function answerOf(write: WorkflowWrite, row: PostgresRow): WriteAnswer {
+  return { writeVersion: write.expectedVersion + 1, released: row['was_released'] === true };
 }

@@ -94,7 +94,7 @@ export function inboxText(events: string, number: string): string {
     WHERE i.workflow = ${number} AND i.event IS NOT NULL) AS inbox`;
 }
 
-function eventsOf(text: unknown): readonly InboxEvent[] {
+export function eventsOf(text: unknown): readonly InboxEvent[] {
   return (listOf(text) as [number, InboxEvent][]).map(([seq, event]) => ({ ...event, seq }));
 }
 
@@ -102,8 +102,8 @@ function listOf(text: unknown): unknown[] {
   return typeof text === 'string' ? (JSON.parse(`[${text}]`) as unknown[]) : [];
 }
 
-export function eventOf(row: PostgresRow): InboxEvent {
-  return { ...(JSON.parse(String(row['event'])) as InboxEvent), seq: Number(row['seq']) };
+export function outgoingKey({ name, id }: WorkflowKey): string {
+  return JSON.stringify([name, id]);
 }
 
 export function takenOutgoing(row: PostgresRow): TakenOutgoing {

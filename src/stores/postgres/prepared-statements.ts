@@ -1,0 +1,60 @@
+// Runs SQL as named prepared statements of `pg`, so that a connection does not parse and plan it for every call.
+import { createHash } from 'node:crypto';
+import { toError } from '../../core/base/errors.js';
+import type { Clock } from '../../ports/clock.js';
+import type { PostgresPool, PostgresQuerier, PostgresResult } from './postgres-client.js';
+
+/** A plan made for a small table scans it. PostgreSQL would keep that plan until the next ANALYZE, despite any growth. */
+const MAX_PLAN_AGE_MS = 1_000;
+/** The statement does not exist, or exists already: the session was reset or replaced. */
+const SESSION_CHANGED: readonly unknown[] = ['26000', '42P05'];
+
+interface NamedQuerier {
+  query(statement: { name: string; text: string; values: unknown[] }): Promise<PostgresResult>;
+}
+
+export class PreparedStatements {
+  readonly #clock: Clock;
+  readonly #names: Map<string, string> = new Map();
+  readonly #plannedMs: WeakMap<PostgresQuerier, number> = new WeakMap();
+  #isEnabled = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  get isEnabled(): boolean {
+    return this.#isEnabled;
+  }
+
+  async enableIfSupported(pool: PostgresPool, sharesSessions: () => Promise<boolean>): Promise<void> {
+    // Only a pool from `pg` has this member. Other implementations accept nothing but SQL text.
+    this.#isEnabled = 'Client' in pool && !(await sharesSessions().catch(() => true));
+  }
+
+  /** Stops preparing if `error` shows that sessions do not keep statements. @returns whether to retry the call */
+  disableAfter(error: unknown): boolean {
+    const hasChanged = SESSION_CHANGED.includes(Reflect.get(toError(error), 'code'));
+    if (hasChanged) this.#isEnabled = false;
+    return hasChanged;
+  }
+
+  /** @param text one of a bounded set of statements, because connections never drop them */
+  async query(client: PostgresQuerier, text: string, values: unknown[]): Promise<PostgresResult> {
+    if (!this.#isEnabled) return client.query(text, values);
+    const nowMs = this.#clock.elapsedMs();
+    const plannedMs = this.#plannedMs.get(client);
+    if (plannedMs === undefined || nowMs - plannedMs > MAX_PLAN_AGE_MS) {
+      this.#plannedMs.set(client, nowMs);
+      if (plannedMs !== undefined) await client.query('DISCARD PLANS');
+    }
+    return (client as PostgresQuerier & NamedQuerier).query({ name: this.#nameOf(text), text, values });
+  }
+
+  /** A name always stands for the same SQL, even if another process prepared it. */
+  #nameOf(text: string): string {
+    const name = this.#names.get(text) ?? `pulsework_${createHash('sha256').update(text).digest('base64url')}`;
+    this.#names.set(text, name);
+    return name;
+  }
+}

@@ -1,0 +1,185 @@
+// SQL for the frequent workflow operations. Each statement takes a JSON array of calls for distinct workflows, and
+// returns at most one row per call, with its `key`.
+//
+// A statement that waits for a row lock sees the latest version of that row, but its original snapshot of all other
+// rows. All contended state therefore lives in the workflow row: epoch, version, lease expiry and the last event number.
+import { CONSUMED_IDS_KEPT } from '../../ports/workflow-state.js';
+import { quotedName } from './postgres-format.js';
+import type { WorkflowCall, WritePart } from './workflow-calls.js';
+import { RECORD_COLUMNS, inboxText, journalText } from './workflow-rows.js';
+
+/** A group skips locked workflows, so that it neither deadlocks nor waits for one of them. A single call waits. */
+export type LockedRows = 'skip' | 'wait';
+export type GroupOperation = 'start' | 'append' | 'acquire' | 'write' | 'inbox' | 'get';
+
+const WRITE_PARTS: readonly WritePart[] = ['events', 'continued', 'outgoing'];
+/** With `IS NULL`, stale statistics can make the planner read the whole index of unfinished workflows. */
+const IS_UNFINISHED = 'num_nulls(w.ended_ms) = 1';
+
+export class WorkflowGroupStatements {
+  readonly #workflows: string;
+  readonly #attributes: string;
+  readonly #entries: string;
+  readonly #events: string;
+  readonly #signals: string;
+  readonly #outgoing: string;
+  readonly #texts: Map<string, string> = new Map();
+
+  constructor(schema: string) {
+    const table = (name: string): string => `${quotedName(schema)}.${name}`;
+    this.#workflows = table('workflow');
+    this.#attributes = table('workflow_attribute');
+    this.#entries = table('workflow_entry');
+    this.#events = table('workflow_event');
+    this.#signals = table('workflow_signal');
+    this.#outgoing = table('workflow_outgoing');
+  }
+
+  text(operation: GroupOperation, calls: readonly WorkflowCall[], locked: LockedRows): string {
+    const parts = WRITE_PARTS.filter((part) => calls.some((call) => call.parts?.[part] === true));
+    const name = [operation, locked, ...parts].join();
+    const text = this.#texts.get(name) ?? this.#build(operation, locked, parts);
+    this.#texts.set(name, text);
+    return text;
+  }
+
+  #build(operation: GroupOperation, locked: LockedRows, parts: readonly WritePart[]): string {
+    switch (operation) {
+      case 'start':
+        return this.#start();
+      case 'append':
+        return this.#append(locked);
+      case 'acquire':
+        return this.#acquire(locked);
+      case 'write':
+        return this.#write(locked, parts);
+      case 'inbox':
+        return `SELECT w.key, CASE WHEN w.last_event > c.seen THEN (
+            SELECT string_agg('[' || e.seq || ',' || e.event || ']', ',' ORDER BY e.seq) FROM ${this.#events} e
+            WHERE e.workflow = w.number AND e.event IS NOT NULL AND e.seq > c.seen) END AS inbox
+          FROM ${callRows('seen bigint')} JOIN ${this.#workflows} w USING (key) WHERE ${IS_UNFINISHED}`;
+      case 'get':
+        return `SELECT key, ${RECORD_COLUMNS} FROM ${callRows()} JOIN ${this.#workflows} USING (key)`;
+    }
+  }
+
+  /** Returns a row if the workflow is new, and moves early signals to its inbox. Requires the locks of the keys. */
+  #start(): string {
+    const fields = `name text, id text, beginning text, created_ms float8, version bigint, run bigint,
+      run_started_ms float8, seed text, input text, status text, waits text, wake_ms float8, attributes text[]`;
+    const columns =
+      'key, name, id, beginning, created_ms, version, run, run_started_ms, seed, input, status, waits, wake_ms';
+    return `WITH given AS MATERIALIZED (SELECT * FROM ${callRows(fields)}),
+      early AS MATERIALIZED (SELECT g.key, s.* FROM given g, LATERAL (
+        SELECT DISTINCT ON (event_id) seq, event_id, event FROM ${this.#signals}
+        WHERE key = g.key AND until_ms - g.wake_ms > 0 ORDER BY event_id, seq) s),
+      begun AS (INSERT INTO ${this.#workflows} (${columns}, last_event)
+        SELECT ${columns}, (SELECT count(*) FROM early WHERE early.key = given.key) FROM given
+        ON CONFLICT (key) DO NOTHING RETURNING key, number),
+      indexed AS (INSERT INTO ${this.#attributes} (attribute, workflow)
+        SELECT a, (SELECT number FROM begun WHERE key = g.key) FROM given g, unnest(g.attributes) a
+        WHERE g.attributes <> '{}' AND g.key = ANY (ARRAY(SELECT key FROM begun))),
+      arrived AS (INSERT INTO ${this.#events} (workflow, seq, event_id, event)
+        SELECT number, row_number() OVER (PARTITION BY number ORDER BY seq), event_id, event
+        FROM early JOIN begun USING (key)),
+      gone AS (DELETE FROM ${this.#signals} s USING begun WHERE s.key = begun.key)
+      SELECT key FROM begun`;
+  }
+
+  /** Returns a row if the event is new and the workflow exists and has not ended. */
+  #append(locked: LockedRows): string {
+    const isKnown = `EXISTS (SELECT 1 FROM ${this.#events} e
+      WHERE e.workflow = w.number AND e.event_id = c.event_id OFFSET 0) AS is_known`;
+    return `WITH ${this.#given('event_id text, event text, now_ms float8', isKnown, locked)},
+      found AS (UPDATE ${this.#workflows} w SET last_event = w.last_event + 1, wake_ms = greatest(g.now_ms, w.until_ms)
+        FROM given g WHERE w.number = g.number AND ${IS_UNFINISHED} AND NOT g.is_known RETURNING g.*, w.last_event),
+      added AS (INSERT INTO ${this.#events} (workflow, seq, event_id, event)
+        SELECT number, last_event, event_id, event FROM found)
+      SELECT key FROM found`;
+  }
+
+  /**
+   * Returns a row with the journal and inbox if the lease was acquired. `is_current` is false if a concurrent statement
+   * changed them. Omits the journal if the caller has it cached.
+   */
+  #acquire(locked: LockedRows): string {
+    const fields = `owner text, now_ms float8, until_ms float8, known_version bigint, known_seed text, versions bigint[]`;
+    const visible = `(SELECT ARRAY[v.write_version, v.last_event] FROM ${this.#workflows} v WHERE v.number = w.number) AS visible`;
+    return `WITH ${this.#given(fields, visible, locked)}
+      UPDATE ${this.#workflows} w SET epoch = w.epoch + 1, owner = g.owner, until_ms = g.until_ms, wake_ms = g.until_ms
+      FROM given g WHERE w.number = g.number AND ${IS_UNFINISHED} AND w.until_ms <= g.now_ms
+        AND (g.versions IS NULL OR w.version = ANY (g.versions))
+      RETURNING w.key, w.number, w.epoch, w.write_version, ${RECORD_COLUMNS}, ${inboxText(this.#events, 'w.number')},
+        g.visible = ARRAY[w.write_version, w.last_event] AS is_current,
+        CASE WHEN w.write_version = g.known_version AND w.seed = g.known_seed THEN NULL
+          ELSE ${journalText(this.#entries, 'w.number')} END AS journal`;
+  }
+
+  /** Returns a row if the write is accepted. A call has `seen` if it releases the lease, and `seed` if it continues. */
+  #write(locked: LockedRows, parts: readonly WritePart[]): string {
+    const fields = `epoch bigint, write_version bigint, entries text, consumed bigint[], seen bigint, wake_ms float8,
+      status text, waits text, error text, result text, ended_ms float8, run_started_ms float8, input text, seed text,
+      version bigint, sender text, message_ids text[], messages text[]`;
+    const events = `${this.#events} e WHERE e.workflow = w.number`;
+    const handled = `CASE WHEN c.seen IS NOT NULL AND NOT EXISTS (
+        SELECT 1 FROM ${events} AND e.event IS NOT NULL AND e.seq > c.seen AND e.seq <> ALL (c.consumed))
+      THEN coalesce((SELECT max(e.seq) FROM ${events}), 0) ELSE -1 END AS handled`;
+    // An event added during the wait for the row lock is not in the snapshot, but `last_event` reveals it.
+    const releases = '(g.ended_ms IS NOT NULL OR w.last_event <= g.handled)';
+    const onRelease = (column: string, value: string): string =>
+      `${column} = CASE WHEN ${releases} THEN ${value} ELSE w.${column} END`;
+    const nextRun = `, run = w.run + num_nonnulls(g.seed), run_started_ms = coalesce(g.run_started_ms, w.run_started_ms),
+      seed = coalesce(g.seed, w.seed), version = coalesce(g.version, w.version),
+      input = CASE WHEN g.seed IS NULL THEN w.input ELSE g.input END`;
+    return `WITH ${this.#given(fields, handled, locked)},
+      written AS (UPDATE ${this.#workflows} w
+        SET status = g.status, waits = g.waits, result = g.result, ended_ms = g.ended_ms,
+          error = CASE WHEN g.seed IS NULL THEN g.error ELSE w.error END,
+          write_version = w.write_version + 1, last_epoch = w.epoch, was_released = ${releases},
+          ${onRelease('owner', 'NULL')}, ${onRelease('until_ms', '0')}, ${onRelease('wake_ms', 'g.wake_ms')}
+          ${parts.includes('continued') ? nextRun : ''}
+        FROM given g
+        WHERE w.number = g.number AND w.epoch = g.epoch AND w.write_version = g.write_version AND ${IS_UNFINISHED}
+        RETURNING g.*, w.was_released, w.last_event),
+      ${parts.map((part) => `${this.#writePart(part)},`).join(' ')}
+      added AS (INSERT INTO ${this.#entries} (workflow, entry) SELECT number, entries FROM written WHERE entries IS NOT NULL)
+      SELECT key, was_released, last_event FROM written`;
+  }
+
+  #writePart(part: WritePart): string {
+    const isDone = 'e.workflow = w.number AND (e.event IS NULL OR e.seq = ANY (w.consumed))';
+    switch (part) {
+      case 'events':
+        return `gone AS (DELETE FROM ${this.#events} e USING written w
+            WHERE e.workflow = w.number AND w.ended_ms IS NOT NULL AND w.last_event > 0),
+          consumed AS (UPDATE ${this.#events} e SET event = NULL FROM written w
+            WHERE e.workflow = w.number AND e.event IS NOT NULL AND e.seq = ANY (w.consumed)
+              AND w.ended_ms IS NULL AND w.seed IS NULL)`;
+      // A statement cannot both update and delete a row, so events that are consumed and pruned together are only deleted.
+      case 'continued':
+        return `continued AS MATERIALIZED (SELECT w.number, w.consumed, coalesce((SELECT e.seq FROM ${this.#events} e
+              WHERE ${isDone} ORDER BY e.seq DESC OFFSET ${CONSUMED_IDS_KEPT} LIMIT 1), 0) AS edge
+            FROM written w WHERE w.seed IS NOT NULL),
+          pruned AS (DELETE FROM ${this.#events} e USING continued w WHERE ${isDone} AND e.seq <= w.edge),
+          remembered AS (UPDATE ${this.#events} e SET event = NULL FROM continued w
+            WHERE ${isDone} AND e.event IS NOT NULL AND e.seq > w.edge),
+          emptied AS (DELETE FROM ${this.#entries} j USING continued w WHERE j.workflow = w.number)`;
+      case 'outgoing':
+        return `sends AS (INSERT INTO ${this.#outgoing} (workflow, key, message_id, message)
+          SELECT w.number, w.sender, m.id, m.message
+          FROM written w, unnest(w.message_ids, w.messages) WITH ORDINALITY AS m (id, message, place)
+          ORDER BY w.number, m.place ON CONFLICT (message_id) DO NOTHING)`;
+    }
+  }
+
+  /** The calls whose workflow exists, with its `number` and the column `extra`. */
+  #given(fields: string, extra: string, locked: LockedRows): string {
+    return `given AS MATERIALIZED (SELECT c.*, w.number, ${extra} FROM ${callRows(fields)}, LATERAL (
+      SELECT number FROM ${this.#workflows} WHERE key = c.key ${locked === 'skip' ? 'FOR NO KEY UPDATE SKIP LOCKED' : ''}) w)`;
+  }
+}
+
+/** The condition is always true. It makes the planner expect one call, and so choose index lookups over table scans. */
+function callRows(...fields: readonly string[]): string {
+  return `(SELECT * FROM json_to_recordset($1::json) AS r (${['key text', ...fields].join(', ')}) WHERE num_nulls(r.key) = 0) c`;
+}

@@ -1,0 +1,79 @@
+// Runs the frequent workflow operations, grouped with those of other workflows.
+import { createHash } from 'node:crypto';
+import { CallGroups } from './call-groups.js';
+import type { PostgresRow } from './postgres-client.js';
+import type { PostgresDatabase } from './postgres-database.js';
+import type { WorkflowCall } from './workflow-calls.js';
+import type { GroupOperation, LockedRows } from './workflow-group-statements.js';
+import { WorkflowGroupStatements } from './workflow-group-statements.js';
+
+/** A group of starts waits this long for a locked key. Then each start runs alone. */
+const GROUP_LOCK_TIMEOUT = "SET LOCAL lock_timeout = '200ms';";
+
+const OPERATIONS: Readonly<Record<GroupOperation, { readonly doing: string; readonly skipsLocked: boolean }>> = {
+  start: { doing: 'starting a workflow', skipsLocked: false },
+  append: { doing: 'storing a workflow event', skipsLocked: true },
+  acquire: { doing: 'acquiring a workflow', skipsLocked: true },
+  write: { doing: 'writing a workflow', skipsLocked: true },
+  inbox: { doing: 'reading workflow events', skipsLocked: false },
+  get: { doing: 'reading a workflow', skipsLocked: false },
+};
+
+type Rows = readonly PostgresRow[];
+
+export class WorkflowGroups {
+  readonly #database: PostgresDatabase;
+  readonly #schema: string;
+  readonly #turn: () => Promise<void>;
+  readonly #statements: WorkflowGroupStatements;
+  readonly #groups: Partial<Record<GroupOperation, CallGroups<WorkflowCall, Rows>>> = {};
+
+  /** @param turn resolves in the next turn of the real event loop */
+  constructor(database: PostgresDatabase, schema: string, turn: () => Promise<void>) {
+    this.#database = database;
+    this.#schema = schema;
+    this.#turn = turn;
+    this.#statements = new WorkflowGroupStatements(schema);
+  }
+
+  /** Resolves after the commit, with the call's row if the statement returned one. */
+  run(operation: GroupOperation, call: WorkflowCall): Promise<Rows> {
+    const groups = (this.#groups[operation] ??= new CallGroups<WorkflowCall, Rows>({
+      clock: this.#database.clock,
+      turn: this.#turn,
+      together: (calls) => this.#together(operation, calls),
+      alone: (single) => this.#query(operation, [single], 'wait'),
+    }));
+    return groups.run(call);
+  }
+
+  async #together(operation: GroupOperation, calls: readonly WorkflowCall[]): Promise<readonly (Rows | undefined)[]> {
+    const byKey = new Map((await this.#query(operation, calls, 'skip')).map((row) => [row['key'], [row]]));
+    const missing = OPERATIONS[operation].skipsLocked ? undefined : [];
+    return calls.map(({ key }) => byKey.get(key) ?? missing);
+  }
+
+  async #query(operation: GroupOperation, calls: readonly WorkflowCall[], locked: LockedRows): Promise<Rows> {
+    const text = this.#statements.text(operation, calls, locked);
+    const values = [`[${calls.map(({ json }) => json).join()}]`];
+    const begin = operation === 'start' ? this.#beginStarts(calls, locked) : undefined;
+    return (await this.#database.preparedQuery(OPERATIONS[operation].doing, text, values, begin)).rows;
+  }
+
+  #beginStarts(calls: readonly WorkflowCall[], locked: LockedRows): string {
+    const keys = calls.map(({ key }) => key);
+    return lockedBegin(this.#schema, keys, locked === 'skip' ? GROUP_LOCK_TIMEOUT : '');
+  }
+}
+
+/**
+ * Begins a transaction with advisory locks, sorted to prevent deadlocks. READ COMMITTED lets the transaction see commits
+ * made while it waited.
+ */
+export function lockedBegin(schema: string, names: readonly string[], settings: string = ''): string {
+  const locks = names
+    .toSorted()
+    .map((name) => createHash('sha256').update(`pulsework workflow of ${schema} ${name}`).digest().readBigInt64BE());
+  return `BEGIN ISOLATION LEVEL READ COMMITTED; ${settings}
+    SELECT count(pg_advisory_xact_lock(n)) FROM unnest('{${locks.join()}}'::bigint[]) n`;
+}
