@@ -3,6 +3,10 @@
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 
 const RESERVE_RATIO = 0.1;
+/** For shorter activations, a detour through the broker costs more than spreading them over workers gains. */
+const QUICK_MS = 1_000;
+/** The weight of the latest activation in `typicalMs`. */
+const SMOOTHING = 0.1;
 /** Terminations run no user code and have their own queue. No workflow can have this name. */
 const TERMINATIONS = '';
 
@@ -10,13 +14,16 @@ interface TypeQueue {
   /** By `keyText`, in arrival order. */
   readonly waiting: Map<string, WorkflowKey>;
   active: number;
+  /** A moving average of how long an activation takes. */
+  typicalMs?: number;
 }
 
 export interface ActivationSlot {
   readonly text: string;
   readonly key: WorkflowKey;
   readonly terminates: boolean;
-  release(): void;
+  /** @param tookMs undefined if the workflow did not run */
+  release(tookMs: number | undefined): void;
 }
 
 export class ActivationQueue {
@@ -30,10 +37,11 @@ export class ActivationQueue {
     this.#reserve = Math.ceil(concurrency * RESERVE_RATIO);
   }
 
-  /** Whether the type has used up its reserve, counting queued workflows. */
+  /** Whether to offer new work to other workers. A quick type first uses all free slots, a slow one only its reserve. */
   isBusy(name: string): boolean {
-    const { active, waiting } = this.#queueOf(name);
-    return active + waiting.size >= this.#reserve;
+    const queue = this.#queueOf(name);
+    const isQuick = (queue.typicalMs ?? Infinity) < QUICK_MS;
+    return queue.waiting.size >= (isQuick ? this.#freeSlots(queue) : this.#reserve - queue.active);
   }
 
   add(text: string, key: WorkflowKey, terminates: boolean): void {
@@ -54,7 +62,8 @@ export class ActivationQueue {
     queue.waiting.delete(text);
     queue.active += 1;
     this.#active += 1;
-    const release = (): void => {
+    const release = (tookMs: number | undefined): void => {
+      if (tookMs !== undefined) queue.typicalMs = SMOOTHING * tookMs + (1 - SMOOTHING) * (queue.typicalMs ?? tookMs);
       queue.active -= 1;
       this.#active -= 1;
     };

@@ -112,6 +112,8 @@ export class Activations {
     const { text, key } = slot;
     const activation = new Activation(key, this.#options.parts);
     this.#active.set(text, activation);
+    const { clock } = this.#options.parts;
+    const startedMs = clock.elapsedMs();
     let wakeMs: number | undefined;
     let hasFailed = false;
     try {
@@ -126,10 +128,10 @@ export class Activations {
       hasFailed = true;
       // A failed acquire may still have taken the lease, so wait for it to expire. An earlier timer would hide this one.
       this.#cancel(text);
-      wakeMs = this.#options.parts.clock.now() + this.#options.parts.leaseMs;
+      wakeMs = clock.now() + this.#options.parts.leaseMs;
     }
     this.#active.delete(text);
-    slot.release();
+    slot.release(activation.wasAcquired ? clock.elapsedMs() - startedMs : undefined);
     const terminates = this.#terminating.delete(text);
     if (this.#isOpen) {
       // The activation may have missed a wake-up just before it ended.
