@@ -22,6 +22,9 @@ const RETRY_MS = seconds(5);
 /** Finished workflows may outlive `retentionMs` by this much. */
 const PURGE_INTERVAL_MS = hours(1);
 
+/** The work on one stored record: an activation, or the controller of an internal record. */
+export type Activity = Pick<Activation, 'run' | 'wake' | 'wasAcquired' | 'wasWoken' | 'drain' | 'interrupt' | 'abandon'>;
+
 export interface ActivationsOptions {
   readonly parts: ActivationParts;
   readonly concurrency: number;
@@ -29,11 +32,13 @@ export interface ActivationsOptions {
   readonly retentionMs: number;
   /** Called with each scan. */
   readonly onScan: () => void;
+  /** Returns undefined if the key is that of a workflow. */
+  readonly controllerFor?: (key: WorkflowKey) => Activity | undefined;
 }
 
 export class Activations {
   readonly #options: ActivationsOptions;
-  readonly #active = new Map<string, Activation>();
+  readonly #active = new Map<string, Activity>();
   readonly #queue: ActivationQueue;
   /** Active workflows that received a terminate event, which their activation may miss. */
   readonly #terminating: Set<string> = new Set();
@@ -110,7 +115,7 @@ export class Activations {
 
   async #run(slot: ActivationSlot): Promise<void> {
     const { text, key } = slot;
-    const activation = new Activation(key, this.#options.parts);
+    const activation = this.#options.controllerFor?.(key) ?? new Activation(key, this.#options.parts);
     this.#active.set(text, activation);
     const { clock } = this.#options.parts;
     const startedMs = clock.elapsedMs();
@@ -143,7 +148,7 @@ export class Activations {
   }
 
   /** Keeps the existing timer if the lease was not acquired, because its holder may be dead. */
-  #wakeLater(key: WorkflowKey, { wasAcquired }: Activation, wakeMs: number | undefined): void {
+  #wakeLater(key: WorkflowKey, { wasAcquired }: Activity, wakeMs: number | undefined): void {
     if (wasAcquired) this.#cancel(keyText(key));
     if (wakeMs !== undefined) this.#wakeAt(key, wakeMs);
   }
@@ -172,7 +177,7 @@ export class Activations {
     let nextMs: number;
     try {
       const nowMs = parts.clock.now();
-      nextMs = await this.#wakeDue(parts.names, nowMs);
+      nextMs = await this.#wakeDue([...new Set(parts.registered.map(({ name }) => name))], nowMs);
       await this.#purge(nowMs);
     } catch (error) {
       parts.logger.warn('the scan for due workflows failed', { error: toError(error) });
