@@ -1,0 +1,131 @@
+// Workflow throughput and latency on Pulsar and PostgreSQL: against DBOS, with two workers, and with a full store.
+import { fork } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import pg from 'pg';
+import { quantile } from '../harness/statistics.js';
+import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
+import { prepareBroker, requiredVariable } from '../wire/wire-broker.js';
+import { startDbos, startPulsework } from './chain-engines.js';
+import type { Chain, Engine } from './chain-engines.js';
+import type { Load, LoadResult } from './chain-load.js';
+import { runLoad } from './chain-load.js';
+import { fillStore } from './full-store.js';
+import { preparePostgres } from './workflow-places.js';
+
+/** The folder with the compiled entry points of a Pulsework version to compare latency with. */
+const OTHER_BUILD = process.env['PULSEWORK_BENCH_OTHER_BUILD'];
+const BUSY = { inFlight: 64, durationMs: 1_500 };
+const SINGLE = { inFlight: 1, durationMs: 1_000 };
+const SHORT: Chain = { steps: 3, stepMs: 0 };
+const LONG: Chain = { steps: 20, stepMs: 0 };
+const SHORT_BUSY: Load = { chain: SHORT, ...BUSY };
+
+/** Returns one result for each worker process. */
+type Fleet = (load: Load) => Promise<readonly LoadResult[]>;
+type StartFleet = (schema: string, admin: pg.Pool) => Promise<Fleet>;
+
+const dbos: StartFleet = (schema) => startDbos(schema).then(oneWorker);
+const pulsework: StartFleet = (schema) => startPulsework(schema).then(oneWorker);
+const otherBuild: StartFleet = (schema) => startPulsework(schema, OTHER_BUILD).then(oneWorker);
+
+export const chainBenchmarks: readonly Benchmark[] = [
+  benchmark(
+    'workflow-dbos',
+    [SHORT, LONG, { ...SHORT, stepMs: 1 }, { ...LONG, stepMs: 1 }].flatMap((chain) => againstDbos({ chain, ...BUSY })),
+  ),
+  benchmark(
+    'workflow-latency',
+    [SHORT, LONG].flatMap((chain) => [
+      ...againstDbos({ chain, ...SINGLE }),
+      {
+        ...variant(`${label(chain)}, other build`, otherBuild, { chain, ...SINGLE }, `${label(chain)}, Pulsework`),
+        unavailable: () => (OTHER_BUILD === undefined ? 'PULSEWORK_BENCH_OTHER_BUILD is not set' : undefined),
+      },
+    ]),
+  ),
+  benchmark('workflow-workers', [
+    variant('one worker', pulsework, SHORT_BUSY),
+    variant('two workers, callers on one', twoWorkers(0), SHORT_BUSY, 'one worker'),
+    variant('two workers, callers on both', twoWorkers(BUSY.inFlight / 2), SHORT_BUSY, 'one worker'),
+  ]),
+  benchmark('workflow-full-store', [
+    variant('full store', withFullStore, SHORT_BUSY, 'empty store'),
+    variant('empty store', pulsework, SHORT_BUSY),
+  ]),
+];
+
+function benchmark(name: string, variants: readonly Variant[]): Benchmark {
+  const prepare = async (): Promise<string | undefined> => (await preparePostgres()) ?? prepareBroker();
+  return { name, prepare, processes: 1, rounds: 5, variants };
+}
+
+function label({ steps, stepMs }: Chain): string {
+  return stepMs === 0 ? `${steps} empty steps` : `${steps} steps of ${stepMs} ms`;
+}
+
+function againstDbos(load: Load): readonly Variant[] {
+  const baseline = `${label(load.chain)}, DBOS`;
+  return [variant(baseline, dbos, load), variant(`${label(load.chain)}, Pulsework`, pulsework, load, baseline)];
+}
+
+function variant(name: string, start: StartFleet, load: Load, baseline?: string): Variant {
+  let measure: Variant['measure'] | undefined;
+  return { name, baseline, warmUpRounds: 3, measure: async () => (measure ??= await setUp(start, load))() };
+}
+
+/** The workers stay up between rounds, and end with the variant's process. */
+async function setUp(start: StartFleet, load: Load): Promise<Variant['measure']> {
+  const schema = `chain_${randomBytes(6).toString('hex')}`;
+  const admin = new pg.Pool({ connectionString: requiredVariable('POSTGRES_URL'), max: 1 });
+  process.on('disconnect', () => void admin.query(`DROP SCHEMA ${schema} CASCADE`).finally(() => process.exit()));
+  const fleet = await start(schema, admin);
+  return () => measureRound(fleet, load, admin);
+}
+
+async function measureRound(fleet: Fleet, load: Load, admin: pg.Pool): Promise<Measurement> {
+  // Reopen the connections that the pools closed while other variants ran.
+  await fleet({ ...load, chain: SHORT, durationMs: 200 });
+  const commitsBefore = await writeTransactions(admin);
+  const startMs = performance.now();
+  const results = await fleet(load);
+  const elapsedMs = performance.now() - startMs;
+  const latenciesMs = results.flatMap((result) => result.latenciesMs);
+  const count = latenciesMs.length;
+  return {
+    'ns/workflow': (elapsedMs * 1e6) / count,
+    'cpu-ns/workflow': results.reduce((sum, { cpuUs }) => sum + cpuUs * 1e3, 0) / count,
+    'p50-ms': quantile(latenciesMs, 0.5),
+    'commits/workflow': ((await writeTransactions(admin)) - commitsBefore) / count,
+  };
+}
+
+async function writeTransactions(admin: pg.Pool): Promise<number> {
+  const { rows } = await admin.query<{ id: string }>('SELECT pg_snapshot_xmax(pg_current_snapshot()) AS id');
+  return Number(rows[0]?.id);
+}
+
+function oneWorker(engine: Engine): Fleet {
+  return async (load) => [await runLoad(engine, load)];
+}
+
+/** @param moved how many of the callers run in the second process */
+function twoWorkers(moved: number): StartFleet {
+  return async (schema) => {
+    const engine = await startPulsework(schema);
+    const second = fork(new URL('chain-worker.js', import.meta.url), [schema]);
+    second.on('exit', () => process.exit(1));
+    await once(second, 'message');
+    return (load) => {
+      second.send({ ...load, inFlight: moved });
+      const answer = once(second, 'message').then(([result]) => result as LoadResult);
+      return Promise.all([runLoad(engine, { ...load, inFlight: load.inFlight - moved }), answer]);
+    };
+  };
+}
+
+async function withFullStore(schema: string, admin: pg.Pool): Promise<Fleet> {
+  const fleet = await pulsework(schema, admin);
+  await fillStore(admin, schema);
+  return fleet;
+}

@@ -1,0 +1,29 @@
+// Keeps a number of workflows in flight, and checks each result.
+import type { Chain, Engine } from './chain-engines.js';
+
+export interface Load {
+  readonly chain: Chain;
+  readonly inFlight: number;
+  readonly durationMs: number;
+}
+
+export interface LoadResult {
+  /** From start to result, for each workflow. */
+  readonly latenciesMs: readonly number[];
+  readonly cpuUs: number;
+}
+
+export async function runLoad(engine: Engine, { chain, inFlight, durationMs }: Load): Promise<LoadResult> {
+  const latenciesMs: number[] = [];
+  const [endMs, cpu] = [performance.now() + durationMs, process.cpuUsage()];
+  const caller = async (): Promise<void> => {
+    for (let startMs = performance.now(); startMs < endMs; startMs = performance.now()) {
+      const result = await engine(chain);
+      if (result !== chain.steps) throw new Error(`expected ${chain.steps} steps, but ${String(result)} ran`);
+      latenciesMs.push(performance.now() - startMs);
+    }
+  };
+  await Promise.all(Array.from({ length: inFlight }, caller));
+  const { user, system } = process.cpuUsage(cpu);
+  return { latenciesMs, cpuUs: user + system };
+}
