@@ -21,6 +21,7 @@ import { memoryBenchmark } from './worker/memory-benchmark.js';
 import { publishBenchmark } from './worker/publish-benchmark.js';
 import { shareBenchmark } from './worker/share-benchmark.js';
 import { throughputBenchmarks } from './worker/throughput-benchmark.js';
+import { chainBenchmarks } from './workflow/chain-benchmarks.js';
 import { workflowBenchmark } from './workflow/workflow-benchmark.js';
 import { workflowSleepersBenchmark } from './workflow/workflow-sleepers-benchmark.js';
 
@@ -47,6 +48,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   ...relayBenchmarks,
   durableBenchmark,
   recoveryBenchmark,
+  ...chainBenchmarks,
   workflowBenchmark,
   workflowSleepersBenchmark,
 ];
