@@ -1,5 +1,6 @@
 // Exit codes, and the error that selects one.
 import { PulseworkError } from '../core/base/errors.js';
+import { InputError } from '../operations/text-lines.js';
 
 export const EXIT = { ok: 0, failed: 1, usage: 2, connection: 3, interrupted: 130 } as const;
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
@@ -33,6 +34,7 @@ const BY_CODE: Partial<Record<PulseworkError['code'], ExitCode>> = {
 
 export function exitCodeOf(error: unknown): ExitCode {
   if (error instanceof CliError) return error.exitCode;
+  if (error instanceof InputError) return EXIT.usage;
   if (!(error instanceof PulseworkError)) return EXIT.failed;
   return BY_CODE[error.code] ?? exitCodeOf(error.cause);
 }

@@ -1,5 +1,6 @@
 // All terminal output. Control characters are escaped and credentials are masked here, so commands need not do either.
 import type { Writable } from 'node:stream';
+import { stringifyLossless } from '../schemas/lossless-json-codec.js';
 import { systemClock } from '../system/system-clock.js';
 import type { Host } from './host.js';
 
@@ -19,15 +20,18 @@ export function escapeText(text: string): string {
   );
 }
 
-/** One line of JSON. A bigint becomes a decimal string, bytes become `{ base64 }`, and a Map or Set an array. */
+/** One line of JSON. A bigint keeps its digits, bytes become `{ base64 }`, and a Map or Set becomes an array. */
 export function toJson(value: unknown): string {
-  return JSON.stringify(value ?? null, function replace(this: Record<string, unknown>, key, converted: unknown) {
-    const original = this[key];
-    if (typeof original === 'bigint') return original.toString();
-    if (original instanceof Uint8Array) return { base64: Buffer.from(original).toString('base64') };
-    if (original instanceof Map || original instanceof Set) return [...(original as Iterable<unknown>)];
-    return converted;
-  });
+  return stringifyLossless(plain(value ?? null));
+}
+
+function plain(value: unknown): unknown {
+  if (typeof value === 'number' && !Number.isFinite(value)) return String(value);
+  if (typeof value !== 'object' || value === null) return value;
+  if (value instanceof Uint8Array) return { base64: Buffer.from(value).toString('base64') };
+  if (Symbol.iterator in value) return Array.from(value as Iterable<unknown>, plain);
+  if (typeof (value as { toJSON?: unknown }).toJSON === 'function') return value;
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, plain(field)]));
 }
 
 export class Output {

@@ -16,7 +16,7 @@ export interface PulseworkConfig extends Omit<RuntimeOptions, 'transport' | 'han
   readonly workflows?: Omit<WorkflowsOptions, 'runtime'> | undefined;
   /** Client options that take precedence over the `PULSAR_*` variables. The address comes from `PULSAR_URL`. */
   readonly connection?: Omit<WireOptions, 'serviceUrl'> | undefined;
-  /** Options of the health endpoint of `pulsework run`, or false for none. @default port 8081 on all interfaces */
+  /** Options of the health endpoint of `pulsework run`, or false for none. @default 127.0.0.1:8081 */
   readonly health?: Partial<HealthEndpointOptions> | false | undefined;
 }
 
@@ -51,4 +51,9 @@ export function defineConfig(config: PulseworkConfig): PulseworkConfig {
 /** The full name of a topic, as the application's runtime resolves it. */
 export function deployedTopic(config: PulseworkConfig, name: string): string {
   return topicResolver(config.topics ?? ((same) => same), config.namespace ?? DEFAULT_NAMESPACE)(name);
+}
+
+export function runtimeOptionsOf(config: PulseworkConfig, transport: RuntimeOptions['transport']): RuntimeOptions {
+  const { workflows, connection, health, handlers = [], ...options } = config;
+  return { ...options, handlers, transport };
 }

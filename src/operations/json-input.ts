@@ -1,0 +1,123 @@
+// Splits JSON or NDJSON input into records, keeping the exact text and the line number of each.
+import { toError } from '../core/base/errors.js';
+import { InputError, MAX_TEXT_LENGTH, readLines } from './text-lines.js';
+import type { ByteSource } from './text-lines.js';
+
+export interface JsonRecord {
+  /** Valid JSON, as it was written. */
+  readonly text: string;
+  /** The line on which the record starts. */
+  readonly line: number;
+}
+
+/** Reads a whole text file. @throws InputError */
+export async function decodeText(source: ByteSource): Promise<string> {
+  const lines: string[] = [];
+  for await (const line of readLines(source)) lines.push(line);
+  return lines.join('\n');
+}
+
+/**
+ * Each record starts on a new line and may span several.
+ * @param split whether input that is a JSON array has one record per element.
+ * @throws InputError at the first invalid record.
+ */
+export async function* readJsonRecords(source: ByteSource, split = true): AsyncGenerator<JsonRecord> {
+  const scanner = new Scanner(split);
+  let held: JsonRecord[] = [];
+  for await (const line of readLines(source)) {
+    const records = scanner.scan(line);
+    // An array on one line may turn out to be the first record of NDJSON.
+    if (scanner.array === 'closed') held = held.concat(records);
+    else for (const record of records) yield validated(record);
+  }
+  scanner.end();
+  for (const record of held) yield validated(record);
+}
+
+/** Finds only the boundaries of records. `JSON.parse` checks their content. */
+class Scanner {
+  array: 'possible' | 'open' | 'closed' | 'none';
+  #line = 0;
+  #depth = 0;
+  #text = '';
+  #startLine = 0;
+  #hasElements = false;
+
+  constructor(split: boolean) {
+    this.array = split ? 'possible' : 'none';
+  }
+
+  scan(given: string): JsonRecord[] {
+    this.#line += 1;
+    let line = given;
+    if (line.trim() !== '' && this.array === 'possible') {
+      this.array = line.trimStart().startsWith('[') ? 'open' : 'none';
+      if (this.array === 'open') line = line.trimStart().slice(1);
+    }
+    const records: JsonRecord[] = [];
+    const rest = this.array === 'closed' ? line : this.#scanElements(line, records);
+    if (this.array === 'closed' && rest.trim() !== '')
+      throw new InputError(this.#line, 'text follows the JSON array; if each array is one message, pass --no-split');
+    this.#append(`${rest}\n`);
+    if (this.array === 'none' && this.#depth <= 0 && this.#text !== '') records.push(this.#take());
+    return records;
+  }
+
+  end(): void {
+    if (this.#text === '' && this.array !== 'open') return;
+    const line = this.#text === '' ? this.#line : this.#startLine;
+    throw new InputError(line, 'invalid JSON: a closing bracket or quote is missing');
+  }
+
+  /** Tracks nesting and collects the array elements that end on this line. @returns the rest of the line. */
+  #scanElements(line: string, records: JsonRecord[]): string {
+    let from = 0;
+    for (let at = 0; at < line.length && this.array !== 'closed'; at++) {
+      const char = line.charAt(at);
+      if (char === '"') at = closingQuote(line, at);
+      else if (this.array === 'open' && this.#depth === 0 && ',]'.includes(char)) {
+        this.#append(line.slice(from, at));
+        from = at + 1;
+        this.#hasElements ||= char === ',' || this.#text !== '';
+        if (this.#hasElements) records.push(this.#take());
+        if (char === ']') this.array = 'closed';
+      } else if ('{['.includes(char)) this.#depth += 1;
+      else if ('}]'.includes(char)) this.#depth -= 1;
+    }
+    return line.slice(from);
+  }
+
+  #append(part: string): void {
+    if (this.#text === '') this.#startLine = this.#line;
+    this.#text += this.#text === '' ? part.trimStart() : part;
+    if (this.#text.length > MAX_TEXT_LENGTH) this.end();
+  }
+
+  #take(): JsonRecord {
+    const text = this.#text.trimEnd();
+    this.#text = '';
+    return { text, line: this.#startLine };
+  }
+}
+
+function closingQuote(line: string, opening: number): number {
+  let at = opening + 1;
+  while (at < line.length && line[at] !== '"') at += line[at] === '\\' ? 2 : 1;
+  return at;
+}
+
+function validated(record: JsonRecord): JsonRecord {
+  const { text, line } = record;
+  if (text === '') throw new InputError(line, 'invalid JSON: the array has an extra comma');
+  try {
+    JSON.parse(text);
+    return record;
+  } catch (error) {
+    const { message } = toError(error);
+    const linesBefore = text.slice(0, Number(/at position (\d+)/.exec(message)?.[1] ?? 0)).split('\n').length - 1;
+    // Some messages quote the payload.
+    const reason = message.replace(/( in JSON)? at position.*|(, )?(\.\.\.)?".*is not valid JSON$/s, '') || 'not a value';
+    throw new InputError(line + linesBefore, `invalid JSON: ${reason}`);
+  }
+}

@@ -1,0 +1,80 @@
+// Reads lines of UTF-8 or UTF-16 text, with or without a byte order mark and with any line ending.
+import { isUtf8 } from 'node:buffer';
+
+export type ByteSource = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+
+export class InputError extends Error {
+  override readonly name = 'InputError';
+  readonly line: number;
+  readonly problem: string;
+
+  constructor(line: number, problem: string) {
+    super(`line ${line}: ${problem}`);
+    this.line = line;
+    this.problem = problem;
+  }
+}
+
+export const MAX_TEXT_LENGTH: number = 128 * 1024 * 1024;
+
+/** @throws InputError after yielding every line before the unreadable one. */
+export async function* readLines(source: ByteSource): AsyncGenerator<string> {
+  const units = new CodeUnits();
+  let rest = '';
+  let line = 1;
+  let endedInReturn = false;
+  for await (const chunk of source) {
+    const text = units.add(chunk);
+    if (text === '') continue;
+    const parts: string[] = (endedInReturn ? text.replace(/^\n/, '') : text).split(/\r\n?|\n/);
+    endedInReturn = text.endsWith('\r');
+    for (const part of parts.slice(0, -1)) {
+      yield units.decode(rest + part, line++);
+      rest = '';
+    }
+    rest += parts.at(-1) ?? '';
+    if (rest.length > MAX_TEXT_LENGTH) throw new InputError(line, 'it exceeds 128 MiB; write one value per line');
+  }
+  yield units.decode(rest + units.end(line), line);
+}
+
+/** Turns bytes into one character per code unit. Lines are validated after splitting, so an error has a line number. */
+class CodeUnits {
+  #encoding: 'utf-8' | 'utf-16le' | 'utf-16be' | undefined;
+  #left: Buffer = Buffer.alloc(0);
+
+  add(chunk: Uint8Array): string {
+    const bytes = (this.#left = Buffer.concat([this.#left, chunk]));
+    if (this.#encoding === undefined) {
+      if (bytes.length < 2) return '';
+      // JSON starts with an ASCII character, so a zero byte identifies UTF-16 without a byte order mark.
+      if (bytes.readUInt16LE() === 0xfeff || bytes[1] === 0) this.#encoding = 'utf-16le';
+      else this.#encoding = bytes.readUInt16BE() === 0xfeff || bytes[0] === 0 ? 'utf-16be' : 'utf-8';
+    }
+    const whole = this.#encoding === 'utf-8' ? bytes : bytes.subarray(0, bytes.length - (bytes.length % 2));
+    this.#left = bytes.subarray(whole.length);
+    if (this.#encoding === 'utf-16be') whole.swap16();
+    return whole.toString(this.#encoding === 'utf-8' ? 'latin1' : 'utf16le');
+  }
+
+  end(line: number): string {
+    if (this.#encoding !== undefined && this.#left.length > 0) throw notText(line);
+    return this.#left.toString('latin1');
+  }
+
+  decode(units: string, line: number): string {
+    let text = units;
+    if ((this.#encoding ?? 'utf-8') === 'utf-8') {
+      const bytes = Buffer.from(units, 'latin1');
+      if (!isUtf8(bytes)) throw notText(line);
+      text = bytes.toString();
+    } else if (/\p{Surrogate}/u.test(text)) throw notText(line);
+    if (text.includes('\0')) throw notText(line);
+    // Concatenated files have a byte order mark on later lines too.
+    return text.replace(/^\uFEFF+/, '');
+  }
+}
+
+function notText(line: number): InputError {
+  return new InputError(line, 'it is not UTF-8 or UTF-16 text; save the file uncompressed, as UTF-8');
+}
