@@ -65,6 +65,9 @@ const CUT_ORDER = [
 /** Dropped only as a last resort, so that the broker still accepts a payload at its size limit. */
 const CUT_LAST = ['pulsework-dead-letter-version', 'ORIGIN_MESSAGE_ID', 'REAL_TOPIC', 'pulsework-cause'];
 
+/** Every property that a dead letter adds to the original ones. */
+export const DEAD_LETTER_PROPERTIES: readonly string[] = [...CUT_ORDER, ...CUT_LAST];
+
 /** Properties are not encrypted, and a reason or an error may quote the payload. */
 const WITHHELD: Failure = { reason: 'withheld because the message is encrypted; see the worker log', error: undefined };
 

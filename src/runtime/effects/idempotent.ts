@@ -15,6 +15,7 @@ import {
   publishRefused,
   success,
 } from '../../core/outcome/outcome.js';
+import { redrivesOf } from '../../core/outcome/redrive-count.js';
 import type { FinalOutcome, PreparedMessage } from '../../core/records/recorded-outcome.js';
 import { isFinal, outcomeOf, recordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { Clock, Timer } from '../../ports/clock.js';
@@ -173,14 +174,15 @@ export class Idempotency<P = unknown> {
    * IDEMPOTENCY_LEASE_LOST. The run then counts as failed.
    */
   async around(delivery: Delivery<P>, next: () => Outcome | Promise<Outcome>, context: GuardContext): Promise<Outcome> {
-    const claim = new ClaimedKey(
-      idempotencyKey('idempotent()', this.#options, delivery),
-      delivery,
-      this.#options,
-      context,
-    );
+    const key = idempotencyKey('idempotent()', this.#options, delivery);
+    let claim = new ClaimedKey(key, delivery, this.#options, context);
     context.run.limit(false);
-    const answer = await claim.take().catch(toError);
+    let answer = await claim.take().catch(toError);
+    // A redrive must not replay the poison outcome behind its dead letter, so each one has a key of its own.
+    for (let redrive = 1; isPoisoned(answer) && redrive <= redrivesOf(delivery.properties); redrive++) {
+      claim = new ClaimedKey(`${key}\tredrive ${redrive}`, delivery, this.#options, context);
+      answer = await claim.take().catch(toError);
+    }
     // An unreadable record concerns only its own key.
     if (answer instanceof PulseworkError && answer.code === 'STORE_FORMAT_UNKNOWN') throw answer;
     if (isError(answer)) return storeOutage(this.#options.store, answer, context);
@@ -203,6 +205,10 @@ export class Idempotency<P = unknown> {
       claim.stopRenewing();
     }
   }
+}
+
+function isPoisoned(answer: ClaimAnswer | Error): boolean {
+  return !isError(answer) && answer.kind === 'recorded' && answer.outcome.kind === 'poison';
 }
 
 function answerOf(answer: Exclude<ClaimAnswer, { readonly kind: 'claimed' }>): Outcome {
