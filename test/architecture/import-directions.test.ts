@@ -11,6 +11,18 @@ interface Rule {
 
 const SCHEMA = '@standard-schema/spec'; // types only, no code
 
+const BELOW_OPERATIONS = [
+  'src/transports/wire',
+  'src/workflow',
+  'src/plugins',
+  'src/schemas',
+  'src/runtime',
+  'src/chunks',
+  'src/system',
+  'src/ports',
+  'src/core',
+];
+
 /** An adapter (a folder below transports or stores) is a part of its own, so that none can import another. */
 const RULES: Readonly<Record<string, Rule>> = {
   'src/core': { parts: [], packages: [SCHEMA] },
@@ -48,6 +60,13 @@ const RULES: Readonly<Record<string, Rule>> = {
   // The health endpoint needs Node's HTTP server, the slow handler warning the context of a run.
   'src/workflow': { parts: ['src/runtime', 'src/ports', 'src/core'], packages: [SCHEMA] },
   'src/plugins': { parts: ['src/ports', 'src/core'], packages: ['node:'] },
+  'src/dev-server': {
+    parts: ['src/transports/wire', 'src/broker', 'src/system', 'src/ports', 'src/core'],
+    packages: ['node:'],
+  },
+  'src/operations': { parts: BELOW_OPERATIONS, packages: [SCHEMA, 'node:'] },
+  'src/operations.ts': { parts: ['src/operations'], packages: [] },
+  'src/cli': { parts: ['src/operations', 'src/dev-server', ...BELOW_OPERATIONS], packages: ['commander', 'node:'] },
   'src/testing': {
     parts: [
       'src/transports/embedded',

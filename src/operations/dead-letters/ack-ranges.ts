@@ -1,0 +1,29 @@
+// Counts the acknowledged ranges that a sweep leaves between the remaining letters of a partition.
+import type { MessageId } from '../../core/message/message-id.js';
+
+/** By default a broker persists 10,000 ranges. Letters in further ranges would return when the topic is reloaded. */
+const MAX_RANGES = 9_000;
+
+export class AckRanges {
+  #ranges = 0;
+  #hasRemoved = false;
+  /** The previous entry, if it stays. */
+  #kept: MessageId | undefined;
+
+  /** Whether further entries must be moved instead of staying in place. */
+  get isFull(): boolean {
+    return this.#hasRemoved && this.#ranges >= MAX_RANGES;
+  }
+
+  kept(id: MessageId): void {
+    // A gap is a range from an earlier sweep.
+    if (this.#kept !== undefined && this.#kept.entryId + 1 !== id.entryId) this.#ranges += 1;
+    this.#kept = id;
+  }
+
+  removed(): void {
+    if (this.#kept !== undefined) this.#ranges += 1;
+    this.#kept = undefined;
+    this.#hasRemoved = true;
+  }
+}

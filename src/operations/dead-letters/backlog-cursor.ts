@@ -1,0 +1,168 @@
+// Reads the backlog of a queue once, in order, up to a fixed end.
+//
+// A Pulsar reader cannot do this, because it also returns acknowledged messages. An Exclusive consumer sees only the
+// backlog, is exempt from the limit on unacknowledged messages, and keeps two operations from taking the same letter.
+import { PulseworkError, TransportError } from '../../core/base/errors.js';
+import { seconds } from '../../core/base/options.js';
+import { comparePositions } from '../../core/message/entry-order.js';
+import { formatMessageId, parseMessageId, sameEntry } from '../../core/message/message-id.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
+import type { BrowsingSubscription, BrowsingTransport } from '../../ports/backlog-browsing.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import type { Logger } from '../../ports/logger.js';
+import type { Queue } from './queues.js';
+import type { DeadLetterSnapshot } from './types.js';
+import { retrying } from './waiting.js';
+
+const BUSY_LIMIT_MS = seconds(10);
+const TICK_MS = seconds(1);
+/** The backlog count includes entries that never arrive as a message, such as chunks and expired entries. */
+const MAX_QUIET_TICKS = 15;
+/** The wire transport raises this as far as the size of the letters allows. */
+const MIN_PREFETCH = 10;
+
+export interface CursorServices {
+  readonly transport: BrowsingTransport;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly signal: AbortSignal;
+  readonly consumerName: string;
+}
+
+/** The messages of one entry: a single message, or a producer batch. */
+export type Entry = [ReceivedMessage, ...ReceivedMessage[]];
+
+interface Remainder {
+  readonly last: MessageId;
+  entries: number;
+  position?: MessageId;
+}
+
+export class BacklogCursor {
+  readonly queue: Queue;
+  readonly subscription: BrowsingSubscription;
+  readonly snapshot: Record<string, string> = {};
+  /** The size of the backlog at the start, in entries. */
+  total = 0;
+  readonly #services: CursorServices;
+  /** The partitions that are not finished. */
+  readonly #remainders: Map<string, Remainder> = new Map();
+  #tick: AbortController = new AbortController();
+  #timer: Timer | undefined;
+  #quietTicks = 0;
+  #lookahead: ReceivedMessage | undefined;
+
+  private constructor(queue: Queue, subscription: BrowsingSubscription, services: CursorServices) {
+    this.queue = queue;
+    this.subscription = subscription;
+    this.#services = services;
+    subscription.onState(() => (this.#quietTicks = 0));
+  }
+
+  static async open(queue: Queue, services: CursorServices, snapshot?: DeadLetterSnapshot): Promise<BacklogCursor> {
+    const cursor = new BacklogCursor(queue, await subscribe(queue, services), services);
+    try {
+      await cursor.#findEnd(snapshot);
+      return cursor;
+    } catch (error) {
+      await cursor.close();
+      throw error;
+    }
+  }
+
+  /** Returns undefined at the end, or within a second of an abort. */
+  async next(): Promise<Entry | undefined> {
+    while (this.#remainders.size > 0 && !this.#services.signal.aborted) {
+      const message = this.#lookahead ?? (await this.#receive());
+      this.#lookahead = undefined;
+      if (message === undefined) await this.#checkQuiet();
+      else if (this.#advance(message.id)) return message.id.batchSize > 1 ? this.#readBatch(message) : [message];
+    }
+    return undefined;
+  }
+
+  async close(): Promise<void> {
+    this.#timer?.cancel();
+    await this.subscription.close();
+  }
+
+  async #findEnd(snapshot: DeadLetterSnapshot | undefined): Promise<void> {
+    const extents = await retrying(() => this.subscription.backlogExtents(), this.#services);
+    for (const [topic, { last, entries }] of extents) {
+      const end = snapshot === undefined ? last && formatMessageId(last) : snapshot[topic];
+      if (end === undefined || entries === 0) continue;
+      this.snapshot[topic] = end;
+      this.total += entries ?? 0;
+      this.#remainders.set(topic, { last: parseMessageId(end), entries: entries ?? Infinity });
+    }
+  }
+
+  /** Returns undefined at the next tick. A timer per message would slow the scan. */
+  #receive(): Promise<ReceivedMessage | undefined> {
+    this.#timer ??= this.#services.clock.setTimer(TICK_MS, () => {
+      this.#timer = undefined;
+      this.#tick.abort();
+      this.#tick = new AbortController();
+    });
+    return this.subscription.receive(this.#tick.signal);
+  }
+
+  /** Returns false for an entry beyond the end, or one that a reconnect repeats. */
+  #advance(id: MessageId): boolean {
+    const remainder = this.#remainders.get(id.topic);
+    if (remainder === undefined) return false;
+    this.#quietTicks = 0;
+    if (remainder.position !== undefined && comparePositions(id, remainder.position) <= 0) return false;
+    remainder.position = id;
+    const order = comparePositions(id, remainder.last);
+    if (--remainder.entries === 0 || order >= 0) this.#remainders.delete(id.topic);
+    return order <= 0;
+  }
+
+  /** A broker with batch index acknowledgement may omit the last messages of a batch. */
+  async #readBatch(first: ReceivedMessage): Promise<Entry> {
+    const entry: Entry = [first];
+    for (let { id } = first; id.batchIndex + 1 < id.batchSize;) {
+      const message = await this.#receive();
+      if (message === undefined || !sameEntry(message.id, id) || message.id.batchIndex <= id.batchIndex) {
+        this.#lookahead = message;
+        break;
+      }
+      entry.push(message);
+      id = message.id;
+    }
+    return entry;
+  }
+
+  /** Only a broker that answers can be quiet. An unreachable one fails the scan. */
+  async #checkQuiet(): Promise<void> {
+    await retrying(() => this.subscription.backlogExtents(), this.#services);
+    if (++this.#quietTicks < MAX_QUIET_TICKS) return;
+    this.#services.logger.warn('the broker delivered fewer dead letters than it counts; the result may be incomplete', {
+      topics: [...this.#remainders.keys()],
+    });
+    this.#remainders.clear();
+  }
+}
+
+async function subscribe({ topic, subscription }: Queue, services: CursorServices): Promise<BrowsingSubscription> {
+  const open = (): Promise<BrowsingSubscription> =>
+    services.transport.subscribe({
+      topics: [topic],
+      subscription,
+      type: 'exclusive',
+      initialPosition: 'earliest',
+      prefetch: MIN_PREFETCH,
+      adaptivePrefetch: true,
+      deliverUnreadable: true,
+      consumerName: services.consumerName,
+    });
+  try {
+    return await retrying(open, services, BUSY_LIMIT_MS);
+  } catch (cause) {
+    if (!(cause instanceof PulseworkError && cause.code === 'CONSUMER_BUSY')) throw cause;
+    const message = `subscription "${subscription}" on ${topic} is in use; wait for the other dead letter operation to finish, or stop the consumer that is connected`;
+    throw new TransportError('CONSUMER_BUSY', message, { retriable: true, cause });
+  }
+}

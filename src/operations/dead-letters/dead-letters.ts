@@ -1,0 +1,117 @@
+// The API for inspecting, redriving and purging dead letters.
+import { ConfigurationError } from '../../core/base/errors.js';
+import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
+import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
+import { planStart } from '../../runtime/plan/start-checks.js';
+import type { StartPlan } from '../../runtime/plan/start-checks.js';
+import { runtimeOptionsOf } from '../config.js';
+import { installedAutoCodec } from '../installed-codec.js';
+import { Grouping } from './grouping.js';
+import { LocalHandlers } from './local-handlers.js';
+import { Payloads } from './payloads.js';
+import { checkQuery } from './query.js';
+import { Redrive } from './redrive.js';
+import { Republisher } from './republisher.js';
+import { Scan } from './scan.js';
+import { StoredLetter } from './stored-letter.js';
+import { Sweep } from './sweep.js';
+import type { SweepParts } from './sweep.js';
+import type {
+  DeadLetter,
+  DeadLetterGroups,
+  DeadLetterQuery,
+  DeadLetterResult,
+  DeadLettersOptions,
+  PurgeOptions,
+  RedriveOptions,
+} from './types.js';
+
+/**
+ * The dead letters of an application. Each call streams the letters that exist when it begins, in bounded memory. Only one
+ * call at a time can use a dead letter topic. Another waits for 10 s and then fails with CONSUMER_BUSY.
+ * @example
+ * const letters = new DeadLetters({ transport, handlers: [chargeOrder] });
+ * await letters.redrive({ cause: 'redeliveries-exhausted', ratePerSecond: 50 });
+ */
+export class DeadLetters {
+  readonly #application: RuntimeOptions;
+  readonly #start: StartPlan;
+  readonly #transport: BrowsingTransport;
+
+  /** Does not connect or start anything. @throws ConfigurationError */
+  constructor({ transport, ...config }: DeadLettersOptions) {
+    this.#application = runtimeOptionsOf(config, transport);
+    this.#start = planStart(this.#application);
+    if (!('listTopics' in transport))
+      throw new ConfigurationError([
+        `the ${transport.name} transport cannot browse dead letters; use wire() from pulsework/wire`,
+      ]);
+    this.#transport = transport as BrowsingTransport;
+  }
+
+  /**
+   * Yields decoded letters in the order of their topic, and removes none. Leaving the loop releases the topics.
+   * @throws the reason of `signal` if it aborts.
+   */
+  async *list(query: DeadLetterQuery = {}): AsyncGenerator<DeadLetter, void, undefined> {
+    checkQuery('list', query);
+    const payloads = new Payloads(this.#transport, await installedAutoCodec());
+    for await (const letter of this.#select(query)) yield { ...letter.describe(), ...(await payloads.decode(letter)) };
+  }
+
+  /** Returns undefined if the letter does not exist, or was redriven or purged. */
+  async get(id: string, query: Omit<DeadLetterQuery, 'ids'> = {}): Promise<DeadLetter | undefined> {
+    for await (const letter of this.list({ ...query, ids: [id] })) return letter;
+    return undefined;
+  }
+
+  /** Counts letters by handler, cause and fingerprint. @throws the reason of `signal` if it aborts. */
+  async groups(query: DeadLetterQuery = {}): Promise<DeadLetterGroups> {
+    checkQuery('groups', query);
+    const grouping = new Grouping();
+    for await (const letter of this.#select(query)) grouping.add(letter);
+    return grouping.result();
+  }
+
+  /**
+   * Delivers letters again, with new attempts. A letter is removed only after its replacement is confirmed, so the call can
+   * be repeated after an error or a crash. If `signal` aborts, running handlers finish and the result is `interrupted`.
+   */
+  async redrive(options: RedriveOptions = {}): Promise<DeadLetterResult> {
+    checkQuery('redrive', options);
+    const parts = await this.#sweepParts(options);
+    return new Redrive(parts, new LocalHandlers(this.#application, parts.scan, options.maxDeliveries)).run();
+  }
+
+  /** Removes letters permanently. Without a filter, it removes all of them. */
+  async purge(options: PurgeOptions = {}): Promise<DeadLetterResult> {
+    checkQuery('purge', options);
+    const sweep = new Sweep(await this.#sweepParts(options), async () => async () => 'completed');
+    return { ...(await sweep.run()), routes: {} };
+  }
+
+  async *#select(query: DeadLetterQuery): AsyncGenerator<StoredLetter> {
+    const scan = new Scan(this.#start, this.#transport, query);
+    try {
+      await scan.open();
+      for (const cursor of scan.cursors)
+        for (let entry = await scan.next(cursor); entry !== undefined; entry = await scan.next(cursor))
+          for (const message of entry) {
+            const letter = new StoredLetter(message, cursor.queue);
+            if (scan.select(letter)) yield letter;
+          }
+      scan.signal.throwIfAborted();
+    } finally {
+      await scan.close();
+    }
+  }
+
+  async #sweepParts(options: RedriveOptions): Promise<SweepParts> {
+    return {
+      options,
+      scan: new Scan(this.#start, this.#transport, options),
+      payloads: new Payloads(this.#transport, await installedAutoCodec()),
+      republisher: new Republisher(this.#transport),
+    };
+  }
+}

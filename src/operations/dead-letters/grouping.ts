@@ -1,0 +1,30 @@
+// Counts dead letters by topic, handler, cause and fingerprint.
+import type { StoredLetter } from './stored-letter.js';
+import type { DeadLetterGroup, DeadLetterGroups } from './types.js';
+
+const MAX_GROUPS = 10_000;
+
+export class Grouping {
+  readonly #groups: Map<string, { -readonly [K in keyof DeadLetterGroup]: DeadLetterGroup[K] }> = new Map();
+  #ungrouped = 0;
+
+  add(letter: StoredLetter): void {
+    const { handler, cause, fingerprint, failedAtMs } = letter;
+    const { topic } = letter.queue;
+    const key = `${topic}\n${handler}\n${cause}\n${fingerprint}`;
+    const group = this.#groups.get(key);
+    if (group !== undefined) {
+      group.count += 1;
+      group.firstFailedAtMs = Math.min(group.firstFailedAtMs, failedAtMs);
+      group.lastFailedAtMs = Math.max(group.lastFailedAtMs, failedAtMs);
+    } else if (this.#groups.size < MAX_GROUPS) {
+      const { reason, id: exampleId } = letter;
+      const times = { firstFailedAtMs: failedAtMs, lastFailedAtMs: failedAtMs };
+      this.#groups.set(key, { topic, handler, cause, fingerprint, count: 1, ...times, reason, exampleId });
+    } else this.#ungrouped += 1;
+  }
+
+  result(): DeadLetterGroups {
+    return { groups: [...this.#groups.values()].sort((a, b) => b.count - a.count), ungrouped: this.#ungrouped };
+  }
+}

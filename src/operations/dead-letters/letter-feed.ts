@@ -1,0 +1,118 @@
+// Stands in for a handler's subscription during a redrive, and delivers only the selected letters.
+import { TransportError } from '../../core/base/errors.js';
+import { formatMessageId } from '../../core/message/message-id.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
+import { ReceiveQueue } from '../../core/message/receive-queue.js';
+import type { RetryLetter } from '../../core/outcome/retry-letter.js';
+import type { SettlementReport } from '../../ports/telemetry.js';
+import type { InTransaction } from '../../ports/transaction.js';
+import type { Subscription, SubscriptionState } from '../../ports/transport.js';
+import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
+import type { Fate } from './sweep.js';
+
+/** The cursor hides reconnects. */
+const CONNECTION = 1;
+
+interface Running {
+  readonly source: Subscription;
+  readonly end: (fate: Fate) => void;
+}
+
+export class LetterFeed implements Subscription {
+  readonly #queue: ReceiveQueue = new ReceiveQueue();
+  readonly #running: Map<string, Running> = new Map();
+  readonly #topics: Set<string> = new Set();
+  readonly #fail: (error: Error) => void;
+  #report: ((state: SubscriptionState) => void) | undefined;
+  #onEmpty: (() => void) | undefined;
+  #isClosed = false;
+
+  constructor(fail: (error: Error) => void) {
+    this.#fail = fail;
+  }
+
+  /** Resolves once the handler has taken every letter. A queue here would defeat the rate limit after a pause. */
+  async emptied(): Promise<void> {
+    if (this.#queue.length > 0 && !this.#isClosed) await new Promise<void>((resolve) => (this.#onEmpty = resolve));
+  }
+
+  /** Resolves once the outgoing messages or the new dead letter are confirmed. */
+  async run(
+    message: Omit<ReceivedMessage, 'connection' | 'redeliveryCount'>,
+    origin: Pick<RetryLetter, 'originId' | 'originTopic'>,
+    source: Subscription,
+  ): Promise<Fate> {
+    if (this.#isClosed) return 'left';
+    const { topic } = message.id;
+    if (!this.#topics.has(topic)) this.#report?.({ topic, connection: CONNECTION, state: 'connected' });
+    this.#topics.add(topic);
+    const letter = { ...origin, attempts: 0, republished: 0, dueMs: 0, firstFailureMs: undefined };
+    const arrived: ArrivedMessage = { ...message, letter, connection: CONNECTION, redeliveryCount: 0 };
+    return new Promise((end) => {
+      this.#running.set(formatMessageId(message.id), { source, end });
+      if (this.#queue.hasWaiter) this.#queue.answer(arrived);
+      else this.#queue.push(arrived);
+    });
+  }
+
+  settled({ id, settlement }: SettlementReport): void {
+    if (settlement !== 'acknowledge' && settlement !== 'dead-letter') return;
+    const key = formatMessageId(id);
+    this.#running.get(key)?.end(settlement === 'acknowledge' ? 'completed' : 'failed');
+    this.#running.delete(key);
+  }
+
+  async receive(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
+    if (this.#isClosed || signal.aborted) return undefined;
+    this.#onEmpty?.();
+    return this.#queue.take() ?? this.#queue.wait(signal);
+  }
+
+  /** The sweep acknowledges letters. Only a transactional handler has to do so itself, together with its messages. */
+  async acknowledge(ids: readonly MessageId[], options?: InTransaction): Promise<void> {
+    if (options?.transaction === undefined) return;
+    for (const id of ids) await this.#running.get(formatMessageId(id))?.source.acknowledge([id], options);
+  }
+
+  /** Retries wait in memory, so the runtime requests a redelivery only after a failed transaction. */
+  async redeliver(): Promise<void> {
+    const message = 'a transaction of the handler was not confirmed; run the redrive again';
+    this.#fail(new TransportError('TRANSACTION_OUTCOME_UNKNOWN', message, { retriable: true }));
+  }
+
+  acknowledgeCumulative(): Promise<void> {
+    return unsupported('cumulative acknowledgement');
+  }
+
+  seek(): Promise<void> {
+    return unsupported('seeking');
+  }
+
+  pause(): void {
+    // There are no permits to withhold.
+  }
+
+  resume(): void {
+    // See `pause`.
+  }
+
+  onState(report: (state: SubscriptionState) => void): void {
+    this.#report = report;
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#queue.answer(undefined);
+    this.#onEmpty?.();
+  }
+
+  /** Call after the runtime has closed. */
+  abandon(): void {
+    for (const { end } of this.#running.values()) end('left');
+  }
+}
+
+async function unsupported(feature: string): Promise<never> {
+  throw new TransportError('NOT_SUPPORTED', `a redrive does not support ${feature}`, { retriable: false });
+}

@@ -1,0 +1,150 @@
+// Runs the application's handlers on dead letters. The runtime is an ordinary one, but its subscriptions are feeds, so it
+// never joins the real subscriptions or disturbs their workers.
+import { PulseworkError } from '../../core/base/errors.js';
+import type { HandlerDefinition } from '../../core/handler/handler-definition.js';
+import type { Plugin } from '../../ports/plugin.js';
+import type { Transport } from '../../ports/transport.js';
+import { resolverOf } from '../../runtime/plan/handler-classes.js';
+import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
+import { planStart } from '../../runtime/plan/start-checks.js';
+import { Runtime } from '../../runtime/runtime.js';
+import { LetterFeed } from './letter-feed.js';
+import type { Scan } from './scan.js';
+
+const MESSAGE_HOOKS = ['aroundHandler', 'aroundPublish', 'onSettled', 'onDeadLettered'] as const;
+
+export class LocalHandlers {
+  readonly #options: RuntimeOptions;
+  readonly #scan: Scan;
+  readonly #maxDeliveries: number | undefined;
+  /** By handler name. */
+  readonly #feeds: Map<string, LetterFeed> = new Map();
+  #runtime: Runtime | undefined;
+  #closed: Promise<void> | undefined;
+  #isStopping = false;
+
+  constructor(options: RuntimeOptions, scan: Scan, maxDeliveries: number | undefined) {
+    this.#options = options;
+    this.#scan = scan;
+    this.#maxDeliveries = maxDeliveries;
+  }
+
+  /** Starts the handlers on first use, and waits until this one can take a letter. Do not call concurrently. */
+  async feedOf({ name }: HandlerPlan): Promise<LetterFeed> {
+    if (this.#runtime === undefined) await this.#start();
+    const feed = this.#feed(name);
+    await feed.emptied();
+    return feed;
+  }
+
+  /** Lets running handlers finish. Letters that wait for a retry stay in their queue. */
+  async stop(): Promise<void> {
+    this.#isStopping = true;
+    this.#scan.signal.removeEventListener('abort', this.#onAbort);
+    await this.#runtime?.drain();
+    await this.#closed;
+  }
+
+  readonly #onAbort = (): void => void this.stop();
+
+  #feed(handler: string): LetterFeed {
+    const feed = this.#feeds.get(handler) ?? new LetterFeed((error) => this.#scan.fail(error));
+    this.#feeds.set(handler, feed);
+    return feed;
+  }
+
+  async #start(): Promise<void> {
+    const { transport, plugins = [] } = this.#options;
+    const scan = this.#scan;
+    const observer: Plugin = {
+      name: 'pulsework-redrive',
+      onSettled: (report) => this.#feed(report.handler).settled(report),
+    };
+    this.#runtime = await Runtime.start({
+      ...this.#options,
+      transport: borrowed(transport, async ({ consumerName }) => this.#feed(consumerName)),
+      handlers: await this.#definitions(),
+      plugins: [...plugins.map(withoutProcessPlugin), observer],
+      // These belong to the workers or to the caller, and a runtime would lock or close them.
+      resolve: undefined,
+      attemptStore: undefined,
+      outbox: undefined,
+      // The cursor already drops repeats.
+      duplicateWindowMs: 0,
+    });
+    this.#closed = this.#watch(this.#runtime);
+    if (scan.signal.aborted) this.#onAbort();
+    else scan.signal.addEventListener('abort', this.#onAbort);
+  }
+
+  async #watch(runtime: Runtime): Promise<void> {
+    await runtime.closed.catch((error: unknown) => this.#scan.fail(error));
+    if (!this.#isStopping) this.#scan.fail(new PulseworkError('ILLEGAL_STATE', 'a plugin stopped the redrive'));
+    for (const feed of this.#feeds.values()) feed.abandon();
+  }
+
+  /** Only the handlers of queues with letters start, so that unrelated dependencies need not be available. */
+  async #definitions(): Promise<HandlerDefinition[]> {
+    const { handlers, resolve } = this.#options;
+    const { classes, options } = planStart(this.#options);
+    const cursors = this.#scan.cursors.filter(({ snapshot }) => Object.keys(snapshot).length > 0);
+    const plans = new Map(cursors.flatMap(({ queue }) => queue.plans).map((plan) => [plan.name, plan]));
+    const definitions = handlers.filter((handler) => typeof handler === 'object');
+    for (const each of classes) {
+      if (each.definitions.some(({ name }) => plans.has(name))) await each.resolve(resolverOf(resolve), options.logger);
+      definitions.push(...each.definitions);
+    }
+    return definitions.flatMap((definition) => {
+      const plan = plans.get(definition.name);
+      return plan === undefined ? [] : forRedrive(definition, plan, this.#maxDeliveries);
+    });
+  }
+}
+
+/** Makes the handler retry in memory, and end every letter in a success or a new dead letter. */
+function forRedrive(definition: HandlerDefinition, plan: HandlerPlan, maxDeliveries?: number): HandlerDefinition {
+  const { onDeadLetterRefused } = definition.options;
+  return {
+    ...definition,
+    options: {
+      ...definition.options,
+      type: 'exclusive',
+      consumer: { consumerName: definition.name },
+      concurrency: plan.concurrency,
+      redelivery: { ...plan.policy, maxDeliveries: maxDeliveries ?? plan.policy.maxDeliveries },
+      retryTopic: undefined,
+      ackTimeoutMs: undefined,
+      ackTimeoutBackoff: undefined,
+      orderedNegativeAck: undefined,
+      delayedDelivery: undefined,
+      deadLetter: 'publish',
+      onDeadLetter: undefined,
+      onDeadLetterRefused: typeof onDeadLetterRefused === 'function' ? undefined : onDeadLetterRefused,
+    },
+  };
+}
+
+/** Disables a plugin that does not act on messages, such as the health endpoint. Its name stays for `after`. */
+function withoutProcessPlugin(plugin: Plugin): Plugin {
+  return MESSAGE_HOOKS.some((hook) => hook in plugin) ? plugin : { name: plugin.name, after: plugin.after };
+}
+
+/** Publishes through `transport`, but neither subscribes with it nor closes it. */
+function borrowed(transport: Transport, subscribe: Transport['subscribe']): Transport {
+  const { name, capabilities, clock, isVolatile, maxMessageBytes } = transport;
+  return {
+    name,
+    capabilities,
+    clock,
+    isVolatile,
+    maxMessageBytes,
+    subscribe,
+    publisher: transport.publisher.bind(transport),
+    ...(transport.newTransaction && { newTransaction: transport.newTransaction.bind(transport) }),
+    ...(transport.supportsSchema && { supportsSchema: transport.supportsSchema.bind(transport) }),
+    ...(transport.schemaOf && { schemaOf: transport.schemaOf.bind(transport) }),
+    ...(transport.unsupportedOptions && { unsupportedOptions: transport.unsupportedOptions.bind(transport) }),
+    close: async () => undefined,
+  };
+}

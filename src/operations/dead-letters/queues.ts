@@ -1,0 +1,112 @@
+// Finds the dead letter queues of an application, without creating topics.
+import { ConfigurationError, PulseworkError } from '../../core/base/errors.js';
+import { fullTopicName, withoutPartition } from '../../core/message/topic-name.js';
+import { takesFrom, topicPattern } from '../../core/message/topic-pattern.js';
+import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
+import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import type { StartPlan } from '../../runtime/plan/start-checks.js';
+import type { DeadLetterQuery } from './types.js';
+
+/** A dead letter topic with the subscription that retains its letters. */
+export interface Queue {
+  readonly topic: string;
+  readonly subscription: string;
+  /** The handlers that publish dead letters to the topic. */
+  readonly plans: readonly HandlerPlan[];
+  /** Whether this queue accounts for a handler's letters. Each subscription of a shared topic receives them all. */
+  readonly holds: (plan: HandlerPlan | undefined) => boolean;
+}
+
+/** Lists each namespace once. */
+export class TopicDirectory {
+  readonly #transport: BrowsingTransport;
+  readonly #namespaces: Map<string, Promise<ReadonlySet<string>>> = new Map();
+
+  constructor(transport: BrowsingTransport) {
+    this.#transport = transport;
+  }
+
+  list(namespace: string): Promise<ReadonlySet<string>> {
+    const topics =
+      this.#namespaces.get(namespace) ??
+      this.#transport.listTopics(namespace).then((names) => new Set(names.map(withoutPartition)));
+    this.#namespaces.set(namespace, topics);
+    return topics;
+  }
+
+  async has(topic: string): Promise<boolean> {
+    return (await this.list(topic.split('/').slice(2, 4).join('/'))).has(withoutPartition(topic));
+  }
+}
+
+/** Sorted by topic, so that concurrent operations lock their queues in the same order. */
+export async function findQueues(
+  start: StartPlan,
+  query: DeadLetterQuery,
+  directory: TopicDirectory,
+): Promise<Queue[]> {
+  const writers = new Map<string, HandlerPlan[]>();
+  for (const plan of start.plans)
+    for (const topic of new Set(await deadLetterTopics(plan, directory)))
+      writers.set(topic, [...(writers.get(topic) ?? []), plan]);
+  if (query.topic !== undefined) {
+    const topic = withoutPartition(fullTopicName(query.topic, start.options.namespace));
+    if (await directory.has(topic)) return queuesOf(topic, writers.get(topic), start.plans, query.subscription);
+    if (writers.has(topic)) return [];
+    throw new PulseworkError('TOPIC_NOT_FOUND', `topic ${topic} does not exist; check its name and namespace`);
+  }
+  const wanted = wantedPlans(start.plans, query.handler);
+  const queues: Queue[] = [];
+  for (const [topic, plans] of [...writers].sort(([a], [b]) => (a < b ? -1 : 1)))
+    if (plans.some((plan) => wanted.includes(plan)) && (await directory.has(topic)))
+      queues.push(...queuesOf(topic, plans, start.plans, undefined));
+  return queues;
+}
+
+function wantedPlans(plans: readonly HandlerPlan[], handler: string | undefined): readonly HandlerPlan[] {
+  const wanted = plans.filter(({ name }) => handler === undefined || name === handler);
+  if (wanted.length > 0) return wanted;
+  throw new ConfigurationError([
+    plans.length === 0
+      ? 'no handlers are configured; pass the config of your application, or "topic" and "subscription"'
+      : `there is no handler "${handler}"; the handlers are ${plans.map(({ name }) => name).join(', ')}`,
+  ]);
+}
+
+function queuesOf(
+  topic: string,
+  writers: readonly HandlerPlan[] | undefined,
+  all: readonly HandlerPlan[],
+  named: string | undefined,
+): Queue[] {
+  if (named !== undefined) return [{ topic, subscription: named, plans: writers ?? all, holds: () => true }];
+  if (writers === undefined)
+    throw new ConfigurationError([
+      `no configured handler uses ${topic}; set "subscription" to the subscription that retains its letters`,
+    ]);
+  return [...new Set(writers.map(retainingSubscription))].sort().map((subscription, index) => ({
+    topic,
+    subscription,
+    plans: writers,
+    holds: (plan) => (plan === undefined ? index === 0 : retainingSubscription(plan) === subscription),
+  }));
+}
+
+function retainingSubscription(plan: HandlerPlan): string {
+  return plan.deadLetterSubscription ?? plan.spec.subscription;
+}
+
+async function deadLetterTopics(plan: HandlerPlan, directory: TopicDirectory): Promise<readonly string[]> {
+  const { spec, onDeadLetterRefused: refused, deadLetterTopic } = plan;
+  const fallback = typeof refused === 'object' ? [refused.fallbackTopic] : [];
+  const pattern = spec.pattern && topicPattern(spec.pattern, spec.subscription, undefined);
+  if (typeof pattern !== 'object') return [...spec.topics.map(deadLetterTopic), ...fallback];
+  // A source may be non-persistent or deleted, so derive the sources from the dead letter topics.
+  const suffix = `-${spec.subscription}-DLQ`;
+  const derived = [...(await directory.list(pattern.namespace))].filter((topic) => {
+    const source = topic.slice(0, -suffix.length);
+    return topic.endsWith(suffix) && (takesFrom(spec, source) || takesFrom(spec, `non-${source}`));
+  });
+  const isNamed = deadLetterTopic('a') === deadLetterTopic('b');
+  return [...(isNamed ? [deadLetterTopic('a')] : derived), ...fallback];
+}

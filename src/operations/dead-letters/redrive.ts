@@ -1,0 +1,74 @@
+// Chooses the route of each letter and builds its replacement.
+import type { EncodedMessage } from '../../core/message/message.js';
+import { retryTopicName } from '../../core/message/topic-name.js';
+import type { BacklogCursor } from './backlog-cursor.js';
+import type { LocalHandlers } from './local-handlers.js';
+import { copyOf } from './republisher.js';
+import type { StoredLetter } from './stored-letter.js';
+import { Sweep } from './sweep.js';
+import type { SweepParts, Work } from './sweep.js';
+import type { DeadLetterResult, RedriveRoute } from './types.js';
+
+const NO_HANDLER =
+  'no configured handler matches the letter; pass the config of its application, or redrive via "retry-topic" or "source"';
+const NOTHING: Work = async () => 'left';
+
+export class Redrive {
+  readonly #parts: SweepParts;
+  readonly #handlers: LocalHandlers;
+  readonly #routes: Partial<Record<RedriveRoute, number>> = {};
+
+  constructor(parts: SweepParts, handlers: LocalHandlers) {
+    this.#parts = parts;
+    this.#handlers = handlers;
+  }
+
+  async run(): Promise<DeadLetterResult> {
+    const sweep = new Sweep(this.#parts, async (letter, cursor) => {
+      const route = this.#parts.options.via ?? (letter.plan?.retry === undefined ? 'handler' : 'retry-topic');
+      const work = await this.#prepare(route, letter, cursor);
+      if (typeof work !== 'string') this.#routes[route] = (this.#routes[route] ?? 0) + 1;
+      return work;
+    });
+    return { ...(await sweep.run(() => this.#handlers.stop())), routes: this.#routes };
+  }
+
+  async #prepare(route: RedriveRoute, letter: StoredLetter, cursor: BacklogCursor): Promise<Work | string> {
+    const { payloads, options, scan } = this.#parts;
+    const { plan, originTopic, originId } = letter;
+    const original = await payloads.original(letter);
+    if (typeof original === 'string') return original;
+    if (originTopic === undefined) return 'the letter does not record its original topic; export and publish it';
+    const content = options.payload === undefined ? original : await payloads.edit(letter, original, options.payload);
+    const message = copyOf(letter.message, content, letter.redriveProperties());
+    if (route === 'retry-topic') return this.#toRetryTopic(letter, originTopic, message);
+    if (route === 'source') {
+      if (await scan.directory.has(originTopic)) return this.#publish(originTopic, message);
+      return `${originTopic} does not exist or is not persistent, so the message could be lost; use another route`;
+    }
+    if (plan === undefined || letter.reader === undefined) return NO_HANDLER;
+    if (options.dryRun === true) return NOTHING;
+    const feed = await this.#handlers.feedOf(plan);
+    const { id, publishTimeMs } = letter.message;
+    return () => feed.run({ ...message, id, publishTimeMs }, { originId, originTopic }, cursor.subscription);
+  }
+
+  async #toRetryTopic(letter: StoredLetter, originTopic: string, message: EncodedMessage): Promise<Work | string> {
+    const { plan, subscription } = letter;
+    if (subscription === undefined) return 'the letter does not record which subscription failed';
+    const topic = plan?.retry?.topicFor(originTopic) ?? retryTopicName(originTopic, subscription);
+    const isConsumed =
+      plan === undefined
+        ? await this.#parts.scan.directory.has(topic)
+        : plan.retry?.spec.topics.includes(topic) === true;
+    if (!isConsumed) return `subscription "${subscription}" has no retry topic for ${originTopic}; use another route`;
+    const origin = { REAL_TOPIC: originTopic, ORIGIN_MESSAGE_ID: letter.originId, RECONSUMETIMES: '0' };
+    return this.#publish(topic, { ...message, properties: { ...message.properties, ...origin } }, subscription);
+  }
+
+  async #publish(topic: string, message: EncodedMessage, subscription?: string): Promise<Work> {
+    if (this.#parts.options.dryRun === true) return NOTHING;
+    const publish = await this.#parts.republisher.prepare(topic, message, subscription);
+    return () => publish().then(() => 'completed');
+  }
+}

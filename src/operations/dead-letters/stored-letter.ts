@@ -1,0 +1,180 @@
+// Interprets the properties of a dead letter, whichever client wrote it. Fields are computed on demand to keep scans fast.
+import { ENTRY_PROPERTY } from '../../chunks/unreadable-message.js';
+import { formatMessageId } from '../../core/message/message-id.js';
+import { shownKey } from '../../core/message/message-key.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
+import { copyProperties } from '../../core/message/properties.js';
+import type { MessageProperties } from '../../core/message/properties.js';
+import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
+import { withoutPartition } from '../../core/message/topic-name.js';
+import { takesFrom } from '../../core/message/topic-pattern.js';
+import { DEAD_LETTER_PROPERTIES } from '../../core/outcome/dead-letter.js';
+import { REDRIVES_PROPERTY, redrivesOf } from '../../core/outcome/redrive-count.js';
+import { readRetryLetter } from '../../core/outcome/retry-letter.js';
+import type { PayloadReader } from '../../runtime/base/payload.js';
+import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import type { Queue } from './queues.js';
+import type { DeadLetter } from './types.js';
+
+/** A letter that was moved to the end of its topic keeps its first id, and is visible to one subscription only. */
+const MOVED_FROM = 'pulsework-moved-from';
+const MOVED_FOR = 'pulsework-moved-for';
+const FAILURE_TIME = 'pulsework-last-failure-time';
+const NOT_REDRIVEN: ReadonlySet<string> = new Set([...DEAD_LETTER_PROPERTIES, MOVED_FROM, MOVED_FOR, SCHEMA_PROPERTY]);
+
+export class StoredLetter {
+  readonly message: ReceivedMessage;
+  readonly queue: Queue;
+  /** The handler that failed, if the application has it. */
+  readonly plan: HandlerPlan | undefined;
+
+  constructor(message: ReceivedMessage, queue: Queue) {
+    this.message = message;
+    this.queue = queue;
+    this.plan = this.#findPlan();
+  }
+
+  /** False if another subscription of the topic accounts for this letter. */
+  get isVisible(): boolean {
+    const movedFor = this.message.properties[MOVED_FOR];
+    return movedFor === undefined ? this.queue.holds(this.plan) : movedFor === this.queue.subscription;
+  }
+
+  get id(): string {
+    return this.message.properties[MOVED_FROM] ?? formatMessageId(this.message.id);
+  }
+
+  /** The current name, if the handler was renamed. */
+  get handler(): string | undefined {
+    return this.plan?.name ?? this.message.properties['pulsework-handler'];
+  }
+
+  get subscription(): string | undefined {
+    const recorded = this.#recordedSubscription ?? this.plan?.spec.subscription;
+    if (recorded !== undefined) return recorded;
+    const { topic } = this.queue;
+    const prefix = `${this.originTopic}-`;
+    return topic.startsWith(prefix) && topic.endsWith('-DLQ') ? topic.slice(prefix.length, -'-DLQ'.length) : undefined;
+  }
+
+  get cause(): string {
+    return this.message.properties['pulsework-cause'] ?? 'unknown';
+  }
+
+  get fingerprint(): string {
+    return this.message.properties['pulsework-fingerprint'] ?? 'unknown';
+  }
+
+  get reason(): string | undefined {
+    return this.message.properties['pulsework-reason'];
+  }
+
+  get key(): string | undefined {
+    return shownKey(this.message.key);
+  }
+
+  get failedAtMs(): number {
+    return Date.parse(this.message.properties[FAILURE_TIME] ?? '') || this.message.publishTimeMs;
+  }
+
+  get originId(): string {
+    return this.message.properties['ORIGIN_MESSAGE_ID'] ?? this.id;
+  }
+
+  /** The topic that the handler read. `REAL_TOPIC` names an earlier one if the message was dead-lettered before. */
+  get originTopic(): string | undefined {
+    const { plan } = this;
+    const recorded = readRetryLetter(this.message).letter.originTopic;
+    if (plan === undefined || (recorded !== undefined && reads(plan, recorded))) return recorded;
+    const [only, other] = this.#sourcesOf(plan);
+    return only === undefined || other !== undefined ? recorded : withoutPartition(only);
+  }
+
+  get reader(): PayloadReader | undefined {
+    const { plan, originTopic } = this;
+    const named = [...(plan?.readers ?? [])].find(([topic]) => withoutPartition(topic) === originTopic);
+    return named?.[1] ?? plan?.patternReader;
+  }
+
+  /** Why the payload is not the one that the producer sent. */
+  get unreadable(): string | undefined {
+    const { unreadable, properties } = this.message;
+    if (unreadable !== undefined) return `the letter cannot be read: ${unreadable}`;
+    if (properties[ENTRY_PROPERTY] === undefined) return undefined;
+    return 'the letter holds a raw entry that the worker could not read; export it to recover the message';
+  }
+
+  describe(): Omit<DeadLetter, 'payload' | 'payloadError' | 'schema'> {
+    const { id, originTopic, handler, subscription, cause, fingerprint, reason, failedAtMs, key } = this;
+    const { properties, orderingKey, eventTimeMs, payload } = this.message;
+    const traceparent = properties['pulsework-origin-traceparent'] ?? properties['traceparent'];
+    return {
+      id,
+      topic: this.queue.topic,
+      originTopic,
+      originId: properties['ORIGIN_MESSAGE_ID'],
+      handler,
+      subscription,
+      cause,
+      fingerprint,
+      reason,
+      stack: properties['pulsework-stack'],
+      attempts: Number(properties['pulsework-attempt']) || undefined,
+      redrives: redrivesOf(properties),
+      failedAtMs,
+      traceId: /^[\da-f]{2}-([\da-f]{32})-/.exec(traceparent ?? '')?.[1],
+      key,
+      orderingKey,
+      eventTimeMs,
+      properties,
+      bytes: payload && Buffer.from(payload),
+    };
+  }
+
+  /** The original properties and the trace context, with the redrive count raised and no attempt count. */
+  redriveProperties(): MessageProperties {
+    const properties = copyProperties(undefined);
+    for (const [name, value] of Object.entries(readRetryLetter(this.message).properties))
+      if (!NOT_REDRIVEN.has(name)) properties[name] = value;
+    properties[REDRIVES_PROPERTY] = String(redrivesOf(properties) + 1);
+    return properties;
+  }
+
+  movedProperties(): MessageProperties {
+    return {
+      ...this.message.properties,
+      [MOVED_FROM]: this.id,
+      [MOVED_FOR]: this.queue.subscription,
+      [FAILURE_TIME]: new Date(this.failedAtMs).toISOString(),
+    };
+  }
+
+  get #recordedSubscription(): string | undefined {
+    const { properties } = this.message;
+    return properties['pulsework-subscription'] ?? properties['REAL_SUBSCRIPTION'];
+  }
+
+  #sourcesOf({ spec, deadLetterTopic }: HandlerPlan): readonly string[] {
+    return spec.topics.filter((topic) => deadLetterTopic(topic) === this.queue.topic);
+  }
+
+  /** Returns undefined if the letter is ambiguous, so that it never reaches a subscription that did not fail. */
+  #findPlan(): HandlerPlan | undefined {
+    const { plans, topic } = this.queue;
+    const subscription = this.#recordedSubscription;
+    const handler = this.message.properties['pulsework-handler'];
+    const named = plans.find(({ name, spec }) => name === handler && spec.subscription === subscription);
+    if (named !== undefined || plans.length === 0) return named;
+    const origin = readRetryLetter(this.message).letter.originTopic;
+    const candidates = plans.filter((plan) => {
+      if (subscription !== undefined && subscription !== plan.spec.subscription) return false;
+      if (origin === undefined) return this.#sourcesOf(plan).length > 0;
+      return reads(plan, origin) && (subscription !== undefined || plan.deadLetterTopic(origin) === topic);
+    });
+    return candidates.length === 1 ? candidates[0] : undefined;
+  }
+}
+
+function reads({ spec }: HandlerPlan, topic: string): boolean {
+  return takesFrom(spec, topic) || spec.topics.some((source) => withoutPartition(source) === topic);
+}

@@ -1,0 +1,171 @@
+// Applies an action to the selected letters, and acknowledges each entry once nothing in it can be lost.
+//
+// A broker forgets acknowledgements of part of a batch, and of too many separate ranges. In both cases the sweep moves the
+// letters that stay to the end of the topic, and acknowledges their old entries too.
+import type { MessageId } from '../../core/message/message-id.js';
+import { AckRanges } from './ack-ranges.js';
+import type { BacklogCursor, Entry } from './backlog-cursor.js';
+import type { Payloads } from './payloads.js';
+import { copyOf } from './republisher.js';
+import type { Republisher } from './republisher.js';
+import type { Scan } from './scan.js';
+import { StoredLetter } from './stored-letter.js';
+import type { DeadLetterResult, RedriveOptions } from './types.js';
+import { delay, retrying } from './waiting.js';
+
+/** Bounds memory, and the repeats after a crash. A producer batch may exceed both limits. */
+const MAX_PENDING = 500;
+const MAX_PENDING_BYTES = 16 * 1024 * 1024;
+const MAX_PROBLEMS = 20;
+/** The rate limit makes up for timers that are up to this late. */
+const CATCH_UP_MS = 20;
+
+/** `left` means that an interruption kept the letter from being processed. */
+export type Fate = 'completed' | 'failed' | 'left';
+export type Work = () => Promise<Fate>;
+
+export interface SweepParts {
+  readonly scan: Scan;
+  readonly payloads: Payloads;
+  readonly republisher: Republisher;
+  readonly options: RedriveOptions;
+}
+
+/** Returns the work for a selected letter, or the reason to skip it. A dry run does not call the work. */
+export type Action = (letter: StoredLetter, cursor: BacklogCursor) => Promise<Work | string>;
+
+interface Started {
+  readonly letter: StoredLetter;
+  readonly fate: Promise<Fate> | Fate;
+}
+
+export class Sweep {
+  readonly #parts: SweepParts;
+  readonly #action: Action;
+  /** The first letter id by reason. */
+  readonly #problems: Map<string, string> = new Map();
+  #pending = 0;
+  #pendingBytes = 0;
+  #nextStartMs: number | undefined;
+  #wake: (() => void) | undefined;
+
+  constructor(parts: SweepParts, action: Action) {
+    this.#parts = parts;
+    this.#action = action;
+  }
+
+  /** Runs the scan from open to close. @param stop ends the action's resources while the queues are still open. */
+  async run(stop?: () => Promise<void>): Promise<Omit<DeadLetterResult, 'routes'>> {
+    const { scan, republisher } = this.#parts;
+    try {
+      await scan.open();
+      for (const cursor of scan.cursors) await this.#sweep(cursor);
+    } catch (error) {
+      scan.fail(error);
+    }
+    while (this.#pending > 0) await this.#settlement();
+    await stop?.();
+    await republisher.close();
+    await scan.close();
+    const problems = [...this.#problems].map(([reason, id]) => ({ id, reason }));
+    return { ...scan.counts, interrupted: scan.signal.aborted, problems, snapshot: scan.snapshot };
+  }
+
+  async #sweep(cursor: BacklogCursor): Promise<void> {
+    const { scan, options } = this.#parts;
+    const partitions = new Map<string, AckRanges>();
+    for (let entry = await scan.next(cursor); entry !== undefined; entry = await scan.next(cursor)) {
+      const letters = entry.map((message) => new StoredLetter(message, cursor.queue));
+      const started: Started[] = [];
+      for (const letter of letters) {
+        const work = scan.select(letter) ? await this.#prepare(letter, cursor, entry) : undefined;
+        if (options.dryRun === true || !letter.isVisible) continue;
+        started.push(work === undefined ? { letter, fate: 'left' } : await this.#start(letter, work));
+      }
+      if (options.dryRun === true) continue;
+      const { id } = entry[0];
+      const ranges = partitions.get(id.topic) ?? new AckRanges();
+      partitions.set(id.topic, ranges);
+      if (await this.#stays(started, ranges)) ranges.kept(id);
+      else {
+        ranges.removed();
+        void this.#settle(cursor, entry, started);
+        while (this.#pending >= MAX_PENDING || this.#pendingBytes >= MAX_PENDING_BYTES) await this.#settlement();
+      }
+    }
+  }
+
+  async #prepare(letter: StoredLetter, cursor: BacklogCursor, entry: Entry): Promise<Work | undefined> {
+    const { scan, payloads } = this.#parts;
+    // The rest of a batch must be movable, and it has the same schema as this letter.
+    const stored = entry.length > 1 ? await payloads.stored(letter) : undefined;
+    const work = typeof stored === 'string' ? stored : await this.#action(letter, cursor);
+    if (typeof work !== 'string') return work;
+    scan.counts.selected -= 1;
+    scan.counts.skipped += 1;
+    if (this.#problems.size < MAX_PROBLEMS && !this.#problems.has(work)) this.#problems.set(work, letter.id);
+    return undefined;
+  }
+
+  async #start(letter: StoredLetter, work: Work): Promise<Started> {
+    const { scan, options } = this.#parts;
+    if (options.ratePerSecond !== undefined) {
+      const nowMs = scan.clock.elapsedMs();
+      const startMs = Math.max(this.#nextStartMs ?? nowMs, nowMs - CATCH_UP_MS);
+      this.#nextStartMs = startMs + 1_000 / options.ratePerSecond;
+      if (startMs > nowMs) await delay(scan.clock, Math.ceil(startMs - nowMs), scan.signal);
+    }
+    if (scan.signal.aborted) return { letter, fate: 'left' };
+    const fate = work().catch((error: unknown): Fate => {
+      scan.fail(error);
+      return 'left';
+    });
+    return { letter, fate };
+  }
+
+  /** An entry that belongs to another subscription never stays, or this one would retain it forever. */
+  async #stays(started: readonly Started[], ranges: AckRanges): Promise<boolean> {
+    const [first] = started;
+    if (first === undefined || started.some(({ fate }) => fate !== 'left')) return false;
+    return !ranges.isFull || typeof (await this.#parts.payloads.stored(first.letter)) === 'string';
+  }
+
+  async #settle(cursor: BacklogCursor, entry: Entry, started: readonly Started[]): Promise<void> {
+    const bytes = entry.reduce((sum, { payload }) => sum + (payload?.length ?? 0), 0);
+    const ids = entry.map(({ id }) => id);
+    this.#pending += entry.length;
+    this.#pendingBytes += bytes;
+    await this.#remove(cursor, ids, started).catch((error: unknown) => this.#parts.scan.fail(error));
+    this.#pending -= entry.length;
+    this.#pendingBytes -= bytes;
+    this.#wake?.();
+  }
+
+  async #remove(
+    { subscription }: BacklogCursor,
+    ids: readonly MessageId[],
+    started: readonly Started[],
+  ): Promise<void> {
+    const { scan } = this.#parts;
+    const fates = await Promise.all(started.map(async ({ fate }) => fate));
+    const left = started.filter((_, index) => fates[index] === 'left');
+    if (scan.signal.aborted && left.length === started.length) return;
+    await Promise.all(left.map(({ letter }) => this.#move(letter)));
+    await retrying(() => subscription.acknowledge(ids), scan);
+    for (const fate of fates) if (fate !== 'left') scan.counts[fate] += 1;
+    scan.report();
+  }
+
+  async #move(letter: StoredLetter): Promise<void> {
+    const { payloads, republisher } = this.#parts;
+    const stored = await payloads.stored(letter);
+    if (typeof stored === 'string') throw new Error(`cannot move dead letter ${letter.id}: ${stored}`);
+    const copy = copyOf(letter.message, stored, letter.movedProperties());
+    const publish = await republisher.prepare(letter.message.id.topic, copy, letter.queue.subscription);
+    await publish();
+  }
+
+  #settlement(): Promise<void> {
+    return new Promise((resolve) => (this.#wake = resolve));
+  }
+}

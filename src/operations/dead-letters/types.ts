@@ -1,0 +1,133 @@
+// The options and results of dead letter operations.
+import type { MessageProperties } from '../../core/message/properties.js';
+import type { SchemaInfo } from '../../core/message/schema-info.js';
+import type { Transport } from '../../ports/transport.js';
+import type { PulseworkConfig } from '../config.js';
+
+export interface DeadLettersOptions extends PulseworkConfig {
+  /** `wire()` or `embedded()`. The caller closes it. */
+  readonly transport: Transport;
+}
+
+/** The last letter of each topic or partition at some moment. Treat it as opaque JSON. */
+export type DeadLetterSnapshot = Readonly<Record<string, string>>;
+
+/** Selects letters. A letter must match every field that is set. */
+export interface DeadLetterQuery {
+  /** The dead letter topic, as named on the broker. @default the dead letter topics of all handlers */
+  readonly topic?: string | undefined;
+  /** The subscription that retains the letters of `topic`. @default the handler's `deadLetterSubscription` */
+  readonly subscription?: string | undefined;
+  readonly ids?: readonly string[] | undefined;
+  readonly handler?: string | undefined;
+  readonly cause?: string | undefined;
+  readonly fingerprint?: string | undefined;
+  /** A binary key is written in base64. */
+  readonly key?: string | undefined;
+  /** The earliest failure time, inclusive. */
+  readonly since?: Date | undefined;
+  /** The latest failure time, exclusive. */
+  readonly until?: Date | undefined;
+  /** Stops after this many letters. @default no limit */
+  readonly limit?: number | undefined;
+  /** Ignores letters that arrived after the dry run that returned this snapshot. @default the start of the call */
+  readonly snapshot?: DeadLetterSnapshot | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** Called at most every 100 ms, and once at the end, even after an error. */
+  readonly onProgress?: ((progress: DeadLetterProgress) => void) | undefined;
+}
+
+export interface PurgeOptions extends DeadLetterQuery {
+  /** Counts the letters without changing anything. @default false */
+  readonly dryRun?: boolean | undefined;
+}
+
+/**
+ * - `handler`: runs the handler in this process.
+ * - `retry-topic`: publishes to the retry topic of the subscription that failed.
+ * - `source`: publishes to the original topic, so every subscription receives the message again.
+ */
+export type RedriveRoute = 'handler' | 'retry-topic' | 'source';
+
+export interface RedriveOptions extends PurgeOptions {
+  /** @default `retry-topic` if the handler has one, otherwise `handler` */
+  readonly via?: RedriveRoute | undefined;
+  /** Letters per second. @default no limit */
+  readonly ratePerSecond?: number | undefined;
+  /** Attempts per letter on the `handler` route. @default the handler's own limit */
+  readonly maxDeliveries?: number | undefined;
+  /** Replaces the payload of the single letter in `ids`. Bytes are used unchanged. Other values are encoded. */
+  readonly payload?: unknown;
+}
+
+export interface DeadLetterProgress {
+  /** An estimate of the letters to scan. A producer batch counts as one. */
+  readonly total: number;
+  readonly scanned: number;
+  /** Matching letters, without the skipped ones. */
+  readonly selected: number;
+  /** Letters that were redriven or purged. */
+  readonly completed: number;
+  /** Letters that failed again on the `handler` route. Each was replaced by a new dead letter. */
+  readonly failed: number;
+  /** Matching letters that cannot be redriven or purged. They stay in place. */
+  readonly skipped: number;
+}
+
+export interface DeadLetterResult extends DeadLetterProgress {
+  /** Whether `signal` aborted the operation. */
+  readonly interrupted: boolean;
+  /** The number of selected letters per route. Empty for a purge. */
+  readonly routes: Readonly<Partial<Record<RedriveRoute, number>>>;
+  /** Up to 20 distinct reasons for skipping, each with the first affected letter. */
+  readonly problems: readonly { readonly id: string; readonly reason: string }[];
+  readonly snapshot: DeadLetterSnapshot;
+}
+
+export interface DeadLetter {
+  readonly id: string;
+  /** Full name of the dead letter topic. */
+  readonly topic: string;
+  readonly originTopic: string | undefined;
+  readonly originId: string | undefined;
+  readonly handler: string | undefined;
+  /** The subscription that failed. */
+  readonly subscription: string | undefined;
+  /** `unknown` if another client wrote the letter. */
+  readonly cause: string;
+  /** Equal for failures of the same kind; `unknown` if another client wrote the letter. */
+  readonly fingerprint: string;
+  readonly reason: string | undefined;
+  readonly stack: string | undefined;
+  readonly attempts: number | undefined;
+  readonly redrives: number;
+  /** Epoch milliseconds. */
+  readonly failedAtMs: number;
+  /** The W3C trace id of the original message. */
+  readonly traceId: string | undefined;
+  readonly key: string | undefined;
+  readonly orderingKey: Uint8Array | undefined;
+  readonly eventTimeMs: number | undefined;
+  readonly properties: MessageProperties;
+  /** The decoded payload. Undefined if `payloadError` is set. */
+  readonly payload: unknown;
+  readonly payloadError: string | undefined;
+  readonly bytes: Uint8Array | null;
+  readonly schema: SchemaInfo | undefined;
+}
+
+/** The letters of one topic with the same handler, cause and fingerprint. */
+export interface DeadLetterGroup extends Pick<DeadLetter, 'topic' | 'handler' | 'cause' | 'fingerprint' | 'reason'> {
+  readonly count: number;
+  readonly firstFailedAtMs: number;
+  readonly lastFailedAtMs: number;
+  /** The letter that `reason` comes from. */
+  readonly exampleId: string;
+}
+
+export interface DeadLetterGroups {
+  /** Largest first. At most 10,000. */
+  readonly groups: readonly DeadLetterGroup[];
+  /** Letters whose group did not fit. */
+  readonly ungrouped: number;
+}
