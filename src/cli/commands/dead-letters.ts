@@ -1,0 +1,17 @@
+// `pulsework dead-letters`.
+import type { Command } from 'commander';
+import type { Cli } from '../cli.js';
+import { addChangeCommands } from '../dead-letters/change-commands.js';
+import { addReadCommands } from '../dead-letters/read-commands.js';
+
+export function addDeadLettersCommand(program: Command, cli: Cli): void {
+  const group = cli.command(program, 'dead-letters', {
+    description: 'Inspect, redrive and purge dead letters.',
+    examples: ['pulsework dead-letters groups', 'pulsework dead-letters redrive --handler charge'],
+    config: false,
+    connects: false,
+    json: false,
+  });
+  addReadCommands(group, cli);
+  addChangeCommands(group, cli);
+}

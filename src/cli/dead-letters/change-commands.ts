@@ -1,0 +1,130 @@
+// `pulsework dead-letters redrive | purge`.
+import { createReadStream } from 'node:fs';
+import { resolve } from 'node:path';
+import { InvalidArgumentError, Option } from 'commander';
+import type { Command } from 'commander';
+import { toError } from '../../core/base/errors.js';
+import { REDRIVE_ROUTES } from '../../operations/dead-letters/query.js';
+import type { DeadLetterResult, PurgeOptions, RedriveRoute } from '../../operations/dead-letters/types.js';
+import { decodeText } from '../../operations/json-input.js';
+import { parseLossless } from '../../schemas/lossless-json-codec.js';
+import { positiveInteger } from '../arguments.js';
+import type { Cli } from '../cli.js';
+import { CliError, EXIT } from '../exit-codes.js';
+import { countText, openDeadLetters, queryOf, withFilters } from './selection.js';
+import type { SelectionFlags } from './selection.js';
+
+interface ChangeFlags extends SelectionFlags {
+  readonly dryRun?: boolean;
+  readonly yes?: boolean;
+}
+
+interface RedriveFlags extends ChangeFlags {
+  readonly via?: RedriveRoute;
+  readonly rate?: number;
+  readonly attempts?: number;
+  readonly payload?: string;
+  readonly payloadFile?: string;
+}
+
+interface Change {
+  readonly verb: string;
+  readonly past: string;
+  readonly run: (options: PurgeOptions) => Promise<DeadLetterResult>;
+}
+
+const ROUTE_TEXT: Readonly<Record<RedriveRoute, string>> = {
+  handler: 'by running the handler in this process',
+  'retry-topic': 'through the retry topic',
+  source: 'to EVERY subscription of the source topic',
+};
+
+export function addChangeCommands(group: Command, cli: Cli): void {
+  const command = (name: string, description: string, uses: readonly string[]): Command => {
+    const examples = uses.map((text) => `pulsework dead-letters ${name} ${text}`);
+    const added = cli.command(group, `${name} [ids...]`, { description, examples, destructive: true });
+    return withFilters(added).option('--dry-run', 'count the letters and change nothing');
+  };
+  const routeHelp = '"source" reaches every subscription (default: the retry topic if there is one, else the handler)';
+  command('redrive', 'Deliver letters again to the subscription that failed.', [
+    '--handler charge --dry-run',
+    '--cause redeliveries-exhausted --rate 50 --yes',
+    '12:7:-1 --payload-file corrected.json',
+  ])
+    .addOption(new Option('--via <route>', routeHelp).choices(REDRIVE_ROUTES))
+    .option('--rate <number>', 'letters per second', positiveNumber)
+    .option('--attempts <count>', 'attempts per letter in this process (default: maxDeliveries)', positiveInteger)
+    .option('--payload <json>', 'replace the payload of a single letter')
+    .addOption(new Option('--payload-file <file>', 'read that payload from a JSON file').conflicts('payload'))
+    .action(async (ids: string[], flags: RedriveFlags) => {
+      const payload = await editedPayload(cli, flags);
+      const own = { via: flags.via, ratePerSecond: flags.rate, maxDeliveries: flags.attempts, payload };
+      const letters = await openDeadLetters(cli);
+      const run: Change['run'] = (options) => letters.redrive({ ...options, ...own });
+      await change(cli, { verb: 'redrive', past: 'Redrove', run }, ids, flags);
+    });
+  command('purge', 'Delete letters permanently.', ['--until 30d', '12:7:-1 --yes']).action(
+    async (ids: string[], flags: ChangeFlags) => {
+      const letters = await openDeadLetters(cli);
+      const run: Change['run'] = (options) => letters.purge(options);
+      await change(cli, { verb: 'permanently delete', past: 'Purged', run }, ids, flags);
+    },
+  );
+}
+
+async function change(cli: Cli, { verb, past, run }: Change, ids: string[], flags: ChangeFlags): Promise<void> {
+  const query = queryOf(cli, flags, ids);
+  const expected = Math.min(new Set(ids).size, flags.limit ?? Infinity);
+  const preview = flags.dryRun === true || flags.yes !== true ? await run({ ...query, dryRun: true }) : undefined;
+  if (preview !== undefined) {
+    cli.signal.throwIfAborted();
+    const action = `${verb} ${countText(preview.selected)}${routesText(preview)}`;
+    if (flags.dryRun === true || preview.selected === 0) return report(cli, preview, `Would ${action}.`, expected);
+    await cli.confirm(`This will ${action}. Continue?`);
+  }
+  let done = 0;
+  const result = await run({
+    ...query,
+    snapshot: preview?.snapshot,
+    onProgress: ({ completed, selected, failed, scanned, total }) => {
+      done = completed;
+      cli.out.progress(`${past} ${completed} of ${selected}, ${failed} failed; scanned ${scanned} of ${total}`);
+    },
+  }).catch((error: unknown) => {
+    if (done > 0) cli.out.note(`${past} ${countText(done)} before the error. Run the command again to continue.`);
+    throw error;
+  });
+  report(cli, result, `${past} ${countText(result.completed)}.`, expected);
+}
+
+/** @param expected how many letters the user named by id. */
+function report(cli: Cli, result: DeadLetterResult, summary: string, expected: number): void {
+  const { selected, failed, skipped, problems, interrupted } = result;
+  const missing = expected - selected - skipped;
+  cli.report({ ...result, snapshot: undefined }, () => cli.out.line(summary));
+  if (failed > 0) cli.out.note(`${countText(failed)} failed again. "dead-letters list" shows the new failures.`);
+  if (skipped > 0) cli.out.note(`Skipped ${countText(skipped)}:`);
+  for (const { id, reason } of problems) cli.out.note(`  ${reason} (first: ${id})`);
+  if (interrupted) throw new CliError('interrupted; run the command again to continue', EXIT.interrupted);
+  if (missing > 0) throw new CliError(`found no matching dead letter for ${missing} of the ids`);
+  if (failed + skipped > 0) cli.exitCode = EXIT.failed;
+}
+
+function routesText({ routes }: DeadLetterResult): string {
+  const used = REDRIVE_ROUTES.filter((route) => routes[route] !== undefined);
+  return used.map((route) => ` ${ROUTE_TEXT[route]}${used.length > 1 ? ` (${routes[route]})` : ''}`).join(' and');
+}
+
+async function editedPayload(cli: Cli, { payload, payloadFile }: RedriveFlags): Promise<unknown> {
+  try {
+    if (payloadFile === undefined) return payload === undefined ? undefined : parseLossless(payload);
+    return parseLossless(await decodeText(createReadStream(resolve(cli.host.cwd, payloadFile))));
+  } catch (error) {
+    throw new CliError(`cannot read the new payload as JSON: ${toError(error).message}`, EXIT.usage);
+  }
+}
+
+function positiveNumber(text: string): number {
+  if (!/^\d+(\.\d+)?$/.test(text) || Number(text) === 0) throw new InvalidArgumentError('Use a number above 0.');
+  return Number(text);
+}

@@ -1,0 +1,152 @@
+// `pulsework dead-letters list | show | groups | export`.
+import { open } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import type { Command } from 'commander';
+import { toError } from '../../core/base/errors.js';
+import { DEAD_LETTER_PROPERTIES } from '../../core/outcome/dead-letter.js';
+import type { DeadLetter } from '../../operations/dead-letters/types.js';
+import type { Cli } from '../cli.js';
+import { CliError, EXIT } from '../exit-codes.js';
+import { escapeText, toJson } from '../output.js';
+import type { Output } from '../output.js';
+import { countText, openDeadLetters, queryOf, withFilters, withLocation } from './selection.js';
+import type { SelectionFlags } from './selection.js';
+
+const LIST_LIMIT = 50;
+const ROWS_PER_TABLE = 1_000;
+const MAX_CELL_LENGTH = 60;
+const NONE = 'No dead letters match.';
+
+export function addReadCommands(group: Command, cli: Cli): void {
+  const command = (usage: string, description: string, examples: readonly string[]): Command =>
+    cli.command(group, usage, { description, examples: examples.map((text) => `pulsework dead-letters ${text}`) });
+  withFilters(
+    command('list', 'List dead letters without removing them.', [
+      'list --handler charge --since 2h',
+      'list --topic orders-billing-DLQ --subscription billing',
+    ]),
+    LIST_LIMIT,
+  ).action((flags: SelectionFlags) => list(cli, flags));
+  withLocation(command('show <id>', 'Show the payload and the stack trace of a letter.', ['show 12:7:-1'])).action(
+    (id: string, flags: SelectionFlags) => show(cli, id, flags),
+  );
+  withFilters(command('groups', 'Count letters by handler, cause and fingerprint.', ['groups --since 1d'])).action(
+    (flags: SelectionFlags) => groups(cli, flags),
+  );
+  withFilters(command('export [ids...]', 'Write complete letters as NDJSON.', ['export --output letters.ndjson']))
+    .option('-o, --output <file>', 'a new file to write (default: standard output)')
+    .action((ids: string[], flags: SelectionFlags) => exportLetters(cli, ids, flags));
+}
+
+async function list(cli: Cli, flags: SelectionFlags): Promise<void> {
+  const rows: (string | undefined)[][] = [];
+  const flush = (): void => cli.out.table(['ID', 'FAILED', 'HANDLER', 'CAUSE', 'KEY', 'REASON'], rows.splice(0));
+  let count = 0;
+  for await (const letter of (await openDeadLetters(cli)).list(queryOf(cli, flags))) {
+    const { id, failedAtMs, handler, cause, key, reason } = letter;
+    count += 1;
+    cli.report(letter, () => void rows.push([id, timeText(failedAtMs), handler, cause, cell(key), cell(reason)]));
+    if (rows.length === ROWS_PER_TABLE) flush();
+    await cli.out.drained();
+  }
+  if (rows.length > 0) flush();
+  if (count === 0) cli.out.note(NONE);
+  if (count === flags.limit) cli.out.note(`Stopped after ${countText(count)}. Raise --limit, or use "groups".`);
+}
+
+async function show(cli: Cli, id: string, flags: SelectionFlags): Promise<void> {
+  const letter = await (await openDeadLetters(cli)).get(id, queryOf(cli, flags));
+  if (letter === undefined) throw new CliError(`found no dead letter ${id}; it may have been redriven or purged`);
+  cli.report(letter, () => printLetter(cli.out, letter));
+}
+
+function printLetter(out: Output, letter: DeadLetter): void {
+  const own = Object.entries(letter.properties).filter(([name]) => !DEAD_LETTER_PROPERTIES.includes(name));
+  const fields = {
+    Id: letter.id,
+    Topic: letter.topic,
+    'Original topic': letter.originTopic,
+    'Original id': letter.originId,
+    Handler: letter.handler,
+    Subscription: letter.subscription,
+    Failed: timeText(letter.failedAtMs),
+    Cause: letter.cause,
+    Reason: letter.reason,
+    'Caused by': letter.properties['pulsework-cause-chain'],
+    Fingerprint: letter.fingerprint,
+    Attempts: letter.attempts,
+    Redrives: letter.redrives,
+    Trace: letter.traceId,
+    Key: letter.key,
+    Properties: own.length === 0 ? undefined : toJson(Object.fromEntries(own)),
+    Schema: letter.schema?.type,
+    'Payload error': letter.payloadError,
+    Payload: letter.payloadError === undefined ? toJson(letter.payload) : bytesText(letter.bytes),
+  };
+  for (const [name, value] of Object.entries(fields))
+    if (value !== undefined) out.line(name.padEnd(16) + String(value));
+  if (letter.stack !== undefined) out.text(`\n${letter.stack}`);
+}
+
+async function groups(cli: Cli, flags: SelectionFlags): Promise<void> {
+  const { groups: found, ungrouped } = await (await openDeadLetters(cli)).groups(queryOf(cli, flags));
+  if (found.length === 0) return cli.out.note(NONE);
+  if (cli.json) for (const group of found) cli.out.json(group);
+  else
+    cli.out.table(
+      ['COUNT', 'HANDLER', 'CAUSE', 'LAST FAILED', 'EXAMPLE', 'FINGERPRINT', 'REASON'],
+      found.map(({ count, handler, cause, lastFailedAtMs, exampleId, fingerprint, reason }) => [
+        count,
+        handler,
+        cause,
+        timeText(lastFailedAtMs),
+        exampleId,
+        fingerprint,
+        cell(reason),
+      ]),
+    );
+  if (ungrouped > 0) cli.out.note(`There are too many groups to show ${countText(ungrouped)}. Add a filter.`);
+}
+
+async function exportLetters(cli: Cli, ids: string[], flags: SelectionFlags & { output?: string }): Promise<void> {
+  const letters = (await openDeadLetters(cli)).list(queryOf(cli, flags, ids));
+  let exported = 0;
+  if (flags.output === undefined) {
+    for await (const letter of letters) {
+      cli.out.json(letter);
+      await cli.out.drained();
+    }
+    return;
+  }
+  const path = resolve(cli.host.cwd, flags.output);
+  // An earlier export may be the only copy of purged letters, and payloads are written decrypted.
+  const file = await open(path, 'wx', 0o600).catch((error: unknown) => {
+    throw new CliError(`cannot create the export: ${toError(error).message}; choose another --output`, EXIT.usage);
+  });
+  async function* lines(): AsyncGenerator<string> {
+    for await (const letter of letters) {
+      exported += 1;
+      yield `${escapeText(toJson(letter))}\n`;
+    }
+  }
+  await pipeline(lines, file.createWriteStream({ flush: true })).catch((error: unknown) => {
+    cli.out.note(`${path} is incomplete. Delete it and export again.`);
+    throw error;
+  });
+  cli.report({ exported, path }, () => cli.out.line(`Exported ${countText(exported)} to ${path}`));
+}
+
+/** Shows the bytes as text if they are valid UTF-8. */
+function bytesText(bytes: Uint8Array | null): string {
+  const text = Buffer.from(bytes ?? []).toString();
+  return text.includes('\uFFFD') ? toJson(bytes) : text;
+}
+
+function timeText(epochMs: number): string {
+  return new Date(epochMs).toISOString().replace(/\.\d+Z$/, 'Z');
+}
+
+function cell(text: string | undefined): string | undefined {
+  return text !== undefined && text.length > MAX_CELL_LENGTH ? `${text.slice(0, MAX_CELL_LENGTH - 3)}...` : text;
+}

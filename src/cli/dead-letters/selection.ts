@@ -1,0 +1,63 @@
+// The options that select dead letters, and the API object that the commands share.
+import type { Command } from 'commander';
+import { isError } from '../../core/base/errors.js';
+import { DeadLetters } from '../../operations/dead-letters/dead-letters.js';
+import type { DeadLetterQuery } from '../../operations/dead-letters/types.js';
+import type { LogFields, Logger } from '../../ports/logger.js';
+import { pointInTime, positiveInteger } from '../arguments.js';
+import type { Cli } from '../cli.js';
+
+export type SelectionFlags = Omit<DeadLetterQuery, 'ids' | 'snapshot' | 'signal' | 'onProgress'>;
+
+export function withLocation(command: Command): Command {
+  return command
+    .option('--handler <name>', 'only letters of this handler')
+    .option('--topic <topic>', 'the dead letter topic (default: those of all handlers)')
+    .option('--subscription <name>', 'the subscription on --topic; required without a config');
+}
+
+export function withFilters(command: Command, defaultLimit?: number): Command {
+  return withLocation(command)
+    .option('--cause <cause>', 'only this cause, such as poison or redeliveries-exhausted')
+    .option('--fingerprint <text>', 'only this fingerprint, as "groups" prints it')
+    .option('--key <key>', 'only this message key')
+    .option('--since <time>', 'only failures from this time on: 2h, or 2025-03-01T14:00Z', pointInTime)
+    .option('--until <time>', 'only failures before this time', pointInTime)
+    .option('--limit <count>', 'stop after this many letters', positiveInteger, defaultLimit);
+}
+
+export function queryOf(cli: Cli, flags: SelectionFlags, ids: readonly string[] = []): DeadLetterQuery {
+  const { topic, subscription, handler, cause, fingerprint, key, since, until, limit } = flags;
+  const filters = { topic, subscription, handler, cause, fingerprint, key, since, until, limit };
+  return {
+    ...filters,
+    ids: ids.length === 0 ? undefined : ids,
+    signal: cli.signal,
+    onProgress: ({ scanned, total, selected }) => cli.out.progress(`Scanned ${scanned} of ${total}; ${selected} match`),
+  };
+}
+
+export async function openDeadLetters(cli: Cli): Promise<DeadLetters> {
+  return new DeadLetters({ ...(await cli.config()), transport: await cli.transport(), logger: failureLogger(cli) });
+}
+
+export function countText(count: number): string {
+  return count === 1 ? '1 dead letter' : `${count} dead letters`;
+}
+
+/** Shows warnings and the failures of handlers on standard error. */
+function failureLogger({ out }: Cli): Logger {
+  const print = (message: string, { handler, reason, error, delayMs }: LogFields = {}): void => {
+    const when = typeof delayMs === 'number' ? ` in ${delayMs / 1_000} s` : '';
+    const parts = [handler, message + when, reason ?? (isError(error) ? error.message : undefined)];
+    const line = parts.filter((part) => typeof part === 'string').join(': ');
+    out.note(line.replaceAll('\n', ' '));
+  };
+  return {
+    isEnabled: (level) => level !== 'debug',
+    debug: () => undefined,
+    info: (message, fields) => (fields?.['settlement'] === undefined ? undefined : print(message, fields)),
+    warn: print,
+    error: print,
+  };
+}
