@@ -39,6 +39,11 @@ export function endsLease(
   return hasEnded(status) || (release !== undefined && !hasEventBehind(release.seen));
 }
 
+/** The condition of `WorkflowStore.restore`. */
+export function mayRestore(existing: WorkflowState | undefined, replacesSeed: string | undefined): boolean {
+  return existing?.seed === replacesSeed && (existing === undefined || hasEnded(existing.status));
+}
+
 /** Applies the `versions` filter of a request. */
 export function hasVersion(
   { name, version }: WorkflowVersion,

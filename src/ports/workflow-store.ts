@@ -38,6 +38,8 @@ export interface NewWorkflow {
   /** Search attributes. */
   readonly attributes: Readonly<Record<string, string>>;
   readonly parent?: WorkflowParent | undefined;
+  /** The seed of the parent's run. It distinguishes parents that reuse an id. */
+  readonly parentSeed?: string | undefined;
   /** Telemetry context, such as a trace context. */
   readonly context?: Readonly<Record<string, string>> | undefined;
 }
@@ -65,12 +67,15 @@ export interface InboxEvent extends WorkflowEvent {
 export interface WorkflowRecord extends WorkflowKey {
   readonly version: number;
   readonly status: WorkflowStatus;
-  /** Starts at 1 and increases with each `continueAsNew`. */
+  /** Starts at 1 and increases with each `continueAsNew` and each retry. */
   readonly run: number;
+  /** How often the workflow was retried. Absent if never. */
+  readonly retries?: number | undefined;
   readonly input?: unknown;
   readonly seed: string;
   readonly attributes: Readonly<Record<string, string>>;
   readonly parent?: WorkflowParent | undefined;
+  readonly parentSeed?: string | undefined;
   /** The telemetry context from the start of the workflow. */
   readonly context?: Readonly<Record<string, string>> | undefined;
   readonly createdMs: number;
@@ -169,6 +174,8 @@ export interface WorkflowWrite {
   readonly consumed: readonly number[];
   readonly outgoing: readonly OutgoingRow[];
   readonly change: WorkflowChange;
+  /** Replaces all search attributes. Requires the `updatesAttributes` capability. @default unchanged */
+  readonly attributes?: Readonly<Record<string, string>> | undefined;
   /**
    * Releases the lease until `wakeMs` or the next event, unless an unconsumed event arrived after `seen`. Ending the
    * workflow always releases the lease.
@@ -192,6 +199,8 @@ export interface WorkflowFilter {
   readonly createdFromMs?: number | undefined;
   /** Epoch milliseconds, exclusive. */
   readonly createdBeforeMs?: number | undefined;
+  /** `newest` reverses the order and requires the `listsNewestFirst` capability. @default 'oldest' */
+  readonly order?: 'oldest' | 'newest' | undefined;
   /** The last record of the previous page. */
   readonly after?: Pick<WorkflowRecord, 'createdMs' | 'name' | 'id'> | undefined;
   readonly limit: number;
@@ -227,6 +236,21 @@ export interface WorkflowChanges {
   watch(key: WorkflowKey, intervalMs: number, listener: (news: WorkflowNews) => void): () => void;
 }
 
+/** A run that begins with a journal: a retry or a fork. */
+export interface RestoredWorkflow {
+  /** The complete record. Its status is `running`. */
+  readonly record: Omit<WorkflowRecord, 'wakeMs'>;
+  readonly journal: readonly JournalEntry[];
+  /** The seed of the ended workflow to replace. @default the key must be unused */
+  readonly replacesSeed?: string | undefined;
+}
+
+/** The optional request fields that a store honours. */
+export interface WorkflowStoreCapabilities {
+  readonly updatesAttributes?: boolean | undefined;
+  readonly listsNewestFirst?: boolean | undefined;
+}
+
 /**
  * Stores workflows. Calls fail with ILLEGAL_STATE before `open` and ALREADY_CLOSED after the last `close`.
  * @throws PulseworkError STORE_LOCKED, STORE_FULL, STORE_NOT_WRITABLE: nothing has changed; STORE_FAILED,
@@ -237,6 +261,8 @@ export interface WorkflowStore {
   readonly name: string;
   /** Without it, workers poll each workflow, and notice changes up to one scan interval later. */
   readonly changes?: WorkflowChanges | undefined;
+  /** @default none */
+  readonly capabilities?: WorkflowStoreCapabilities | undefined;
   /** Opens the store, creating it if necessary. Each `open` needs one `close`. */
   open(): Promise<void>;
   /** Extra calls are allowed. */
@@ -303,6 +329,15 @@ export interface WorkflowStore {
   count(names: readonly string[]): Promise<readonly WorkflowCount[]>;
   /** Deletes expired signals, and workflows that ended before `endedBeforeMs`. Returns the number of workflows. */
   purge(times: { readonly nowMs: number; readonly endedBeforeMs: number; readonly limit: number }): Promise<number>;
+
+  /**
+   * Stores a workflow with an empty inbox, due at `runStartedMs`. A replaced workflow keeps its epoch and its unsent
+   * messages, and its write version increases. Required for retry and fork.
+   * @returns false, and changes nothing, if the condition of `replacesSeed` does not hold
+   */
+  restore?(workflow: RestoredWorkflow): Promise<boolean>;
+  /** Deletes an ended workflow, but not its unsent messages. Returns false if it is unfinished or does not exist. */
+  delete?(key: WorkflowKey): Promise<boolean>;
 }
 
 /** The store methods at which crash tests inject failures. */

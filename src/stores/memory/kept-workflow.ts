@@ -73,8 +73,12 @@ export function newWorkflow(key: WorkflowKey, workflow: NewWorkflow, nowMs: numb
 }
 
 /** Applies an accepted write. The caller handles the lease and outgoing messages. */
-export function changeWorkflow(kept: KeptWorkflow, { change, entries, consumed, nowMs }: WorkflowWrite): void {
+export function changeWorkflow(
+  kept: KeptWorkflow,
+  { change, entries, consumed, nowMs, attributes }: WorkflowWrite,
+): void {
   kept.state = changedState(kept.state, change, nowMs);
+  if (attributes !== undefined) kept.state = { ...kept.state, attributes };
   kept.journal.push(...entries);
   kept.inbox = kept.inbox.filter(({ seq }) => !consumed.includes(seq));
   if (change.status === 'continued') {
@@ -101,7 +105,8 @@ export function matches(record: WorkflowRecord, filter: WorkflowFilter): boolean
   if (name !== undefined && record.name !== name) return false;
   if (status !== undefined && record.status !== status) return false;
   if (record.createdMs < createdFromMs || record.createdMs >= createdBeforeMs) return false;
-  if (after !== undefined && !isBehind(record, after)) return false;
+  if (after !== undefined && !(filter.order === 'newest' ? isBehind(after, record) : isBehind(record, after)))
+    return false;
   return Object.entries(attributes).every(([key, value]) => record.attributes[key] === value);
 }
 

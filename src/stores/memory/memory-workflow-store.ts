@@ -12,6 +12,7 @@ import type {
   LeaseRequest,
   NewWorkflow,
   OutgoingRequest,
+  RestoredWorkflow,
   TakenOutgoing,
   WorkflowChanges,
   WorkflowNews,
@@ -25,7 +26,7 @@ import type {
   WriteAnswer,
 } from '../../ports/workflow-store.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
-import { endsLease, hasVersion, isStill } from '../../ports/workflow-state.js';
+import { endsLease, hasVersion, isStill, mayRestore } from '../../ports/workflow-state.js';
 import type { KeptSignals, KeptWorkflow, Wake } from './kept-workflow.js';
 import { changeWorkflow, compareWakes, keyText, matches, newWorkflow, recordOf, wakeOf } from './kept-workflow.js';
 import { OutgoingQueue } from './outgoing-queue.js';
@@ -39,6 +40,7 @@ export function memoryWorkflowStore(): WorkflowStore {
 
 class InMemory implements WorkflowStore {
   readonly name = 'memory';
+  readonly capabilities: WorkflowStore['capabilities'] = { updatesAttributes: true, listsNewestFirst: true };
   readonly changes: WorkflowChanges = { watch: (key, _intervalMs, listener) => this.#watch(keyText(key), listener) };
   readonly #listeners: Map<string, Set<(news: WorkflowNews) => void>> = new Map();
   readonly #workflows = new Map<string, KeptWorkflow>();
@@ -173,7 +175,9 @@ class InMemory implements WorkflowStore {
   async list(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
     this.#requireOpen();
     const found = [...this.#workflows.values()].map(recordOf).filter((record) => matches(record, filter));
-    return structuredClone(found.sort(compareByCreation).slice(0, filter.limit));
+    found.sort(compareByCreation);
+    if (filter.order === 'newest') found.reverse();
+    return structuredClone(found.slice(0, filter.limit));
   }
 
   async count(names: readonly string[]): Promise<readonly WorkflowCount[]> {
@@ -206,6 +210,27 @@ class InMemory implements WorkflowStore {
       if (kept.events.length === 0) this.#signals.delete(text);
     }
     return purged;
+  }
+
+  async restore(workflow: RestoredWorkflow): Promise<boolean> {
+    this.#requireOpen();
+    const { record, journal, replacesSeed } = structuredClone(workflow);
+    const existing = this.#workflows.get(keyText(record));
+    if (!mayRestore(existing?.state, replacesSeed)) return false;
+    const kept = existing ?? newWorkflow(record, record, record.createdMs);
+    kept.state = record;
+    kept.journal = [...journal];
+    kept.writeVersion += 1;
+    kept.lastWrite = undefined;
+    this.#workflows.set(keyText(record), kept);
+    this.#setWakeTime(kept, record.runStartedMs);
+    return true;
+  }
+
+  async delete(key: WorkflowKey): Promise<boolean> {
+    this.#requireOpen();
+    const kept = this.#workflows.get(keyText(key));
+    return kept !== undefined && hasEnded(kept.state.status) && this.#workflows.delete(keyText(key));
   }
 
   #watch(text: string, listener: (news: WorkflowNews) => void): () => void {

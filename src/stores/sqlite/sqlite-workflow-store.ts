@@ -7,6 +7,7 @@ import {
   endsLease,
   hasVersion,
   isStill,
+  mayRestore,
   newState,
 } from '../../ports/workflow-state.js';
 import type {
@@ -18,6 +19,7 @@ import type {
   LeaseRequest,
   NewWorkflow,
   OutgoingRequest,
+  RestoredWorkflow,
   TakenOutgoing,
   WorkflowChanges,
   WorkflowEvent,
@@ -39,6 +41,7 @@ import { leaseLost } from '../../core/records/lease-lost.js';
 
 export class SqliteWorkflowStore implements WorkflowStore {
   readonly name: string;
+  readonly capabilities: WorkflowStore['capabilities'] = { updatesAttributes: true, listsNewestFirst: true };
   readonly changes: WorkflowChanges;
   readonly #file: SqliteFile;
   #opened: WorkflowStatements | undefined;
@@ -180,6 +183,36 @@ export class SqliteWorkflowStore implements WorkflowStore {
     return this.#write((statements) => statements.purge(times.nowMs, times.endedBeforeMs, times.limit));
   }
 
+  restore({ record, journal, replacesSeed }: RestoredWorkflow): Promise<boolean> {
+    return this.#write((statements) => {
+      const row = statements.find(record);
+      if (!mayRestore(row?.state, replacesSeed)) return false;
+      const wakeMs = record.runStartedMs;
+      if (row !== undefined) {
+        statements.update(row.number, {
+          ...row,
+          state: record,
+          wakeMs,
+          writeVersion: row.writeVersion + 1,
+          lastEpoch: 0,
+        });
+        statements.replaceAttributes(row.number, record.attributes);
+        statements.removeEntries(row.number);
+      }
+      statements.addEntries(row?.number ?? statements.insert(record, wakeMs), journal);
+      return true;
+    });
+  }
+
+  delete(key: WorkflowKey): Promise<boolean> {
+    return this.#write((statements) => {
+      const row = statements.find(key);
+      if (row === undefined || !hasEnded(row.state.status)) return false;
+      statements.remove(row.number);
+      return true;
+    });
+  }
+
   async #write<T>(act: (statements: WorkflowStatements) => T): Promise<T> {
     return this.#file.write(() => act(this.#opened as WorkflowStatements));
   }
@@ -203,8 +236,9 @@ function written(
   write: WorkflowWrite,
 ): WriteAnswer {
   const { number } = row;
-  const { change, release, epoch } = write;
-  const state = changedState(row.state, change, write.nowMs);
+  const { change, release, epoch, attributes } = write;
+  const state = { ...changedState(row.state, change, write.nowMs), ...(attributes && { attributes }) };
+  if (attributes !== undefined) statements.replaceAttributes(number, attributes);
   const isOver = hasEnded(state.status);
   statements.consume(number, write.consumed);
   if (change.status === 'continued') {

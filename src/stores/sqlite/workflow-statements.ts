@@ -60,13 +60,18 @@ export class WorkflowStatements {
        VALUES (?, ?, ?, ?, ?, ?, 0, 0, 0, 0, 0)`,
     ).run(storedText(name), storedText(id), status, JSON.stringify(state), createdMs, wakeMs);
     const number = this.find(state)?.number ?? 0;
+    this.replaceAttributes(number, attributes);
+    return number;
+  }
+
+  replaceAttributes(number: number, attributes: WorkflowState['attributes']): void {
+    this.#sql('DELETE FROM pulsework_workflow_attribute WHERE workflow = ?').run(number);
     for (const [key, value] of Object.entries(attributes))
       this.#sql('INSERT INTO pulsework_workflow_attribute VALUES (?, ?, ?)').run(
         number,
         storedText(key),
         storedText(value),
       );
-    return number;
   }
 
   update(number: number, row: Omit<WorkflowRow, 'number'>): void {
@@ -233,6 +238,7 @@ export class WorkflowStatements {
 
   list(filter: WorkflowFilter): readonly WorkflowRecord[] {
     const { name, status, createdFromMs, createdBeforeMs, after, attributes = {}, limit } = filter;
+    const [beyond, direction] = filter.order === 'newest' ? ['<', 'DESC'] : ['>', 'ASC'];
     const bounds: [sql: string, values: readonly SqliteValue[]][] = [];
     if (name !== undefined) bounds.push(['name = ?', [storedText(name)]]);
     if (status !== undefined) bounds.push(['status = ?', [status]]);
@@ -240,7 +246,7 @@ export class WorkflowStatements {
     if (createdBeforeMs !== undefined) bounds.push(['created_ms < ?', [createdBeforeMs]]);
     if (after !== undefined)
       bounds.push([
-        '(created_ms, name, id) > (?, ?, ?)',
+        `(created_ms, name, id) ${beyond} (?, ?, ?)`,
         [after.createdMs, storedText(after.name), storedText(after.id)],
       ]);
     for (const [key, value] of Object.entries(attributes))
@@ -249,7 +255,8 @@ export class WorkflowStatements {
         [storedText(key), storedText(value)],
       ]);
     const where = bounds.length === 0 ? '' : `WHERE ${bounds.map(([sql]) => sql).join(' AND ')}`;
-    const sql = `SELECT ${COLUMNS} FROM pulsework_workflow ${where} ORDER BY created_ms, name, id LIMIT ?`;
+    const sql = `SELECT ${COLUMNS} FROM pulsework_workflow ${where}
+      ORDER BY created_ms ${direction}, name ${direction}, id ${direction} LIMIT ?`;
     const values = bounds.flatMap(([, own]) => own);
     return this.#sql(sql)
       .all(...values, limit)
@@ -277,13 +284,15 @@ export class WorkflowStatements {
     const numbers = this.#sql(sql)
       .all(endedBeforeMs, limit)
       .map((row) => Number(row['number']));
-    for (const number of numbers) {
-      this.removeEntries(number);
-      this.removeEvents(number);
-      this.#sql('DELETE FROM pulsework_workflow_attribute WHERE workflow = ?').run(number);
-      this.#sql('DELETE FROM pulsework_workflow WHERE number = ?').run(number);
-    }
+    for (const number of numbers) this.remove(number);
     return numbers.length;
+  }
+
+  remove(number: number): void {
+    this.removeEntries(number);
+    this.removeEvents(number);
+    this.#sql('DELETE FROM pulsework_workflow_attribute WHERE workflow = ?').run(number);
+    this.#sql('DELETE FROM pulsework_workflow WHERE number = ?').run(number);
   }
 }
 

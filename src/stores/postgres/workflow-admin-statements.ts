@@ -1,0 +1,50 @@
+// SQL that retries, forks or deletes one workflow. Each statement returns a row if it took effect.
+import type { RestoredWorkflow, WorkflowKey } from '../../ports/workflow-store.js';
+import { quotedName } from './postgres-format.js';
+import { attributeText, json, newRow, workflowKey } from './workflow-rows.js';
+import type { Statement } from './workflow-statements.js';
+
+export function restoreStatement(schema: string, { record, journal, replacesSeed }: RestoredWorkflow): Statement {
+  const values: unknown[] = [];
+  const put = (value: unknown, type: string): string => `$${values.push(value)}::${type}`;
+  const table = `${quotedName(schema)}.workflow`;
+  const key = put(workflowKey(record), 'text');
+  const row = newRow(record, record.runStartedMs);
+  const columns = Object.keys(row).join(', ');
+  const given = Object.values(row)
+    .map(({ value, type }) => put(value, type))
+    .join(', ');
+  const texts = Object.entries(record.attributes).map(([name, value]) => attributeText(name, value));
+  const attributes = put(texts, 'text[]');
+  const entries = journal.map((entry) => JSON.stringify(entry));
+  const stored =
+    replacesSeed === undefined
+      ? `INSERT INTO ${table} (key, ${columns}, last_event) VALUES (${key}, ${given}, 0) ON CONFLICT (key) DO NOTHING`
+      : `UPDATE ${table} SET (${columns}) = (${given}), result = NULL, error = NULL, ended_ms = NULL,
+          write_version = write_version + 1, last_epoch = 0, last_event = 0
+        WHERE key = ${key} AND ended_ms IS NOT NULL AND seed = ${put(json(replacesSeed), 'text')}`;
+  const text = `WITH target AS (${stored} RETURNING number),
+    old_entries AS (${deleteRows(`${table}_entry`)}),
+    old_events AS (${deleteRows(`${table}_event`)}),
+    old_attributes AS (${deleteRows(`${table}_attribute`)} AND attribute <> ALL (${attributes})),
+    attributes AS (INSERT INTO ${table}_attribute (attribute, workflow)
+      SELECT a, number FROM target, unnest(${attributes}) a ON CONFLICT DO NOTHING),
+    entries AS (INSERT INTO ${table}_entry (workflow, entry) SELECT number, given.entry
+      FROM target, unnest(${put(entries, 'text[]')}) WITH ORDINALITY AS given (entry, place) ORDER BY given.place)
+    SELECT number FROM target`;
+  return { text, values };
+}
+
+export function deleteStatement(schema: string, key: WorkflowKey): Statement {
+  const table = `${quotedName(schema)}.workflow`;
+  const text = `WITH target AS (DELETE FROM ${table} WHERE key = $1 AND ended_ms IS NOT NULL RETURNING number),
+    entries AS (${deleteRows(`${table}_entry`)}),
+    events AS (${deleteRows(`${table}_event`)}),
+    attributes AS (${deleteRows(`${table}_attribute`)})
+    SELECT number FROM target`;
+  return { text, values: [workflowKey(key)] };
+}
+
+function deleteRows(table: string): string {
+  return `DELETE FROM ${table} WHERE workflow = (SELECT number FROM target)`;
+}
