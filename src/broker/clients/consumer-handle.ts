@@ -13,6 +13,8 @@ import type { TopicSubscription } from '../topics/topic-subscription.js';
 import type { MessagePlace } from '../log/entry.js';
 import { acknowledgedBefore } from '../transactions/pending-ack-errors.js';
 
+type EntryId = Pick<MessageId, 'ledgerId' | 'entryId'>;
+
 export class ConsumerHandle {
   /** Full name of the topic, with its partition. */
   readonly topic: string;
@@ -44,6 +46,21 @@ export class ConsumerHandle {
   lastMessage(): MessageId | undefined {
     this.#checkConnected();
     return this.#broker.lastMessage();
+  }
+
+  /** Returns the number of messages in a producer batch, or 0 if the entry is unknown or not a batch. */
+  batchSizeOf({ ledgerId, entryId }: EntryId): number {
+    const { log } = this.#broker;
+    return log.entryAt(log.positionOf(ledgerId, entryId) ?? -1)?.batchSize ?? 0;
+  }
+
+  /** Returns the topic's last deliverable entry and the mark-delete position. An entry id of -1 means none. */
+  positions(): { readonly lastReadable: EntryId; readonly markDelete: EntryId } {
+    const { log } = this.#broker;
+    let end = log.readEnd;
+    while (end > log.first && log.entryAt(end - 1) === undefined) end -= 1;
+    const markDelete = log.placeBefore(this.#subscription.cursor.markDelete + 1);
+    return { lastReadable: log.placeBefore(end), markDelete };
   }
 
   /** Lets the broker send this many more messages. @throws PulseworkError CONFIGURATION_INVALID unless positive (S-13). */
