@@ -8,6 +8,7 @@ import { FakeClock } from '../../../src/testing/faults/fake-clock.js';
 import type { Command, CommandBody, CommandName } from '../../../src/transports/wire/protocol/commands.js';
 import { FrameReader } from '../../../src/transports/wire/protocol/frame-reader.js';
 import { decodeFrame, encodeCommand } from '../../../src/transports/wire/protocol/frames.js';
+import type { RequestId } from '../../../src/transports/wire/protocol/request-id.js';
 
 /** Time stands still, turns of the event loop do not: sockets are real, and what is written to them leaves with the turn. */
 export class SocketClock extends FakeClock {
@@ -124,7 +125,7 @@ export function connectedWith(featureFlags: CommandBody<'CONNECTED'>['featureFla
 
 /** What a broker that serves every topic itself would say. */
 function plainScript(url: string): Script {
-  const success = ({ requestId }: { readonly requestId: number }, peer: Peer): void =>
+  const success = ({ requestId }: { readonly requestId: RequestId }, peer: Peer): void =>
     peer.send('SUCCESS', { requestId });
   return {
     CONNECT: connectedWith(undefined),

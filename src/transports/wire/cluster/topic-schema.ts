@@ -86,13 +86,17 @@ export async function fetchSchema(
   if (errorCode === SERVER_ERROR.topicNotFound) return undefined;
   if (errorCode !== undefined) throw serverError(`GET_SCHEMA of ${topic}`, errorCode, errorMessage);
   if (schema === undefined) return undefined;
+  return { ...schemaInfoOf(schema), version: Uint8Array.from(schemaVersion ?? []) };
+}
+
+/** The inverse of `schemaData`. */
+export function schemaInfoOf(schema: SchemaData): SchemaInfo {
   const type = TYPES[schema.type] ?? `type ${schema.type}`;
   const properties = (schema.properties ?? []).map(({ key, value }) => [key, value] as const);
   return {
     type,
     definition: definitionText(type, schema.schemaData),
     ...(properties.length > 0 && { properties: Object.fromEntries(properties) }),
-    version: Uint8Array.from(schemaVersion ?? []),
   };
 }
 

@@ -18,6 +18,7 @@ import type { HostPort } from './service-url.js';
 import { SilenceWatch } from './silence-watch.js';
 import { SocketWriter } from './socket-writer.js';
 import type { ResolvedWireOptions } from './wire-options.js';
+import type { RequestId } from '../protocol/request-id.js';
 
 /** Version 20 adds topic migration. Version 21 adds only schema features that this client does not use. */
 const PROTOCOL_VERSION = 20;
@@ -60,7 +61,7 @@ export interface WatcherSide {
 }
 
 type BodyWithoutRequestId<N extends CommandName> = Omit<CommandBody<N>, 'requestId'>;
-type RequestName = { [N in CommandName]: CommandBody<N> extends { requestId: number } ? N : never }[CommandName];
+type RequestName = { [N in CommandName]: CommandBody<N> extends { requestId: RequestId } ? N : never }[CommandName];
 
 export interface BrokerAddress {
   /** Where to connect. */
@@ -354,7 +355,7 @@ export class Connection {
 
   /** Settles a pending request. An `error` field rejects it; lookup results are checked by the caller. */
   #answer(command: Command): void {
-    const { requestId, error, message } = command.body as { requestId?: number; error?: number; message?: string };
+    const { requestId, error, message } = command.body as { requestId?: RequestId; error?: number; message?: string };
     if (requestId === undefined) return;
     const subject = this.#requests.subjectOf(requestId);
     if (subject === undefined) return; // A late or unsolicited response.

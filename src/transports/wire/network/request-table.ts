@@ -2,6 +2,7 @@
 import { TransportError } from '../../../core/base/errors.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
 import type { Command } from '../protocol/commands.js';
+import type { RequestId } from '../protocol/request-id.js';
 
 interface Waiting {
   readonly subject: string;
@@ -13,7 +14,7 @@ interface Waiting {
 
 export class RequestTable {
   readonly #clock: Clock;
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #waiting = new Map<RequestId, Waiting>();
   #lastId = 0;
 
   constructor(clock: Clock) {
@@ -30,7 +31,7 @@ export class RequestTable {
    * @param queued called if the broker queues the request.
    * @throws TransportError CALL_TIMED_OUT, or the error passed to `failAll`.
    */
-  wait(id: number, subject: string, timeoutMs: number, queued?: () => void): Promise<Command> {
+  wait(id: RequestId, subject: string, timeoutMs: number, queued?: () => void): Promise<Command> {
     return new Promise((resolve, reject) => {
       const timer = this.#clock.setTimer(timeoutMs, () => {
         const text = `${subject}: timed out after ${timeoutMs} ms; the broker may still have processed it`;
@@ -41,22 +42,22 @@ export class RequestTable {
   }
 
   /** The request's description, or undefined if it is not pending. */
-  subjectOf(id: number): string | undefined {
+  subjectOf(id: RequestId): string | undefined {
     return this.#waiting.get(id)?.subject;
   }
 
   /** Cancels the timeout of a request that the broker has queued indefinitely. */
-  queued(id: number): void {
+  queued(id: RequestId): void {
     const waiting = this.#waiting.get(id);
     waiting?.timer.cancel();
     waiting?.queued?.();
   }
 
-  answer(id: number, answer: Command): void {
+  answer(id: RequestId, answer: Command): void {
     this.#take(id)?.resolve(answer);
   }
 
-  fail(id: number, error: Error): void {
+  fail(id: RequestId, error: Error): void {
     this.#take(id)?.reject(error);
   }
 
@@ -64,7 +65,7 @@ export class RequestTable {
     for (const id of [...this.#waiting.keys()]) this.fail(id, error);
   }
 
-  #take(id: number): Waiting | undefined {
+  #take(id: RequestId): Waiting | undefined {
     const waiting = this.#waiting.get(id);
     this.#waiting.delete(id);
     waiting?.timer.cancel();

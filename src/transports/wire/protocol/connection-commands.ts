@@ -1,6 +1,7 @@
 // Connection and lookup commands.
-import { bool, bytes, int32, long, messageType, optional, repeated, required, string, uint32 } from './message-type.js';
+import { bool, bytes, int32, messageType, optional, repeated, required, string, uint32 } from './message-type.js';
 import { KEY_VALUE } from './message-metadata.js';
+import { requestId } from './request-id.js';
 
 const FEATURE_FLAGS = messageType('FeatureFlags', {
   supportsAuthRefresh: optional(1, bool),
@@ -35,12 +36,12 @@ export const COMMANDS_ON_CONNECTION = {
       featureFlags: optional(4, FEATURE_FLAGS),
     }),
   },
-  SUCCESS: { number: 13, body: messageType('SUCCESS', { requestId: required(1, long) }) },
+  SUCCESS: { number: 13, body: messageType('SUCCESS', { requestId: required(1, requestId) }) },
   /** A request id of -1 is about the connection itself. */
   ERROR: {
     number: 14,
     body: messageType('ERROR', {
-      requestId: required(1, long),
+      requestId: required(1, requestId),
       error: required(2, int32),
       message: required(3, string),
     }),
@@ -51,7 +52,7 @@ export const COMMANDS_ON_CONNECTION = {
     number: 21,
     body: messageType('PARTITIONED_METADATA', {
       topic: required(1, string),
-      requestId: required(2, long),
+      requestId: required(2, requestId),
       metadataAutoCreationEnabled: optional(6, bool),
     }),
   },
@@ -59,7 +60,7 @@ export const COMMANDS_ON_CONNECTION = {
     number: 22,
     body: messageType('PARTITIONED_METADATA_RESPONSE', {
       partitions: optional(1, uint32),
-      requestId: required(2, long),
+      requestId: required(2, requestId),
       /** 0 success, 1 failed. */
       response: optional(3, int32),
       error: optional(4, int32),
@@ -70,7 +71,7 @@ export const COMMANDS_ON_CONNECTION = {
     number: 23,
     body: messageType('LOOKUP', {
       topic: required(1, string),
-      requestId: required(2, long),
+      requestId: required(2, requestId),
       authoritative: optional(3, bool),
       advertisedListenerName: optional(7, string),
       properties: repeated(8, KEY_VALUE),
@@ -83,7 +84,7 @@ export const COMMANDS_ON_CONNECTION = {
       brokerServiceUrlTls: optional(2, string),
       /** 0 redirect, 1 connect, 2 failed. */
       response: optional(3, int32),
-      requestId: required(4, long),
+      requestId: required(4, requestId),
       authoritative: optional(5, bool),
       error: optional(6, int32),
       message: optional(7, string),

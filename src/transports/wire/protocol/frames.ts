@@ -32,6 +32,16 @@ export function encodeCommand<N extends CommandName>(name: N, body: CommandBody<
 /** Encodes a SEND frame with its checksum. It can be resent unchanged on another connection. */
 export function encodeSend(send: CommandBody<'SEND'>, metadata: MessageMetadata, payload: Uint8Array): Buffer {
   beginFrame('SEND', send);
+  return endWithEntry(metadata, payload);
+}
+
+/** Encodes a MESSAGE frame with its checksum. */
+export function encodeMessage(message: CommandBody<'MESSAGE'>, metadata: MessageMetadata, payload: Uint8Array): Buffer {
+  beginFrame('MESSAGE', message);
+  return endWithEntry(metadata, payload);
+}
+
+function endWithEntry(metadata: MessageMetadata, payload: Uint8Array): Buffer {
   writer.uint16BE(CHECKSUM_MARK);
   const checksumAt = writer.length;
   writer.uint32BE(0);

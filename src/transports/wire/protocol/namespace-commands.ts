@@ -1,11 +1,12 @@
 // Commands for listing and watching a namespace's topics, and for cluster migration.
 import { bool, int32, long, messageType, optional, repeated, required, string } from './message-type.js';
+import { requestId } from './request-id.js';
 
 export const COMMANDS_ON_NAMESPACE = {
   GET_TOPICS_OF_NAMESPACE: {
     number: 32,
     body: messageType('GET_TOPICS_OF_NAMESPACE', {
-      requestId: required(1, long),
+      requestId: required(1, requestId),
       namespace: required(2, string),
       /** 0 persistent, 1 non-persistent, 2 all. */
       mode: optional(3, int32),
@@ -17,7 +18,7 @@ export const COMMANDS_ON_NAMESPACE = {
   GET_TOPICS_OF_NAMESPACE_RESPONSE: {
     number: 33,
     body: messageType('GET_TOPICS_OF_NAMESPACE_RESPONSE', {
-      requestId: required(1, long),
+      requestId: required(1, requestId),
       /** Each partition is listed separately. */
       topics: repeated(2, string),
       filtered: optional(3, bool),
@@ -29,7 +30,7 @@ export const COMMANDS_ON_NAMESPACE = {
   WATCH_TOPIC_LIST: {
     number: 64,
     body: messageType('WATCH_TOPIC_LIST', {
-      requestId: required(1, long),
+      requestId: required(1, requestId),
       watcherId: required(2, long),
       namespace: required(3, string),
       topicsPattern: required(4, string),
@@ -39,7 +40,7 @@ export const COMMANDS_ON_NAMESPACE = {
   WATCH_TOPIC_LIST_SUCCESS: {
     number: 65,
     body: messageType('WATCH_TOPIC_LIST_SUCCESS', {
-      requestId: required(1, long),
+      requestId: required(1, requestId),
       watcherId: required(2, long),
       topics: repeated(3, string),
       topicsHash: required(4, string),
@@ -56,7 +57,7 @@ export const COMMANDS_ON_NAMESPACE = {
   },
   WATCH_TOPIC_LIST_CLOSE: {
     number: 67,
-    body: messageType('WATCH_TOPIC_LIST_CLOSE', { requestId: required(1, long), watcherId: required(2, long) }),
+    body: messageType('WATCH_TOPIC_LIST_CLOSE', { requestId: required(1, requestId), watcherId: required(2, long) }),
   },
   TOPIC_MIGRATED: {
     number: 68,

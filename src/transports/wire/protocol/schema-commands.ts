@@ -1,7 +1,8 @@
-// The Schema message and the GET_SCHEMA command.
+// The Schema message and the schema commands.
 import { KEY_VALUE } from './message-metadata.js';
-import { bytes, int32, long, messageType, optional, repeated, required, string } from './message-type.js';
+import { bytes, int32, messageType, optional, repeated, required, string } from './message-type.js';
 import type { Decoded } from './message-type.js';
+import { requestId } from './request-id.js';
 
 export const SCHEMA = messageType('Schema', {
   name: required(1, string),
@@ -15,7 +16,7 @@ export const COMMANDS_ON_SCHEMA = {
   GET_SCHEMA: {
     number: 34,
     body: messageType('GET_SCHEMA', {
-      requestId: required(1, long),
+      requestId: required(1, requestId),
       topic: required(2, string),
       /** Defaults to the latest version. */
       schemaVersion: optional(3, bytes),
@@ -24,11 +25,28 @@ export const COMMANDS_ON_SCHEMA = {
   GET_SCHEMA_RESPONSE: {
     number: 35,
     body: messageType('GET_SCHEMA_RESPONSE', {
-      requestId: required(1, long),
+      requestId: required(1, requestId),
       errorCode: optional(2, int32),
       errorMessage: optional(3, string),
       schema: optional(4, SCHEMA),
       schemaVersion: optional(5, bytes),
+    }),
+  },
+  GET_OR_CREATE_SCHEMA: {
+    number: 39,
+    body: messageType('GET_OR_CREATE_SCHEMA', {
+      requestId: required(1, requestId),
+      topic: required(2, string),
+      schema: required(3, SCHEMA),
+    }),
+  },
+  GET_OR_CREATE_SCHEMA_RESPONSE: {
+    number: 40,
+    body: messageType('GET_OR_CREATE_SCHEMA_RESPONSE', {
+      requestId: required(1, requestId),
+      errorCode: optional(2, int32),
+      errorMessage: optional(3, string),
+      schemaVersion: optional(4, bytes),
     }),
   },
 } as const;

@@ -3,6 +3,7 @@ import { bits64, bool, bytes, double, int32, long, messageType, nearestLong } fr
 import { optional, repeated, required, string, uint32 } from './message-type.js';
 import { KEY_VALUE, MESSAGE_ID_DATA } from './message-metadata.js';
 import { SCHEMA } from './schema-commands.js';
+import { requestId } from './request-id.js';
 
 const KEY_SHARED_META = messageType('KeySharedMeta', {
   /** 0 auto split, 1 sticky (uses `hashRanges`). */
@@ -17,7 +18,7 @@ const PRODUCER_COMMANDS = {
     body: messageType('PRODUCER', {
       topic: required(1, string),
       producerId: required(2, long),
-      requestId: required(3, long),
+      requestId: required(3, requestId),
       producerName: optional(4, string),
       encrypted: optional(5, bool),
       metadata: repeated(6, KEY_VALUE),
@@ -33,7 +34,7 @@ const PRODUCER_COMMANDS = {
   PRODUCER_SUCCESS: {
     number: 17,
     body: messageType('PRODUCER_SUCCESS', {
-      requestId: required(1, long),
+      requestId: required(1, requestId),
       producerName: required(2, string),
       /** The last id used under this producer name. Other clients can exceed 2^53-1. */
       lastSequenceId: optional(3, nearestLong),
@@ -77,7 +78,7 @@ const PRODUCER_COMMANDS = {
     body: messageType('CLOSE_PRODUCER', {
       producerId: required(1, long),
       /** -1 if the broker initiates the close. It expects no response. */
-      requestId: required(2, long),
+      requestId: required(2, requestId),
       assignedBrokerServiceUrl: optional(3, string),
       assignedBrokerServiceUrlTls: optional(4, string),
     }),
@@ -92,7 +93,7 @@ const CONSUMER_COMMANDS = {
       subscription: required(2, string),
       subType: required(3, int32),
       consumerId: required(4, long),
-      requestId: required(5, long),
+      requestId: required(5, requestId),
       consumerName: optional(6, string),
       priorityLevel: optional(7, int32),
       durable: optional(8, bool),
@@ -129,7 +130,7 @@ const CONSUMER_COMMANDS = {
       validationError: optional(4, int32),
       txnidLeastBits: optional(6, bits64),
       txnidMostBits: optional(7, bits64),
-      requestId: optional(8, long),
+      requestId: optional(8, requestId),
     }),
   },
   ACK_RESPONSE: {
@@ -140,7 +141,7 @@ const CONSUMER_COMMANDS = {
       txnidMostBits: optional(3, bits64),
       error: optional(4, int32),
       message: optional(5, string),
-      requestId: optional(6, long),
+      requestId: optional(6, requestId),
     }),
   },
   /** The client must not send zero permits, or any permits before SUBSCRIBE succeeds. */
@@ -152,7 +153,7 @@ const CONSUMER_COMMANDS = {
     number: 12,
     body: messageType('UNSUBSCRIBE', {
       consumerId: required(1, long),
-      requestId: required(2, long),
+      requestId: required(2, requestId),
       force: optional(3, bool),
     }),
   },
@@ -161,7 +162,7 @@ const CONSUMER_COMMANDS = {
     body: messageType('CLOSE_CONSUMER', {
       consumerId: required(1, long),
       /** -1 if the broker initiates the close. It expects no response. */
-      requestId: required(2, long),
+      requestId: required(2, requestId),
       assignedBrokerServiceUrl: optional(3, string),
       assignedBrokerServiceUrlTls: optional(4, string),
     }),
@@ -188,12 +189,12 @@ const CONSUMER_COMMANDS = {
   },
   CONSUMER_STATS: {
     number: 25,
-    body: messageType('CONSUMER_STATS', { requestId: required(1, long), consumerId: required(4, long) }),
+    body: messageType('CONSUMER_STATS', { requestId: required(1, requestId), consumerId: required(4, long) }),
   },
   CONSUMER_STATS_RESPONSE: {
     number: 26,
     body: messageType('CONSUMER_STATS_RESPONSE', {
-      requestId: required(1, long),
+      requestId: required(1, requestId),
       errorCode: optional(2, int32),
       errorMessage: optional(3, string),
       msgRateOut: optional(4, double),
@@ -211,20 +212,20 @@ const CONSUMER_COMMANDS = {
     number: 28,
     body: messageType('SEEK', {
       consumerId: required(1, long),
-      requestId: required(2, long),
+      requestId: required(2, requestId),
       messageId: optional(3, MESSAGE_ID_DATA),
       messagePublishTime: optional(4, long),
     }),
   },
   GET_LAST_MESSAGE_ID: {
     number: 29,
-    body: messageType('GET_LAST_MESSAGE_ID', { consumerId: required(1, long), requestId: required(2, long) }),
+    body: messageType('GET_LAST_MESSAGE_ID', { consumerId: required(1, long), requestId: required(2, requestId) }),
   },
   GET_LAST_MESSAGE_ID_RESPONSE: {
     number: 30,
     body: messageType('GET_LAST_MESSAGE_ID_RESPONSE', {
       lastMessageId: required(1, MESSAGE_ID_DATA),
-      requestId: required(2, long),
+      requestId: required(2, requestId),
       consumerMarkDeletePosition: optional(3, MESSAGE_ID_DATA),
     }),
   },

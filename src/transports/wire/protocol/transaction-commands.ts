@@ -1,9 +1,10 @@
 // Transaction coordinator commands.
 import { bits64, int32, long, messageType, optional, repeated, required, string } from './message-type.js';
+import { requestId } from './request-id.js';
 
 /** A transaction id has 128 bits. The upper 64 identify its coordinator. */
 const transactionFields = {
-  requestId: required(1, long),
+  requestId: required(1, requestId),
   txnidLeastBits: optional(2, bits64),
   txnidMostBits: optional(3, bits64),
 } as const;
@@ -13,12 +14,12 @@ const ANSWER_FIELDS = { ...transactionFields, error: optional(4, int32), message
 export const COMMANDS_ON_TRANSACTIONS = {
   TC_CLIENT_CONNECT_REQUEST: {
     number: 62,
-    body: messageType('TC_CLIENT_CONNECT_REQUEST', { requestId: required(1, long), tcId: required(2, long) }),
+    body: messageType('TC_CLIENT_CONNECT_REQUEST', { requestId: required(1, requestId), tcId: required(2, long) }),
   },
   TC_CLIENT_CONNECT_RESPONSE: {
     number: 63,
     body: messageType('TC_CLIENT_CONNECT_RESPONSE', {
-      requestId: required(1, long),
+      requestId: required(1, requestId),
       error: optional(2, int32),
       message: optional(3, string),
     }),
@@ -26,7 +27,7 @@ export const COMMANDS_ON_TRANSACTIONS = {
   NEW_TXN: {
     number: 50,
     body: messageType('NEW_TXN', {
-      requestId: required(1, long),
+      requestId: required(1, requestId),
       /** In milliseconds, despite the name. */
       txnTtlSeconds: optional(2, long),
       tcId: optional(3, long),

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net';
 import type { Command, CommandBody, CommandName } from '../../../../src/transports/wire/protocol/commands.js';
 import { FrameReader } from '../../../../src/transports/wire/protocol/frame-reader.js';
 import { decodeFrame, encodeCommand } from '../../../../src/transports/wire/protocol/frames.js';
+import type { RequestId } from '../../../../src/transports/wire/protocol/request-id.js';
 
 const MAX_FRAME_BYTES = 10_000_000;
 
@@ -45,9 +46,12 @@ export class RawConnection {
   }
 
   /** Sends a request and gives what answers it. */
-  async ask<N extends CommandName>(name: N, body: CommandBody<N> & { readonly requestId: number }): Promise<Command> {
+  async ask<N extends CommandName>(
+    name: N,
+    body: CommandBody<N> & { readonly requestId: RequestId },
+  ): Promise<Command> {
     this.send(name, body);
-    return this.#first((command) => (command.body as { requestId?: number }).requestId === body.requestId);
+    return this.#first((command) => (command.body as { requestId?: RequestId }).requestId === body.requestId);
   }
 
   /** The `count`-th command of that name. */

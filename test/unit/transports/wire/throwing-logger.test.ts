@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { TOPIC, never, section, startClient, textOf } from '../../../support/fakes/scripted-consumer.js';
 import { messageFrame } from '../../../support/fakes/wire-server.js';
 import type { Script } from '../../../support/fakes/wire-server.js';
+import type { RequestId } from '../../../../src/transports/wire/protocol/request-id.js';
 
 const SERVICE_NOT_READY = 6;
 
@@ -20,7 +21,7 @@ it.each([
   ['rejects', rejecting],
 ])('a publisher and a consumer whose logger %s are attached again after a loss', async (_, log) => {
   let refusals = 0;
-  const refuses = (requestId: number, peer: Parameters<NonNullable<Script['PRODUCER']>>[1]): boolean => {
+  const refuses = (requestId: RequestId, peer: Parameters<NonNullable<Script['PRODUCER']>>[1]): boolean => {
     if (refusals === 0) return false;
     refusals -= 1;
     peer.send('ERROR', { requestId, error: SERVICE_NOT_READY, message: 'not now' });

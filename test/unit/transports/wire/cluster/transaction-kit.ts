@@ -8,6 +8,7 @@ import type { WireConsumerOptions, WireOptions } from '../../../../../src/wire.j
 import { startClient, startSubscription } from '../../../../support/fakes/scripted-consumer.js';
 import { SocketClock } from '../../../../support/fakes/wire-server.js';
 import type { Peer, Script, WireServer } from '../../../../support/fakes/wire-server.js';
+import type { RequestId } from '../../../../../src/transports/wire/protocol/request-id.js';
 
 export const COORDINATORS = 'persistent://pulsar/system/transaction_coordinator_assign';
 export const message = (text: string) => ({ payload: Buffer.from(text), properties: {} });
@@ -17,7 +18,7 @@ export const NOT_FOUND = { coordinator: 20, status: 21, conflict: 23, transactio
 export function cluster(more: Script = {}): Script {
   const answer =
     <N extends 'ADD_PARTITION_TO_TXN_RESPONSE' | 'ADD_SUBSCRIPTION_TO_TXN_RESPONSE' | 'END_TXN_RESPONSE'>(name: N) =>
-    ({ requestId }: { readonly requestId: number }, peer: Peer): void =>
+    ({ requestId }: { readonly requestId: RequestId }, peer: Peer): void =>
       peer.send(name, { requestId } as CommandBody<N>);
   return {
     PARTITIONED_METADATA: ({ requestId, topic }, peer) => {
