@@ -97,7 +97,10 @@ export async function runOnRealBroker(
 }
 
 /** Reads up to the last message id that the broker reports. */
-async function readToEnd({ serviceUrl }: SharedPulsar, topic: string): Promise<readonly ReceivedMessage[]> {
+export async function readToEnd(
+  { serviceUrl }: Pick<SharedPulsar, 'serviceUrl'>,
+  topic: string,
+): Promise<readonly ReceivedMessage[]> {
   const client = new WireClient({ serviceUrl });
   try {
     const reader = await client.reader({ topic, start: 'earliest' });

@@ -1,0 +1,118 @@
+// Answers the commands of consumers and readers.
+import { notSupported } from '../broker/base/broker-errors.js';
+import { redeliversSingly } from '../core/message/subscription-spec.js';
+import { partitionOf } from '../core/message/topic-name.js';
+import { connectionLost } from '../transports/wire/network/server-errors.js';
+import type { CommandBody } from '../transports/wire/protocol/commands.js';
+import { acknowledgedIds, seekTarget, wholeEntry } from './message-ids.js';
+import { ServedConsumer } from './served-consumer.js';
+import type { CommandHandlers, Session } from './session.js';
+import { transactionOf } from './transaction-commands.js';
+import type { RequestId } from '../transports/wire/protocol/request-id.js';
+
+export function consumerCommands(session: Session): CommandHandlers {
+  const consumers = new Map<number, ServedConsumer>();
+  session.onClose(() => consumers.forEach((consumer) => consumer.close()));
+  // A command can cross the broker's CLOSE_CONSUMER. It is then ignored, unless the client waits for a response.
+  const connected = (consumerId: number): ServedConsumer | undefined => {
+    const consumer = consumers.get(consumerId);
+    return consumer?.isConnected === true ? consumer : undefined;
+  };
+  const required = (consumerId: number): ServedConsumer => {
+    const consumer = connected(consumerId);
+    if (consumer === undefined) throw connectionLost(`consumer ${consumerId} is not connected; subscribe again`);
+    return consumer;
+  };
+  const confirm = async (requestId: RequestId): Promise<void> => {
+    await session.broker.written();
+    session.send('SUCCESS', { requestId });
+  };
+  const close = ({ consumerId, requestId }: CommandBody<'CLOSE_CONSUMER'>): Promise<void> => {
+    consumers.get(consumerId)?.close();
+    consumers.delete(consumerId);
+    return confirm(requestId);
+  };
+  return {
+    SUBSCRIBE: (request) => {
+      const { consumerId, requestId } = request;
+      if (connected(consumerId) === undefined) consumers.set(consumerId, new ServedConsumer(session, request));
+      return confirm(requestId);
+    },
+    FLOW: ({ consumerId, messagePermits }) => connected(consumerId)?.handle.flow(messagePermits),
+    ACK: async (ack) => {
+      if (ack.requestId === undefined && connected(ack.consumerId) === undefined) return;
+      await acknowledge(required(ack.consumerId), ack);
+      if (ack.requestId !== undefined) session.send('ACK_RESPONSE', ack);
+    },
+    REDELIVER_UNACKNOWLEDGED_MESSAGES: (request) => redeliver(connected(request.consumerId), request),
+    SEEK: (request) => {
+      seek(required(request.consumerId), request);
+      session.send('SUCCESS', request);
+    },
+    GET_LAST_MESSAGE_ID: ({ consumerId, requestId }) =>
+      session.send('GET_LAST_MESSAGE_ID_RESPONSE', lastMessage(required(consumerId), requestId)),
+    CONSUMER_STATS: ({ consumerId, requestId }) =>
+      session.send('CONSUMER_STATS_RESPONSE', consumerStats(required(consumerId), requestId)),
+    UNSUBSCRIBE: (command) => {
+      const { handle, request } = required(command.consumerId);
+      if (command.force === true)
+        session.broker.deleteSubscription(request.topic, request.subscription, { force: true });
+      else handle.unsubscribe();
+      return close(command);
+    },
+    CLOSE_CONSUMER: close,
+  };
+}
+
+async function acknowledge({ handle, request }: ServedConsumer, ack: CommandBody<'ACK'>): Promise<void> {
+  const transaction = transactionOf(ack);
+  const ids = (ack.messageId ?? []).flatMap((id) => acknowledgedIds(id, handle.batchSizeOf(id)));
+  if (ack.ackType === 0)
+    return transaction === undefined ? handle.acknowledge(ids) : handle.acknowledgeIn(transaction, ids);
+  const last = ids.at(-1);
+  // Pulsar ignores a cumulative acknowledgement on Shared and Key_Shared.
+  if (last === undefined || redeliversSingly(request.type)) return;
+  await (transaction === undefined
+    ? handle.acknowledgeCumulative(last)
+    : handle.acknowledgeCumulativeIn(transaction, last));
+}
+
+function redeliver(
+  consumer: ServedConsumer | undefined,
+  request: CommandBody<'REDELIVER_UNACKNOWLEDGED_MESSAGES'>,
+): void {
+  if (consumer === undefined) return;
+  const { messageIds = [], consumerEpoch } = request;
+  if (consumerEpoch !== undefined) consumer.epoch = Math.max(consumerEpoch, consumer.epoch ?? 0);
+  if (messageIds.length === 0) consumer.handle.redeliverAll();
+  else consumer.handle.redeliver(messageIds.map(wholeEntry));
+}
+
+function seek(consumer: ServedConsumer, { messageId, messagePublishTime }: CommandBody<'SEEK'>): void {
+  if (messageId !== undefined) consumer.handle.seek(seekTarget(messageId));
+  else if (messagePublishTime !== undefined) consumer.handle.seek(new Date(messagePublishTime));
+  else throw notSupported('SEEK needs a message id or a publish time');
+  // Clients expect CLOSE_CONSUMER before the response.
+  consumer.disconnected();
+}
+
+function lastMessage({ handle }: ServedConsumer, requestId: RequestId): CommandBody<'GET_LAST_MESSAGE_ID_RESPONSE'> {
+  const { lastReadable, markDelete } = handle.positions();
+  const batchIndex = handle.batchSizeOf(lastReadable) - 1;
+  const lastMessageId = { ...lastReadable, partition: partitionOf(handle.topic), batchIndex };
+  return { requestId, lastMessageId, consumerMarkDeletePosition: markDelete };
+}
+
+function consumerStats(consumer: ServedConsumer, requestId: RequestId): CommandBody<'CONSUMER_STATS_RESPONSE'> {
+  const { consumerName } = consumer.request;
+  const subscription = consumer.stats();
+  const own = subscription?.consumers.find(({ name }) => name === consumerName);
+  return {
+    requestId,
+    consumerName,
+    availablePermits: own?.permits,
+    unackedMessages: own?.unacked,
+    blockedConsumerOnUnackedMsgs: own?.blocked,
+    msgBacklog: subscription?.backlog,
+  };
+}

@@ -1,0 +1,60 @@
+// Registers schemas, assigns their versions and answers schema requests.
+import { createHash } from 'node:crypto';
+import type { EmbeddedBroker } from '../broker/embedded-broker.js';
+import { TransportError } from '../core/base/errors.js';
+import type { SchemaInfo } from '../core/message/schema-info.js';
+import { schemaIdentity } from '../core/message/schema-info.js';
+import { schemaData, schemaInfoOf } from '../transports/wire/cluster/topic-schema.js';
+import type { SchemaData } from '../transports/wire/protocol/schema-commands.js';
+import type { CommandHandlers, Session } from './session.js';
+
+const versions: WeakMap<SchemaInfo, Buffer> = new WeakMap();
+
+export function schemaCommands(session: Session): CommandHandlers {
+  const { broker } = session;
+  return {
+    GET_SCHEMA: ({ requestId, topic, schemaVersion = new Uint8Array() }) => {
+      const known = broker.schemas.versions(broker.fullName(topic));
+      const schema = schemaVersion.length === 0 ? known.at(-1) : schemaWithVersion(known, schemaVersion);
+      if (schema === undefined)
+        throw new TransportError('TOPIC_NOT_FOUND', `schema not found for topic "${topic}"`, { retriable: false });
+      session.send('GET_SCHEMA_RESPONSE', { requestId, schema: schemaData(schema), schemaVersion: versionOf(schema) });
+    },
+    GET_OR_CREATE_SCHEMA: ({ requestId, topic, schema }) =>
+      session.send('GET_OR_CREATE_SCHEMA_RESPONSE', {
+        requestId,
+        schemaVersion: registerSchema(broker, topic, schema),
+      }),
+  };
+}
+
+/** Returns undefined for the types that Pulsar does not register. */
+export function declaredSchema(data: SchemaData | undefined): SchemaInfo | undefined {
+  const schema = data && schemaInfoOf(data);
+  return schema?.type === 'bytes' || schema?.type === 'auto-consume' ? undefined : schema;
+}
+
+/** Returns the schema's version, which is empty without a schema. @throws TransportError SCHEMA_INCOMPATIBLE */
+export function registerSchema(broker: EmbeddedBroker, topic: string, data: SchemaData | undefined): Uint8Array {
+  const schema = declaredSchema(data);
+  if (schema === undefined) return new Uint8Array();
+  broker.schemas.register(broker.fullName(topic), schema);
+  return versionOf(schema);
+}
+
+/**
+ * A version is a 48-bit hash of the schema. A counter would change meaning at a restart, because the broker restores
+ * only the schemas of stored messages, and clients cache schemas by version.
+ */
+export function versionOf(schema: SchemaInfo): Buffer {
+  let version = versions.get(schema);
+  if (version === undefined) {
+    version = createHash('sha256').update(schemaIdentity(schema)).digest().subarray(0, 8).fill(0, 0, 2);
+    versions.set(schema, version);
+  }
+  return version;
+}
+
+export function schemaWithVersion(known: readonly SchemaInfo[], version: Uint8Array): SchemaInfo | undefined {
+  return known.find((schema) => versionOf(schema).equals(version));
+}
