@@ -66,7 +66,7 @@ function textOf(handlers: readonly HandlerExplanation[]): string {
 }
 
 /** The transport is unknown, so assume that it supports every handler option. */
-const ANY_TRANSPORT: HandlersContext['transport'] = {
+export const ANY_TRANSPORT: HandlersContext['transport'] = {
   name: 'any',
   capabilities: new Set<Capability>([
     'delayed-delivery',

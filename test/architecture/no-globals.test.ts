@@ -56,6 +56,8 @@ it('no file outside src/system uses a global that ports stand for', () => {
     globalsIn(syntaxOf(path))
       // The fake clock lets promises settle between two timers, and that takes a turn of the real event loop.
       .filter((use) => !(path.startsWith('src/testing/') && use.startsWith('setImmediate ')))
+      // These two files connect the command to its process.
+      .filter((use) => !(/^src\/cli\/(bin|dev-address)\.ts$/.test(path) && use.startsWith('process ')))
       .map((use) => `${path}: ${use}`),
   );
 

@@ -85,21 +85,31 @@ async function sourceProblem(
   codec: Codec,
   { transport, logger }: Services,
 ): Promise<string | undefined> {
-  // A custom codec may understand any format.
-  if (codec.pulsar === undefined && codec !== jsonCodec && codec !== textCodec) return undefined;
+  if (isCustom(codec)) return undefined;
   const schema = await transport.schemaOf?.(topic);
   if (schema === undefined) return undefined;
-  const problem = `the ${codec.name} codec cannot read the ${schema.type} schema of ${topic}`;
   if (codec === jsonCodec && schema.type === 'string')
     logger.warn('topic has a string schema; unless its strings are JSON, use stringCodec from pulsework/schemas', {
       topic,
     });
-  if (codec.pulsar === undefined) return mayBeText(schema) ? undefined : `${problem}; ${remedy(codec, schema)}`;
+  const problem = readProblem(topic, codec, schema);
+  return problem && `${problem}; ${remedy(codec, schema)}`;
+}
+
+/** A custom codec may understand any format. */
+function isCustom(codec: Codec): boolean {
+  return codec.pulsar === undefined && codec !== jsonCodec && codec !== textCodec;
+}
+
+/** Why the codec cannot read payloads of this schema, or undefined if it can. */
+export function readProblem(topic: string, codec: Codec, schema: SchemaInfo): string | undefined {
+  const problem = `the ${codec.name} codec cannot read the ${schema.type} schema of ${topic}`;
+  if (codec.pulsar === undefined) return isCustom(codec) || mayBeText(schema) ? undefined : problem;
   try {
     codec.pulsar.decoderFor(schema);
     return undefined;
   } catch (error) {
-    return `${problem}: ${toError(error).message}; ${remedy(codec, schema)}`;
+    return `${problem}: ${toError(error).message}`;
   }
 }
 
@@ -123,7 +133,7 @@ function mayBeText(schema: SchemaInfo): boolean {
   return isSeparated && mayBeText(value);
 }
 
-function remedy(codec: Codec, registered: SchemaInfo | undefined): string {
+export function remedy(codec: Codec, registered: SchemaInfo | undefined): string {
   if (registered === undefined || registered.type === codec.pulsar?.schema?.type) return EVOLVE;
   const { type } = registered;
   const other = /^(string|boolean|int\d+|float|double)$/.test(type) ? `${type}Codec` : 'autoCodec()';

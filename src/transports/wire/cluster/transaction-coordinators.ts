@@ -12,7 +12,7 @@ import { outcomeUnknown, transactionsUnavailable } from '../../../transactions/t
 import type { WireContext } from './wire-context.js';
 
 /** The broker that owns partition N of this topic runs coordinator N. */
-const COORDINATOR_TOPIC = 'persistent://pulsar/system/transaction_coordinator_assign';
+export const COORDINATOR_TOPIC = 'persistent://pulsar/system/transaction_coordinator_assign';
 const ACTIONS = { commit: 0, abort: 1 } as const;
 /** Part of the broker's InvalidTxnStatus message. COMMITTING and ABORTING are already irreversible. */
 const NAMED_STATUS = /but it is in (COMMIT|ABORT)\w+ status/;

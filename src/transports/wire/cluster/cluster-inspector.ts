@@ -1,0 +1,67 @@
+// Questions about a cluster that create no topic, subscription or transaction.
+import { TransportError } from '../../../core/base/errors.js';
+import { getJson } from '../network/broker-http.js';
+import { retryTransient } from '../network/retry-transient.js';
+import { hostPortText } from '../network/service-url.js';
+import { COORDINATOR_TOPIC } from './transaction-coordinators.js';
+import type { WireContext } from './wire-context.js';
+
+export class ClusterInspector {
+  readonly #context: WireContext;
+
+  constructor(context: WireContext) {
+    this.#context = context;
+  }
+
+  get hasCredentials(): boolean {
+    return this.#context.options.authentication !== undefined;
+  }
+
+  /** The `adminUrl` option, or an HTTP service URL. */
+  get adminUrl(): string | undefined {
+    const { options, pool } = this.#context;
+    const { tls, hosts: [host] } = options.serviceUrl;
+    return options.adminUrl ?? (pool.discovery && host && `${tls ? 'https' : 'http'}://${hostPortText(host)}`);
+  }
+
+  /** Connects once, without retries. @param topics needed to find a broker through an HTTP service URL. */
+  async connect(topics: Iterable<string>): Promise<void> {
+    for (const topic of topics) this.#context.pool.discovery?.note(topic);
+    await this.#context.pool.toService();
+  }
+
+  /** Connects to the address that the topic's broker advertises. */
+  async connectToOwner(topic: string): Promise<void> {
+    await retryTransient(() => this.#context.lookup.connectionFor(topic), this.#context.options);
+  }
+
+  /** Undefined if the broker is too old to answer without creating the topic. @throws TransportError NOT_ALLOWED */
+  async exists(topic: string): Promise<boolean | undefined> {
+    const { pool, options } = this.#context;
+    pool.discovery?.note(topic);
+    const { features } = await retryTransient(() => pool.toService(), options);
+    if (features.supportsGetPartitionedMetadataWithoutAutoCreation !== true) return undefined;
+    return (await this.#partitions(topic)) !== undefined;
+  }
+
+  async transactionCoordinators(): Promise<number> {
+    return (await this.#partitions(COORDINATOR_TOPIC)) ?? 0;
+  }
+
+  /** Reads a resource below `/admin/v2/`. @throws HttpStatusError, or the error of a failed request. */
+  admin(path: string): Promise<unknown> {
+    const { options } = this.#context;
+    const url = new URL(`${this.adminUrl?.replace(/\/$/, '')}/admin/v2/${path}`);
+    const timeout = new AbortController();
+    const timer = options.clock.setTimer(options.requestTimeoutMs, () => timeout.abort());
+    return getJson(url, options, timeout.signal).finally(() => timer.cancel());
+  }
+
+  #partitions(topic: string): Promise<number | undefined> {
+    const { lookup, options } = this.#context;
+    return retryTransient(() => lookup.partitionsNow(topic), options).catch((error: unknown) => {
+      if (error instanceof TransportError && error.code === 'TOPIC_NOT_FOUND') return undefined;
+      throw error;
+    });
+  }
+}
