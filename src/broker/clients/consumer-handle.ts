@@ -54,6 +54,12 @@ export class ConsumerHandle {
     return log.entryAt(log.positionOf(ledgerId, entryId) ?? -1)?.batchSize ?? 0;
   }
 
+  /** Whether this is an acknowledged message of a batch that still has unacknowledged messages. */
+  isAcknowledgedInBatch({ ledgerId, entryId, batchIndex }: MessageId): boolean {
+    const position = this.#broker.log.positionOf(ledgerId, entryId) ?? -1;
+    return batchIndex >= 0 && this.#subscription.cursor.unackedOf(position)?.has(batchIndex) === false;
+  }
+
   /** Returns the topic's last deliverable entry and the mark-delete position. An entry id of -1 means none. */
   positions(): { readonly lastReadable: EntryId; readonly markDelete: EntryId } {
     const { log } = this.#broker;
