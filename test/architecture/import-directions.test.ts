@@ -64,9 +64,12 @@ const RULES: Readonly<Record<string, Rule>> = {
     parts: ['src/transports/wire', 'src/broker', 'src/system', 'src/ports', 'src/core'],
     packages: ['node:'],
   },
-  'src/operations': { parts: BELOW_OPERATIONS, packages: [SCHEMA, 'node:'] },
+  'src/operations': { parts: BELOW_OPERATIONS, packages: [SCHEMA, 'lossless-json', 'node:'] },
   'src/operations.ts': { parts: ['src/operations'], packages: [] },
-  'src/cli': { parts: ['src/operations', 'src/dev-server', ...BELOW_OPERATIONS], packages: ['commander', 'node:'] },
+  'src/cli': {
+    parts: ['src/operations', 'src/dev-server', 'src/embedded.ts', 'src/sqlite.ts', ...BELOW_OPERATIONS],
+    packages: ['commander', 'tsx', 'node:'],
+  },
   'src/testing': {
     parts: [
       'src/transports/embedded',

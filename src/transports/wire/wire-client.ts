@@ -3,6 +3,7 @@ import { fullTopicName } from '../../core/message/topic-name.js';
 import { redeliversSingly } from '../../core/message/subscription-spec.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { TransportObserver } from '../../ports/transport.js';
+import { ClusterInspector } from './cluster/cluster-inspector.js';
 import { isTopicMissing } from './cluster/missing-topic.js';
 import { retryTransient } from './network/retry-transient.js';
 import { resolvePublisherOptions } from './producer/publisher-options.js';
@@ -66,6 +67,11 @@ export class WireClient {
   /** Whether `experimentalOrderedNegativeAck` is set. A subscription's state shows whether the broker supports it. */
   get speaksOrderedNegativeAck(): boolean {
     return this.#context.options.experimentalOrderedNegativeAck;
+  }
+
+  /** @internal */
+  get inspector(): ClusterInspector {
+    return new ClusterInspector(this.#context);
   }
 
   /** One problem for each of these key names that `encryptionKeys` lacks. */
