@@ -52,7 +52,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
   readonly registered: readonly WorkflowVersion[];
   readonly changes: ActivationParts['changes'];
   readonly ends: EndWatchers;
-  readonly directEvents: DirectEvents = new DirectEvents(this);
+  readonly directEvents: DirectEvents;
   readonly #markers: MarkerPublisher;
   readonly #options: ResolvedWorkflowsOptions;
   readonly #bound: BoundWorkflows;
@@ -89,6 +89,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     this.registered = bound.workflows.map(({ name, options: { version } }) => ({ name, version }));
     this.changes = options.store.changes;
     this.ends = new EndWatchers(this.changes);
+    this.directEvents = new DirectEvents(this, context.publishers);
     this.#markers = new MarkerPublisher(context, this.owner);
     this.#options = options;
     const guard = options.globalGuard ?? context.globalGuard;
@@ -103,11 +104,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     this.#relay = new Relay({
       parts: this,
       stalls: context.stalls,
-      publish: (pending) =>
-        this.directEvents.relay(pending).then(
-          (left) => left && context.publishers.publishAll([left], undefined),
-          (error: unknown) => ({ kind: 'passing', error: toError(error), topic: pending.topic }),
-        ),
+      publish: (pending) => this.directEvents.relay(pending),
     });
     const { names } = this;
     this.#counts = new WorkflowCounts({

@@ -26,6 +26,9 @@ export interface PublishersParts {
   readonly audience?: Audience | undefined;
 }
 
+/** Delivers a message without the broker. Returns false if the message must be published. Its errors are transient. */
+export type LocalDelivery = (request: PublishRequest) => Promise<boolean>;
+
 export class Publishers {
   /** Pass this to `encodeMessage`. */
   readonly audience: Audience | undefined;
@@ -73,6 +76,20 @@ export class Publishers {
     return this.#send(publish, publish, observer);
   }
 
+  /** Publishes one message, unless `local` accepts it. Plugins run once, around both routes. */
+  deliverOrPublish(publish: PendingPublish, local: LocalDelivery): Promise<PublishFailure | undefined> {
+    return this.#withPlugins(publish, (request) =>
+      local(request).then(
+        (isDelivered) => (isDelivered ? undefined : this.#send(request, publish, undefined)),
+        (error: unknown) => ({ kind: 'passing', error: toError(error), topic: request.topic }),
+      ),
+    );
+  }
+
+  get hasPlugins(): boolean {
+    return this.#plugins.wrapsPublish;
+  }
+
   /** One sentence for each option that the transport cannot apply. */
   unsupported(options: ProducerOptions | undefined): readonly string[] {
     return unsupportedOptions(this.#transport, options);
@@ -96,20 +113,19 @@ export class Publishers {
     where: InTransaction | undefined,
   ): Promise<PublishFailure | undefined> {
     return this.#plugins.wrapsPublish
-      ? this.#publishWithPlugins(publish, observer, where)
+      ? this.#withPlugins(publish, (request) => this.#send(request, publish, observer, where))
       : this.#send(publish, publish, observer, where);
   }
 
   /** The message must not count as sent if a plugin skips `next`, does not await it or swallows its error. */
-  async #publishWithPlugins(
+  async #withPlugins(
     publish: PendingPublish,
-    observer: RunObserver | undefined,
-    where: InTransaction | undefined,
+    deliver: (request: PublishRequest) => Promise<PublishFailure | undefined>,
   ): Promise<PublishFailure | undefined> {
     let sending: Promise<void> | undefined;
     let failure: PublishFailure | undefined;
     const send = this.#plugins.wrapPublish((request) => {
-      sending = this.#send(request, publish, observer, where).then((result) => {
+      sending = deliver(request).then((result) => {
         failure = result;
         if (result !== undefined) throw result.error;
       });
@@ -118,9 +134,9 @@ export class Publishers {
     });
     try {
       await send({ topic: publish.topic, message: publish.message });
-      await sending;
-      if (publish.receipt === undefined)
+      if (sending === undefined)
         throw new Error('a plugin did not publish the message; aroundPublish must call next()');
+      await sending;
       return undefined;
     } catch (error) {
       return failure !== undefined && error === failure.error ? failure : { kind: 'own-code', error: toError(error) };

@@ -9,6 +9,7 @@ import type { InTransaction } from '../../ports/transaction.js';
 import { encodeMessage } from '../base/message-encoder.js';
 import type { PendingPublish } from '../state/pending-settlement.js';
 import { rememberOutage } from '../base/publish-failure.js';
+import type { PublishFailure } from '../base/publish-failure.js';
 import type { Publishers } from './publishers.js';
 
 export interface TopicPublisher<In> {
@@ -50,11 +51,16 @@ export function topicPublisher<In>(
       };
       const failure = await parts.publishers.publishAll([pending], undefined, parts.where);
       if (failure === undefined) return pending.receipt as MessageId;
-      rememberOutage(failure);
-      const isRejected = failure.kind === 'refused' || failure.kind === 'destination';
-      throw isRejected && !isRefusal(failure.error) ? refused(name, failure.error) : failure.error;
+      throw publishError(name, failure);
     },
   };
+}
+
+/** Returns the error to throw to the caller of a failed publish. */
+export function publishError(topic: string, failure: PublishFailure): Error {
+  rememberOutage(failure);
+  const isRejected = failure.kind === 'refused' || failure.kind === 'destination';
+  return isRejected && !isRefusal(failure.error) ? refused(topic, failure.error) : failure.error;
 }
 
 function isRefusal(error: Error): boolean {

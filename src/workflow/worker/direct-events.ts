@@ -1,5 +1,10 @@
 // Stores events without sending them through the broker, which could drop them.
+import { jsonCodec } from '../../core/message/codec.js';
 import type { MessageProperties } from '../../core/message/properties.js';
+import type { PublishRequest } from '../../ports/plugin.js';
+import type { PublishFailure } from '../../runtime/base/publish-failure.js';
+import type { Publishers } from '../../runtime/publish/publishers.js';
+import { publishError } from '../../runtime/publish/topic-publisher.js';
 import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
 import type { EventMessage } from '../events/event-message.js';
 import { EVENT_SUBSCRIPTION, eventTopicName, parsedEvent } from '../events/event-message.js';
@@ -9,10 +14,17 @@ import { isStoreDown, storeEvent } from './event-intake.js';
 
 type Parts = IntakeParts & Pick<ActivationParts, 'outgoing' | 'names'>;
 
+interface AddressedEvent {
+  readonly name: string;
+  readonly event: EventMessage;
+}
+
 export class DirectEvents {
   readonly #parts: Parts;
+  readonly #publishers: Publishers;
 
-  constructor(parts: Parts) {
+  constructor(parts: Parts, publishers: Publishers) {
+    this.#publishers = publishers;
     this.#parts = parts;
   }
 
@@ -27,27 +39,66 @@ export class DirectEvents {
     return result.kind === 'stored';
   }
 
-  /** Stores an outgoing message if it is an event between a parent and a child. Returns what remains to be published. */
-  async relay(pending: PendingPublish): Promise<PendingPublish | undefined> {
-    const { outgoing, names, telemetry } = this.#parts;
-    const prefix = outgoing.fullName(eventTopicName(''));
-    const event = pending.topic.startsWith(prefix) ? parsedEvent(pending.message.payload) : undefined;
-    if (event === undefined || (event.parent === undefined && event.kind !== 'child-ended')) return pending;
-    const name = pending.topic.slice(prefix.length);
+  /** Whether a caller's events must go through `sendWithPlugins`. */
+  get hasPlugins(): boolean {
+    return this.#publishers.hasPlugins;
+  }
+
+  /**
+   * Passes a caller's event through the publish plugins to `store`. Publishes it instead if `store` returns false, or if
+   * a plugin has changed its topic or encoding.
+   * @throws the errors of `publish`
+   */
+  async sendWithPlugins(
+    name: string,
+    original: EventMessage,
+    store: (event: EventMessage, context: MessageProperties | undefined) => Promise<boolean>,
+  ): Promise<void> {
+    const { outgoing, telemetry } = this.#parts;
+    const topic = outgoing.fullName(eventTopicName(name));
+    const message = { payload: jsonCodec.encode(original), key: original.id, properties: {} };
+    const pending: PendingPublish = { kind: 'message', topic, message, receipt: undefined };
+    const failure = await this.#publishers.deliverOrPublish(pending, async (request) => {
+      const event = request.topic === topic ? parsedEvent(request.message.payload) : undefined;
+      if (event === undefined) return false;
+      // Keep the caller's trace when a plugin adds unrelated properties.
+      const properties = { ...telemetry.contextOf({}), ...request.message.properties };
+      return store(event, telemetry.contextOf(properties, { workflow: name, id: event.id, kind: event.kind }));
+    });
+    if (failure !== undefined) throw publishError(topic, failure);
+  }
+
+  /** Stores an outgoing message if it is an event between a parent and a child, and publishes it otherwise. */
+  relay(pending: PendingPublish): Promise<PublishFailure | undefined> {
+    const original = this.#parentOrChildEvent(pending);
+    if (original === undefined) return this.#publishers.publishAll([pending], undefined);
+    return this.#publishers.deliverOrPublish(
+      { ...pending, initialSubscription: EVENT_SUBSCRIPTION },
+      async (request) => {
+        const addressed = this.hasPlugins ? this.#parentOrChildEvent(request) : original;
+        return addressed !== undefined && this.#storeRelayed(addressed, request.message.properties);
+      },
+    );
+  }
+
+  #parentOrChildEvent({ topic, message }: PublishRequest): AddressedEvent | undefined {
+    const prefix = this.#parts.outgoing.fullName(eventTopicName(''));
+    const event = topic.startsWith(prefix) ? parsedEvent(message.payload) : undefined;
+    if (event === undefined || (event.parent === undefined && event.kind !== 'child-ended')) return undefined;
+    return { name: topic.slice(prefix.length), event };
+  }
+
+  async #storeRelayed({ name, event }: AddressedEvent, properties: MessageProperties): Promise<boolean> {
+    const { names, telemetry } = this.#parts;
     // A child that is not registered here may belong to a service with another store.
-    if (event.kind !== 'start' || names.includes(name)) {
-      const context = telemetry.contextOf(pending.message.properties, {
-        workflow: name,
-        id: event.id,
-        kind: event.kind,
-      });
-      try {
-        if (await this.store(name, event, context)) return undefined;
-      } catch (error) {
-        // The event handler retries and dead-letters an event that only fails by itself.
-        if (await isStoreDown(error, this.#parts)) throw error;
-      }
+    if (event.kind === 'start' && !names.includes(name)) return false;
+    const context = telemetry.contextOf(properties, { workflow: name, id: event.id, kind: event.kind });
+    try {
+      return await this.store(name, event, context);
+    } catch (error) {
+      // The event handler retries and dead-letters an event that only fails by itself.
+      if (await isStoreDown(error, this.#parts)) throw error;
+      return false;
     }
-    return { ...pending, initialSubscription: EVENT_SUBSCRIPTION };
   }
 }
