@@ -2,8 +2,8 @@
 import { PulseworkError } from '../../core/base/errors.js';
 import type { Clock } from '../../ports/clock.js';
 
-/** Also bounds the advisory locks of a transaction, for which PostgreSQL reserves 64 slots by default. */
-const MAX_CALLS = 64;
+/** With larger groups, the worker and the server take turns instead of working in parallel. */
+const MAX_CALLS = 32;
 /** A larger call runs alone, which bounds the size of a statement. */
 const MAX_CALL_CHARACTERS = 64 * 1024;
 /** While this many groups run, new calls accumulate. */

@@ -16,6 +16,7 @@ import type {
   LeaseRequest,
   NewWorkflow,
   OutgoingRequest,
+  RestoredWorkflow,
   TakenOutgoing,
   WorkflowChanges,
   WorkflowEvent,
@@ -25,12 +26,14 @@ import type {
   WorkflowRecord,
   WorkflowSnapshot,
   WorkflowStore,
+  WorkflowStoreCapabilities,
   WorkflowWrite,
   WriteAnswer,
 } from '../../ports/workflow-store.js';
 import { isStill, newState } from '../../ports/workflow-state.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import type { PostgresDatabase } from './postgres-database.js';
+import { deleteStatement, restoreStatement } from './workflow-admin-statements.js';
 import type { WorkflowCall } from './workflow-calls.js';
 import { acquireCall, appendCall, eventText, keyCall, startCall, writeCall } from './workflow-calls.js';
 import type { GroupOperation } from './workflow-group-statements.js';
@@ -46,6 +49,7 @@ const UNIQUE_VIOLATION = '23505';
 export class PostgresWorkflowStore implements WorkflowStore {
   readonly name: string;
   readonly changes: WorkflowChanges;
+  readonly capabilities: WorkflowStoreCapabilities = { updatesAttributes: true, listsNewestFirst: true };
   readonly #database: PostgresDatabase;
   readonly #schema: string;
   readonly #statements: WorkflowStatements;
@@ -129,7 +133,9 @@ export class PostgresWorkflowStore implements WorkflowStore {
 
   async write(key: WorkflowKey, write: WorkflowWrite): Promise<WriteAnswer> {
     const doing = 'writing a workflow';
-    const [written] = await this.#grouped('write', writeCall(key, write));
+    // A separate read is safe, because any change in between makes the write stale.
+    const [current] = write.attributes === undefined ? [] : await this.#grouped('get', keyCall(key));
+    const [written] = await this.#grouped('write', writeCall(key, write, current && String(current['beginning'])));
     if (written !== undefined) return answerOf(write, written);
     const [last] = await this.#query(doing, this.#statements.lastWrite(key));
     // Writes within an epoch are sequential, so a match can only be a retry of the last write.
@@ -199,6 +205,14 @@ export class PostgresWorkflowStore implements WorkflowStore {
     return Number(row?.['purged']);
   }
 
+  async restore(workflow: RestoredWorkflow): Promise<boolean> {
+    return (await this.#query('restoring a workflow', restoreStatement(this.#schema, workflow))).length > 0;
+  }
+
+  async delete(key: WorkflowKey): Promise<boolean> {
+    return (await this.#query('deleting a workflow', deleteStatement(this.#schema, key))).length > 0;
+  }
+
   async #news(keys: readonly WorkflowKey[]): Promise<readonly (WorkflowNews | undefined)[]> {
     const texts = keys.map(workflowKey);
     const rows = await this.#query('watching workflows', this.#statements.news(texts));
@@ -259,5 +273,6 @@ async function run(client: PostgresQuerier, { text, values }: Statement): Promis
 }
 
 function answerOf(write: WorkflowWrite, row: PostgresRow): WriteAnswer {
-  return { writeVersion: write.expectedVersion + 1, released: row['was_released'] === true };
+  const [writeVersion, released] = [write.expectedVersion + 1, row['was_released'] === true];
+  return { writeVersion, released, ...(write.reportsInbox === true && { inboxSeq: Number(row['last_event']) }) };
 }

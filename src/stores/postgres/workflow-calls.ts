@@ -15,7 +15,7 @@ import { keyColumn } from './key-column.js';
 import { attributeText, json, newRow, outgoingKey, workflowKey } from './workflow-rows.js';
 
 /** The optional parts of the write statement. */
-export type WritePart = 'events' | 'continued' | 'outgoing';
+export type WritePart = 'events' | 'continued' | 'outgoing' | 'attributes';
 
 export interface WorkflowCall extends GroupedCall {
   readonly parts?: Readonly<Record<WritePart, boolean>>;
@@ -28,8 +28,7 @@ export function keyCall(workflow: WorkflowKey, fields?: object): WorkflowCall {
 
 export function startCall(state: WorkflowState, nowMs: number): WorkflowCall {
   const columns = Object.entries(newRow(state, nowMs)).map(([name, { value }]) => [name, value] as const);
-  const attributes = Object.entries(state.attributes).map(([name, value]) => attributeText(name, value));
-  return keyCall(state, { ...Object.fromEntries(columns), attributes });
+  return keyCall(state, { ...Object.fromEntries(columns), attributes: attributeTexts(state.attributes) });
 }
 
 export function appendCall(key: WorkflowKey, event: WorkflowEvent, nowMs: number): WorkflowCall {
@@ -52,8 +51,9 @@ export function acquireCall(key: WorkflowKey, request: AcquireRequest): Workflow
   });
 }
 
-export function writeCall(key: WorkflowKey, write: WorkflowWrite): WorkflowCall {
-  const { change, consumed, entries, outgoing, release } = write;
+/** @param beginning the current value of that column, if the write replaces the attributes in it */
+export function writeCall(key: WorkflowKey, write: WorkflowWrite, beginning: string = '{}'): WorkflowCall {
+  const { change, consumed, entries, outgoing, release, attributes } = write;
   const continued = change.status === 'continued';
   const ends = !continued && hasEnded(change.status);
   const call = keyCall(key, {
@@ -65,14 +65,27 @@ export function writeCall(key: WorkflowKey, write: WorkflowWrite): WorkflowCall 
     seen: ends ? undefined : release?.seen,
     wake_ms: ends ? undefined : release?.wakeMs?.toString(),
     ...changedColumns(change, write.nowMs),
+    ...(attributes !== undefined && {
+      beginning: JSON.stringify({ ...(JSON.parse(beginning) as object), attributes }),
+      attributes: attributeTexts(attributes),
+    }),
     ...(outgoing.length > 0 && {
       sender: outgoingKey(key),
       message_ids: outgoing.map(({ messageId }) => keyColumn(messageId)),
       messages: outgoing.map(({ messageId, message }) => JSON.stringify({ messageId, message })),
     }),
   });
-  const parts = { events: ends || consumed.length > 0, continued, outgoing: outgoing.length > 0 };
+  const parts = {
+    events: ends || consumed.length > 0,
+    continued,
+    outgoing: outgoing.length > 0,
+    attributes: attributes !== undefined,
+  };
   return { key: call.key, json: call.json, parts };
+}
+
+function attributeTexts(attributes: WorkflowState['attributes']): readonly string[] {
+  return Object.entries(attributes).map(([name, value]) => attributeText(name, value));
 }
 
 /** The equivalent of `changedState`. */

@@ -12,7 +12,7 @@ import { RECORD_COLUMNS, inboxText, journalText } from './workflow-rows.js';
 export type LockedRows = 'skip' | 'wait';
 export type GroupOperation = 'start' | 'append' | 'acquire' | 'write' | 'inbox' | 'get';
 
-const WRITE_PARTS: readonly WritePart[] = ['events', 'continued', 'outgoing'];
+const WRITE_PARTS: readonly WritePart[] = ['events', 'continued', 'outgoing', 'attributes'];
 /** With `IS NULL`, stale statistics can make the planner read the whole index of unfinished workflows. */
 const IS_UNFINISHED = 'num_nulls(w.ended_ms) = 1';
 
@@ -119,7 +119,7 @@ export class WorkflowGroupStatements {
   #write(locked: LockedRows, parts: readonly WritePart[]): string {
     const fields = `epoch bigint, write_version bigint, entries text, consumed bigint[], seen bigint, wake_ms float8,
       status text, waits text, error text, result text, ended_ms float8, run_started_ms float8, input text, seed text,
-      version bigint, sender text, message_ids text[], messages text[]`;
+      version bigint, sender text, message_ids text[], messages text[], beginning text, attributes text[]`;
     const events = `${this.#events} e WHERE e.workflow = w.number`;
     const handled = `CASE WHEN c.seen IS NOT NULL AND NOT EXISTS (
         SELECT 1 FROM ${events} AND e.event IS NOT NULL AND e.seq > c.seen AND e.seq <> ALL (c.consumed))
@@ -138,6 +138,7 @@ export class WorkflowGroupStatements {
           write_version = w.write_version + 1, last_epoch = w.epoch, was_released = ${releases},
           ${onRelease('owner', 'NULL')}, ${onRelease('until_ms', '0')}, ${onRelease('wake_ms', 'g.wake_ms')}
           ${parts.includes('continued') ? nextRun : ''}
+          ${parts.includes('attributes') ? ', beginning = coalesce(g.beginning, w.beginning)' : ''}
         FROM given g
         WHERE w.number = g.number AND w.epoch = g.epoch AND w.write_version = g.write_version AND ${IS_UNFINISHED}
         RETURNING g.*, w.was_released, w.last_event),
@@ -164,6 +165,11 @@ export class WorkflowGroupStatements {
           remembered AS (UPDATE ${this.#events} e SET event = NULL FROM continued w
             WHERE ${isDone} AND e.event IS NOT NULL AND e.seq > w.edge),
           emptied AS (DELETE FROM ${this.#entries} j USING continued w WHERE j.workflow = w.number)`;
+      case 'attributes':
+        return `unindexed AS (DELETE FROM ${this.#attributes} a USING written w
+            WHERE a.workflow = w.number AND a.attribute <> ALL (w.attributes)),
+          indexed AS (INSERT INTO ${this.#attributes} (attribute, workflow)
+            SELECT a, w.number FROM written w, unnest(w.attributes) a ON CONFLICT DO NOTHING)`;
       case 'outgoing':
         return `sends AS (INSERT INTO ${this.#outgoing} (workflow, key, message_id, message)
           SELECT w.number, w.sender, m.id, m.message

@@ -17,7 +17,7 @@ import type { PostgresRow } from './postgres-client.js';
 export const RECORD_COLUMNS =
   'beginning, version, run, run_started_ms, seed, input, status, waits, result, error, ended_ms, wake_ms';
 
-/** A workflow's immutable fields, stored together in one column. */
+/** The fields that rarely or never change, stored together in one column. */
 type Beginning = Omit<
   WorkflowState,
   'version' | 'run' | 'runStartedMs' | 'seed' | 'input' | 'status' | 'waits' | 'result' | 'error' | 'endedMs'
@@ -63,8 +63,8 @@ export function newRow(
 }
 
 export function recordOf(row: PostgresRow): WorkflowRecord {
-  return {
-    ...(JSON.parse(String(row['beginning'])) as Beginning),
+  // A literal that starts with a spread is several times slower.
+  return Object.assign(JSON.parse(String(row['beginning'])) as Beginning, {
     version: Number(row['version']),
     run: Number(row['run']),
     runStartedMs: Number(row['run_started_ms']),
@@ -76,7 +76,7 @@ export function recordOf(row: PostgresRow): WorkflowRecord {
     ...present('error', row['error'], (text) => JSON.parse(text) as JournalError),
     ...present('endedMs', row['ended_ms'], Number),
     ...present('wakeMs', row['wake_ms'], Number),
-  };
+  });
 }
 
 /** @param row has the columns from `inboxText` and, optionally, `journalText` */

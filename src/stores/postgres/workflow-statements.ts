@@ -72,7 +72,7 @@ export class WorkflowStatements {
 
   /** Finds out whether a rejected write is a retry of one that succeeded. */
   lastWrite(key: WorkflowKey): Statement {
-    const text = `SELECT epoch, write_version, last_epoch, was_released FROM ${this.workflows} WHERE key = $1`;
+    const text = `SELECT epoch, write_version, last_epoch, was_released, last_event FROM ${this.workflows} WHERE key = $1`;
     return { text, values: [workflowKey(key)] };
   }
 
@@ -135,7 +135,9 @@ export class WorkflowStatements {
     return { text, values: [names.map(storedText)] };
   }
 
-  list({ name, status, createdFromMs, createdBeforeMs, after, attributes = {}, limit }: WorkflowFilter): Statement {
+  list(filter: WorkflowFilter): Statement {
+    const { name, status, createdFromMs, createdBeforeMs, after, attributes = {}, limit } = filter;
+    const [beyond, direction] = filter.order === 'newest' ? ['<', 'DESC'] : ['>', 'ASC'];
     const { list: values, put } = new Values();
     const bounds: string[] = [];
     if (name !== undefined) bounds.push(`name = ${put(storedText(name), 'text')}`);
@@ -147,7 +149,7 @@ export class WorkflowStatements {
         put(after.createdMs, 'double precision'),
         ...[after.name, after.id].map((t) => put(storedText(t), 'text')),
       ];
-      bounds.push(`(created_ms, name, id) > (${place.join(', ')})`);
+      bounds.push(`(created_ms, name, id) ${beyond} (${place.join(', ')})`);
     }
     for (const [key, value] of Object.entries(attributes)) {
       const attribute = put(attributeText(key, value), 'text');
@@ -155,7 +157,7 @@ export class WorkflowStatements {
     }
     const where = bounds.length === 0 ? '' : `WHERE ${bounds.join(' AND ')}`;
     const text = `SELECT ${RECORD_COLUMNS} FROM ${this.workflows} ${where}
-      ORDER BY created_ms, name, id LIMIT ${put(limit, 'bigint')}`;
+      ORDER BY created_ms ${direction}, name ${direction}, id ${direction} LIMIT ${put(limit, 'bigint')}`;
     return { text, values };
   }
 
