@@ -13,7 +13,7 @@ import { runLoad } from './chain-load.js';
 import { fillStore } from './full-store.js';
 import { preparePostgres } from './workflow-places.js';
 
-/** The folder with the compiled entry points of a Pulsework version to compare latency with. */
+/** The folder of another built copy of the package to compare latency with. */
 const OTHER_BUILD = process.env['PULSEWORK_BENCH_OTHER_BUILD'];
 const BUSY = { inFlight: 64, durationMs: 1_500 };
 const SINGLE = { inFlight: 1, durationMs: 1_000 };
@@ -31,11 +31,11 @@ const otherBuild: StartFleet = (schema) => startPulsework(schema, OTHER_BUILD).t
 
 export const chainBenchmarks: readonly Benchmark[] = [
   benchmark(
-    'workflow-dbos',
+    'workflow/dbos',
     [SHORT, LONG, { ...SHORT, stepMs: 1 }, { ...LONG, stepMs: 1 }].flatMap((chain) => againstDbos({ chain, ...BUSY })),
   ),
   benchmark(
-    'workflow-latency',
+    'workflow/latency',
     [SHORT, LONG].flatMap((chain) => [
       ...againstDbos({ chain, ...SINGLE }),
       {
@@ -44,12 +44,12 @@ export const chainBenchmarks: readonly Benchmark[] = [
       },
     ]),
   ),
-  benchmark('workflow-workers', [
+  benchmark('workflow/workers', [
     variant('one worker', pulsework, SHORT_BUSY),
     variant('two workers, callers on one', twoWorkers(0), SHORT_BUSY, 'one worker'),
     variant('two workers, callers on both', twoWorkers(BUSY.inFlight / 2), SHORT_BUSY, 'one worker'),
   ]),
-  benchmark('workflow-full-store', [
+  benchmark('workflow/full-store', [
     variant('full store', withFullStore, SHORT_BUSY, 'empty store'),
     variant('empty store', pulsework, SHORT_BUSY),
   ]),

@@ -1,6 +1,7 @@
 // The same chain of steps on Pulsework and on DBOS. Both use default options and a pool of ten connections.
 import { randomUUID } from 'node:crypto';
-import { join } from 'node:path';
+import { createRequire } from 'node:module';
+import { resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import pg from 'pg';
@@ -26,17 +27,21 @@ async function step(stepMs: number): Promise<number> {
   return stepMs === 0 ? 1 : setTimeout(stepMs, 1);
 }
 
+function load(entry: string, build: string | undefined): Promise<unknown> {
+  if (build === undefined) return import(`../../src/${entry}.js`);
+  const require = createRequire(resolve(build, 'package.json'));
+  return import(pathToFileURL(require.resolve(entry === 'index' ? 'pulsework' : `pulsework/${entry}`)).href);
+}
+
 /**
  * @param name names both the schema and the workflow
- * @param build the folder with the compiled entry points of another Pulsework version
+ * @param build the folder of another built copy of the package
  */
 export async function startPulsework(name: string, build?: string): Promise<Engine> {
-  const load = (file: string): Promise<unknown> =>
-    import(build === undefined ? `../../src/${file}` : pathToFileURL(join(build, file)).href);
-  const { Runtime, consoleLogger } = (await load('index.js')) as typeof Core;
-  const { postgresWorkflowStore } = (await load('postgres.js')) as typeof Postgres;
-  const { wire } = (await load('wire.js')) as typeof Wire;
-  const { Workflows, defineWorkflow } = (await load('workflow.js')) as typeof Workflow;
+  const { Runtime, consoleLogger } = (await load('index', build)) as typeof Core;
+  const { postgresWorkflowStore } = (await load('postgres', build)) as typeof Postgres;
+  const { wire } = (await load('wire', build)) as typeof Wire;
+  const { Workflows, defineWorkflow } = (await load('workflow', build)) as typeof Workflow;
   const chain = defineWorkflow({
     name,
     version: 1,
