@@ -39,9 +39,13 @@ const PROGRAM = `
   failed() { tail -c ${LOG_TAIL} "$folder/log"; exit 1; }
   initdb -D "$folder/data" -U postgres --pwfile="$folder/password" -A scram-sha-256 -E UTF8 --locale=C \\
     --no-sync --no-instructions > "$folder/log" 2>&1 || failed
-  pg_ctl start -D "$folder/data" -w -t ${START_LIMIT_S} -l "$folder/log" -o "-p $port $settings" > /dev/null || failed
+  start() {
+    pg_ctl start -D "$folder/data" -w -t ${START_LIMIT_S} -l "$folder/log" -o "-p $port $settings" > /dev/null || failed
+  }
+  crash() { pg_ctl stop -D "$folder/data" -m immediate -s || failed; }
+  start
   echo ready
-  cat > /dev/null
+  while read -r command; do $command; echo ready; done
 `;
 
 interface User {
@@ -109,6 +113,23 @@ export class PostgresServer {
     const exited = once(this.#child, 'exit');
     this.#child.stdin?.end();
     await exited;
+  }
+
+  /** Stops the server without a checkpoint, and keeps its data. */
+  crash(): Promise<void> {
+    return this.#command('crash');
+  }
+
+  /** Starts a crashed server on the same port. */
+  recover(): Promise<void> {
+    return this.#command('start');
+  }
+
+  async #command(name: 'crash' | 'start'): Promise<void> {
+    const answered = new Promise<Buffer>((resolve) => this.#child.stdout?.once('data', resolve));
+    this.#child.stdin?.write(`${name}\n`);
+    const answer = String(await answered);
+    if (answer !== 'ready\n') throw new Error(`PostgreSQL did not ${name}; its log ended with:\n${answer}`);
   }
 }
 

@@ -1,0 +1,76 @@
+// Runs workers in virtual time on a real database. The clock stands still while a store call is in progress.
+import type { RuntimeOptions } from 'pulsework';
+import { Runtime } from 'pulsework';
+import { EmbeddedBroker, embedded } from 'pulsework/embedded';
+import { FakeClock } from 'pulsework/testing';
+import type { WorkflowStore, WorkflowsOptions } from 'pulsework/workflow';
+import { Workflows } from 'pulsework/workflow';
+import { WORKFLOW_STORE_METHODS } from '../../../src/ports/workflow-store.js';
+import { onEveryStore } from './every-store.js';
+import { storeWith } from './store-with.js';
+
+const ignore = (): void => undefined;
+const SILENT = { debug: ignore, info: ignore, warn: ignore, error: ignore };
+
+export class VirtualFleet {
+  readonly #clock = new FakeClock();
+  readonly broker = new EmbeddedBroker({ clock: this.#clock });
+  readonly #createStore: () => WorkflowStore;
+  readonly #calls: Promise<unknown>[] = [];
+  readonly #runtimes: Runtime[] = [];
+
+  constructor(createStore: () => WorkflowStore) {
+    this.#createStore = createStore;
+  }
+
+  newStore(): WorkflowStore {
+    const inner = this.#createStore();
+    const methods = [...WORKFLOW_STORE_METHODS, 'open', 'close'] as const;
+    const tracked =
+      (name: (typeof methods)[number]) =>
+      (...args: unknown[]): unknown => {
+        const call = Reflect.apply(inner[name], inner, args) as Promise<unknown>;
+        this.#calls.push(call.catch(ignore));
+        return call;
+      };
+    return storeWith(inner, Object.fromEntries(methods.map((name) => [name, tracked(name)])));
+  }
+
+  async runtime(handlers: RuntimeOptions['handlers'] = []): Promise<Runtime> {
+    const runtime = await Runtime.start({ transport: embedded({ broker: this.broker }), handlers, logger: SILENT });
+    this.#runtimes.push(runtime);
+    return runtime;
+  }
+
+  async worker(definitions: WorkflowsOptions['definitions'], options: Partial<WorkflowsOptions> = {}) {
+    const { runtime = await this.runtime(), store = this.newStore() } = options;
+    return Workflows.start({ ...options, runtime, store, definitions });
+  }
+
+  async advanceBy(ms: number): Promise<void> {
+    const endMs = this.#clock.now() + ms;
+    await this.#settle();
+    while (this.#clock.now() < endMs) {
+      await this.#clock.advanceBy(Math.min(this.#clock.pendingTimers[0] ?? Infinity, endMs - this.#clock.now()));
+      await this.#settle();
+    }
+  }
+
+  async stopWorkers(): Promise<void> {
+    await Promise.all([...this.#runtimes.splice(0).map((runtime) => runtime.close()), this.advanceBy(0)]);
+  }
+
+  async #settle(): Promise<void> {
+    do {
+      await Promise.all(this.#calls.splice(0));
+      await this.#clock.advanceBy(0);
+    } while (this.#calls.length > 0);
+  }
+}
+
+export function inVirtualTime(title: string, body: (fleet: VirtualFleet) => Promise<void>): void {
+  onEveryStore(title, async ({ newStore }) => {
+    const fleet = new VirtualFleet(newStore);
+    await body(fleet).finally(() => fleet.stopWorkers());
+  });
+}

@@ -1,0 +1,21 @@
+// How much work a worker keeps before it offers workflows to other workers.
+import { expect, it } from 'vitest';
+import { ActivationQueue } from '../../../../src/workflow/worker/activation-queue.js';
+
+it.each([
+  { history: [], kept: 10 },
+  { history: [undefined], kept: 10 },
+  { history: [50], kept: 100 },
+  { history: [50, 30_000, 50], kept: 10 },
+])('keeps $kept workflows after activations of $history ms', ({ history, kept }) => {
+  const queue = new ActivationQueue(100);
+  const add = (id: string): void => queue.add(id, { name: 'job', id }, false);
+  for (const tookMs of history) {
+    add('earlier');
+    queue.take()?.release(tookMs);
+  }
+  let count = 0;
+  while (!queue.isBusy('job')) add(String(count++));
+
+  expect(count).toBe(kept);
+});
