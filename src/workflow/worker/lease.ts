@@ -86,14 +86,14 @@ export class Lease {
       nowMs: this.#parts.clock.now(),
       ...write,
     };
-    const answer = await this.#withRetries('writing a workflow', (store) => store.write(this.#key, whole));
+    const answer = await this.withRetries('writing a workflow', (store) => store.write(this.#key, whole));
     this.#writeVersion = answer.writeVersion;
     return answer;
   }
 
   /** Reads events after `afterSeq`. Retries, so that a failed read does not discard finished steps. */
   inbox(afterSeq: number): Promise<readonly InboxEvent[]> {
-    return this.#withRetries('reading workflow events', (store) => store.inbox(this.#key, afterSeq));
+    return this.withRetries('reading workflow events', (store) => store.inbox(this.#key, afterSeq));
   }
 
   lose(): void {
@@ -147,7 +147,7 @@ export class Lease {
     else this.#schedule();
   }
 
-  async #withRetries<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
+  async withRetries<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
     for (;;) {
       this.check();
       try {
