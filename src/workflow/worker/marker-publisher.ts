@@ -37,7 +37,10 @@ export class MarkerPublisher {
     const message = { payload, key: id, properties: {} };
     const publish: PendingPublish = { kind: 'message', topic, message, isRelayed: true, receipt: undefined };
     this.#pending += 1;
-    const failure = await this.#context.publishers.publishAll([publish], undefined);
+    const { publishers } = this.#context;
+    let failure = await publishers.publishAll([publish], undefined);
+    // A plugin that requires a caller's context must not stop timeouts.
+    if (failure?.kind === 'own-code') failure = await publishers.publishPlain(publish, undefined);
     this.#pending -= 1;
     if (failure === undefined) this.#stalls.clear(topic);
     else
