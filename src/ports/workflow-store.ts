@@ -182,12 +182,16 @@ export interface WorkflowWrite {
    * @default the lease is kept
    */
   readonly release?: { readonly seen: number; readonly wakeMs?: number | undefined } | undefined;
+  /** Asks for `inboxSeq` in the answer, which can save an inbox read. A store may ignore this. @default false */
+  readonly reportsInbox?: boolean | undefined;
 }
 
 export interface WriteAnswer {
   readonly writeVersion: number;
   /** If false despite `release`, a new event has arrived and the lease is still held. */
   readonly released: boolean;
+  /** The `seq` of the newest event, or 0. Consumed events may count. */
+  readonly inboxSeq?: number | undefined;
 }
 
 export interface WorkflowFilter {

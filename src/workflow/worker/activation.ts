@@ -18,6 +18,7 @@ import type { Command, RemoteWork } from '../replay/command.js';
 import { endOf } from './workflow-end.js';
 import { Execution } from '../replay/execution.js';
 import { Inbox } from './inbox.js';
+import { InboxFreshness } from './inbox-freshness.js';
 import { Lease } from './lease.js';
 import { OutgoingRows } from './outgoing-rows.js';
 import { dueEntry, stepInBackoff, newEntries, waitsOf, wakeMsOf } from './new-commands.js';
@@ -42,6 +43,7 @@ export class Activation {
   readonly key: WorkflowKey;
   readonly #parts: ActivationParts;
   readonly #lease: Lease;
+  readonly #freshness: InboxFreshness;
   readonly #reporter: ActivationReporter;
   readonly #log: ActivationLog;
   readonly #rows: OutgoingRows;
@@ -60,6 +62,7 @@ export class Activation {
     this.key = key;
     this.#parts = parts;
     this.#lease = new Lease(key, parts, () => this.wake());
+    this.#freshness = new InboxFreshness(parts.clock);
     this.#barrier = new TimeoutBarrier((nowMs) => parts.sendMarker(key, nowMs));
     this.#reporter = new ActivationReporter(parts);
     this.#log = new ActivationLog(key, parts.logger);
@@ -93,6 +96,11 @@ export class Activation {
 
   /** Makes the activation check for new events and results. */
   wake(): void {
+    this.#freshness.expectEvent();
+    this.#resume();
+  }
+
+  #resume(): void {
     this.#isAwake = true;
     this.#wakeUp?.();
   }
@@ -299,7 +307,7 @@ export class Activation {
     const { record } = this.#execution;
     const run = new StepRun(command, this.#parts.clock, (ended, end) => {
       this.#ended.push({ run: ended, end });
-      this.wake();
+      this.#resume();
     });
     this.#running.set(command, run);
     const own = command.step?.run ?? (() => undefined);
@@ -338,6 +346,7 @@ export class Activation {
   }
 
   #fetch(): Promise<void> {
+    if (!this.#freshness.beginRead(this.#inbox.seen)) return Promise.resolve();
     return this.#inbox.fetch((afterSeq) => this.#lease.inbox(afterSeq));
   }
 
@@ -386,7 +395,8 @@ export class Activation {
     const sends = this.#batch.outgoing.length > 0;
     const released = release === undefined ? {} : { release };
     try {
-      const answer = await this.#lease.write({ ...this.#batch.take(), change, ...released });
+      const answer = await this.#lease.write({ change, reportsInbox: true, ...this.#batch.take(), ...released });
+      this.#freshness.written(answer.inboxSeq);
       this.#reporter.written(change, answer.released, release?.wakeMs);
       return answer;
     } finally {
