@@ -46,8 +46,7 @@ export class EventSender {
     if (problem !== undefined)
       throw new WorkflowError('WORKFLOW_VALUE_INVALID', `workflow ${keyOf(key)}: ${problem}`, { workflow: key });
     const text = keyText(key);
-    const context = this.#machine.telemetry.contextOf({}, { workflow: key.name, id: key.id, kind: event.kind });
-    const deliver = (): Promise<void> => this.#deliver(key, text, { event, context });
+    const deliver = (): Promise<void> => this.#deliver(key, text, event);
     const sending = this.#sending.get(text)?.then(deliver, deliver) ?? deliver();
     this.#sending.set(text, sending);
     try {
@@ -57,11 +56,24 @@ export class EventSender {
     }
   }
 
-  async #deliver({ name, id }: WorkflowKey, text: string, sent: SentEvent): Promise<void> {
+  async #deliver({ name, id }: WorkflowKey, text: string, event: EventMessage): Promise<void> {
+    const { directEvents, ends, telemetry } = this.#machine;
+    if (directEvents.hasPlugins && !ends.isClosed) return this.#deliverWithPlugins(name, text, event);
+    const sent = { event, context: telemetry.contextOf({}, { workflow: name, id, kind: event.kind }) };
     const result = await this.#store(name, text, sent);
     if (result === 'stored') return;
     await this.#runtime.publisher(eventTopic(name)).publish(sent.event, { key: id });
     if (result === 'failed') this.#remember(text, sent);
+  }
+
+  async #deliverWithPlugins(name: string, text: string, original: EventMessage): Promise<void> {
+    let unstored: SentEvent | undefined;
+    await this.#machine.directEvents.sendWithPlugins(name, original, async (event, context) => {
+      const result = await this.#store(name, text, { event, context });
+      if (result === 'failed') unstored = { event, context };
+      return result === 'stored';
+    });
+    if (unstored !== undefined) this.#remember(text, unstored);
   }
 
   /** Stores the workflow's published events first. The store drops whichever copy arrives second. */
