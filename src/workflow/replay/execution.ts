@@ -201,7 +201,10 @@ export class Execution {
     const waits = open.filter((command) => command.kind === 'signal' && command.name === name);
     if (waits.length === 0) return undefined;
     // If only losers are left, the method depends on a side effect of one of them.
-    return waits.find((wait) => !hasLost(wait)) ?? (open.every(hasLost) ? waits[0] : undefined);
+    // Runs that started in format 1 may always depend on one, because their losers received signals.
+    return (
+      waits.find((wait) => !hasLost(wait)) ?? (this.#format.initial === 1 || open.every(hasLost) ? waits[0] : undefined)
+    );
   }
 
   /** Applies a replayed or new entry and advances the method. */

@@ -218,7 +218,10 @@ export class Activation {
   /** @returns false if no event can be consumed now */
   async #takeEvent(): Promise<boolean> {
     const taken = await this.#inbox.next(this.#execution, this.#facts);
-    if (taken === undefined) return false;
+    if (taken === undefined) {
+      for (const signal of this.#inbox.newlyWithheld(this.#execution)) this.#log.withheld(signal);
+      return false;
+    }
     this.#batch.consumed.push(taken.event.seq);
     this.#barrier.consumed(taken.event);
     if (taken.dropped !== undefined) this.#log.dropped(taken.event, taken.dropped);
@@ -490,6 +493,11 @@ class ActivationLog {
 
   postponed(version: number): void {
     this.#write('warn', 'workflow postponed: its version is not registered on this worker', { version });
+  }
+
+  withheld(signal: string): void {
+    const what = 'workflow signal stays buffered: its wait lost a race; await or race that wait again to receive it';
+    this.#write('warn', what, { signal });
   }
 
   dropped({ name, eventId }: InboxEvent, reason: string): void {

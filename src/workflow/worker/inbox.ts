@@ -19,6 +19,7 @@ export interface TakenEvent {
 export class Inbox {
   #events: readonly InboxEvent[];
   #seen: number;
+  readonly #withheld = new Set<string>();
 
   constructor(events: readonly InboxEvent[]) {
     this.#events = events;
@@ -49,6 +50,18 @@ export class Inbox {
       return { event, ...taken };
     }
     return undefined;
+  }
+
+  /** Once `next` finds nothing, an open wait for a buffered signal has lost a race. Returns each such name once. */
+  newlyWithheld(execution: Execution): readonly string[] {
+    if (!this.has('signal')) return [];
+    const awaited = new Set(execution.open.filter(({ kind }) => kind === 'signal').map(({ name }) => name));
+    const names = [...awaited].filter(
+      (name) =>
+        !this.#withheld.has(name) && this.#events.some((event) => event.kind === 'signal' && event.name === name),
+    );
+    for (const name of names) this.#withheld.add(name);
+    return names;
   }
 
   #take(
