@@ -108,7 +108,7 @@ export async function resultOf(
       if (clock.elapsedMs() >= untilMs)
         throw new PulseworkError(
           'CALL_TIMED_OUT',
-          `workflow ${keyOf(key)} did not end within ${options.timeoutMs} ms`,
+          `workflow ${keyOf(key)} did not end within ${options.timeoutMs} ms${cause === undefined ? timeoutReason(record) : ''}`,
           { cause },
         );
       await pause(readIntervalMs(machine, clock.elapsedMs() - startedMs, cause !== undefined));
@@ -120,6 +120,12 @@ export async function resultOf(
     'ALREADY_CLOSED',
     `stopped waiting for workflow ${keyOf(key)}: the runtime is closed; the workflow can continue on another worker`,
   );
+}
+
+function timeoutReason(record: WorkflowRecord | undefined): string {
+  if (record === undefined) return ': it has not started; check its name and id';
+  if (record.status === 'running') return '';
+  return `: it is ${record.status}${record.error === undefined ? '' : `: ${record.error.message}`}`;
 }
 
 /** Without notifications, polling adds at most a tenth to the time waited. */

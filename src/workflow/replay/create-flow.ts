@@ -58,7 +58,7 @@ export function createFlow(execution: FlowHost): Flow {
     step: (name: string, work: GivenWork, options: StepOptions<never> = {}) =>
       asked(execution, name, () => ({ command: 'step', step: createStepWork(name, work, options) })),
     sleep: (name: string, until: number | Date) =>
-      asked(execution, name, () => ({ command: 'sleep', until: checkedUntil(name, until) })),
+      asked(execution, name, () => ({ command: 'sleep', until: checkedUntil(name, notNegative(until)) })),
     signal: (name: string, options: { payload?: StandardSchemaV1; timeoutMs?: number | undefined } = {}) =>
       asked(execution, name, () => signalOf(execution, name, options)),
     child: (workflow: unknown, input: unknown, options: ChildGiven = {}) =>
@@ -138,6 +138,11 @@ function asked(execution: FlowHost, name: string, workOf: () => CommandWork): Pr
   }
 }
 
+/** `deadline - flow.now()` is negative once the deadline has passed. Such a wait is due at once. */
+function notNegative<T>(duration: T): T | 0 {
+  return typeof duration === 'number' && duration < 0 ? 0 : duration;
+}
+
 function checkedUntil(name: string, until: number | Date): number | Date {
   const check = new OptionChecker(`sleep ${JSON.stringify(name)}`);
   const isDate = until instanceof Date;
@@ -156,14 +161,15 @@ function signalOf(
   const check = new OptionChecker(`signal ${JSON.stringify(name)}`);
   check.options(options, ['payload', 'timeoutMs']);
   checkSchema('payload', options.payload, check);
-  check.durationMs('timeoutMs', options.timeoutMs);
+  const timeoutMs = notNegative(options.timeoutMs);
+  check.durationMs('timeoutMs', timeoutMs);
   const { signals } = execution.workflow.options;
   if (signals !== undefined && !Object.hasOwn(signals, name))
     check.problem(
       `the workflow definition does not declare this signal; declared signals: ${Object.keys(signals).join(', ') || 'none'}`,
     );
   check.throwIfAny();
-  return { command: 'signal', schema: options.payload ?? signals?.[name], timeoutMs: options.timeoutMs };
+  return { command: 'signal', schema: options.payload ?? signals?.[name], timeoutMs };
 }
 
 function childOf(execution: FlowHost, workflow: unknown, input: unknown, options: ChildGiven): CommandWork {
