@@ -128,6 +128,10 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     return this.#options.store.name;
   }
 
+  get capabilities(): NonNullable<WorkflowStore['capabilities']> {
+    return this.#options.store.capabilities ?? {};
+  }
+
   get retentionMs(): number {
     return this.#options.retentionMs;
   }
