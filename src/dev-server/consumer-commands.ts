@@ -67,8 +67,12 @@ export function consumerCommands(session: Session): CommandHandlers {
 async function acknowledge({ handle, request }: ServedConsumer, ack: CommandBody<'ACK'>): Promise<void> {
   const transaction = transactionOf(ack);
   const ids = (ack.messageId ?? []).flatMap((id) => acknowledgedIds(id, handle.batchSizeOf(id)));
-  if (ack.ackType === 0)
-    return transaction === undefined ? handle.acknowledge(ids) : handle.acknowledgeIn(transaction, ids);
+  if (ack.ackType === 0) {
+    if (transaction !== undefined) return handle.acknowledgeIn(transaction, ids);
+    // Each ack set repeats the earlier ones of its batch. A pure repeat is stored again, in case the write failed.
+    const fresh = ids.filter((id) => !handle.isAcknowledgedInBatch(id));
+    return handle.acknowledge(fresh.length > 0 ? fresh : ids);
+  }
   const last = ids.at(-1);
   // Pulsar ignores a cumulative acknowledgement on Shared and Key_Shared.
   if (last === undefined || redeliversSingly(request.type)) return;

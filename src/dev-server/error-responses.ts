@@ -10,6 +10,9 @@ const METADATA_ERROR = 1;
 
 /** The protocol's ServerError values. */
 const NUMBERS: Readonly<Partial<Record<ErrorCode, number>>> = {
+  STORE_FULL: 2,
+  STORE_FAILED: 2,
+  STORE_NOT_WRITABLE: 2,
   CONSUMER_BUSY: 5,
   TOPIC_NOT_FOUND: 11,
   CONNECTION_LOST: 13,
