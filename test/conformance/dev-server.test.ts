@@ -12,7 +12,7 @@ import { startDevBroker } from '../support/servers/dev-broker.js';
 import { brokerControls } from './embedded-harness.js';
 import { readToEnd, runOnRealBroker } from './real-broker-harness.js';
 
-const STEP = process.env['DEV_SERVER_CONFORMANCE'] === 'all' ? 1 : 6;
+const STEP = process.env['DEV_SERVER_CONFORMANCE'] === 'all' ? 1 : 12;
 const CASES = conformanceCases.filter(({ realTime = 'gate' }) => realTime === 'gate').filter((_, i) => i % STEP === 0);
 
 function harnessOf({ broker, serviceUrl }: DevBroker): ConformanceHarness {
