@@ -1,0 +1,125 @@
+// Describes an application as an AsyncAPI 3 document.
+import type { StandardJSONSchemaV1 } from '@standard-schema/spec';
+import { toError } from '../core/base/errors.js';
+import { textCodec } from '../core/message/codec.js';
+import type { Codec } from '../core/message/codec.js';
+import { localName } from '../core/message/topic-name.js';
+import type { PayloadReader } from '../runtime/base/payload.js';
+import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
+import { planApplication } from './application-plan.js';
+import type { PulseworkConfig } from './config.js';
+
+type Fields = Record<string, unknown>;
+
+/**
+ * Creates an AsyncAPI 3.0 document with a channel for each source, declared output, retry topic and dead letter topic.
+ * @throws ConfigurationError listing every problem with the handlers.
+ * @example
+ * const text = JSON.stringify(asyncApiDocument(config, { title: 'Billing', version: '1.0.0' }));
+ */
+export function asyncApiDocument(
+  config: PulseworkConfig,
+  info: { readonly title: string; readonly version: string },
+): Record<string, unknown> {
+  const { plans, topics } = planApplication(config);
+  const document = new Document();
+  for (const [topic, declared] of topics) document.declare(topic, declared);
+  for (const plan of plans) addHandler(document, plan);
+  return {
+    asyncapi: '3.0.0',
+    info,
+    channels: Object.fromEntries(document.channels),
+    operations: Object.fromEntries(document.operations),
+    components: { messages: Object.fromEntries(document.messages) },
+  };
+}
+
+function addHandler(document: Document, plan: HandlerPlan): void {
+  const { name, spec, patternReader, retry } = plan;
+  const sources = patternReader === undefined ? spec.topics : [String(spec.pattern)];
+  for (const source of sources) {
+    if (patternReader !== undefined) document.declare(source, patternReader);
+    document.operate(name, 'receive', source, `Consumes with the ${spec.type} subscription "${spec.subscription}".`);
+    if (retry !== undefined) {
+      const topic = (patternReader && retry.spec.topics[0]) ?? retry.topicFor(source);
+      document.forward(source, topic);
+      document.operate(name, 'send', topic, 'Schedules retries.');
+      document.operate(name, 'receive', topic, 'Consumes retries that are due.');
+    }
+    if (plan.deadLetter !== 'publish') continue;
+    const deadLetters = plan.deadLetterTopic(patternReader === undefined ? source : '<topic>');
+    document.forward(source, deadLetters);
+    document.operate(name, 'send', deadLetters, 'Publishes dead letters.');
+  }
+  for (const topic of plan.publishes ?? []) document.operate(name, 'send', topic, 'Publishes outgoing messages.');
+}
+
+class Document {
+  readonly channels: Map<string, Fields & { readonly messages: Fields }> = new Map();
+  readonly operations: Map<string, Fields> = new Map();
+  readonly messages: Map<string, Fields> = new Map();
+  readonly #ids: Map<string, string> = new Map();
+
+  declare(topic: string, reader: PayloadReader): void {
+    const id = this.#channelId(topic);
+    const payload = payloadOf(reader, `#/components/messages/${id}/payload`);
+    this.messages.set(id, { name: id, contentType: contentTypeOf(reader.codec), ...payload });
+    this.forward(topic, topic);
+  }
+
+  /** Records that `topic` carries the messages of `source`. */
+  forward(source: string, topic: string): void {
+    const [id, message] = [this.#channelId(topic), this.#channelId(source)];
+    const channel = this.channels.get(id) ?? { ...addressOf(topic), messages: {} as Fields };
+    channel.messages[message] = { $ref: `#/components/messages/${message}` };
+    this.channels.set(id, channel);
+  }
+
+  operate(handler: string, action: 'send' | 'receive', topic: string, summary: string): void {
+    const channel = this.#channelId(topic);
+    const id = this.#id(`${handler} ${action} ${topic}`, `${handler}.${action}.${channel}`);
+    this.operations.set(id, { action, channel: { $ref: `#/channels/${channel}` }, title: handler, summary });
+  }
+
+  #channelId(topic: string): string {
+    return this.#id(topic, topic.startsWith('/') ? 'pattern' : localName(topic));
+  }
+
+  /** A unique identifier that needs no escaping in a reference. */
+  #id(subject: string, wanted: string): string {
+    const known = this.#ids.get(subject);
+    if (known !== undefined) return known;
+    const [base, taken] = [wanted.replace(/[^\w.-]+/g, '_'), new Set(this.#ids.values())];
+    let id = base;
+    for (let count = 2; taken.has(id); count++) id = `${base}_${count}`;
+    this.#ids.set(subject, id);
+    return id;
+  }
+}
+
+function addressOf(topic: string): Fields {
+  const [, persistence, namespace] = /^((?:non-)?persistent):\/\/[^/]+\/([^/]+)\//.exec(topic) ?? [];
+  if (namespace === undefined) return { address: null, description: `Topics that match \`${topic}\`.` };
+  return { address: topic, bindings: { pulsar: { namespace, persistence, bindingVersion: '0.1.0' } } };
+}
+
+function contentTypeOf(codec: Codec): string {
+  const type = codec.pulsar?.schema?.type;
+  if (codec.writesPlainJson === true || type === 'json') return 'application/json';
+  return codec === textCodec || type === 'string' ? 'text/plain' : 'application/octet-stream';
+}
+
+function payloadOf({ schema, codec }: PayloadReader, pointer: string): Fields {
+  const pulsar = codec.pulsar?.schema && { 'x-pulsar-schema': codec.pulsar.schema };
+  if (schema === undefined) return { ...pulsar };
+  const { jsonSchema } = schema['~standard'] as Partial<StandardJSONSchemaV1.Props>;
+  try {
+    if (jsonSchema === undefined) throw new TypeError('its validator does not implement Standard JSON Schema');
+    const { $schema, ...shape } = jsonSchema.input({ target: 'draft-07', libraryOptions: { unrepresentable: 'any' } });
+    // References are relative to the whole document.
+    const payload: unknown = JSON.parse(JSON.stringify(shape).replaceAll('"$ref":"#', `"$ref":"${pointer}`));
+    return { payload, ...pulsar };
+  } catch (error) {
+    return { description: `The payload is not described: ${toError(error).message}`, ...pulsar };
+  }
+}

@@ -1,0 +1,279 @@
+// Checks an application against a cluster without changing the cluster.
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import { withoutPartition } from '../../core/message/topic-name.js';
+import { takesFrom, topicPattern } from '../../core/message/topic-pattern.js';
+import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import { planStart } from '../../runtime/plan/start-checks.js';
+import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
+import { HttpStatusError } from '../../transports/wire/network/broker-http.js';
+import type { WireTransport } from '../../transports/wire/wire-transport.js';
+import { planApplication } from '../application-plan.js';
+import { deployedTopic, runtimeOptionsOf } from '../config.js';
+import type { PulseworkConfig } from '../config.js';
+import { finding } from './finding.js';
+import type { Finding } from './finding.js';
+import { retentionFindings } from './retention-checks.js';
+import { schemaFinding } from './schema-findings.js';
+import { PolicyReader } from './topic-policies.js';
+import type { TopicPolicies } from './topic-policies.js';
+import { namespaceOf, topicUses } from './topic-uses.js';
+import type { TopicUse } from './topic-uses.js';
+
+const PASSED: Readonly<Record<Finding['check'], string>> = {
+  connection: 'the brokers are reachable',
+  permissions: 'the broker denied no request',
+  topics: 'every topic exists or is created on first use',
+  schemas: 'no codec conflicts with a registered schema',
+  transactions: 'no handler needs transactions that the cluster lacks',
+  retention: 'no policy deletes retries or dead letters',
+};
+
+/**
+ * Checks the connection, permissions, topics, schemas, transactions and retention. Policies need the transport's
+ * `adminUrl`. If the connection fails, that is the only finding.
+ * @param onTopic called before each topic is checked.
+ * @throws ConfigurationError listing every problem with the config.
+ * @example
+ * const errors = (await diagnose(config, wireFromEnv())).filter(({ status }) => status === 'error');
+ */
+export async function diagnose(
+  config: PulseworkConfig,
+  transport: WireTransport,
+  onTopic?: (topic: string) => void,
+): Promise<readonly Finding[]> {
+  const { plans, topics } = planApplication(config);
+  planStart(runtimeOptionsOf(config, transport));
+  const doctor = new Doctor(transport);
+  try {
+    await transport.client.inspector.connect([
+      ...topics.keys(),
+      deployedTopic({ namespace: config.namespace }, 'lookup'),
+    ]);
+  } catch (error) {
+    const fix = hasCode(error, 'AUTHENTICATION_FAILED')
+      ? 'check PULSAR_TOKEN or the other credentials'
+      : 'check PULSAR_URL and the PULSAR_TLS_* variables, and that the broker is running';
+    return [finding('connection', 'error', toError(error).message, fix)];
+  }
+  for (const plan of plans) {
+    for (const use of topicUses(plan, await doctor.sourcesOf(plan))) {
+      onTopic?.(use.topic);
+      await doctor.checkTopic(use);
+    }
+    if (plan.transactional !== undefined) await doctor.checkTransactions(plan.name);
+  }
+  return doctor.report();
+}
+
+class Doctor {
+  readonly #transport: WireTransport;
+  readonly #inspector: ClusterInspector;
+  readonly #policies: PolicyReader;
+  /** By check and message, because handlers share topics. */
+  readonly #findings: Map<string, Finding> = new Map();
+
+  constructor(transport: WireTransport) {
+    this.#transport = transport;
+    this.#inspector = transport.client.inspector;
+    this.#policies = new PolicyReader(this.#inspector);
+  }
+
+  report(): Finding[] {
+    return (Object.keys(PASSED) as Finding['check'][]).flatMap((check) => {
+      const found = [...this.#findings.values()].filter((each) => each.check === check);
+      return found.length > 0 ? found : [{ check, status: 'ok', message: PASSED[check] }];
+    });
+  }
+
+  async sourcesOf({ name, spec }: HandlerPlan): Promise<readonly string[]> {
+    const pattern = spec.pattern && topicPattern(spec.pattern, spec.subscription, undefined);
+    if (typeof pattern !== 'object') return spec.topics;
+    try {
+      const topics = (await this.#transport.listTopics(pattern.namespace)).filter((topic) => takesFrom(spec, topic));
+      if (topics.length === 0)
+        this.#add(
+          'topics',
+          'warning',
+          `no topic matches the pattern of "${name}"`,
+          'check the pattern and the namespace',
+        );
+      return [...new Set(topics.map(withoutPartition))];
+    } catch (error) {
+      this.#add(
+        'topics',
+        'error',
+        toError(error).message,
+        `check that ${pattern.namespace} exists and that the role may consume from it`,
+      );
+      return [];
+    }
+  }
+
+  async checkTopic(use: TopicUse): Promise<void> {
+    const { topic, codec } = use;
+    try {
+      const exists = await this.#inspector.exists(topic);
+      const policies = await this.#policiesOf(topic, exists !== false);
+      await this.#checkExistence(use, exists, policies ?? {});
+      if (this.#inspector.hasCredentials) await this.#checkAccess(use, exists === true);
+      const schema = codec && schemaFinding(use, codec, await this.#transport.schemaOf(topic), policies ?? {});
+      for (const found of [schema, ...(policies ? retentionFindings(use, policies) : [])])
+        if (found !== undefined) this.#findings.set(found.check + found.message, found);
+    } catch (error) {
+      const { message } = toError(error);
+      if (hasCode(error, 'NOT_ALLOWED')) this.#denied(use, 'access');
+      else if (hasCode(error, 'CONNECTION_LOST'))
+        this.#add(
+          'connection',
+          'error',
+          message,
+          "make the broker's advertised address reachable, or set PULSAR_LISTENER_NAME",
+        );
+      else
+        this.#add(
+          'topics',
+          'error',
+          message,
+          `check that the namespace ${namespaceOf(topic)} exists and its broker is healthy`,
+        );
+      for (const check of ['topics', 'schemas', 'retention'] as const)
+        this.#add(check, 'skipped', 'some topics could not be checked', 'fix the errors and run doctor again');
+    }
+  }
+
+  async checkTransactions(handler: string): Promise<void> {
+    try {
+      if ((await this.#inspector.transactionCoordinators()) > 0) return;
+      const message = `"${handler}" is transactional, but the cluster has no transaction coordinators`;
+      this.#add('transactions', 'error', message, 'set transactionCoordinatorEnabled=true on the brokers');
+    } catch (error) {
+      const fix = 'enable transactions on the brokers, and grant the role "consume" on the namespace pulsar/system';
+      this.#add('transactions', 'error', toError(error).message, fix);
+    }
+  }
+
+  async #checkExistence(
+    { topic, role, subscription }: TopicUse,
+    exists: boolean | undefined,
+    policies: TopicPolicies,
+  ): Promise<void> {
+    if (exists === undefined)
+      return this.#add(
+        'topics',
+        'skipped',
+        'this broker cannot look up a topic without creating it',
+        'compare "pulsar-admin topics list" with "pulsework explain"',
+      );
+    if (!exists && (await this.#transport.isTopicMissing(topic)))
+      return this.#add(
+        'topics',
+        'error',
+        `the ${role} topic ${topic} does not exist and is not created automatically`,
+        `pulsar-admin topics create ${topic}`,
+      );
+    await this.#inspector.connectToOwner(topic);
+    if (!exists && role === 'source')
+      this.#add(
+        'topics',
+        'warning',
+        `the source topic ${topic} does not exist yet`,
+        'check its name; the worker creates it at startup',
+      );
+    if (policies.createsSubscriptions !== false || subscription === undefined) return;
+    const create = `pulsar-admin topics create-subscription --subscription ${subscription} ${topic}`;
+    if (role === 'dead letter')
+      this.#add(
+        'topics',
+        'error',
+        `the worker may not create a subscription on ${topic}`,
+        `set "deadLetterSubscription: false" and run: ${create}`,
+      );
+    else if (policies.subscriptions?.includes(subscription) !== true)
+      this.#add(
+        'topics',
+        'error',
+        `${topic} has no subscription "${subscription}", and it is not created automatically`,
+        create,
+      );
+  }
+
+  /** A lookup succeeds with either permission. Only opening a producer or a reader tells them apart. */
+  async #checkAccess(use: TopicUse, exists: boolean): Promise<void> {
+    const { topic } = use;
+    if (!exists)
+      return this.#add(
+        'permissions',
+        'skipped',
+        `cannot test ${actionsOf(use).join(' and ')} on ${topic} without creating it`,
+        'create the topic and run doctor again',
+      );
+    for (const action of actionsOf(use)) {
+      try {
+        const opened =
+          action === 'produce'
+            ? this.#transport.publisher(topic)
+            : this.#transport.client.reader({ topic, start: 'latest', prefetch: 1 });
+        await (await opened).close();
+      } catch (error) {
+        const { message } = toError(error);
+        if (/not authorized/i.test(message)) this.#denied(use, action === 'produce' ? 'produce to' : 'consume from');
+        // The broker checks the schema after the permission.
+        else if (!hasCode(error, 'SCHEMA_INCOMPATIBLE'))
+          this.#add('permissions', 'skipped', message, `check "pulsar-admin topics permissions ${topic}"`);
+      }
+    }
+  }
+
+  async #policiesOf(topic: string, exists: boolean): Promise<TopicPolicies | undefined> {
+    if (!topic.startsWith('persistent:')) {
+      this.#add(
+        'retention',
+        'warning',
+        `${topic} does not store messages`,
+        'use a persistent topic if messages must not be lost',
+      );
+    } else if (this.#inspector.adminUrl === undefined) {
+      this.#add(
+        'retention',
+        'skipped',
+        'TTL, retention and other policies need the admin API',
+        "set PULSAR_ADMIN_URL to the cluster's HTTP address",
+      );
+    } else {
+      try {
+        return await this.#policies.of(topic, exists);
+      } catch (error) {
+        const isDenied = error instanceof HttpStatusError && [401, 403].includes(error.status);
+        const fix = isDenied
+          ? 'run doctor again as an administrator of the tenant'
+          : 'check PULSAR_ADMIN_URL and that the namespace exists';
+        this.#add(
+          'retention',
+          'skipped',
+          `cannot read the policies of ${namespaceOf(topic)}: ${toError(error).message}`,
+          fix,
+        );
+      }
+    }
+    return undefined;
+  }
+
+  #denied({ topic }: TopicUse, action: string): void {
+    // A grant replaces the role's earlier actions, so it names both.
+    const fix = `pulsar-admin topics grant-permission --role <role> --actions produce,consume ${topic}`;
+    this.#add('permissions', 'error', `the role may not ${action} ${topic}`, fix);
+  }
+
+  #add(...parts: Parameters<typeof finding>): void {
+    const found = finding(...parts);
+    this.#findings.set(found.check + found.message, found);
+  }
+}
+
+function actionsOf({ role, subscription }: TopicUse): string[] {
+  return [...(role === 'source' ? [] : ['produce']), ...(subscription === undefined ? [] : ['consume'])];
+}
+
+function hasCode(error: unknown, code: PulseworkError['code']): boolean {
+  return error instanceof PulseworkError && error.code === code;
+}

@@ -1,0 +1,101 @@
+// Reads the policies that apply to a topic, or that will apply once it is created.
+import { withoutAbsent } from '../../core/base/options.js';
+import { withoutPartition } from '../../core/message/topic-name.js';
+import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
+import { HttpStatusError, topicPath } from '../../transports/wire/network/broker-http.js';
+import { namespaceOf } from './topic-uses.js';
+
+/** A missing value is unknown: only a superuser can read the broker's defaults. */
+export interface TopicPolicies {
+  readonly ttlSeconds?: number | undefined;
+  readonly retention?: { readonly retentionTimeInMinutes: number } | undefined;
+  readonly quotas?:
+    | Readonly<
+        Record<string, { readonly policy?: string | undefined; readonly limitSize: number; readonly limitTime: number }>
+      >
+    | undefined;
+  readonly subscriptionExpiryMinutes?: number | undefined;
+  readonly createsSubscriptions?: boolean | undefined;
+  readonly subscriptions?: readonly string[] | undefined;
+  readonly compatibility?: string | undefined;
+  readonly requiresSchema?: boolean | undefined;
+  readonly updatesSchemas?: boolean | undefined;
+}
+
+/** Admin resources of an existing topic, which include inherited values. */
+const APPLIED = {
+  ttlSeconds: 'messageTTL',
+  retention: 'retention',
+  quotas: 'backlogQuotaMap',
+  subscriptions: 'subscriptions',
+  compatibility: 'schemaCompatibilityStrategy',
+  requiresSchema: 'schemaValidationEnforced',
+} satisfies Partial<Record<keyof TopicPolicies, string>>;
+
+interface NamespacePolicies {
+  readonly message_ttl_in_seconds?: number;
+  readonly retention_policies?: TopicPolicies['retention'];
+  readonly backlog_quota_map?: TopicPolicies['quotas'];
+  readonly subscription_expiration_time_minutes?: number;
+  readonly autoSubscriptionCreationOverride?: { readonly allowAutoSubscriptionCreation: boolean };
+  readonly is_allow_auto_update_schema?: boolean;
+}
+
+export class PolicyReader {
+  readonly #inspector: ClusterInspector;
+  readonly #answers: Map<string, Promise<unknown>> = new Map();
+
+  constructor(inspector: ClusterInspector) {
+    this.#inspector = inspector;
+  }
+
+  /** @throws if the policies of the namespace cannot be read. */
+  async of(topic: string, exists: boolean): Promise<TopicPolicies> {
+    const namespace = (await this.#get(`namespaces/${namespaceOf(topic)}`)) as NamespacePolicies;
+    const defaults = await this.#brokerDefaults();
+    const inherited = withoutAbsent({
+      ttlSeconds: namespace.message_ttl_in_seconds,
+      retention: namespace.retention_policies,
+      quotas: { ...defaults.quotas, ...namespace.backlog_quota_map },
+      subscriptionExpiryMinutes: namespace.subscription_expiration_time_minutes,
+      createsSubscriptions: namespace.autoSubscriptionCreationOverride?.allowAutoSubscriptionCreation,
+      updatesSchemas: namespace.is_allow_auto_update_schema,
+    });
+    const applied = Object.entries(exists ? APPLIED : {}).map(async ([name, resource]) => {
+      const path = `${topicPath(withoutPartition(topic))}/${String(resource)}?applied=true`;
+      return [name, await this.#get(path).catch(unlessUnavailable)] as const;
+    });
+    return { ...defaults, ...inherited, ...withoutAbsent(Object.fromEntries(await Promise.all(applied))) };
+  }
+
+  async #brokerDefaults(): Promise<TopicPolicies> {
+    const answer = await this.#get('brokers/configuration/runtime').catch(unlessUnavailable);
+    if (answer === undefined) return {};
+    const settings = answer as Readonly<Record<string, string>>;
+    const number = (name: string): number => Number(settings[name] ?? 0);
+    const policy = settings['backlogQuotaDefaultRetentionPolicy'];
+    const limitSize = Math.max(number('backlogQuotaDefaultLimitBytes'), number('backlogQuotaDefaultLimitGB') * 2 ** 30);
+    return {
+      ttlSeconds: number('ttlDurationDefaultInSeconds'),
+      retention: { retentionTimeInMinutes: number('defaultRetentionTimeInMinutes') },
+      quotas: {
+        destination_storage: { policy, limitSize, limitTime: -1 },
+        message_age: { policy, limitSize: -1, limitTime: number('backlogQuotaDefaultLimitSecond') },
+      },
+      subscriptionExpiryMinutes: number('subscriptionExpirationTimeMinutes'),
+      createsSubscriptions: settings['allowAutoSubscriptionCreation'] !== 'false',
+    };
+  }
+
+  #get(path: string): Promise<unknown> {
+    const answer = this.#answers.get(path) ?? this.#inspector.admin(path);
+    this.#answers.set(path, answer);
+    return answer;
+  }
+}
+
+/** The value is unset, topic policies are disabled, or the role may not read it. */
+function unlessUnavailable(error: unknown): undefined {
+  if (error instanceof HttpStatusError && error.status < 500) return undefined;
+  throw error;
+}

@@ -1,0 +1,71 @@
+// Converts JSON text to the payload format of a topic.
+import { isSafeNumber } from 'lossless-json';
+import { bytesCodec, jsonCodec, textCodec } from '../core/message/codec.js';
+import type { Codec, EncodedPayload } from '../core/message/codec.js';
+import type { SchemaInfo } from '../core/message/schema-info.js';
+import type { Topic } from '../core/message/topic.js';
+import { parseLossless } from '../schemas/lossless-json-codec.js';
+import { installedAutoCodec } from './installed-codec.js';
+
+export interface JsonEncoder {
+  readonly schema: SchemaInfo | undefined;
+  /** @throws if the value does not fit the format. */
+  encode(text: string): EncodedPayload;
+}
+
+/** The application's codec takes precedence over the topic's registered schema. */
+export async function jsonEncoder(
+  declared: Topic<never> | undefined,
+  registered: SchemaInfo | undefined,
+): Promise<JsonEncoder> {
+  const codec = await codecOf(declared?.codec ?? jsonCodec, registered);
+  const schema = codec.pulsar?.schema;
+  return {
+    schema,
+    encode: (text) => ({
+      ...(text === 'null' && declared?.tombstones === true ? { payload: null } : encode(text, codec)),
+      schema,
+    }),
+  };
+}
+
+async function codecOf(declared: Codec, registered: SchemaInfo | undefined): Promise<Codec> {
+  const isGeneric = isVerbatim(declared) || declared.pulsar !== undefined;
+  const schema = declared.pulsar?.schema ?? (isGeneric ? registered : undefined);
+  if (schema === undefined) return isGeneric ? jsonCodec : declared;
+  // A PROTOBUF schema does not describe the full encoding.
+  if (schema.type !== 'protobuf') return (await installedAutoCodec()).codecFor(schema);
+  throw new TypeError('JSON cannot be converted for a PROTOBUF schema; publish from code with protobufCodec()');
+}
+
+function isVerbatim(codec: Codec): boolean {
+  return codec.writesPlainJson === true || codec === bytesCodec;
+}
+
+function encode(text: string, codec: Codec): EncodedPayload {
+  const schema = codec.pulsar?.schema;
+  const isText = codec === textCodec || schema?.type === 'string';
+  if (codec === jsonCodec || (isText && !text.startsWith('"'))) return { payload: Buffer.from(text) };
+  const value = parseLossless(schema?.definition.includes('"decimal"') === true ? quoteLongFractions(text) : text);
+  if (codec.pulsar?.encodeWithKey !== undefined) return codec.pulsar.encodeWithKey(value);
+  const payload = codec.encode(value);
+  if (['avro', 'json', 'key-value'].includes(String(schema?.type))) checkFields(value, codec.decode(payload), '');
+  return { payload };
+}
+
+/** Keeps the digits of a decimal that a double would round. */
+function quoteLongFractions(text: string): string {
+  return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|(-?\d+\.\d+(?:e[+-]?\d+)?)/gi, (token, number?: string) =>
+    number === undefined || isSafeNumber(number) ? token : `"${number}"`,
+  );
+}
+
+/** Record codecs drop unknown fields, which would hide a misspelled name. */
+function checkFields(given: unknown, stored: unknown, path: string): void {
+  if (typeof given !== 'object' || given === null) return;
+  for (const [name, field] of Object.entries(given)) {
+    const kept = (stored as Record<string, unknown> | null)?.[name];
+    if (kept === undefined && field !== null) throw new TypeError(`the topic's schema has no field "${path}${name}"`);
+    checkFields(field, kept, `${path}${name}.`);
+  }
+}

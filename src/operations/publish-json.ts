@@ -1,0 +1,182 @@
+// Publishes JSON or NDJSON input and reports exactly which records the broker confirmed.
+import { TransportError, toError } from '../core/base/errors.js';
+import { OptionChecker } from '../core/base/options.js';
+import { messageBytes } from '../core/message/message-bytes.js';
+import type { EncodedMessage } from '../core/message/message.js';
+import { copyProperties, propertyProblems } from '../core/message/properties.js';
+import { fullTopicName } from '../core/message/topic-name.js';
+import type { Topic } from '../core/message/topic.js';
+import type { Publisher, Transport } from '../ports/transport.js';
+import { Undecodable, decodePayload } from '../runtime/base/payload.js';
+import { parseLossless } from '../schemas/lossless-json-codec.js';
+import { jsonEncoder } from './json-encoder.js';
+import type { JsonEncoder } from './json-encoder.js';
+import { readJsonRecords } from './json-input.js';
+import type { JsonRecord } from './json-input.js';
+import { InputError } from './text-lines.js';
+import type { ByteSource } from './text-lines.js';
+
+export interface PublishJsonOptions {
+  readonly transport: Transport;
+  /** A short or full topic name. */
+  readonly topic: string;
+  /** The bytes of the input, such as a file stream. */
+  readonly input: ByteSource;
+  /** Supplies the codec, validator and producer options. @default the topic's registered schema, or plain JSON */
+  readonly declaration?: Topic<never> | undefined;
+  /** Whether to run the validator of `declaration`. @default true */
+  readonly validate?: boolean | undefined;
+  readonly key?: string | undefined;
+  /** The field that holds each message's key, such as `customer.id`. */
+  readonly keyField?: string | undefined;
+  readonly properties?: Readonly<Record<string, string>> | undefined;
+  /** Whether input that is a JSON array has one message per element. @default true */
+  readonly split?: boolean | undefined;
+  /** How many records to leave out at the start. @default 0 */
+  readonly skip?: number | undefined;
+  /** Checks the input without opening a producer. @default false */
+  readonly dryRun?: boolean | undefined;
+  /** Stops before the next record. */
+  readonly signal?: AbortSignal | undefined;
+  readonly onProgress?: ((count: number) => void) | undefined;
+}
+
+/** Consecutive records, numbered from 1, and the lines on which the first and the last one start. */
+export interface RecordRange {
+  readonly firstRecord: number;
+  readonly lastRecord: number;
+  readonly firstLine: number;
+  readonly lastLine: number;
+}
+
+export interface PublishReport {
+  readonly topic: string;
+  /** The number of confirmed messages, or of valid records in a dry run. */
+  readonly count: number;
+  readonly published: readonly RecordRange[];
+  /** Records that were sent without a receipt. The broker may have stored them. */
+  readonly unconfirmed: readonly RecordRange[];
+  /** Why publishing stopped early. */
+  readonly failure: { readonly error: Error; readonly line: number | undefined } | undefined;
+}
+
+const MAX_IN_FLIGHT = 500;
+const MAX_BYTES_IN_FLIGHT = 16 * 1024 * 1024;
+
+/**
+ * Publishes each record in order and stops at the first invalid or rejected one. Check `failure` in the result.
+ * @throws ConfigurationError or TransportError, only before anything is published.
+ * @example
+ * const report = await publishJson({ transport, topic: 'orders', input: createReadStream('orders.ndjson') });
+ */
+export async function publishJson(options: PublishJsonOptions): Promise<PublishReport> {
+  const { transport, declaration, skip = 0, signal } = options;
+  checkOptions(options);
+  const topic = fullTopicName(options.topic);
+  const encoder = await jsonEncoder(declaration, await transport.schemaOf?.(topic));
+  // The application's producer may be connected under its name.
+  const request = { ...declaration?.producer, producerName: undefined, accessMode: undefined, schema: encoder.schema };
+  const publisher = options.dryRun === true ? undefined : await transport.publisher(topic, request);
+  const sender = new Sender(publisher, options.onProgress);
+  let number = 0;
+  let stopped: PublishReport['failure'];
+  try {
+    for await (const record of readJsonRecords(options.input, options.split)) {
+      signal?.throwIfAborted();
+      if (sender.failure !== undefined) break;
+      if (++number > skip) await sender.send(await messageOf(record, encoder, options), number, record.line);
+    }
+  } catch (error) {
+    stopped = { error: toError(error), line: error instanceof InputError ? error.line : undefined };
+  }
+  await sender.settled;
+  // Every receipt has arrived, so a failure to close must not replace the report.
+  await publisher?.close().catch(() => undefined);
+  const { count, published, unconfirmed } = sender;
+  return { topic, count, published, unconfirmed, failure: sender.failure ?? stopped };
+}
+
+function checkOptions(options: PublishJsonOptions): void {
+  const check = new OptionChecker('publishJson');
+  const names =
+    'transport topic input declaration validate key keyField properties split skip dryRun signal onProgress';
+  check.options(options, names.split(' '));
+  check.required(options, { transport: 'a transport', topic: 'a topic name', input: 'a stream of bytes' });
+  if (options.skip !== 0) check.positiveInteger('skip', options.skip);
+  if (options.key !== undefined && options.keyField !== undefined) check.problem('set "key" or "keyField", not both');
+  check.problems.push(...propertyProblems(options.properties));
+  check.throwIfAny();
+}
+
+async function messageOf(
+  { text, line }: JsonRecord,
+  encoder: JsonEncoder,
+  options: PublishJsonOptions,
+): Promise<EncodedMessage> {
+  const { declaration, keyField, transport } = options;
+  try {
+    const encoded = encoder.encode(text);
+    const read = declaration && options.validate !== false && (await decodePayload(encoded, declaration));
+    if (read instanceof Undecodable) throw read.error;
+    const key = keyField === undefined ? options.key : keyAt(text, keyField);
+    if (key !== undefined && encoded.key !== undefined)
+      throw new TypeError('this schema takes the key from the payload');
+    const message = { ...encoded, key: encoded.key ?? key, properties: copyProperties(options.properties) };
+    // With producer options, compression or chunking may make the message fit.
+    if (declaration?.producer === undefined && messageBytes(message) > transport.maxMessageBytes)
+      throw new RangeError(`the message exceeds the broker's limit of ${transport.maxMessageBytes} bytes`);
+    return message;
+  } catch (error) {
+    throw new InputError(line, toError(error).message);
+  }
+}
+
+function keyAt(text: string, path: string): string {
+  const key = path
+    .split('.')
+    .reduce((value, name) => (value as Record<string, unknown> | null)?.[name], parseLossless(text));
+  if (typeof key === 'string' || typeof key === 'number' || typeof key === 'bigint') return String(key);
+  throw new TypeError(`the key field "${path}" is missing, or is not a string or a number`);
+}
+
+/** Pipelines messages and records their results in input order. */
+class Sender {
+  count = 0;
+  readonly published: RecordRange[] = [];
+  readonly unconfirmed: RecordRange[] = [];
+  failure: PublishReport['failure'];
+  settled: Promise<void> = Promise.resolve();
+  readonly #publisher: Publisher | undefined;
+  readonly #onProgress: PublishJsonOptions['onProgress'];
+  #inFlight = 0;
+  #bytes = 0;
+
+  constructor(publisher: Publisher | undefined, onProgress: PublishJsonOptions['onProgress']) {
+    this.#publisher = publisher;
+    this.#onProgress = onProgress;
+  }
+
+  async send(message: EncodedMessage, record: number, line: number): Promise<void> {
+    this.#onProgress?.(this.count);
+    if (this.#publisher === undefined) return void (this.count += 1);
+    const bytes = message.payload?.length ?? 0;
+    const result = this.#publisher.publish(message, this.#publisher.nextSequenceId()).then(() => undefined, toError);
+    this.#inFlight += 1;
+    this.#bytes += bytes;
+    this.settled = this.settled.then(async () => {
+      this.#record(await result, record, line);
+      this.#inFlight -= 1;
+      this.#bytes -= bytes;
+    });
+    if (this.#inFlight >= MAX_IN_FLIGHT || this.#bytes >= MAX_BYTES_IN_FLIGHT) await this.settled;
+  }
+
+  #record(error: Error | undefined, record: number, line: number): void {
+    if (error === undefined) this.count += 1;
+    else this.failure ??= { error, line };
+    if (error instanceof TransportError && (!error.sent || error.code === 'MESSAGE_TOO_LARGE')) return;
+    const ranges = error === undefined ? this.published : this.unconfirmed;
+    const extended = ranges.at(-1)?.lastRecord === record - 1 ? ranges.pop() : undefined;
+    ranges.push({ firstRecord: record, firstLine: line, ...extended, lastRecord: record, lastLine: line });
+  }
+}
