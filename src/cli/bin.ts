@@ -1,14 +1,18 @@
 #!/usr/bin/env node
 // The `pulsework` program.
+import { fork } from 'node:child_process';
 import { statSync } from 'node:fs';
 import process from 'node:process';
 import { fileURLToPath } from 'node:url';
 import { systemProcessSignals } from '../system/process-signals.js';
 import { EXIT } from './exit-codes.js';
+import type { Host } from './host.js';
 import { importModule } from './import-module.js';
 import { main } from './main.js';
 
 const { env, stdin, stdout, stderr } = process;
+// A child reads .env itself, so that it sees later edits.
+const inherited = { ...env };
 if (statSync('.env', { throwIfNoEntry: false })?.isFile() === true) process.loadEnvFile();
 
 stdout.on('error', (error: NodeJS.ErrnoException) => {
@@ -17,8 +21,25 @@ stdout.on('error', (error: NodeJS.ErrnoException) => {
   throw error;
 });
 
+if (process.send !== undefined) {
+  // Ctrl-C also reaches the child directly. A repeated SIGINT counts once, but a SIGTERM would skip the drain.
+  const stop = (): unknown => process.emit('SIGINT') || process.exit(EXIT.interrupted);
+  if (process.connected) process.once('disconnect', stop);
+  else stop();
+}
+
 const program = fileURLToPath(import.meta.url);
-const host = { cwd: process.cwd(), env, stdin, stdout, stderr, signals: systemProcessSignals, program, importModule };
+const host: Host = {
+  cwd: process.cwd(),
+  env,
+  stdin,
+  stdout,
+  stderr,
+  signals: systemProcessSignals,
+  program,
+  importModule,
+  fork: (args, added) => fork(program, args, { env: { ...inherited, ...added }, stdio: ['ignore', 1, 2, 'ipc'] }),
+};
 const exitCode = await main(process.argv.slice(2), host);
 await Promise.all([stdout, stderr].map((stream) => new Promise((resolve) => stream.write('', resolve))));
 // The application's config may have opened pools or timers that would keep the process alive.

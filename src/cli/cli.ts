@@ -5,6 +5,7 @@ import { toError } from '../core/base/errors.js';
 import { seconds, withoutAbsent } from '../core/base/options.js';
 import { defineConfig, deployedTopic } from '../operations/config.js';
 import type { PulseworkConfig } from '../operations/config.js';
+import { systemClock } from '../system/system-clock.js';
 import { wireFromEnv } from '../transports/wire/wire-from-env.js';
 import type { WireOptions } from '../transports/wire/network/wire-options.js';
 import type { WireTransport } from '../transports/wire/wire-transport.js';
@@ -36,6 +37,9 @@ interface CommonOptions {
   readonly json?: boolean;
   readonly yes?: boolean;
 }
+
+/** Launchers such as npx forward a Ctrl-C that this process has already received. */
+const DUPLICATE_SIGNAL_MS = 500;
 
 export class Cli {
   readonly host: Host;
@@ -84,7 +88,8 @@ export class Cli {
     const stopListening = (): void => listeners.forEach((remove) => remove());
     const listeners = ['SIGINT', 'SIGTERM'].map((name) =>
       this.host.signals.on(name, () => {
-        stopListening();
+        const timer = systemClock.setTimer(DUPLICATE_SIGNAL_MS, stopListening);
+        this.defer(() => timer.cancel());
         interruption.abort(new CliError('interrupted', EXIT.interrupted));
       }),
     );
@@ -100,12 +105,7 @@ export class Cli {
   /** Like `config`, for commands that need application code. The handlers of `modules` replace the configured ones. */
   async application(modules: readonly string[] = []): Promise<PulseworkConfig> {
     if (modules.length > 0) return { ...(await this.config()), handlers: await loadHandlers(this.host, modules) };
-    this.requireConfigFile();
-    return this.config();
-  }
-
-  requireConfigFile(): void {
-    if (findConfig(this.host, this.#options.config) !== undefined) return;
+    if (findConfig(this.host, this.#options.config) !== undefined) return this.config();
     throw new CliError(
       'found no pulsework.config.ts in this folder; pass --config, or run "pulsework init"',
       EXIT.usage,
@@ -176,7 +176,7 @@ export class Cli {
 
   async close(): Promise<void> {
     this.out.clearProgress();
-    for (const cleanup of this.#cleanups) {
+    for (const cleanup of this.#cleanups.splice(0)) {
       try {
         await cleanup();
       } catch (error) {

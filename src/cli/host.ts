@@ -1,4 +1,5 @@
 // Everything that commands need from their process. Tests supply their own host to run commands in-process.
+import type { ChildProcess } from 'node:child_process';
 import type { Readable, Writable } from 'node:stream';
 import type { ProcessSignals } from '../ports/process-signals.js';
 
@@ -9,8 +10,10 @@ export interface Host {
   readonly stdout: Writable & { readonly isTTY?: boolean };
   readonly stderr: Writable & { readonly isTTY?: boolean; readonly columns?: number };
   readonly signals: ProcessSignals;
-  /** The path of the `pulsework` program, for starting child processes. */
+  /** The path of the `pulsework` program. */
   readonly program: string;
+  /** Runs the program in a child process, which shuts down gracefully when it is disconnected. */
+  fork(args: readonly string[], env: Readonly<Record<string, string>>): ChildProcess;
   /** Imports a JavaScript or TypeScript file by its absolute path. */
   importModule(path: string): Promise<Readonly<Record<string, unknown>>>;
 }

@@ -8,6 +8,7 @@ import { defineConfig } from '../operations/config.js';
 import type { PulseworkConfig } from '../operations/config.js';
 import { CliError, EXIT } from './exit-codes.js';
 import type { Host } from './host.js';
+import { applicationFrames } from './output.js';
 
 type AnyHandler = HandlerDefinition | HandlerClass;
 
@@ -59,7 +60,6 @@ async function exportsOf(host: Host, file: string): Promise<Readonly<Record<stri
   } catch (thrown) {
     if (thrown instanceof CliError) throw thrown;
     const { message, stack = '' } = toError(thrown);
-    const frames = stack.split('\n').filter((line) => /^\s+at .*:\d/.test(line) && !/node:|node_modules/.test(line));
-    throw new CliError([`cannot load ${file}: ${message}`, ...frames].join('\n'), EXIT.usage);
+    throw new CliError([`cannot load ${file}: ${message}`, ...applicationFrames(stack)].join('\n'), EXIT.usage);
   }
 }

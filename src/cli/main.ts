@@ -3,13 +3,30 @@ import { Command, CommanderError } from 'commander';
 import { toError } from '../core/base/errors.js';
 import { VERSION } from '../core/base/version.js';
 import { Cli } from './cli.js';
+import { addDeadLettersCommand } from './commands/dead-letters.js';
+import { addDevCommand } from './commands/dev.js';
+import { addDoctorCommand } from './commands/doctor.js';
+import { addExplainCommand } from './commands/explain.js';
+import { addInitCommand } from './commands/init.js';
+import { addPublishCommand } from './commands/publish.js';
+import { addRunCommand } from './commands/run.js';
+import { addTailCommand } from './commands/tail.js';
 import { EXIT, EXIT_CODES_HELP, exitCodeOf } from './exit-codes.js';
 import type { ExitCode } from './exit-codes.js';
 import type { Host } from './host.js';
 
 export type AddCommand = (program: Command, cli: Cli) => void;
 
-const COMMANDS: readonly AddCommand[] = [];
+const COMMANDS: readonly AddCommand[] = [
+  addInitCommand,
+  addDevCommand,
+  addRunCommand,
+  addPublishCommand,
+  addTailCommand,
+  addExplainCommand,
+  addDoctorCommand,
+  addDeadLettersCommand,
+];
 
 export function createProgram(cli: Cli, commands: readonly AddCommand[] = COMMANDS): Command {
   const program = new Command('pulsework')

@@ -110,3 +110,8 @@ export class Output {
 function linesOf(text: string): string[] {
   return text.replaceAll('\t', '    ').split(/\r?\n/);
 }
+
+/** The lines of a stack trace that are outside Node and installed packages. */
+export function applicationFrames(stack: string): string[] {
+  return stack.split('\n').filter((line) => /^\s+at .*:\d/.test(line) && !/node:|node_modules/.test(line));
+}

@@ -1,0 +1,34 @@
+// `pulsework explain`: describes the application without connecting to a broker.
+import { basename } from 'node:path';
+import type { Command } from 'commander';
+import { planApplication } from '../../operations/application-plan.js';
+import { asyncApiDocument } from '../../operations/asyncapi.js';
+import { explain } from '../../runtime/explain.js';
+import type { Cli } from '../cli.js';
+import { readManifest } from '../manifest.js';
+
+export function addExplainCommand(program: Command, cli: Cli): void {
+  cli
+    .command(program, 'explain', {
+      description: "Describe each handler's topics, retries, ordering and crash behaviour.",
+      examples: ['pulsework explain', 'pulsework explain --asyncapi > asyncapi.json'],
+      connects: false,
+    })
+    .argument('[modules...]', 'files whose exported handlers replace those of the config')
+    .option('--asyncapi', 'print an AsyncAPI 3 document')
+    .action(async (modules: string[], options: { readonly asyncapi?: boolean }) => {
+      const config = await cli.application(modules);
+      if (options.asyncapi === true) {
+        const { name: title = basename(cli.host.cwd), version = '0.0.0' } = readManifest(cli.host.cwd);
+        const document = asyncApiDocument(config, { title, version });
+        return cli.report(document, () => cli.out.text(JSON.stringify(document, undefined, 2)));
+      }
+      const { workflows } = planApplication(config);
+      const { namespace, topics, redelivery, attemptStore } = config;
+      const { handlers, text } = explain(config.handlers ?? [], { namespace, topics, redelivery, attemptStore });
+      const flows = workflows.map(
+        ({ name, version, topic }) => `workflow ${name}, version ${version}: events on ${topic}`,
+      );
+      cli.report({ handlers, workflows }, () => cli.out.text([text, '', ...flows].join('\n').trim()));
+    });
+}

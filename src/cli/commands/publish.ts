@@ -1,0 +1,109 @@
+// `pulsework publish`: sends JSON or NDJSON to a topic.
+import { createReadStream, statSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { Readable, addAbortSignal } from 'node:stream';
+import { Option } from 'commander';
+import type { Command } from 'commander';
+import { withoutPartition } from '../../core/message/topic-name.js';
+import { planApplication } from '../../operations/application-plan.js';
+import { publishJson } from '../../operations/publish-json.js';
+import type { PublishJsonOptions, PublishReport, RecordRange } from '../../operations/publish-json.js';
+import { InputError } from '../../operations/text-lines.js';
+import { nameValue, positiveInteger } from '../arguments.js';
+import type { Cli } from '../cli.js';
+import { CliError, EXIT, exitCodeOf } from '../exit-codes.js';
+
+interface Options extends Pick<PublishJsonOptions, 'key' | 'keyField' | 'split' | 'skip' | 'dryRun' | 'validate'> {
+  readonly data?: string;
+  readonly property?: Readonly<Record<string, string>>;
+}
+
+export function addPublishCommand(program: Command, cli: Cli): void {
+  cli
+    .command(program, 'publish', {
+      description: 'Publish JSON or NDJSON from a file or standard input.',
+      examples: [
+        'pulsework publish orders orders.ndjson --key-field id',
+        `pulsework publish orders --data '{"id":"A-1"}' --property source=cli`,
+        'cat orders.json | pulsework publish orders --dry-run',
+      ],
+    })
+    .argument('<topic>', 'a short or full topic name')
+    .argument('[file]', 'the input file, or - for standard input', '-')
+    .option('-d, --data <json>', 'the input itself, instead of a file')
+    .addOption(new Option('-k, --key <key>', 'the key of every message').conflicts('keyField'))
+    .option('--key-field <path>', "the field that holds each message's key, such as customer.id")
+    .option('-p, --property <name=value>', 'a property of every message; can be repeated', nameValue)
+    .option('--skip <count>', 'leave out the first records, to continue an earlier run', positiveInteger)
+    .option('--no-split', 'publish a JSON array as one message')
+    .option('--no-validate', "skip the topic's validator in the config")
+    .option('--dry-run', 'check the input and publish nothing')
+    .action((name: string, file: string, options: Options) => publish(cli, name, file, options));
+}
+
+async function publish(cli: Cli, name: string, file: string, options: Options): Promise<void> {
+  const { key, keyField, split, skip, dryRun = false, validate, property: properties } = options;
+  const open = opener(cli, file, options.data);
+  const topic = await cli.topic(name);
+  const declaration = planApplication(await cli.config()).topics.get(withoutPartition(topic));
+  const transport = await cli.transport();
+  const { signal } = cli;
+  const input = { [Symbol.asyncIterator]: () => addAbortSignal(signal, open())[Symbol.asyncIterator]() };
+  const onProgress = (count: number): void => cli.out.progress(`${dryRun ? 'Checked' : 'Published'} ${count}`);
+  const settings = { key, keyField, split, skip, dryRun, validate, properties };
+  const report = await publishJson({ transport, topic, declaration, input, signal, onProgress, ...settings });
+  const { failure } = report;
+  const shown = { ...report, dryRun, failure: failure && { line: failure.line, message: failure.error.message } };
+  cli.report(shown, () => printReport(cli, report, dryRun));
+  if (failure === undefined) {
+    if (report.count === 0) cli.out.note('warning: the input has no records to publish');
+    return;
+  }
+  const { error, line } = failure;
+  const place = line === undefined || error instanceof InputError ? '' : `line ${line}: `;
+  if (signal.aborted) throw new CliError(`interrupted${resumeHint(report, skip)}`, EXIT.interrupted);
+  throw new CliError(place + error.message + resumeHint(report, skip), exitCodeOf(error));
+}
+
+function opener({ host, out }: Cli, file: string, data: string | undefined): () => Readable {
+  if (data !== undefined) {
+    if (file !== '-') throw new CliError('pass a file or --data, not both', EXIT.usage);
+    return () => Readable.from([Buffer.from(data)]);
+  }
+  if (file === '-') {
+    if (host.stdin.isTTY === true) out.note('Type one JSON value per line. Press Ctrl+D to finish.');
+    return () => host.stdin;
+  }
+  const path = resolve(host.cwd, file);
+  if (statSync(path, { throwIfNoEntry: false })?.isDirectory() === false) return () => createReadStream(path);
+  throw new CliError(`${file} is not a file; to pass JSON directly, use --data`, EXIT.usage);
+}
+
+function printReport(
+  { out }: Cli,
+  { topic, count, published, unconfirmed, failure }: PublishReport,
+  dryRun: boolean,
+): void {
+  const messages = `${count} ${count === 1 ? 'message' : 'messages'}`;
+  const which = failure === undefined || published.length === 0 ? '' : `: ${rangesText(published)}`;
+  out.line(`${dryRun ? 'Would publish' : 'Published'} ${messages} to ${topic}${which}`);
+  if (unconfirmed.length > 0) out.line(`Sent without confirmation, so possibly stored: ${rangesText(unconfirmed)}`);
+}
+
+function rangesText(ranges: readonly RecordRange[]): string {
+  const span = (noun: string, first: number, last: number): string =>
+    first === last ? `${noun} ${first}` : `${noun}s ${first}-${last}`;
+  return ranges
+    .map(
+      (range) =>
+        `${span('record', range.firstRecord, range.lastRecord)} (${span('line', range.firstLine, range.lastLine)})`,
+    )
+    .join(', ');
+}
+
+/** Only if the published records have no gap, so that continuing repeats none of them. */
+function resumeHint({ published, count }: PublishReport, skip = 0): string {
+  return published.at(-1)?.lastRecord === skip + count
+    ? `\nTo continue, run the command again with --skip ${skip + count}`
+    : '';
+}

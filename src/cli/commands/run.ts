@@ -1,0 +1,87 @@
+// `pulsework run`: a production worker.
+import type { Command } from 'commander';
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import type { PulseworkConfig } from '../../operations/config.js';
+import { startApplication } from '../../operations/start-application.js';
+import { drainOnSignals } from '../../plugins/drain-on-signals.js';
+import { healthEndpoint } from '../../plugins/health-endpoint.js';
+import type { Plugin } from '../../ports/plugin.js';
+import { portNumber } from '../arguments.js';
+import type { Cli } from '../cli.js';
+import { CliError, EXIT } from '../exit-codes.js';
+import { jsonLogger, readableLogger } from '../logs.js';
+
+interface RunOptions {
+  readonly health: boolean;
+  readonly healthPort?: number;
+  readonly healthHost?: string;
+  readonly pretty?: boolean;
+}
+
+const DEFAULT_HEALTH_PORT = 8081;
+
+export function addRunCommand(program: Command, cli: Cli): void {
+  cli
+    .command(program, 'run', {
+      description: 'Run the handlers and workflows until SIGTERM or SIGINT.',
+      examples: [
+        'PULSAR_URL=pulsar://broker:6650 pulsework run --health-host 0.0.0.0',
+        'pulsework run src/billing.ts --pretty',
+      ],
+      json: false,
+    })
+    .argument('[modules...]', 'files whose exported handlers replace those of the config')
+    .option('--health-port <port>', `the port of /livez and /readyz (default: ${DEFAULT_HEALTH_PORT})`, portNumber)
+    .option('--health-host <address>', 'the address of the health endpoint (default: 127.0.0.1)')
+    .option('--no-health', 'serve no health endpoint')
+    .option('--pretty', 'log readable lines instead of JSON, including successes')
+    .action((modules: string[], options: RunOptions) => run(cli, modules, options));
+}
+
+async function run(cli: Cli, modules: readonly string[], options: RunOptions): Promise<void> {
+  const config = await cli.application(modules);
+  const { handlers = [], plugins: own = [] } = config;
+  if (handlers.length === 0 && config.workflows === undefined && config.outbox === undefined)
+    throw new CliError('the config has nothing to run; add "handlers", "workflows" or "outbox"', EXIT.usage);
+  const added = [drainOnSignals({}, cli.host.signals), ...healthPlugins(config, options)];
+  const plugins = [...own, ...added.filter(({ name }) => !own.some((plugin) => plugin.name === name))];
+  const logger = options.pretty === true ? readableLogger(cli, 'debug') : (config.logger ?? jsonLogger(cli));
+  const { runtime } = await startApplication({ ...config, plugins, logger }, await cli.transport({})).catch(
+    (error: unknown) => {
+      // A signal drained the runtime while the workflows were starting.
+      const isDrained = error instanceof PulseworkError && error.code === 'ILLEGAL_STATE';
+      throw isDrained ? new CliError(`stopped during startup: ${error.message}`, EXIT.interrupted) : error;
+    },
+  );
+  await runtime.closed;
+  if (!(await runtime.drain()).complete)
+    throw new CliError('the shutdown interrupted running work; the broker redelivers its messages');
+}
+
+function healthPlugins({ health = {} }: PulseworkConfig, options: RunOptions): Plugin[] {
+  if (!options.health || (health === false && (options.healthPort ?? options.healthHost) === undefined)) return [];
+  const configured = health || {};
+  const port = options.healthPort ?? configured.port;
+  const settings = { ...configured, host: options.healthHost ?? configured.host, port: port ?? DEFAULT_HEALTH_PORT };
+  let endpoint = healthEndpoint(settings);
+  if (port !== undefined) return [endpoint];
+  // Several workers on one machine must start with default options.
+  const onAnyPort: Plugin = {
+    name: endpoint.name,
+    async onStart(runtime) {
+      try {
+        await endpoint.onStart?.(runtime);
+      } catch (error) {
+        endpoint = healthEndpoint({ ...settings, port: 0 });
+        await endpoint.onStart?.(runtime);
+        runtime.logger.warn('the default health port is unavailable; choose one with --health-port', {
+          port: endpoint.address?.port,
+          reason: toError(error).message,
+        });
+      }
+    },
+    onDrain: (...args) => endpoint.onDrain?.(...args),
+    onClose: (...args) => endpoint.onClose?.(...args),
+  };
+  return [onAnyPort];
+}

@@ -1,0 +1,72 @@
+// `pulsework tail`: prints the messages of a topic.
+import type { Command } from 'commander';
+import { shownKey } from '../../core/message/message-key.js';
+import { withoutPartition } from '../../core/message/topic-name.js';
+import { planApplication } from '../../operations/application-plan.js';
+import { tailTopic } from '../../operations/tail-topic.js';
+import type { TailOptions, TailedMessage } from '../../operations/tail-topic.js';
+import { consoleLogger } from '../../system/console-logger.js';
+import { pointInTime, positiveInteger } from '../arguments.js';
+import type { Cli } from '../cli.js';
+import { toJson } from '../output.js';
+
+interface Options {
+  readonly from?: TailOptions['from'];
+  readonly follow: boolean;
+  readonly limit?: number;
+  readonly key?: string;
+}
+
+export function addTailCommand(program: Command, cli: Cli): void {
+  cli
+    .command(program, 'tail', {
+      description: 'Print the messages of a topic without consuming them.',
+      examples: ['pulsework tail orders', 'pulsework tail orders --from 2h --key A-1 --no-follow --json'],
+    })
+    .argument('<topic>', 'a short or full topic name')
+    .option('--from <start>', 'earliest, latest, an age such as 2h, or an ISO time (default: latest)', (text) =>
+      text === 'earliest' || text === 'latest' ? text : pointInTime(text),
+    )
+    .option('--no-follow', 'stop at the end of the topic; starts at earliest by default')
+    .option('-n, --limit <count>', 'stop after this many messages', positiveInteger)
+    .option('-k, --key <key>', 'print only messages with this key')
+    .action((name: string, options: Options) => tail(cli, name, options));
+}
+
+async function tail(cli: Cli, name: string, options: Options): Promise<void> {
+  const { follow, from = follow ? 'latest' : 'earliest', limit = Infinity, key } = options;
+  const topic = await cli.topic(name);
+  const declared = planApplication(await cli.config()).topics.get(withoutPartition(topic))?.codec;
+  // The writer's schema shows every field. Only custom codecs and PROTOBUF know more than the registry.
+  const knowsMore = declared?.pulsar ? declared.pulsar.schema?.type === 'protobuf' : declared?.writesPlainJson !== true;
+  const transport = await cli.transport();
+  transport.observe({
+    logger: consoleLogger({ level: 'warn', write: (line) => cli.out.note(line) }),
+    stalled: () => () => undefined,
+  });
+  const { signal, out } = cli;
+  const onOpen = follow ? (): void => out.note(`Reading ${topic}. Press Ctrl+C to stop.`) : undefined;
+  let [read, printed] = [0, 0];
+  for await (const message of tailTopic({
+    transport,
+    topic,
+    from,
+    follow,
+    signal,
+    onOpen,
+    codec: knowsMore ? declared : undefined,
+  })) {
+    out.progress(`Read ${++read}`);
+    if (key !== undefined && shownKey(message.key) !== key) continue;
+    cli.report(message, () => out.line(messageLine(message)));
+    if (++printed >= limit) return;
+    await out.drained();
+  }
+  if (!follow) signal.throwIfAborted();
+}
+
+function messageLine({ publishTime, id, key, payload, decodeError }: TailedMessage): string {
+  const keyText = key === undefined ? '' : `  key=${shownKey(key)}`;
+  const problem = decodeError === undefined ? '' : `  (cannot decode: ${decodeError})`;
+  return `${publishTime.toJSON()}  ${id}${keyText}  ${toJson(payload)}${problem}`;
+}

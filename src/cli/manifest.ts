@@ -1,0 +1,23 @@
+// Reads a project's package.json.
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { toError } from '../core/base/errors.js';
+import { CliError, EXIT } from './exit-codes.js';
+
+export interface Manifest {
+  readonly name?: string;
+  readonly version?: string;
+  readonly scripts?: Readonly<Record<string, string>>;
+  readonly dependencies?: Readonly<Record<string, string>>;
+  readonly devDependencies?: Readonly<Record<string, string>>;
+}
+
+/** Empty if the folder has no package.json. */
+export function readManifest(folder: string): Manifest {
+  const path = join(folder, 'package.json');
+  try {
+    return existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8').trim()) as Manifest) : {};
+  } catch (error) {
+    throw new CliError(`cannot read ${path}: ${toError(error).message}`, EXIT.usage);
+  }
+}

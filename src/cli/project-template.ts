@@ -1,0 +1,81 @@
+// The project that `pulsework init` creates.
+
+type Strings = Readonly<Record<string, string>>;
+
+export const SCRIPTS: Strings = {
+  dev: 'pulsework dev',
+  start: 'pulsework run',
+  test: 'tsx --test src/*.test.ts',
+  check: 'tsc',
+};
+
+/** The versions that Pulsework is tested with. */
+export const DEPENDENCIES: Strings = { tsx: '4.23.15', zod: '4.6.7' };
+export const DEV_DEPENDENCIES: Strings = { '@types/node': '20.19.43', libsql: '0.5.29', typescript: '7.0.2' };
+
+/** Created only if the project lacks them. */
+export const SETTINGS_FILES: Strings = {
+  '.gitignore': 'node_modules\n.env\n.pulsework\n',
+  'tsconfig.json': `{
+  "compilerOptions": {
+    "target": "es2023",
+    "module": "nodenext",
+    "types": ["node"],
+    "strict": true,
+    "experimentalDecorators": true,
+    "skipLibCheck": true,
+    "noEmit": true
+  }
+}
+`,
+};
+
+export const SOURCE_FILES: Strings = {
+  'pulsework.config.ts': `import { defineConfig } from 'pulsework/operations';
+import { charge } from './src/billing.js';
+
+export default defineConfig({ handlers: [charge] });
+`,
+  'src/billing.ts': `import { defineHandler, poison, success, topic } from 'pulsework';
+import { z } from 'zod';
+
+export const orders = topic('orders', {
+  payload: z.object({ id: z.string(), cents: z.int(), currency: z.string() }),
+});
+export const receipts = topic('receipts', { payload: z.object({ orderId: z.string() }) });
+
+const CURRENCIES = ['USD'];
+
+export const charge = defineHandler({
+  name: 'charge',
+  source: orders,
+  subscription: 'billing',
+  publishes: [receipts],
+  handle: ({ payload: order }) => {
+    if (!CURRENCIES.includes(order.currency)) return poison(\`unsupported currency \${order.currency}\`);
+    console.log(\`charged \${order.id}\`);
+    return success(receipts.message({ orderId: order.id }));
+  },
+});
+`,
+  'src/billing.test.ts': `import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { testRuntime } from 'pulsework/testing';
+import { charge, orders, receipts } from './billing.js';
+
+test('charges an order and dead-letters an unknown currency', async (t) => {
+  const kit = await testRuntime([charge]);
+  t.after(() => kit.close());
+
+  await kit.publish(orders, { id: 'A-1', cents: 4200, currency: 'USD' });
+  await kit.publish(orders, { id: 'A-2', cents: 1500, currency: 'XXX' });
+  await kit.settled();
+
+  assert.deepEqual(kit.published(receipts)[0]?.payload, { orderId: 'A-1' });
+  assert.equal(kit.deadLetters(orders)[0]?.reason, 'unsupported currency XXX');
+});
+`,
+  'orders.ndjson': `{"id":"A-1","cents":4200,"currency":"USD"}
+{"id":"A-2","cents":1500,"currency":"EUR"}
+`,
+};

@@ -1,0 +1,48 @@
+// Watches a project's source files. Node's recursive watcher would also walk node_modules on Linux.
+import { lstatSync, readdirSync, watch } from 'node:fs';
+import type { FSWatcher } from 'node:fs';
+import { join, relative, sep } from 'node:path';
+
+/** Other JSON files are left out, because a handler that writes one would restart itself forever. */
+const SOURCE = /^[^.].*\.[cm]?[jt]sx?$|^(\.env|package\.json|tsconfig.*\.json)$/;
+const IGNORED_FOLDER = /^(\.|(node_modules|coverage)$)/;
+
+/** @returns a function that stops watching. */
+export function watchSources(
+  root: string,
+  changed: (file: string) => void,
+  failed: (error: Error) => void,
+): () => void {
+  const watchers = new Map<string, FSWatcher>();
+  const forget = (folder: string): void => {
+    for (const [path, watcher] of watchers) {
+      if (path !== folder && !path.startsWith(folder + sep)) continue;
+      watcher.close();
+      watchers.delete(path);
+    }
+  };
+  const guarded = (work: () => void): void => {
+    try {
+      work();
+    } catch (error) {
+      if (!['ENOENT', 'ENOTDIR'].includes(String((error as NodeJS.ErrnoException).code))) failed(error as Error);
+    }
+  };
+  const visit = (folder: string, name: string, isChange: boolean): void =>
+    guarded(() => {
+      const path = join(folder, name);
+      if (isChange && SOURCE.test(name)) changed(relative(root, path));
+      // A folder that was replaced needs new watchers.
+      if (watchers.has(path)) forget(path);
+      if (!IGNORED_FOLDER.test(name) && lstatSync(path).isDirectory()) add(path, isChange);
+    });
+  const add = (folder: string, isChange: boolean): void => {
+    const watcher = watch(folder, (event, name) => {
+      if (name !== null && (event === 'rename' || SOURCE.test(name))) visit(folder, name, true);
+    });
+    watchers.set(folder, watcher.on('error', failed));
+    for (const name of readdirSync(folder)) visit(folder, name, isChange);
+  };
+  guarded(() => add(root, false));
+  return () => forget(root);
+}

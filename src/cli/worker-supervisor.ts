@@ -1,0 +1,63 @@
+// Keeps one worker process for `dev`, and replaces it after a change.
+import type { ChildProcess } from 'node:child_process';
+import type { Timer } from '../ports/clock.js';
+import { systemClock } from '../system/system-clock.js';
+import type { Output } from './output.js';
+
+/** Editors and formatters write a file several times. */
+const DEBOUNCE_MS = 150;
+const KILL_AFTER_MS = 5_000;
+
+export class WorkerSupervisor {
+  readonly #fork: () => ChildProcess;
+  readonly #out: Output;
+  #child: ChildProcess | undefined;
+  #debounce: Timer | undefined;
+  #restarting: Promise<void> = Promise.resolve();
+  #isClosed = false;
+
+  constructor(fork: () => ChildProcess, out: Output) {
+    this.#fork = fork;
+    this.#out = out;
+  }
+
+  start(): void {
+    if (this.#isClosed) return;
+    const child = (this.#child = this.#fork());
+    const ended = (reason: string): void => {
+      if (this.#child !== child) return;
+      this.#child = undefined;
+      this.#out.note(`The worker stopped (${reason}). Save a file to restart it.`);
+    };
+    child.on('error', ({ message }) => ended(message));
+    child.on('exit', (code, signal) => ended(signal ?? `exit code ${code}`));
+  }
+
+  changed(file: string): void {
+    this.#debounce?.cancel();
+    this.#debounce = systemClock.setTimer(DEBOUNCE_MS, () => {
+      this.#out.note(`${file} changed; restarting the worker`);
+      this.#restarting = this.#restarting.then(() => this.#stop()).then(() => this.start());
+    });
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#debounce?.cancel();
+    await this.#restarting;
+    await this.#stop();
+  }
+
+  async #stop(): Promise<void> {
+    const child = this.#child;
+    if (child === undefined) return;
+    this.#child = undefined;
+    const timer = systemClock.setTimer(KILL_AFTER_MS, () => {
+      this.#out.note('The worker did not stop within 5 s and was killed. Its messages are redelivered.');
+      child.kill('SIGKILL');
+    });
+    if (child.connected) child.disconnect();
+    await new Promise((resolve) => child.once('exit', resolve));
+    timer.cancel();
+  }
+}
