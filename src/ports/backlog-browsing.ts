@@ -13,6 +13,8 @@ export interface BacklogExtent {
 export interface BrowsingSubscription extends Subscription {
   /** By the full name of each topic or partition. */
   backlogExtents(): Promise<ReadonlyMap<string, BacklogExtent>>;
+  /** With `adaptivePrefetch`, buffers as much as memory allows, so that network delay does not limit a scan. */
+  readAhead?(): void;
 }
 
 export interface BrowsingTransport extends Transport {

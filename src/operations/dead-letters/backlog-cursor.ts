@@ -17,7 +17,7 @@ import { retrying } from './waiting.js';
 
 const BUSY_LIMIT_MS = seconds(10);
 const TICK_MS = seconds(1);
-/** The backlog count includes entries that never arrive as a message, such as chunks and expired entries. */
+/** The backlog count can include entries that never arrive, for example because they expire during the scan. */
 const MAX_QUIET_TICKS = 15;
 /** The wire transport raises this as far as the size of the letters allows. */
 const MIN_PREFETCH = 10;
@@ -57,6 +57,7 @@ export class BacklogCursor {
     this.queue = queue;
     this.subscription = subscription;
     this.#services = services;
+    subscription.readAhead?.();
     subscription.onState(() => (this.#quietTicks = 0));
   }
 
@@ -77,7 +78,7 @@ export class BacklogCursor {
       const message = this.#lookahead ?? (await this.#receive());
       this.#lookahead = undefined;
       if (message === undefined) await this.#checkQuiet();
-      else if (this.#advance(message.id)) return message.id.batchSize > 1 ? this.#readBatch(message) : [message];
+      else if (this.#advance(message)) return message.id.batchSize > 1 ? this.#readBatch(message) : [message];
     }
     return undefined;
   }
@@ -109,15 +110,24 @@ export class BacklogCursor {
   }
 
   /** Returns false for an entry beyond the end, or one that a reconnect repeats. */
-  #advance(id: MessageId): boolean {
+  #advance(message: ReceivedMessage): boolean {
+    const { id } = message;
     const remainder = this.#remainders.get(id.topic);
     if (remainder === undefined) return false;
     this.#quietTicks = 0;
     if (remainder.position !== undefined && comparePositions(id, remainder.position) <= 0) return false;
     remainder.position = id;
     const order = comparePositions(id, remainder.last);
-    if (--remainder.entries === 0 || order >= 0) this.#remainders.delete(id.topic);
+    remainder.entries -= this.#entriesOf(message);
+    if (remainder.entries === 0 || order >= 0) this.#remainders.delete(id.topic);
     return order <= 0;
+  }
+
+  /** A lower bound, because counting too many would end the scan early. Only other clients compress dead letters. */
+  #entriesOf({ id, payload, properties }: ReceivedMessage): number {
+    if (id.firstChunk === undefined || sameEntry(id.firstChunk, id)) return 1;
+    const bytes = properties['pulsework-cause'] === undefined ? 0 : (payload?.length ?? 0);
+    return Math.max(2, Math.ceil(bytes / this.#services.transport.maxMessageBytes));
   }
 
   /** A broker with batch index acknowledgement may omit the last messages of a batch. */

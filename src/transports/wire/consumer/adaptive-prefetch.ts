@@ -42,9 +42,15 @@ export class AdaptivePrefetch {
   readonly #total = new RecentCount();
   readonly #byTopic = new WeakMap<PrefetchedTopic, RecentCount>();
   #messageBytes = 1;
+  #readsAhead = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
+  }
+
+  /** From now on, only the count and memory limits apply. */
+  readAhead(): void {
+    this.#readsAhead = true;
   }
 
   /** Records the payload size of a message that entered the receive queue. */
@@ -62,6 +68,6 @@ export class AdaptivePrefetch {
     // Topics share one queue. Without an even share as its minimum, a topic could not catch up with a busier one.
     const wanted = Math.max(own.add(nowMs, periodMs), this.#total.add(nowMs, MIN_PERIOD_MS) / topicCount);
     const limit = Math.min(MAX_MESSAGES, MAX_BYTES / this.#messageBytes) / topicCount;
-    return Math.floor(Math.min(wanted, limit, MAX_PER_TOPIC));
+    return Math.floor(Math.min(this.#readsAhead ? limit : wanted, limit, MAX_PER_TOPIC));
   }
 }

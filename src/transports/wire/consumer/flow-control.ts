@@ -40,6 +40,10 @@ export class FlowControl {
     this.grantAll();
   }
 
+  readAhead(): void {
+    this.#adaptive?.readAhead();
+  }
+
   grant(consumer: TopicConsumer): void {
     consumer.grantUpTo(this.#share);
   }

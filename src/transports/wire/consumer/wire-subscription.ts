@@ -200,6 +200,11 @@ export class WireSubscription implements Subscription {
     return this.#consumerIfRead(id) !== undefined;
   }
 
+  /** Raises an adaptive prefetch to its limit, regardless of how fast messages are taken. */
+  readAhead(): void {
+    this.#flow.readAhead();
+  }
+
   pause(): void {
     this.#flow.setPaused(true);
   }
