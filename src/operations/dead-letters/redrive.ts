@@ -60,7 +60,7 @@ export class Redrive {
     const isConsumed =
       plan === undefined
         ? await this.#parts.scan.directory.has(topic)
-        : plan.retry?.spec.topics.includes(topic) === true;
+        : plan.retry !== undefined && letter.reader !== undefined;
     if (!isConsumed) return `subscription "${subscription}" has no retry topic for ${originTopic}; use another route`;
     const origin = { REAL_TOPIC: originTopic, ORIGIN_MESSAGE_ID: letter.originId, RECONSUMETIMES: '0' };
     return this.#publish(topic, { ...message, properties: { ...message.properties, ...origin } }, subscription);

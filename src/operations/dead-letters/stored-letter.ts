@@ -6,7 +6,7 @@ import type { ReceivedMessage } from '../../core/message/message.js';
 import { copyProperties } from '../../core/message/properties.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
-import { withoutPartition } from '../../core/message/topic-name.js';
+import { deadLetterTopicName, withoutPartition } from '../../core/message/topic-name.js';
 import { takesFrom } from '../../core/message/topic-pattern.js';
 import { DEAD_LETTER_PROPERTIES } from '../../core/outcome/dead-letter.js';
 import { REDRIVES_PROPERTY, redrivesOf } from '../../core/outcome/redrive-count.js';
@@ -87,7 +87,10 @@ export class StoredLetter {
     const recorded = readRetryLetter(this.message).letter.originTopic;
     if (plan === undefined || (recorded !== undefined && reads(plan, recorded))) return recorded;
     const [only, other] = this.#sourcesOf(plan);
-    return only === undefined || other !== undefined ? recorded : withoutPartition(only);
+    if (only === undefined || other !== undefined) return recorded;
+    // A topic with a custom name may also hold the letters of another deployment of the same handler.
+    const isDedicated = this.queue.topic === deadLetterTopicName(only, plan.spec.subscription);
+    return isDedicated || recorded === undefined ? withoutPartition(only) : recorded;
   }
 
   get reader(): PayloadReader | undefined {
