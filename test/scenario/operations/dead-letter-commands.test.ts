@@ -1,0 +1,131 @@
+// The `dead-letters` commands and the API against the development server.
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { PassThrough } from 'node:stream';
+import { retry } from 'pulsework';
+import { embedded } from 'pulsework/embedded';
+import { wire } from 'pulsework/wire';
+import { beforeEach, expect, it } from 'vitest';
+import { serveBroker } from '../../../src/dev-server/broker-server.js';
+import { addDeadLettersCommand } from '../../../src/cli/commands/dead-letters.js';
+import { DEAD_LETTER_CASES } from '../../support/fixtures/dead-letter-cases.js';
+import { DeadLetterWorld, listAll, numbersOf, until } from '../../support/fixtures/dead-letter-world.js';
+import { startCli } from '../../support/fixtures/run-cli.js';
+import type { CliResult, CliSetup, RunningCli } from '../../support/fixtures/run-cli.js';
+
+let world: DeadLetterWorld;
+let serviceUrl: string;
+let cwd: string;
+
+beforeEach(async ({ onTestFinished }) => {
+  const server = await serveBroker(embedded().broker, {});
+  serviceUrl = server.serviceUrl;
+  world = new DeadLetterWorld(() => wire({ serviceUrl }));
+  cwd = mkdtempSync(join(tmpdir(), 'pulsework-dead-letters-'));
+  onTestFinished(async () => {
+    await server.close();
+    rmSync(cwd, { recursive: true });
+  });
+});
+
+function start(line: string, setup: CliSetup = {}): RunningCli {
+  const defaults = { cwd, config: { handlers: [world.handler()] }, commands: [addDeadLettersCommand] };
+  return startCli(['dead-letters', ...line.split(' '), '--url', serviceUrl], { ...defaults, ...setup });
+}
+
+const run = (line: string, setup?: CliSetup): Promise<CliResult> => start(line, setup).done;
+const remaining = async (): Promise<number[]> => numbersOf(await listAll(world.letters()));
+const firstId = async (): Promise<string> => (await listAll(world.letters()))[0]!.id;
+
+it.each(DEAD_LETTER_CASES)('%s', (_, check) => check(world));
+
+it('lists, groups and shows letters with control characters escaped', async () => {
+  await world.store(3, {
+    properties: { 'pulsework-reason': 'bad\u001b[2J', 'pulsework-stack': 'Error\u0007\n  at f' },
+  });
+
+  const list = await run('list --limit 2');
+  const groups = await run('groups');
+  const show = await run(`show ${await firstId()}`);
+
+  expect(list.stdout).toMatch(/1970-01-01T00:00:02Z +charge +poison +k1 +bad\\u001b\[2J\n$/);
+  expect(list.stderr).toContain('Stopped after 2 dead letters');
+  expect(groups.stdout).toMatch(/\n2 +charge +poison .* even .*\n1 +charge/);
+  expect(show.stdout).toMatch(/Payload +\{"n":0\}\n\nError\\u0007\n {2}at f/);
+});
+
+it('works without handlers, given a topic and a subscription', async () => {
+  await world.store(2);
+
+  const result = await run('list --topic orders-billing-DLQ --subscription billing --key k1 --json', { config: {} });
+
+  expect(result.json()).toMatchObject([{ handler: 'charge', payload: { n: 1 } }]);
+});
+
+it('exports complete letters and never overwrites a file', async () => {
+  await world.store(2);
+
+  const printed = await run('export');
+  await run('export --output letters.ndjson');
+  const second = await run('export --output letters.ndjson --limit 1');
+
+  expect(printed.json()).toMatchObject([{ bytes: { base64: btoa('{"n":0}') } }, { key: 'k1' }]);
+  expect(readFileSync(join(cwd, 'letters.ndjson'), 'utf8')).toBe(printed.stdout);
+  expect(second.code).toBe(2);
+});
+
+it.each([
+  ['purge', {}, 2, 'permanently delete 2 dead letters'],
+  ['redrive', { tty: true, stdin: 'n\n' }, 1, 'redrive 2 dead letters by running the handler'],
+  ['redrive --dry-run --yes', {}, 0, 'Would redrive 2 dead letters'],
+  ['redrive --payload {} --yes', {}, 2, 'exactly one id'],
+  ['redrive 1:1:-1 --payload { --yes', {}, 2, 'as JSON'],
+  ['redrive --via retry-topic --yes', {}, 1, 'has no retry topic'],
+  ['purge 99:99:-1 --yes', {}, 1, 'no matching dead letter'],
+  ['purge charge --yes', {}, 2, 'message id must be'],
+  ['show 99:99:-1', {}, 1, 'found no dead letter'],
+])('"%s" with %j changes nothing', async (line, setup, code, text) => {
+  await world.store(2);
+
+  const result = await run(line, setup);
+
+  expect(result.stdout + result.stderr).toContain(text);
+  expect([result.code, world.runs, await remaining()]).toEqual([code, [], [0, 1]]);
+});
+
+it('purges only the letters that the question counted', async () => {
+  await world.store(3);
+  const stdin = new PassThrough();
+  const purge = start('purge', { tty: true, stdin });
+  await until(() => purge.output.stderr.includes('[y/N]'));
+  await world.store(1);
+
+  stdin.end('y\n');
+
+  expect((await purge.done).stdout).toBe('Purged 3 dead letters.\n');
+  expect(await remaining()).toEqual([0]);
+});
+
+it('redrives one letter with a payload from a UTF-16 file', async () => {
+  await world.store(2);
+  writeFileSync(join(cwd, 'fixed.json'), '\uFEFF{\r\n"n": 9}\r\n', 'utf16le');
+
+  const { code, stdout } = await run(`redrive ${await firstId()} --payload-file fixed.json --yes`);
+
+  expect([code, stdout]).toEqual([0, 'Redrove 1 dead letter.\n']);
+  expect([numbersOf(world.runs), await remaining()]).toEqual([[9], [1]]);
+});
+
+it('shows why a letter fails again, and keeps it after an interruption', async () => {
+  await world.store(1);
+  world.outcome = () => retry('bank is down');
+
+  const failed = await run('redrive --attempts 1 --yes --json');
+  const waiting = start('redrive --yes');
+  await until(() => waiting.output.stderr.includes('will run again in 1 s: bank is down'));
+  waiting.signal();
+
+  expect([failed.code, failed.json()]).toMatchObject([1, [{ failed: 1 }]]);
+  expect([(await waiting.done).code, await remaining()]).toEqual([130, [0]]);
+});
