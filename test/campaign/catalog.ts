@@ -1,5 +1,6 @@
 // All campaigns, in the order in which `--help` lists them.
 import { batchedRetriesCampaign } from './batched-retries/batched-retries-campaign.js';
+import { deadLettersCampaign } from './dead-letters/dead-letters-campaign.js';
 import { brokerScaleCampaign } from './broker-scale/broker-scale-campaign.js';
 import type { Campaign } from './campaign.js';
 import { clusterCampaign } from './cluster/cluster-campaign.js';
@@ -44,6 +45,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
   wireCutsCampaign,
   clusterCampaign,
   batchedRetriesCampaign,
+  deadLettersCampaign,
   differentialCampaign,
   orderingModelCampaign,
   transactionsCampaign,
