@@ -15,3 +15,12 @@ export type {
   RedriveOptions,
   RedriveRoute,
 } from './operations/dead-letters/types.js';
+export { asyncApiDocument } from './operations/asyncapi.js';
+export { diagnose } from './operations/doctor/diagnose.js';
+export type { Finding } from './operations/doctor/finding.js';
+export { publishJson } from './operations/publish-json.js';
+export type { PublishJsonOptions, PublishReport, RecordRange } from './operations/publish-json.js';
+export { startApplication } from './operations/start-application.js';
+export type { RunningApplication } from './operations/start-application.js';
+export { tailTopic } from './operations/tail-topic.js';
+export type { TailOptions, TailedMessage } from './operations/tail-topic.js';
