@@ -79,7 +79,10 @@ async function change(cli: Cli, { verb, past, run }: Change, ids: string[], flag
   if (preview !== undefined) {
     cli.signal.throwIfAborted();
     const action = `${verb} ${countText(preview.selected)}${routesText(preview)}`;
-    if (flags.dryRun === true || preview.selected === 0) return report(cli, preview, `Would ${action}.`, expected);
+    if (flags.dryRun === true || preview.selected === 0) {
+      report(cli, preview, `Would ${action}.`, expected);
+      return;
+    }
     await cli.confirm(`This will ${action}. Continue?`);
   }
   let done = 0;

@@ -91,8 +91,8 @@ function printLetter(out: Output, letter: DeadLetter): void {
 
 async function groups(cli: Cli, flags: SelectionFlags): Promise<void> {
   const { groups: found, ungrouped } = await (await openDeadLetters(cli)).groups(queryOf(cli, flags));
-  if (found.length === 0) return cli.out.note(NONE);
-  if (cli.json) for (const group of found) cli.out.json(group);
+  if (found.length === 0) cli.out.note(NONE);
+  else if (cli.json) for (const group of found) cli.out.json(group);
   else
     cli.out.table(
       ['COUNT', 'HANDLER', 'CAUSE', 'LAST FAILED', 'EXAMPLE', 'FINGERPRINT', 'REASON'],
