@@ -33,6 +33,8 @@ export interface BatchMember {
   readonly delivery: Delivery;
   readonly run: HandlerRun;
   readonly payloadBytes: number;
+  /** Limits the size of its batch, because a larger one timed out. */
+  readonly maxMessages?: number | undefined;
 }
 
 interface WaitingMember extends BatchMember {
@@ -101,17 +103,19 @@ export class BatchCollector {
     const [first] = this.#waiting;
     if (first === undefined) return false;
     const { maxMessages, maxBytes } = this.#options.limits;
-    const full = this.#waiting.length >= maxMessages || this.#waitingBytes >= maxBytes;
+    const full = this.#waiting.length >= (first.maxMessages ?? maxMessages) || this.#waitingBytes >= maxBytes;
     return full || first.due || this.#flushing;
   }
 
   /** Removes the oldest deliveries that fit. An oversized message forms its own batch. */
   #take(): readonly WaitingMember[] {
-    const { maxMessages, maxBytes } = this.#options.limits;
+    const { maxBytes } = this.#options.limits;
+    let limit = this.#options.limits.maxMessages;
     let count = 0;
     let bytes = 0;
-    for (const { payloadBytes } of this.#waiting) {
-      if (count === maxMessages || (count > 0 && bytes + payloadBytes > maxBytes)) break;
+    for (const { payloadBytes, maxMessages = Infinity } of this.#waiting) {
+      limit = Math.min(limit, maxMessages);
+      if (count >= limit || (count > 0 && bytes + payloadBytes > maxBytes)) break;
       count++;
       bytes += payloadBytes;
     }
@@ -147,10 +151,9 @@ export class BatchCollector {
     const members = collecting.filter((member) => this.#mayStart(member));
     if (members.length === 0) return rest.length === 0 ? undefined : this.#start(rest);
     this.#running++;
-    const batch = new RunningBatch(() => {
+    const batch = new RunningBatch(members.length, () => {
       this.#running--;
-      if (rest.length > 0) this.#splits.unshift(rest);
-      this.#startDue();
+      this.#continueWith(rest.splice(0));
     });
     for (const { run } of members) run.begin(batch);
     try {
@@ -159,6 +162,13 @@ export class BatchCollector {
       rest.unshift(...this.#splitOrReject(members, error));
     }
     batch.end();
+    // The batch was abandoned for one member before it threw, so its slot is already free.
+    if (rest.length > 0) this.#continueWith(rest);
+  }
+
+  #continueWith(parts: Parts): void {
+    if (parts.length > 0) this.#splits.unshift(parts);
+    this.#startDue();
   }
 
   /** The halves run within the same attempt. An interrupted run cannot continue, because its signal has aborted. */
@@ -231,10 +241,12 @@ export class BatchCollector {
 
 /** One call of the batch handler. Frees its slot when it ends or is abandoned. */
 class RunningBatch implements BatchRun {
+  readonly size: number;
   readonly #free: () => void;
   #state: 'running' | 'given up' | 'ended' = 'running';
 
-  constructor(free: () => void) {
+  constructor(size: number, free: () => void) {
+    this.size = size;
     this.#free = free;
   }
 

@@ -5,7 +5,7 @@ import type { BatchHandlerFunction, BatchLimits } from '../../core/handler/batch
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { HandlerFunction } from '../../core/handler/handler-definition.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
-import { retry, undecodable } from '../../core/outcome/outcome.js';
+import { defer, retry, undecodable } from '../../core/outcome/outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import { withCurrentDelivery } from '../../system/current-delivery.js';
@@ -75,7 +75,7 @@ export class HandlerInvoker {
     let step: Step = this.#withOutcomeRules(call);
     if (timeouts !== undefined) step = withTimeout(step, timeouts);
     if (ackTimeouts !== undefined) step = withTimeout(step, ackTimeouts);
-    if (plan.batch !== undefined) step = withBatchTiming(step, options);
+    if (plan.batch !== undefined) step = withBatchTiming(withTimeoutSplit(step, plan.policy), options);
 
     this.invoke = (record) => {
       this.#lastRunMs = record.startedMs;
@@ -191,6 +191,23 @@ function withTimeout(step: Step, timeouts: RunTimeouts | AckTimeouts): Step {
   };
 }
 
+/**
+ * A message is dead-lettered for a timeout only if it ran alone. Earlier attempts are not split, because each part can
+ * take the full timeout. The signals have aborted, so the halves need new runs.
+ */
+function withTimeoutSplit(step: Step, { maxDeliveries }: HandlerPlan['policy']): Step {
+  return (record, run) => {
+    const split = (result: RunResult): RunResult => {
+      if (run.batchSize === 1 || !run.isInterruptedBy('HANDLER_TIMED_OUT') || typeof result === 'string') return result;
+      if (record.attempt < maxDeliveries) return result;
+      record.limitBatchSize(Math.ceil(run.batchSize / 2));
+      return defer(0, run.interruption);
+    };
+    const result = step(record, run);
+    return result instanceof Promise ? result.then(split) : result;
+  };
+}
+
 /** A batched delivery is timed and traced from the start of its batch, or alone if it has an outcome before that. */
 function withBatchTiming(step: Step, { plan, telemetry, clock }: HandlerInvokerOptions): Step {
   return (record, run) => {
@@ -238,7 +255,7 @@ function handlerOf(plan: HandlerPlan, batches: BatchCollector | undefined): Hand
   if (batches === undefined) return plan.handle as HandlerFunction<unknown>;
   return (delivery) => {
     const { record, run } = RunDelivery.partsOf(delivery);
-    return batches.join({ delivery, run, payloadBytes: record.payloadBytes });
+    return batches.join({ delivery, run, payloadBytes: record.payloadBytes, maxMessages: record.maxBatchSize });
   };
 }
 

@@ -12,6 +12,7 @@ import type { DeliveryRecord } from '../state/delivery-record.js';
 
 /** The call that several runs share. */
 export interface BatchRun {
+  readonly size: number;
   /** Abandons the run and frees its slot. Returns false if its batch was already abandoned. */
   giveUp(): boolean;
 }
@@ -43,6 +44,11 @@ export class HandlerRun {
   /** Whether it waits for its batch to start. */
   get collecting(): boolean {
     return this.#phase === 'collecting';
+  }
+
+  /** Number of deliveries in its latest handler call. */
+  get batchSize(): number {
+    return this.#batch?.size ?? 1;
   }
 
   /** Whether the timeout applies. It does not during batch collection or a database begin or commit. */

@@ -50,6 +50,7 @@ export class DeliveryRecord {
   #dueMs = 0;
   #needsRedeliveryRequest = false;
   #hasSlot = false;
+  #maxBatchSize: number | undefined;
   #abandonedRun: Promise<unknown> | undefined;
 
   /** @param brokerCounts whether the broker's redelivery count includes only failures. */
@@ -115,6 +116,11 @@ export class DeliveryRecord {
   /** False for a settlement that no run started, such as a retry. */
   get hasSlot(): boolean {
     return this.#hasSlot;
+  }
+
+  /** The largest batch in which the handler may get this message. Undefined unless a batch timed out. */
+  get maxBatchSize(): number | undefined {
+    return this.#maxBatchSize;
   }
 
   /** The id of the original message. Stable across attempts and retry topics. */
@@ -293,6 +299,10 @@ export class DeliveryRecord {
     const pending = this.#pending;
     if (pending !== undefined) this.#pending = { ...pending, observer: undefined };
     return pending?.observer;
+  }
+
+  limitBatchSize(size: number): void {
+    this.#maxBatchSize = size;
   }
 
   retryLetterRejected(): void {

@@ -1,4 +1,5 @@
-// A batch handler that throws is called again with halves of the batch, until the failing messages are alone.
+// A batch handler that throws or times out is called again with halves of the batch, until the failing messages are alone.
+import { once } from 'node:events';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { HandlerOptions } from '../../../src/index.js';
 import { defineHandler, hours, poison, success, topic } from '../../../src/index.js';
@@ -22,9 +23,12 @@ async function insertRows(options: HandlerOptions, forMs: number) {
     source: topic('rows'),
     subscription: 's',
     batch: {},
-    handle: (deliveries) => {
+    handle: async (deliveries) => {
       sizes.push(deliveries.length);
-      if (deliveries.some(({ payload }) => BAD.includes(payload as number))) throw new RowError('constraint violated');
+      const bad = deliveries.find(({ payload }) => BAD.includes(payload as number));
+      if (bad !== undefined && (options.timeoutMs ?? options.ackTimeoutMs) !== undefined)
+        await once(bad.signal, 'abort');
+      if (bad !== undefined) throw new RowError('constraint violated');
       inserted.push(...deliveries.map(({ payload, attempt }) => [payload, attempt]));
       return success();
     },
@@ -52,3 +56,12 @@ it('does not split a batch during an outage', async () => {
   const { sizes } = await insertRows({ outage: [{ dependency: 'database', errors: [RowError] }] }, 500);
   expect(sizes).toEqual([100]);
 });
+
+it.each<HandlerOptions>([{ timeoutMs: 1_000 }, { timeoutMs: 1_000, retryTopic: true }, { ackTimeoutMs: 1_000 }])(
+  'dead-letters only the rows that hang with %j',
+  async (options) => {
+    const { inserted } = await insertRows({ ...options, redelivery: { maxDeliveries: 3 } }, hours(1));
+    expect(inserted).toHaveLength(ROWS.length - BAD.length);
+    expect(new Set((await world.deadLetters('rows', 's')).map(payloadOf))).toEqual(new Set(BAD));
+  },
+);

@@ -62,10 +62,11 @@ describe('time limits', () => {
       { timeoutMs: 100, redelivery: { maxDeliveries: 1 } },
     );
     await world.publishAll('a b c');
-    await world.clock.advanceBy(seconds(1));
+    await world.clock.advanceBy(seconds(5));
 
-    expect(aborted).toEqual(['a', 'b', 'c']);
-    expect(await world.deadLetterPayloads()).toEqual(['a', 'b', 'c']);
+    expect(aborted.slice(0, 3)).toEqual(['a', 'b', 'c']);
+    expect(world.batches.toSorted()).toEqual(['a#1', 'a#1 b#1', 'a#1 b#1 c#1', 'b#1', 'c#1']);
+    expect((await world.deadLetterPayloads()).toSorted()).toEqual(['a', 'b', 'c']);
   });
 
   it('give up a batch that does not end: its slot is free, and it is counted as one run', async () => {
