@@ -38,6 +38,7 @@ export interface EffectsOptions<Tx extends object, P = unknown> {
 const LOCK_WAIT_MS = seconds(5);
 /** Delay before checking the result of an unconfirmed commit. */
 const COMMIT_AGAIN_MS = seconds(1);
+const UNREADABLE_RECORD_DELAY_MS = 60_000;
 
 type TopicSource = Topic<never> | readonly Topic<never>[];
 
@@ -157,8 +158,10 @@ export class Effects<Tx extends object = object, P = unknown> {
     try {
       return outcomeOf(outcome);
     } catch (error) {
-      // A newer version wrote the record. The message was processed and must not run again.
-      return storeOutage(this.#options.store, toError(error), context);
+      // A newer version wrote the record. The message was processed, so it must neither run again nor use an attempt.
+      const fields = { store: this.#options.store.name, error: toError(error) };
+      context.logger.error('cannot read the recorded outcome of a message; upgrade this worker', fields);
+      return context.ruled(fields.error) ?? defer(UNREADABLE_RECORD_DELAY_MS, fields.error);
     }
   }
 

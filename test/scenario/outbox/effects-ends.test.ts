@@ -191,7 +191,8 @@ describe('a database that is down', () => {
       }),
     });
     await world.clock.advanceBy(600_000);
-    expect(runtime.health()[0]).toMatchObject({ dependenciesDown: ['memory'] });
+    expect(runtime.health()[0]).toMatchObject({ pausedBy: [], kept: 1 });
+    expect(world.log.some(({ message }) => message.includes('cannot read the recorded outcome'))).toBe(true);
     expect(await facts()).toMatchObject({ runs: 0, deadLetters: 0, backlog: 1 });
   });
 
