@@ -139,11 +139,14 @@ function matcher({
   };
 }
 
-/** Whether a matching pattern spells out the suffix of a retry or dead letter topic, or matches only because of it. */
+/** Whether a matching pattern spells out the suffix of a retry or dead letter topic, or does not read its source topic. */
 function asksForLetterTopic(expression: RegExp, name: string): boolean {
   const at = name.lastIndexOf('-');
   const source = expression.ignoreCase ? expression.source.toUpperCase() : expression.source;
-  return source.includes(name.slice(at + 1)) || !expression.test(name.slice(0, at));
+  const stem = name.slice(0, at);
+  if (source.includes(name.slice(at + 1)) || !expression.test(stem)) return true;
+  // The stem is `<topic>-<subscription>`, and both names may contain hyphens.
+  return ![...stem.matchAll(/-/g)].some(({ index }) => expression.test(stem.slice(0, index)));
 }
 
 function brokerPatterns(namespace: string, regex: string | undefined): readonly string[] {

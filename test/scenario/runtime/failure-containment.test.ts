@@ -214,6 +214,7 @@ describe('a timed-out run that ignores its signal', () => {
 describe('pattern handlers that reject every message', () => {
   it.each([
     [/orders-.+/, 'orders-eu', ['-a-DLQ', '-b-DLQ']],
+    [/dead-.+/, 'dead-orders-DLQ', ['-a-DLQ', '-b-DLQ']],
     [/.*-DLQ/, 'orders-s-DLQ', ['-a-DLQ', '-a-DLQ-b-DLQ', '-b-DLQ', '-b-DLQ-a-DLQ']],
   ])('create no endless chain of topics with %s', async (pattern, name, suffixes) => {
     const world = newWorld();
