@@ -18,6 +18,8 @@ import type { Slots } from './state/slots.js';
 const DEADLINE_SHARE = 0.9;
 /** Short, because other workers cannot receive this worker's prefetched messages and keys in the meantime. */
 const MAX_RETRY_WAIT_MS = 5_000;
+/** After this many retries in a row have failed, the others are expected to fail too. */
+const MAX_FAILED_RETRIES = 8;
 /** The rest of a batch is already in the client. If nothing arrives for this long, the batch has no more messages. */
 const RECEIVE_WAIT_MS = 500;
 
@@ -47,6 +49,7 @@ export class BatchDrain {
   readonly #deadline: Timer | undefined;
   #receiveTimeout: Timer | undefined;
   #longestRunMs = 0;
+  #failedRetries = 0;
 
   /** @param deadlineMs the time left for the whole shutdown. */
   constructor(options: BatchDrainOptions, deadlineMs: number) {
@@ -60,8 +63,8 @@ export class BatchDrain {
     for (const batch of this.#started) {
       this.#byPosition.set(batch.id, batch);
       if (receiver.isInside(batch.id)) this.#arriving.set(batch.id.topic, batch);
-      if ([...batch.records.values()].some((record) => this.#waitsTooLong(record))) this.#abandon(batch);
     }
+    this.#abandonSlowBatches();
     this.#deadline = budgetMs === Infinity || this.#open.size === 0 ? undefined : clock.setTimer(budgetMs, wake);
   }
 
@@ -91,6 +94,9 @@ export class BatchDrain {
     if (batch === undefined) return;
     this.#longestRunMs = Math.max(this.#longestRunMs, this.#options.clock.now() - record.startedMs);
     if (kind === 'left' || this.#waitsTooLong(record)) this.#abandon(batch);
+    const { failures } = record.history;
+    if (kind === 'settled' && failures > 0) this.#failedRetries = 0;
+    if (kind === 'keep' && failures > 1 && ++this.#failedRetries === MAX_FAILED_RETRIES) this.#abandonSlowBatches();
   }
 
   /** Whether waiting can still finish a batch. Call after starting all work that is possible now. */
@@ -141,8 +147,19 @@ export class BatchDrain {
     return this.#options.clock.now() + this.#longestRunMs < this.#lastStartMs;
   }
 
-  #waitsTooLong({ state, dueMs }: DeliveryRecord): boolean {
-    if (state === 'kept' && this.#options.plan.retry !== undefined) return dueMs === Infinity;
+  #abandonSlowBatches(): void {
+    for (const batch of this.#open)
+      if ([...batch.records.values()].some((record) => this.#waitsTooLong(record))) this.#abandon(batch);
+  }
+
+  #waitsTooLong({ state, dueMs, startedMs, attempt }: DeliveryRecord): boolean {
+    const { retry, policy } = this.#options.plan;
+    if (state === 'kept' && retry !== undefined) return dueMs === Infinity;
+    if (state === 'kept' && attempt > 1 && this.#failedRetries >= MAX_FAILED_RETRIES) {
+      // Only a dead letter would finish the batch. Assume that the delay does not shrink.
+      const lastAttemptMs = dueMs + (policy.maxDeliveries - attempt) * (dueMs - startedMs);
+      if (lastAttemptMs > this.#lastRetryMs) return true;
+    }
     return (state === 'kept' || state === 'unsettled' || state === 'returning') && dueMs > this.#lastRetryMs;
   }
 

@@ -22,6 +22,8 @@ const WARN_AT = 0.8;
 
 const NEAR_LIMIT =
   'waiting messages are close to "maxHeld" or "maxHeldBytes", where the subscription pauses; fix the failures, set "retryTopic", or raise these limits and the broker\'s maxUnackedMessagesPerConsumer';
+const NEAR_BATCH_LIMIT =
+  'waiting messages keep many producer batches unacknowledged; the broker may stop delivering at 50,000 messages; set "retryTopic", enable batch index acknowledgement or raise the broker\'s maxUnackedMessagesPerConsumer';
 const NEAR_RANGE_LIMIT =
   'many messages are waiting unacknowledged; above 10,000 across all workers, a broker restart can repeat finished messages; set "retryTopic" or raise the broker\'s managedLedgerMaxUnackedRangesToPersist';
 
@@ -91,6 +93,7 @@ export class HoldingLimits {
     // Full queues without a failed or delayed message are ordinary backpressure.
     this.#warn(NEAR_LIMIT, held === 0 ? 0 : used / WARN_AT, all);
     this.#warn(NEAR_RANGE_LIMIT, held / MANY_GAPS, all);
+    this.#warn(NEAR_BATCH_LIMIT, kept.inBatches / MAX_UNACKNOWLEDGED, all);
     return used >= (waiting ? RESUME_AT : 1);
   }
 

@@ -1,6 +1,11 @@
 // Deliveries that wait in memory, without a slot, for a handler retry, a settlement retry or a redelivery.
+import { EntryMap } from '../../core/message/entry-map.js';
+import type { MessageId } from '../../core/message/message-id.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
+
+/** Assumed if the transport reports no usable size. The default limit of the Java client. */
+const MAX_BATCH_SIZE = 1_000;
 
 export class KeptDeliveries {
   readonly #clock: Clock;
@@ -8,6 +13,9 @@ export class KeptDeliveries {
   /** A blocked message has no timer. */
   readonly #records: Map<DeliveryRecord, Timer | undefined> = new Map();
   readonly #early: Set<DeliveryRecord> = new Set();
+  /** Number of waiting records in each producer batch. */
+  readonly #batches: EntryMap<number> = new EntryMap();
+  #inBatches = 0;
   #bytes = 0;
 
   /** @param onDue called once per due record, after it is removed. */
@@ -23,6 +31,11 @@ export class KeptDeliveries {
   /** Number of records that wait only for their delivery time. */
   get early(): number {
     return this.#early.size;
+  }
+
+  /** Total size of the producer batches that a waiting record keeps unacknowledged. */
+  get inBatches(): number {
+    return this.#inBatches;
   }
 
   get bytes(): number {
@@ -50,6 +63,7 @@ export class KeptDeliveries {
     this.#records.set(record, delayMs === Infinity ? undefined : this.#clock.setTimer(delayMs, due));
     if (dueMs === record.message.deliverAtMs || dueMs === record.message.letter?.dueMs) this.#early.add(record);
     this.#bytes += record.payloadBytes;
+    this.#countInBatch(record.message.id, 1);
   }
 
   /** Ends the wait of a record early. */
@@ -69,6 +83,17 @@ export class KeptDeliveries {
   remove(record: DeliveryRecord): void {
     this.#records.get(record)?.cancel();
     this.#early.delete(record);
-    if (this.#records.delete(record)) this.#bytes -= record.payloadBytes;
+    if (!this.#records.delete(record)) return;
+    this.#bytes -= record.payloadBytes;
+    this.#countInBatch(record.message.id, -1);
+  }
+
+  #countInBatch(id: MessageId, change: 1 | -1): void {
+    if (id.batchSize <= 1) return;
+    const before = this.#batches.get(id) ?? 0;
+    const after = before + change;
+    if (after === 0) this.#batches.delete(id);
+    else this.#batches.set(id, after);
+    if (before === 0 || after === 0) this.#inBatches += change * Math.min(id.batchSize, MAX_BATCH_SIZE);
   }
 }

@@ -101,6 +101,20 @@ describe('a graceful shutdown', () => {
     expect(warnings()).toMatchObject([{ fields: { batches: 1, messages: 9 } }]);
   });
 
+  it.each([
+    ['stops waiting for retries that keep failing', 10, 'closed', 1],
+    ['waits for failing retries that will be dead-lettered in time', 3, 'draining', 0],
+  ])('%s', async (_, maxDeliveries, state, warned) => {
+    const worker = await start({ redelivery: { maxDeliveries } }, ({ payload }) => (payload === 0 ? success() : retry('bad')));
+    await publish(range(16));
+    await world.clock.advanceBy(150);
+    void worker.drain();
+    await world.clock.advanceBy(1_500);
+    expect(worker.state).toBe(state);
+    await world.clock.advanceBy(5_000);
+    expect(warnings()).toHaveLength(warned);
+  });
+
   it('stops starting runs before the deadline', async () => {
     const worker = await start({ concurrency: 1 });
     await publish(range(100));
@@ -126,4 +140,17 @@ it('repeats an interrupted batch in order, including the message that was runnin
   broker.unload('jobs');
   await world.clock.advanceBy(minutes(1));
   expect([runs, backlog()]).toEqual([[0, 1, 2, 0, 1, 2, 3], 0]);
+});
+
+it('warns when waiting messages keep 40,000 batched messages unacknowledged', { timeout: 180_000 }, async () => {
+  const handle = ({ payload }: Delivery): Outcome => (payload === 0 ? retryAfter(minutes(10)) : success());
+  const handler = defineHandler({ name: 'jobs', source: topic('jobs'), subscription: 's', handle });
+  await world.start({ transport: embedded({ broker }), handlers: [handler] });
+  const warned: number[] = [];
+  for (const batches of [39, 1]) {
+    for (let batch = 0; batch < batches; batch++) await publish(range(1_000));
+    await world.clock.advanceBy(1_000);
+    warned.push(world.log.filter(({ message }) => message.includes('maxUnackedMessagesPerConsumer')).length);
+  }
+  expect(warned).toEqual([0, 1]);
 });
