@@ -70,6 +70,7 @@ interface Shared extends Services {
   readonly slots: Slots;
   readonly pauses: Pauses;
   readonly outage: Outage;
+  readonly stalled: StalledDeliveries;
   readonly gate: StartGate;
   readonly deliveryPause: DeliveryPause | undefined;
   readonly followUps: FollowUps;
@@ -98,7 +99,7 @@ export function createPipeline(plan: HandlerPlan, subscription: Subscription, co
   });
   const source = withWriterSchemas(subscription, plan, context.publishers.registry);
   const receiver = new Receiver({ ...shared, subscription: source });
-  const scheduler = new Scheduler({ ...shared, stalled: new StalledDeliveries(plan, context.calls.stalls) });
+  const scheduler = new Scheduler(shared);
   const invoker = createInvoker(shared);
   const settler = createSettler(shared, scheduler.limits);
   const loop: ConsumerLoop = new ConsumerLoop({
@@ -134,6 +135,7 @@ function createShared(services: Services): Shared {
     isTransactional: plan.transactional !== undefined,
     brokerCounts: plan.transactional === undefined,
     isConnected: (message) => connections.has(message),
+    hasReconnected: (message) => connections.hasReconnected(message),
     holdsAgain: (message) => plan.ordering === 'none' || orderedNegativeAcks?.failedBefore(message) === true,
     redeliver: (ids) => requestRedelivery(services, ids),
     onReleased: wake,
@@ -147,6 +149,7 @@ function createShared(services: Services): Shared {
     orderedNegativeAcks,
     pauses,
     outage,
+    stalled: new StalledDeliveries({ plan, reporter: services.calls.stalls, clock, wake }),
     slots: new Slots(plan, wake),
     gate: new StartGate(pauses, outage, connections),
     deliveryPause: plan.deliveryPause && new DeliveryPause({ policy: plan.deliveryPause, pauses, clock, wake }),

@@ -37,6 +37,7 @@ export class Outage implements DependencyWatcher {
   #limit: number;
   #isDown = false;
   #isOutputStalled = false;
+  #wantsOutputTrial = false;
 
   constructor(options: OutageOptions) {
     this.#options = options;
@@ -147,10 +148,12 @@ export class Outage implements DependencyWatcher {
   }
 
   /** Pauses while outgoing messages cannot be published. No probe is needed, because each waiting delivery retries. */
-  setOutputStalled(isStalled: boolean): void {
-    if (isStalled === this.#isOutputStalled) return;
+  setOutputStalled(isStalled: boolean, wantsTrial: boolean): void {
+    if (isStalled === this.#isOutputStalled && wantsTrial === this.#wantsOutputTrial) return;
     this.#isOutputStalled = isStalled;
+    this.#wantsOutputTrial = wantsTrial;
     this.#options.pauses.set('outage', isStalled || this.#isDown);
+    this.#awaitTrial();
   }
 
   dependenciesChanged(): void {
@@ -158,7 +161,7 @@ export class Outage implements DependencyWatcher {
     if (isDown === this.#isDown) return;
     this.#isDown = isDown;
     this.#options.pauses.set('outage', isDown || this.#isOutputStalled);
-    if (isDown) return;
+    if (isDown) return this.#awaitTrial();
     this.#trial = undefined;
     this.#setTrialsDue(0);
     this.#limit = 1;
@@ -176,7 +179,11 @@ export class Outage implements DependencyWatcher {
 
   #setTrialsDue(count: number): void {
     this.#trialsDue = count;
-    this.#options.pauses.awaitTrial(count > 0);
+    this.#awaitTrial();
+  }
+
+  #awaitTrial(): void {
+    this.#options.pauses.awaitTrial(this.#isDown ? this.#trialsDue > 0 : this.#wantsOutputTrial);
   }
 
   #endProbes(record: DeliveryRecord, except: string | undefined): void {

@@ -120,13 +120,16 @@ export class Scheduler {
     if (record.state === 'returning') {
       this.#kept.remove(record);
       this.#requeue(record);
-    } else if (this.#lanes?.enter(record) ?? true) this.#proceed(record);
+    } else if (this.#lanes?.enter(record) ?? true) {
+      if (this.#options.stalled.wantsTrial) this.#options.stalled.trialStarted();
+      this.#proceed(record);
+    }
   }
 
   /** Returns the next delivery to invoke and gives it a slot. While a dependency is down, only probes and trials run. */
   next(): DeliveryRecord | undefined {
     const { slots, outage, pauses, stalled, clock } = this.#options;
-    outage.setOutputStalled(stalled.mustPause);
+    outage.setOutputStalled(stalled.mustPause, stalled.wantsTrial);
     if (this.#ready.size === 0 && !outage.open) return undefined;
     if (slots.occupied >= outage.maxInFlight || pauses.stopsRuns) return undefined;
     const nowMs = clock.now();

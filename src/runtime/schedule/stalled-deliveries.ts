@@ -1,38 +1,137 @@
-// Tracks the deliveries of one subscription that wait because a broker call failed.
+// Tracks the deliveries of one subscription that wait because a broker call failed, and decides whether to pause.
+// A message can choose its output topic, so a rejected topic is an outage only if no message succeeds without it.
+import { isRefusedForGood } from '../../core/base/errors.js';
+import type { Clock, Timer } from '../../ports/clock.js';
 import type { StallReporter } from '../../ports/stall-slot.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
+import type { PendingSettlement } from '../state/pending-settlement.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import { TopicStalls } from '../base/topic-stalls.js';
 import type { StallCause } from '../base/topic-stalls.js';
 
-export class StalledDeliveries {
-  readonly #stalls: TopicStalls<DeliveryRecord>;
-  readonly #withOutput: Set<DeliveryRecord> = new Set();
-  readonly #limit: number;
+/** Slow, because each trial during a real outage leaves one more result waiting in memory. */
+const TRIAL_INTERVAL_MS = 1_000;
 
-  constructor(plan: HandlerPlan, reporter: StallReporter) {
+export interface StalledDeliveriesOptions {
+  readonly plan: HandlerPlan;
+  readonly reporter: StallReporter;
+  readonly clock: Clock;
+  readonly wake: () => void;
+}
+
+/** A topic that the broker rejects, and the deliveries that wait for it. */
+interface RejectedTopic {
+  readonly name: string;
+  readonly sinceMs: number;
+  readonly waiting: Set<DeliveryRecord>;
+}
+
+export class StalledDeliveries {
+  readonly #options: StalledDeliveriesOptions;
+  readonly #stalls: TopicStalls<DeliveryRecord>;
+  /** The deliveries that count towards the pause. */
+  readonly #counted: Set<DeliveryRecord> = new Set();
+  readonly #rejected: Map<string, RejectedTopic> = new Map();
+  readonly #rejectedByRecord: Map<DeliveryRecord, RejectedTopic> = new Map();
+  /** The rejected topics that every message may need. */
+  readonly #needed: Set<RejectedTopic> = new Set();
+  #lastPublished: PendingSettlement['publishes'];
+  #trialTimer: Timer | undefined;
+  #isTrialDue = false;
+
+  constructor(options: StalledDeliveriesOptions) {
+    const { plan, reporter } = options;
+    this.#options = options;
     this.#stalls = new TopicStalls(reporter, { handler: plan.name, subscription: plan.spec.subscription });
-    this.#limit = plan.maxInFlight;
   }
 
-  /**
-   * Whether as many deliveries wait to publish their output as the handler may run at once. Pausing at the first one would
-   * let a single message for a missing topic stop the messages for all other topics.
-   */
+  /** Whether as many deliveries wait for an outage to end as the handler may run at once. */
   get mustPause(): boolean {
-    return this.#withOutput.size >= this.#limit;
+    return this.#counted.size >= this.#options.plan.maxInFlight;
+  }
+
+  /** Whether one new message may run despite the pause. */
+  get wantsTrial(): boolean {
+    return this.#isTrialDue;
+  }
+
+  trialStarted(): void {
+    this.#isTrialDue = false;
+    this.#scheduleTrial();
   }
 
   set(record: DeliveryRecord, cause: StallCause): void {
     this.#stalls.set(record, cause);
-    if (hasOutput(record)) this.#withOutput.add(record);
-    else this.#withOutput.delete(record);
+    const rejected = hasOutput(record) ? this.#rejectedTopicOf(cause) : undefined;
+    this.#assign(record, rejected);
+    if (rejected === undefined ? hasOutput(record) : this.#needed.has(rejected)) this.#counted.add(record);
+    else this.#counted.delete(record);
+    this.#scheduleTrial();
   }
 
   delete(record: DeliveryRecord): void {
     if (this.#stalls.isEmpty) return;
     this.#stalls.delete(record);
-    this.#withOutput.delete(record);
+    this.#counted.delete(record);
+    this.#assign(record, undefined);
+    this.#scheduleTrial();
+  }
+
+  /** Call when a delivery is acknowledged. A success shows that the topics rejected before it began are not needed. */
+  acknowledged({ outcome, publishes, startedMs }: PendingSettlement): void {
+    if (outcome.kind !== 'success') return;
+    this.#lastPublished = publishes ?? this.#lastPublished;
+    if (this.#needed.size === 0) return;
+    for (const rejected of this.#needed) {
+      if (startedMs <= rejected.sinceMs && !this.#publishedWithout(rejected.name)) continue;
+      this.#needed.delete(rejected);
+      for (const record of rejected.waiting) this.#counted.delete(record);
+    }
+    this.#scheduleTrial();
+  }
+
+  #rejectedTopicOf({ topic: name, error }: StallCause): RejectedTopic | undefined {
+    const { plan, clock } = this.#options;
+    // With one slot, outgoing messages must be stored in input order.
+    if (name === undefined || plan.concurrency === 1 || !isRefusedForGood(error)) return undefined;
+    const known = this.#rejected.get(name);
+    if (known !== undefined) return known;
+    const rejected: RejectedTopic = { name, sinceMs: clock.now(), waiting: new Set() };
+    this.#rejected.set(name, rejected);
+    if (!this.#publishedWithout(name)) this.#needed.add(rejected);
+    return rejected;
+  }
+
+  #publishedWithout(name: string): boolean {
+    return this.#lastPublished?.every(({ topic }) => topic !== name) === true;
+  }
+
+  /** A rejected topic is forgotten with its last delivery. */
+  #assign(record: DeliveryRecord, rejected: RejectedTopic | undefined): void {
+    const earlier = this.#rejectedByRecord.get(record);
+    if (earlier === rejected) return;
+    if (rejected === undefined) this.#rejectedByRecord.delete(record);
+    else this.#rejectedByRecord.set(record, rejected);
+    rejected?.waiting.add(record);
+    earlier?.waiting.delete(record);
+    if (earlier?.waiting.size !== 0) return;
+    this.#rejected.delete(earlier.name);
+    this.#needed.delete(earlier);
+  }
+
+  #scheduleTrial(): void {
+    const { clock, wake } = this.#options;
+    if (!this.mustPause || this.#needed.size === 0) {
+      this.#trialTimer?.cancel();
+      this.#trialTimer = undefined;
+      this.#isTrialDue = false;
+    } else if (!this.#isTrialDue) {
+      this.#trialTimer ??= clock.setTimer(TRIAL_INTERVAL_MS, () => {
+        this.#trialTimer = undefined;
+        this.#isTrialDue = true;
+        wake();
+      });
+    }
   }
 }
 

@@ -75,6 +75,7 @@ export interface SettlerOptions {
   readonly telemetry: TelemetryHost;
   readonly clock: Clock;
   readonly random: () => number;
+  readonly stalled: { acknowledged(pending: PendingSettlement): void };
   /** Whether `maxHeld` is reached. */
   readonly limits: { readonly full: boolean };
 }
@@ -223,7 +224,7 @@ export class Settler {
     return failure === undefined ? this.#acknowledge(record, pending) : this.#followUpFailed(record, pending, failure);
   }
 
-  /** Frees the delivery's slot while it waits for the receipts of its outgoing messages, retry letter or dead letter. */
+  /** Frees the delivery's slot while it waits for the receipts of its outgoing messages. */
   async #inWindow(
     record: DeliveryRecord,
     pending: PendingSettlement,
@@ -242,8 +243,16 @@ export class Settler {
     }
   }
 
+  /** Frees the delivery's slot while it waits for the receipt of its retry letter or dead letter. */
+  #letterInWindow<T>({ hasSlot, payloadBytes }: DeliveryRecord, publishing: Promise<T>): Promise<T> {
+    const { slots } = this.#options;
+    if (!hasSlot) return publishing;
+    slots.letterSent(payloadBytes);
+    return publishing.finally(() => slots.letterEnded(payloadBytes));
+  }
+
   async #acknowledge(record: DeliveryRecord, pending: PendingSettlement): Promise<Disposition> {
-    const { registry, reporter, telemetry, orderedNegativeAcks } = this.#options;
+    const { reporter, telemetry, orderedNegativeAcks } = this.#options;
     const slots = record.hasSlot ? this.#options.slots : undefined;
     const bytes = retainedBytes(record, pending);
     const { id } = record.message;
@@ -261,7 +270,13 @@ export class Settler {
       slots?.acknowledgementEnded(bytes);
     }
     telemetry.done(observed);
+    return this.#settled(record, pending);
+  }
+
+  #settled(record: DeliveryRecord, pending: PendingSettlement): Disposition {
+    const { registry, stalled, reporter } = this.#options;
     registry.settled(record);
+    stalled.acknowledged(pending);
     reporter.settled(record, pending);
     return SETTLED;
   }
@@ -272,12 +287,10 @@ export class Settler {
     pending: PendingSettlement,
     end: TransactionEnd,
   ): Promise<Disposition> | Disposition {
-    const { registry, reporter, telemetry } = this.#options;
+    const { reporter, telemetry } = this.#options;
     switch (end.kind) {
       case 'committed':
-        registry.settled(record);
-        reporter.settled(record, pending);
-        return SETTLED;
+        return this.#settled(record, pending);
       case 'not-published':
         return this.#followUpFailed(record, pending, end.failure);
       case 'again':
@@ -295,11 +308,7 @@ export class Settler {
     pending: PendingSettlement,
     settlement: DeadLetterSettlement,
   ): Promise<Disposition> {
-    const failure = await this.#inWindow(
-      record,
-      pending,
-      this.#options.deadLetters.publish(record, settlement, pending),
-    );
+    const failure = await this.#letterInWindow(record, this.#options.deadLetters.publish(record, settlement, pending));
     if (failure === undefined) return this.#abandon(record, pending, settlement);
     const backoff = isPermanent(failure) ? REFUSED_BACKOFF : REPEAT_BACKOFF;
     return this.#again(record, pending, 'publishing the dead letter', failure, backoff);
@@ -327,7 +336,7 @@ export class Settler {
   async #republish(record: DeliveryRecord, pending: PendingSettlement, settlement: Redeliver): Promise<Disposition> {
     const { retryLetters, reporter } = this.#options;
     if (retryLetters === undefined) throw new Error('the handler has no retry topic');
-    const failure = await this.#inWindow(record, pending, retryLetters.publish(record, settlement, pending));
+    const failure = await this.#letterInWindow(record, retryLetters.publish(record, settlement, pending));
     if (failure === undefined) {
       const attempts = settlement.spendsAttempt ? record.attempt : record.attempt - 1;
       const disposition = await this.#acknowledge(record, pending);

@@ -44,6 +44,8 @@ export interface DeliveryRegistryOptions {
   readonly redeliver: (ids: readonly MessageId[]) => Promise<void>;
   /** Whether the message's connection is still open. @default always true */
   readonly isConnected?: ((message: ArrivedMessage) => boolean) | undefined;
+  /** Whether the message's topic is attached on a newer connection. @default always false */
+  readonly hasReconnected?: ((message: ArrivedMessage) => boolean) | undefined;
   /** False if transactions can raise the redelivery count without a failure. @default true */
   readonly brokerCounts?: boolean | undefined;
   /**
@@ -62,6 +64,7 @@ export class DeliveryRegistry {
   readonly #clock: Clock;
   readonly #brokerCounts: boolean;
   readonly #isConnected: (message: ArrivedMessage) => boolean;
+  readonly #hasReconnected: (message: ArrivedMessage) => boolean;
   readonly #holdsAgain: (message: ArrivedMessage) => boolean;
   readonly #confirmsAcks: boolean;
   readonly #isTransactional: boolean;
@@ -77,6 +80,7 @@ export class DeliveryRegistry {
     this.#clock = options.clock;
     this.#brokerCounts = options.brokerCounts ?? true;
     this.#isConnected = options.isConnected ?? (() => true);
+    this.#hasReconnected = options.hasReconnected ?? (() => false);
     this.#holdsAgain = options.holdsAgain ?? (() => true);
     this.#confirmsAcks = options.confirmsAcks ?? true;
     this.#isTransactional = options.isTransactional ?? false;
@@ -152,7 +156,10 @@ export class DeliveryRegistry {
       this.#quietBatches.delete(known);
     }
     this.#live.delete(id);
-    if (!(known instanceof BatchEntry && known.hasEarlierAcks)) this.#duplicates.acknowledged(id);
+    if (known instanceof BatchEntry && known.hasEarlierAcks) return;
+    // The new connection may have prefetched a copy, which a pause can hold back for longer than the duplicate window.
+    if (this.#confirmsAcks && this.#hasReconnected(record.message)) this.#duplicates.expect(id, true);
+    this.#duplicates.acknowledged(id);
   }
 
   /** Drops the payload and schedules a nack for `dueMs`. */

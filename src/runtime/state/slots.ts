@@ -20,6 +20,8 @@ export class Slots {
   #acknowledging = 0;
   #publishing = 0;
   #outgoingMessages = 0;
+  /** Retry letters and dead letters need no allowance, because healthy messages do not depend on their topics. */
+  #letters = 0;
   #bytes = 0;
   /**
    * How many publishing deliveries may use the window. Grows with each success and restarts at 0 after a failure, so
@@ -47,7 +49,8 @@ export class Slots {
   get inWindow(): number {
     if (this.#bytes > this.#plan.maxPendingSettlementBytes) return 0;
     const allowance = this.#outgoingMessages > MAX_OUTGOING_MESSAGES ? 0 : this.#publishAllowance;
-    return Math.min(this.#acknowledging + Math.min(this.#publishing, allowance), this.#plan.maxPendingSettlements);
+    const publishing = Math.min(this.#publishing, allowance) + Math.min(this.#letters, this.#maxPublishing);
+    return Math.min(this.#acknowledging + publishing, this.#plan.maxPendingSettlements);
   }
 
   /** Can exceed the concurrency, because the window may shrink. */
@@ -71,6 +74,17 @@ export class Slots {
 
   acknowledgementEnded(bytes: number): void {
     this.#acknowledging--;
+    this.#bytes -= bytes;
+  }
+
+  letterSent(bytes: number): void {
+    this.#letters++;
+    this.#bytes += bytes;
+    this.#wake();
+  }
+
+  letterEnded(bytes: number): void {
+    this.#letters--;
     this.#bytes -= bytes;
   }
 

@@ -47,6 +47,12 @@ export class TopicConnections {
     return known?.attached === true && known.connection === connection;
   }
 
+  /** Whether the message's topic is attached on a newer connection. */
+  hasReconnected({ id, connection }: ReceivedMessage): boolean {
+    const known = this.#topics.get(id.topic);
+    return known?.attached === true && known.connection > connection;
+  }
+
   /** Whether the message's connection is still open and its broker supports ordered nacks. */
   keepsOrder(message: ReceivedMessage): boolean {
     return this.has(message) && this.#topics.get(message.id.topic)?.keepsOrder === true;

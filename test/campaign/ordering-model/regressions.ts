@@ -64,4 +64,39 @@ export const REGRESSIONS: readonly Regression[] = [
       ],
     },
   },
+  {
+    title: 'a copy that was prefetched before its acknowledgement does not run after a long pause',
+    seed: 1126,
+    program: {
+      setting: {
+        ...USUAL,
+        mode: 'broker-cannot',
+        partitions: 1,
+        concurrency: 1,
+        prefetch: 2,
+        maxProcesses: 3,
+        consistentHashing: false,
+      },
+      steps: [
+        { do: 'join' },
+        {
+          do: 'publish',
+          jobs: [
+            { key: 'key-107', endings: [] },
+            { key: undefined, endings: [] },
+          ],
+        },
+        { do: 'publish', jobs: [{ key: 'key-411', endings: [] }] },
+        { do: 'publish-batch', jobs: [{ key: 'key-411', endings: [{ how: 'success', delayMs: 0, runMs: 1 }] }] },
+        { do: 'join' },
+        { do: 'restart' },
+        { do: 'pause', at: 1 },
+        { do: 'pass', ms: 52608 },
+        { do: 'crash', at: 2 },
+        { do: 'drain', at: 0 },
+        { do: 'publish', jobs: [{ key: 'key-12', endings: [] }] },
+        { do: 'join' },
+      ],
+    },
+  },
 ];

@@ -34,6 +34,8 @@ class Service {
   });
   readonly outbox = memoryOutbox({ clock: this.clock });
   readonly rejections = new Map<string, TransportError>();
+  /** Topics whose producers never open. */
+  readonly hanging = new Set<string>();
   readonly attempts: number[] = [];
   runtime!: Runtime;
 
@@ -102,6 +104,7 @@ class Service {
     return transportWith(inner, {
       newTransaction: (options) => inner.newTransaction(options),
       publisher: async (name, request) => {
+        if (this.hanging.has(name)) await new Promise(() => undefined);
         let error = this.rejections.get(name);
         if (error !== undefined) throw error;
         const publisher = await inner.publisher(name, request);
@@ -315,4 +318,63 @@ it('starts although the check for missing topics hangs', async () => {
   await service.send(1);
 
   expect(await service.stored()).toEqual([1]);
+});
+
+describe('messages that choose a missing output topic', () => {
+  const route = (value: number) => (value < 100 ? topic<number>('missing') : receipts);
+  const healthy = range(50).map((value) => value + 100);
+
+  it.each(['returned', 'transactional', 'awaited'])('do not stop the messages behind them: %s', async (how) => {
+    const service = new Service();
+    const handle = async (value: number): Promise<Outcome> => {
+      if (how !== 'awaited') return success(route(value).message(value));
+      await service.runtime.publisher(route(value)).publish(value);
+      return success();
+    };
+    await service.start(handle, { transactional: how === 'transactional', concurrency: 4 });
+    service.reject('missing', 'TOPIC_NOT_FOUND');
+    await service.send(...range(10), ...healthy);
+    await service.clock.advanceBy(10_000);
+    expect(await service.stored()).toHaveLength(healthy.length);
+    await service.outlastOutage('missing');
+
+    expect(await service.stored('missing')).toHaveLength(10);
+    expect(new Set(service.attempts)).toEqual(new Set([1]));
+  });
+
+  it('cause no pause after a success with another topic', async () => {
+    const service = new Service();
+    await service.start((value) => success(route(value).message(value)));
+    service.reject('missing', 'TOPIC_NOT_FOUND');
+    await service.send(100);
+    await service.send(...range(100), 101);
+
+    expect(await service.stored()).toEqual([100, 101]);
+  });
+
+  it.each([
+    [2, 10],
+    [1, 0],
+  ])('with concurrency %i, run %i trials in 10 s if none succeeds', async (concurrency, trials) => {
+    const service = new Service();
+    await service.start(forward, { concurrency });
+    service.reject('receipts', 'TOPIC_NOT_FOUND');
+    await service.send(...range(100));
+    const before = service.attempts.length;
+    await service.clock.advanceBy(10_000);
+
+    expect(service.attempts).toHaveLength(before + trials);
+  });
+});
+
+it.each([
+  ['orders-s-DLQ', poison('invalid')],
+  ['orders-s-RETRY', retryAfter(hours(1))],
+])('runs healthy messages while the producer of %s opens', async (name, failure) => {
+  const service = new Service();
+  await service.start((value) => (value < 100 ? failure : forward(value)), { retryTopic: true });
+  service.hanging.add(full(name));
+  await service.send(...range(101));
+
+  expect(await service.stored()).toEqual([100]);
 });
