@@ -7,7 +7,7 @@ import { resolveWireOptions } from '../../src/transports/wire/network/wire-optio
 import { WireClient, wire } from '../../src/wire.js';
 import type { WireConsumer, WireConsumerOptions } from '../../src/wire.js';
 import { runExactlyOnce } from '../campaign/exactly-once/exactly-once-run.js';
-import { Runtime, defineHandler, success, topic } from '../../src/index.js';
+import { Runtime, defineHandler, hours, retryAfter, success, topic } from '../../src/index.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 import { runProgram } from '../support/process/run-node.js';
 import { SILENT } from '../support/pulsar-client/message-kit.js';
@@ -294,4 +294,33 @@ describe('a transactional handler in the middle of a Java batch', PATIENT, () =>
       await nothing(consumer);
     },
   );
+});
+
+test('a batch leaves the backlog after two workers acknowledge parts of it', PATIENT, async ({ broker, java }) => {
+  const { serviceUrl, admin } = broker;
+  const succeeded = new Set<unknown>();
+  const start = async (failing?: number) => {
+    const handler = defineHandler({
+      name: 'jobs',
+      source: topic('handed-over'),
+      subscription: 's',
+      handle: ({ payload }) => {
+        if (payload === failing) return retryAfter(hours(1));
+        succeeded.add(payload);
+        return success();
+      },
+    });
+    return closedAfterTest(
+      await Runtime.start({ transport: wire({ serviceUrl }), handlers: [handler], logger: SILENT }),
+    );
+  };
+  const first = await start(3);
+  const messages = Array.from({ length: 8 }, (_, n) => ({ value: String(n) }));
+  await java.produce(serviceUrl, 'handed-over', messages, { batching: 'on', batchSize: 8 });
+  await expect.poll(() => succeeded.size, PATIENT).toBe(7);
+  await first.drain();
+  await start();
+
+  await expect.poll(async () => (await admin.stats('handed-over')).subscriptions['s']?.msgBacklog, PATIENT).toBe(0);
+  expect(succeeded.size).toBe(8);
 });

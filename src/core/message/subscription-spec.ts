@@ -56,6 +56,12 @@ export interface SubscriptionSpec extends ConsumerOptions {
    * The runtime sets this and dead-letters such messages. A transport may ignore it. @default false
    */
   readonly deliverUnreadable?: boolean | undefined;
+  /**
+   * False promises that no consumer of the subscription acknowledges in a transaction. Messages that the broker withholds
+   * from a batch then count as acknowledged, so that the batch can leave the backlog. A transport may ignore it.
+   * @default true
+   */
+  readonly transactionalAcks?: boolean | undefined;
   /** Checked against the schema of each topic, or registered for an unused topic. @default none */
   readonly schema?: SchemaInfo | undefined;
 }
@@ -71,6 +77,7 @@ export const SUBSCRIPTION_FIELDS: readonly (keyof SubscriptionSpec)[] = [
   ...CONSUMER_OPTION_NAMES,
   'orderedNegativeAck',
   'deliverUnreadable',
+  'transactionalAcks',
   'schema',
 ];
 
@@ -108,6 +115,7 @@ export function checkSubscriptionFields(
   check.nonEmptyString('subscription', spec.subscription);
   checkConsumerFields(spec, spec.type, check);
   check.boolean('adaptivePrefetch', spec.adaptivePrefetch);
+  check.boolean('transactionalAcks', spec.transactionalAcks);
   check.boolean('deliverUnreadable', spec.deliverUnreadable);
   check.oneOf('type', spec.type, SUBSCRIPTION_TYPES);
   check.oneOf('initialPosition', spec.initialPosition, ['earliest', 'latest']);

@@ -39,7 +39,7 @@ export async function openSubscription(plan: HandlerPlan, options: OpeningOption
   const { spec, retry } = plan;
   const { transport, ...watch } = options;
   const subscribe = (wanted: HandlerPlan['spec']): Promise<Subscription> =>
-    transport.subscribe({ ...wanted, deliverUnreadable: true });
+    transport.subscribe({ ...wanted, deliverUnreadable: true, transactionalAcks: plan.transactional !== undefined });
   const subscribeToSource = (): Promise<Subscription> =>
     subscribeWithSchema(plan, options, (schema) => subscribe(schema === undefined ? spec : { ...spec, schema }));
   if (retry === undefined) return subscribeToSource();

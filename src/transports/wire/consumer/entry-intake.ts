@@ -32,7 +32,7 @@ const LEAVE: Verdict = { kind: 'leave' };
 
 export interface EntryIntakeParts {
   readonly topic: string;
-  readonly spec: Pick<SubscriptionSpec, 'subscription' | 'type' | 'deliverUnreadable'>;
+  readonly spec: Pick<SubscriptionSpec, 'subscription' | 'type' | 'deliverUnreadable' | 'transactionalAcks'>;
   readonly reports: StallReporter;
   readonly acks: EntryAcks;
   readonly chunkLimits: ChunkLimits;
@@ -105,6 +105,9 @@ export class EntryIntake {
   #handOn(position: EntryPosition, entry: Extract<DecodedEntry, { kind: 'messages' }>): Verdict {
     if (entry.left === undefined) return { kind: 'hand-on', messages: entry.messages };
     const { left, own } = this.#parts.acks.batches.arrived(position, entry.left, entry.gone);
+    // A broker with transactions but without batch index acknowledgement withholds the messages that another consumer
+    // acknowledged, yet deletes the entry only when it is acknowledged as a whole.
+    if (this.#parts.spec.transactionalAcks === false) own.intersect(left.words());
     // Every message is already acknowledged or compacted. Acknowledge the entry, or it stays in the backlog.
     if (own.isEmpty || (left.isEmpty && entry.gone !== undefined)) return { kind: 'get-rid', entries: [position] };
     if (left.count === entry.messages.length) return { kind: 'hand-on', messages: entry.messages };

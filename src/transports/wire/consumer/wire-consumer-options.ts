@@ -81,6 +81,11 @@ export interface WireSubscribeOptions extends ConsumerOptions {
    */
   readonly deliverUnreadable?: boolean | undefined;
   /**
+   * Set to false if no consumer of the subscription acknowledges in a transaction. On a broker with transactions, a batch
+   * that several consumers acknowledged in parts otherwise stays in the backlog. @default true
+   */
+  readonly transactionalAcks?: boolean | undefined;
+  /**
    * The expected schema. Subscribing fails with SCHEMA_INCOMPATIBLE if it conflicts with the topic's schema, and
    * registers it if the topic has none. The client does not decode or validate payloads.
    * @default any
@@ -264,6 +269,7 @@ function resolve(options: WireSubscribeOptions, random: () => number, own: Furth
       replicateSubscriptionState: options.replicateSubscriptionState,
       stickyRanges: options.stickyRanges,
       adaptivePrefetch: options.adaptivePrefetch,
+      transactionalAcks: options.transactionalAcks,
       deliverUnreadable: options.deliverUnreadable,
       chunkLimits: chunkLimitsOf(options),
       schema: schemaData(options.schema),
