@@ -88,6 +88,6 @@ function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
-    throw String(error).includes('"') ? new SyntaxError('Unexpected token: the payload is not valid JSON') : error;
+    throw String(error).includes('"') ? new SyntaxError('Unexpected token') : error;
   }
 }

@@ -9,6 +9,9 @@ import { CutTransport } from '../../support/fakes/cut-transport.js';
 import { payloadOf } from '../../support/fixtures/runtime-world.js';
 import { unhandledDuring } from '../../support/unhandled.js';
 
+/** Two attempts, each with five calls to split the batch of three and one call for the fourth message. */
+const CALLS = 12;
+
 const never = (): Promise<never> => new Promise(() => undefined);
 
 /** Four messages through batches of 3 with one plugin around each delivery, then a drain. */
@@ -50,16 +53,16 @@ describe('a plugin around each delivery of a batch', () => {
     ],
     [
       'throws after next()',
-      4,
+      CALLS,
       async (_, next) => {
         await next();
         throw new Error('x');
       },
     ],
-    ['gives something that is no outcome', 4, async (_, next) => (await next(), 'x' as never)],
+    ['gives something that is no outcome', CALLS, async (_, next) => (await next(), 'x' as never)],
     [
       'takes its time before next()',
-      4,
+      CALLS,
       (_, next) =>
         Promise.resolve()
           .then(() => Promise.resolve())

@@ -105,7 +105,9 @@ describe('a graceful shutdown', () => {
     ['stops waiting for retries that keep failing', 10, 'closed', 1],
     ['waits for failing retries that will be dead-lettered in time', 3, 'draining', 0],
   ])('%s', async (_, maxDeliveries, state, warned) => {
-    const worker = await start({ redelivery: { maxDeliveries } }, ({ payload }) => (payload === 0 ? success() : retry('bad')));
+    const worker = await start({ redelivery: { maxDeliveries } }, ({ payload }) =>
+      payload === 0 ? success() : retry('bad'),
+    );
     await publish(range(16));
     await world.clock.advanceBy(150);
     void worker.drain();

@@ -24,7 +24,7 @@ it.each(
     'invalid JSON': () => jsonCodec.decode(Buffer.from(`{"pin":${SECRET}}`)),
   }),
 )('the error for %s omits the secret', (_, mistake) => {
-  expect(mistake).toThrow(/must|not valid JSON/);
+  expect(mistake).toThrow(/must|Unexpected token/);
   expect(mistake).not.toThrow(SECRET);
 });
 
