@@ -1,8 +1,9 @@
 // Entry point `pulsework/workflow`: durable workflows on a runtime and a store.
-export { Workflow, defineWorkflow } from './workflow/define/definition.js';
+export { Workflow, defineWorkflow, workflowContract } from './workflow/define/definition.js';
 export type {
   ChildOptions,
   Compensation,
+  DeclaredUpdates,
   FailureOptions,
   Flow,
   RaceResult,
@@ -14,7 +15,11 @@ export type {
   StepOptions,
   StepOutcome,
   StepPolicy,
+  UpdateHandlerOptions,
+  UpdateSchemas,
   WorkflowClass,
+  WorkflowContext,
+  WorkflowContract,
   WorkflowDefinition,
   WorkflowInput,
   WorkflowMethod,
@@ -25,8 +30,22 @@ export type {
 export { Workflows } from './workflow/workflows.js';
 export { remoteStep, stepFailure, stepResult, workflowEvents } from './workflow/events/step-answers.js';
 export type { RemoteStepCall, StepFailureOptions } from './workflow/events/step-answers.js';
-export type { ListOptions, StartOptions } from './workflow/workflows.js';
-export type { ResultOptions, SignalSendOptions, WorkflowHandle, WorkflowHistory } from './workflow/workflow-handle.js';
+export { WorkflowClient } from './workflow/workflow-client.js';
+export type {
+  ListOptions,
+  SignalWithStartOptions,
+  StartOptions,
+  WorkflowClientOptions,
+} from './workflow/workflow-client.js';
+export type { ForkOptions, RetryOptions } from './workflow/rerun.js';
+export type { UpdateOptions } from './workflow/update.js';
+export type {
+  HandleOf,
+  ResultOptions,
+  SignalSendOptions,
+  WorkflowHandle,
+  WorkflowHistory,
+} from './workflow/workflow-handle.js';
 export type { WorkflowsOptions } from './workflow/workflows-options.js';
 export { WorkflowError } from './workflow/define/workflow-errors.js';
 export { workflowTimeline } from './workflow/timeline.js';
@@ -48,6 +67,7 @@ export type {
   CommandKind,
   JournalEntry,
   JournalError,
+  JournalNote,
   WorkflowEndStatus,
   WorkflowStatus,
   WorkflowWait,
@@ -63,6 +83,7 @@ export type {
   NewWorkflow,
   OutgoingRequest,
   OutgoingRow,
+  RestoredWorkflow,
   TakenOutgoing,
   WorkflowChange,
   WorkflowChanges,
@@ -74,6 +95,7 @@ export type {
   WorkflowRecord,
   WorkflowSnapshot,
   WorkflowStore,
+  WorkflowStoreCapabilities,
   WorkflowVersion,
   WorkflowWrite,
   WriteAnswer,

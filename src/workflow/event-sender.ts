@@ -9,7 +9,10 @@ import { eventBytes, exceededLimit } from './events/event-limits.js';
 import type { EventMessage } from './events/event-message.js';
 import { eventTopic } from './events/event-message.js';
 import { keyText } from './events/workflow-ids.js';
-import type { WorkflowMachine } from './workflow-machine.js';
+import type { Intake } from './worker/event-intake.js';
+import { storeEvent } from './worker/event-intake.js';
+import { operationOf } from './events/update-events.js';
+import type { ClientHost } from './client-host.js';
 
 /** Limits on the memory of published events. Beyond them, a later event can overtake one that is still on the topic. */
 const MAX_REMEMBERED_BYTES = 16 * 1024 * 1024;
@@ -20,6 +23,9 @@ interface SentEvent {
   readonly context: MessageProperties | undefined;
 }
 
+/** Why the store ignored an event, if it did. */
+type Ignored = 'exists' | 'ended' | undefined;
+
 interface Published {
   readonly events: SentEvent[];
   bytes: number;
@@ -28,67 +34,77 @@ interface Published {
 
 export class EventSender {
   readonly #runtime: Runtime;
-  readonly #machine: WorkflowMachine;
+  readonly #machine: ClientHost;
   /** The latest unfinished call for each workflow. */
   readonly #sending: Map<string, Promise<unknown>> = new Map();
   /** Events that were published during a store outage, by workflow. */
   readonly #published: Map<string, Published> = new Map();
   #publishedBytes = 0;
 
-  constructor(runtime: Runtime, machine: WorkflowMachine) {
+  constructor(runtime: Runtime, machine: ClientHost) {
     this.#runtime = runtime;
     this.#machine = machine;
   }
 
   /** @throws WorkflowError WORKFLOW_VALUE_INVALID, or the errors of `publish` */
-  async send(key: WorkflowKey, event: EventMessage): Promise<void> {
+  async send(key: WorkflowKey, event: EventMessage): Promise<Ignored> {
     const problem = exceededLimit(event);
     if (problem !== undefined)
       throw new WorkflowError('WORKFLOW_VALUE_INVALID', `workflow ${keyOf(key)}: ${problem}`, { workflow: key });
     const text = keyText(key);
-    const deliver = (): Promise<void> => this.#deliver(key, text, event);
+    const deliver = (): Promise<Ignored> => this.#deliver(key, text, event);
     const sending = this.#sending.get(text)?.then(deliver, deliver) ?? deliver();
     this.#sending.set(text, sending);
     try {
-      await sending;
+      return await sending;
     } finally {
       if (this.#sending.get(text) === sending) this.#sending.delete(text);
     }
   }
 
-  async #deliver({ name, id }: WorkflowKey, text: string, event: EventMessage): Promise<void> {
+  async #deliver({ name, id }: WorkflowKey, text: string, event: EventMessage): Promise<Ignored> {
     const { directEvents, ends, telemetry } = this.#machine;
     if (directEvents.hasPlugins && !ends.isClosed) return this.#deliverWithPlugins(name, text, event);
-    const sent = { event, context: telemetry.contextOf({}, { workflow: name, id, kind: event.kind }) };
+    const sent = { event, context: telemetry.contextOf({}, { workflow: name, id, kind: operationOf(event) }) };
     const result = await this.#store(name, text, sent);
-    if (result === 'stored') return;
+    if (result?.kind === 'stored') return result.ignored;
     await this.#runtime.publisher(eventTopic(name)).publish(sent.event, { key: id });
-    if (result === 'failed') this.#remember(text, sent);
+    if (result === undefined) this.#remember(text, sent);
+    return undefined;
   }
 
-  async #deliverWithPlugins(name: string, text: string, original: EventMessage): Promise<void> {
+  async #deliverWithPlugins(name: string, text: string, original: EventMessage): Promise<Ignored> {
+    let ignored: Ignored;
     let unstored: SentEvent | undefined;
     await this.#machine.directEvents.sendWithPlugins(name, original, async (event, context) => {
       const result = await this.#store(name, text, { event, context });
-      if (result === 'failed') unstored = { event, context };
-      return result === 'stored';
+      if (result === undefined) unstored = { event, context };
+      if (result?.kind === 'stored') ignored = result.ignored;
+      return result?.kind === 'stored';
     });
     if (unstored !== undefined) this.#remember(text, unstored);
+    return ignored;
   }
 
   /** Stores the workflow's published events first. The store drops whichever copy arrives second. */
-  async #store(name: string, text: string, sent: SentEvent): Promise<'stored' | 'declined' | 'failed'> {
-    const { clock, directEvents } = this.#machine;
+  async #store(name: string, text: string, sent: SentEvent): Promise<Intake | undefined> {
+    const { clock } = this.#machine;
     const published = this.#published.get(text);
     const earlier = published !== undefined && published.untilMs > clock.now() ? published.events : [];
     try {
-      for (const { event, context } of earlier) await directEvents.store(name, event, context);
+      for (const each of earlier) await this.#storeOne(name, each);
       this.#forget(text);
-      return (await directEvents.store(name, sent.event, sent.context)) ? 'stored' : 'declined';
+      return await this.#storeOne(name, sent);
     } catch {
       // The event handler meets the same error and reports it.
-      return 'failed';
+      return undefined;
     }
+  }
+
+  async #storeOne(name: string, { event, context }: SentEvent): Promise<Intake> {
+    const result = await storeEvent(name, event, context, this.#machine);
+    if (result.kind === 'stored') this.#machine.dispatch({ name, id: event.id }, event.kind === 'terminate');
+    return result;
   }
 
   #remember(text: string, sent: SentEvent): void {

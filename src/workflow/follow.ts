@@ -1,14 +1,14 @@
 // Streams a workflow's progress from its journal, in order, whichever workers run it. Reads the store after each local
 // write, and otherwise once per scan interval.
-import { hasEnded } from '../core/records/workflow-journal.js';
+import { hasEnded, originOf } from '../core/records/workflow-journal.js';
 import type { WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowKey, WorkflowSnapshot } from '../ports/workflow-store.js';
 import { JournalProgress } from './worker/progress.js';
-import type { WorkflowMachine } from './workflow-machine.js';
+import type { ClientHost } from './client-host.js';
 
 /** Stops when the workflow ends, `signal` aborts or the runtime closes. `continueAsNew` may discard unread entries. */
 export async function* followed(
-  machine: WorkflowMachine,
+  machine: ClientHost,
   key: WorkflowKey,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<WorkflowProgress, undefined> {
@@ -45,7 +45,8 @@ class Story {
     const about = { workflow, id, run };
     if (this.#run === 0) news.push({ ...about, run: 1, atMs: createdMs, kind: 'started', version });
     if (run !== this.#run) {
-      if (run > 1) news.push({ ...about, run: run - 1, atMs: runStartedMs, kind: 'continued' });
+      if (run > 1 && originOf(journal) === undefined)
+        news.push({ ...about, run: run - 1, atMs: runStartedMs, kind: 'continued' });
       this.#run = run;
       this.#seen = 0;
       this.#progress = new JournalProgress();
@@ -60,14 +61,19 @@ class Story {
   }
 }
 
-interface Change {
+export interface Change {
   readonly happened: Promise<void>;
   isOver(): boolean;
   cancel(): void;
 }
 
 /** Call before reading the store, so that a concurrent write is not missed. */
-function nextChange(machine: WorkflowMachine, { name, id }: WorkflowKey, signal: AbortSignal | undefined): Change {
+export function nextChange(
+  machine: ClientHost,
+  { name, id }: WorkflowKey,
+  signal: AbortSignal | undefined,
+  delayMs = machine.scanIntervalMs,
+): Change {
   let settle: () => void = () => undefined;
   const happened = new Promise<void>((resolve) => (settle = resolve));
   const listening = machine.feed.listen({ name, id, signal, buffer: 1 });
@@ -76,7 +82,7 @@ function nextChange(machine: WorkflowMachine, { name, id }: WorkflowKey, signal:
     isOver = done === true;
     settle();
   });
-  const timer = machine.clock.setTimer(machine.scanIntervalMs, settle);
+  const timer = machine.clock.setTimer(delayMs, settle);
   return {
     happened,
     isOver: () => isOver || signal?.aborted === true || !machine.feed.isOpen,

@@ -6,9 +6,10 @@ import { plainValue } from './define/plain-value.js';
 import { checkedStored } from './define/planned-workflow.js';
 import { WorkflowError, keyOf } from './define/workflow-errors.js';
 import { Inbox } from './worker/inbox.js';
+import { readyEntry } from './worker/new-commands.js';
 import type { WorkflowMachine } from './workflow-machine.js';
 
-const MAX_ASSUMED_PUBLISHES = 1_000;
+const MAX_ASSUMED_RESULTS = 1_000;
 
 export async function answerOf(machine: WorkflowMachine, key: WorkflowKey, name: string): Promise<unknown> {
   const snapshot = await machine.storeOnce('reading a workflow', (store) => store.read(key));
@@ -51,13 +52,19 @@ async function applyPendingEvents(
 ): Promise<void> {
   if (inbox.has('terminate')) return;
   // The limit stops a workflow that publishes in an endless loop.
-  for (let publishes = 0; !execution.isOver && publishes < MAX_ASSUMED_PUBLISHES;) {
+  for (let assumed = 0; !execution.isOver && assumed < MAX_ASSUMED_RESULTS;) {
     const nowMs = clock.now();
     // A worker completes a publish without waiting, before it takes the next event.
     const publish = execution.open.find(({ kind }) => kind === 'publish');
     if (publish !== undefined) {
-      publishes += 1;
+      assumed += 1;
       await execution.apply({ kind: 'completed', at: publish.at, atMs: nowMs });
+      continue;
+    }
+    const ready = readyEntry(execution, nowMs);
+    if (ready !== undefined) {
+      assumed += 1;
+      await execution.apply(ready);
       continue;
     }
     const taken = await inbox.next(execution, { nowMs, random });

@@ -1,7 +1,7 @@
 // Formats a journal as a timeline, with one line per event and times relative to the start of the run.
 import { durationText } from '../core/base/duration-text.js';
-import type { JournalError, WorkflowWait } from '../core/records/workflow-journal.js';
-import { hasEnded } from '../core/records/workflow-journal.js';
+import type { JournalError, JournalNote, WorkflowWait } from '../core/records/workflow-journal.js';
+import { hasEnded, noteOf } from '../core/records/workflow-journal.js';
 import type { ProgressCommand, WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowRecord } from '../ports/workflow-store.js';
 import { commandText } from './replay/command.js';
@@ -24,10 +24,46 @@ interface Line {
  * console.log(workflowTimeline(await workflows.history('checkout', 'order-1')));
  */
 export function workflowTimeline({ record, journal }: WorkflowHistory): string {
-  const story = new JournalProgress().told(record, journal);
   const began = { atMs: record.runStartedMs, what: record.run > 1 ? `run ${record.run} started` : 'started', how: '' };
-  const lines = [began, ...linesOf(story), ...standing(record)];
+  const lines = [began, ...linesOf(storyOf(record, journal)), ...standing(record)];
   return [title(record), '', ...columns(lines, record.runStartedMs)].join('\n');
+}
+
+/** An event of a command, or a finished line. */
+type Moment = WorkflowProgress | (Line & { readonly kind: 'line' });
+
+function storyOf(record: WorkflowRecord, journal: WorkflowHistory['journal']): readonly Moment[] {
+  const progress = new JournalProgress();
+  const kept = new Set(journal.flatMap((entry) => ('keptMs' in entry ? entry.at : [])));
+  return journal.flatMap((entry): readonly Moment[] => {
+    const line = ([what, how]: readonly [string, string]): Moment => ({ kind: 'line', atMs: entry.atMs, what, how });
+    const note = noteOf(entry);
+    if (note !== undefined) return noteTexts(note, record).map(line);
+    return progress.told(record, [entry]).flatMap((event) => {
+      if (!('command' in event) || !kept.has(event.at)) return event;
+      return event.kind === 'asked' ? [] : line([whatOf(event), 'kept from the earlier run']);
+    });
+  });
+}
+
+function noteTexts(note: JournalNote, { id }: WorkflowRecord): readonly (readonly [what: string, how: string])[] {
+  switch (note.kind) {
+    case 'origin':
+      return [note.id === id ? ['retried', `after run ${note.run}`] : ['forked', `from ${JSON.stringify(note.id)}`]];
+    case 'new-path':
+      return [['new path', 'later results of the earlier run no longer apply']];
+    case 'attributes':
+      return [['attributes', JSON.stringify(note.attributes)]];
+    case 'update':
+      return [
+        [`update ${JSON.stringify(note.name)}`, note.keptMs === undefined ? 'received' : 'kept from the earlier run'],
+      ];
+    case 'answers':
+      return (note.isCarried ? [] : note.answers).map(({ name, error, rejected }) => [
+        `update ${JSON.stringify(name)}`,
+        error === undefined ? 'answered' : `${rejected ? 'rejected' : 'failed'}: ${errorText(error)}`,
+      ]);
+  }
 }
 
 function title({ name, id, version, status, createdMs, runStartedMs, endedMs }: WorkflowRecord): string {
@@ -40,9 +76,11 @@ function title({ name, id, version, status, createdMs, runStartedMs, endedMs }: 
  * Omits requests that were handled immediately, merges an attempt's adjacent start and end into one line, and marks
  * interrupted attempts.
  */
-function linesOf(story: readonly WorkflowProgress[]): readonly Line[] {
+function linesOf(story: readonly Moment[]): readonly Line[] {
   const nexts = nextOfEach(story);
   return story.flatMap((progress, i) => {
+    if (progress.kind === 'line') return progress;
+    if (progress.kind === 'attempt-started' && progress.command === 'child') return lineOf(progress, progress.atMs);
     const next = nexts[i];
     if (progress.kind === 'asked' && next !== undefined && isAtOnce(progress, next)) return [];
     if (progress.kind === 'attempt-started' && next?.kind === 'attempt-started') {
@@ -51,13 +89,13 @@ function linesOf(story: readonly WorkflowProgress[]): readonly Line[] {
     }
     if (progress.kind === 'attempt-started' && isSame(progress, story[i + 1])) return [];
     const before = story[i - 1];
-    const isWhole = before?.kind === 'attempt-started' && isSame(progress, before);
+    const isWhole = before?.kind === 'attempt-started' && before.command !== 'child' && isSame(progress, before);
     return lineOf(progress, isWhole ? before.atMs : progress.atMs);
   });
 }
 
 /** For each event, finds the next event of the same command. */
-function nextOfEach(story: readonly WorkflowProgress[]): readonly (WorkflowProgress | undefined)[] {
+function nextOfEach(story: readonly Moment[]): readonly (WorkflowProgress | undefined)[] {
   const later = new Map<number, WorkflowProgress>();
   return story
     .toReversed()
@@ -76,7 +114,7 @@ function isAtOnce({ atMs }: WorkflowProgress, next: WorkflowProgress): boolean {
 }
 
 /** Whether both events belong to the same command. */
-function isSame(progress: WorkflowProgress, other: WorkflowProgress | undefined): boolean {
+function isSame(progress: WorkflowProgress, other: Moment | undefined): boolean {
   return other !== undefined && 'at' in progress && 'at' in other && progress.at === other.at;
 }
 

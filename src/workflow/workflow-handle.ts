@@ -6,8 +6,18 @@ import { PulseworkError } from '../core/base/errors.js';
 import { OptionChecker } from '../core/base/options.js';
 import type { WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowKey, WorkflowRecord } from '../ports/workflow-store.js';
+import type {
+  SignalInput,
+  SignalName,
+  UpdateInput,
+  UpdateName,
+  UpdateResult,
+  WorkflowResult,
+} from './define/definition.js';
+import type { ForkOptions, RetryOptions } from './rerun.js';
+import type { UpdateOptions } from './update.js';
 import { checkedStored } from './define/planned-workflow.js';
-import type { WorkflowMachine } from './workflow-machine.js';
+import type { ClientHost } from './client-host.js';
 import { WorkflowError, keyOf } from './define/workflow-errors.js';
 import { recordedCause } from './define/recorded-error.js';
 
@@ -64,15 +74,28 @@ export interface WorkflowHandle<Out = unknown> {
   events(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterableIterator<WorkflowProgress>;
 }
 
+interface ContractSignals<W> {
+  signal<N extends SignalName<W>>(name: N, payload?: SignalInput<W, N>, options?: SignalSendOptions): Promise<void>;
+}
+
+/** A handle that takes its types from the workflow `W`. See `WorkflowClient` for each operation. */
+export interface HandleOf<W> extends WorkflowHandle<WorkflowResult<W>> {
+  signal: W extends { readonly signals: object } ? ContractSignals<W>['signal'] : WorkflowHandle['signal'];
+  update<N extends UpdateName<W>>(
+    name: N,
+    input: UpdateInput<W, N>,
+    options?: UpdateOptions,
+  ): Promise<UpdateResult<W, N>>;
+  retry(options?: RetryOptions): Promise<void>;
+  fork(options: ForkOptions): Promise<HandleOf<W>>;
+  delete(): Promise<boolean>;
+}
+
 /** The shortest interval between reads after a store error, or if the store does not report changes. */
 const MIN_POLL_MS = 50;
 
 /** Implements `WorkflowHandle.result`. */
-export async function resultOf(
-  machine: WorkflowMachine,
-  key: WorkflowKey,
-  options: ResultOptions = {},
-): Promise<unknown> {
+export async function resultOf(machine: ClientHost, key: WorkflowKey, options: ResultOptions = {}): Promise<unknown> {
   const check = new OptionChecker('result');
   check.options(options, ['timeoutMs']);
   check.durationMs('timeoutMs', options.timeoutMs);
@@ -129,20 +152,21 @@ function timeoutReason(record: WorkflowRecord | undefined): string {
 }
 
 /** Without notifications, polling adds at most a tenth to the time waited. */
-function readIntervalMs({ changes, scanIntervalMs }: WorkflowMachine, waitedMs: number, hasFailed: boolean): number {
+function readIntervalMs({ changes, scanIntervalMs }: ClientHost, waitedMs: number, hasFailed: boolean): number {
   if (changes !== undefined && !hasFailed) return scanIntervalMs;
   return Math.min(scanIntervalMs, Math.max(MIN_POLL_MS, waitedMs / 10));
 }
 
 function purged(workflow: WorkflowKey): WorkflowError {
-  const message = `workflow ${keyOf(workflow)} was purged: it ended more than \`retentionMs\` ago`;
+  const message = `workflow ${keyOf(workflow)} was purged: it ended more than \`retentionMs\` ago, or was deleted`;
   return new WorkflowError('WORKFLOW_NOT_FOUND', message, { workflow });
 }
 
-async function ended(machine: WorkflowMachine, record: WorkflowRecord, status: WorkflowStatus): Promise<unknown> {
+async function ended(machine: ClientHost, record: WorkflowRecord, status: WorkflowStatus): Promise<unknown> {
   const { name, id, result, error = { name: 'Error', message: status } } = record;
   if (status === 'completed') {
-    const checked = await checkedStored(machine.workflowFor(record)?.options.result, result);
+    const declared = machine.versions(name).find(({ options }) => options.version === record.version);
+    const checked = await checkedStored(declared?.options.result, result);
     if ('value' in checked) return checked.value;
     const message = `workflow ${keyOf(record)}: its result no longer matches the schema: ${checked.problem}`;
     throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, { workflow: { name, id } });

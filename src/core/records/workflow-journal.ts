@@ -5,7 +5,7 @@ import { redactText } from '../outcome/redaction.js';
 import { isError } from '../base/errors.js';
 
 /**
- * End statuses are final. `blocked` means that the code does not match the journal; deploy a fix to continue. `stuck`
+ * Only `retry` reopens an ended workflow. `blocked` means that the code does not match the journal; deploy a fix to continue. `stuck`
  * means that a compensation failed permanently; call `resume` to continue.
  */
 export type WorkflowStatus = 'running' | 'blocked' | 'stuck' | WorkflowEndStatus;
@@ -54,6 +54,10 @@ export type JournalEntry =
       readonly child?: string | undefined;
       /** Set only on a format marker, whose `at` is -1. The following entries use this journal format. */
       readonly format?: number | undefined;
+      /** A fact that belongs to no command. Set only on a format marker. */
+      readonly note?: JournalNote | undefined;
+      /** For a compensation, the `at` of its step. */
+      readonly undoes?: number | undefined;
     }
   /**
    * A step attempt is starting. Its result is unknown until a later entry records it. `sent` marks a remote step, whose
@@ -85,6 +89,8 @@ export type JournalEntry =
       readonly atMs: number;
       readonly value?: unknown;
       readonly timedOut?: true | undefined;
+      /** Set if the result was kept from an earlier run: when it was first recorded. */
+      readonly keptMs?: number | undefined;
     }
   /** A command failed permanently. */
   | {
@@ -93,6 +99,7 @@ export type JournalEntry =
       readonly atMs: number;
       readonly error: JournalError;
       readonly late?: { readonly value?: unknown } | undefined;
+      readonly keptMs?: number | undefined;
     }
   /** A cancellation reached the method. */
   | { readonly kind: 'cancelled'; readonly atMs: number }
@@ -109,6 +116,65 @@ export type JournalEntry =
     };
 
 export type CommandEntry = Extract<JournalEntry, { kind: 'command' }>;
+
+export type JournalNote =
+  | RunOrigin
+  | UpdateRequest
+  | { readonly kind: 'answers'; readonly answers: readonly UpdateAnswer[]; readonly isCarried?: true | undefined }
+  /** All search attributes, after a change. */
+  | { readonly kind: 'attributes'; readonly attributes: Readonly<Record<string, string>> }
+  /** A retry or fork took another path than its origin, so later results are not kept. */
+  | { readonly kind: 'new-path' };
+
+export interface UpdateRequest {
+  readonly kind: 'update';
+  readonly id: string;
+  readonly name: string;
+  readonly value?: unknown;
+  readonly keptMs?: number | undefined;
+}
+
+export interface UpdateAnswer {
+  readonly id: string;
+  readonly name: string;
+  readonly atMs: number;
+  readonly value?: unknown;
+  readonly error?: JournalError | undefined;
+  /** Validation failed, so the handler did not run. */
+  readonly rejected?: true | undefined;
+}
+
+/** A command of an earlier run. `place` numbers the commands of the new run, except patches and compensations. */
+export interface KeptCommand {
+  readonly place: number;
+  readonly command: CommandKind;
+  readonly name: string;
+}
+
+export interface KeptResult extends KeptCommand {
+  /** Absent if the step was compensated and runs again. */
+  readonly entry?: Extract<JournalEntry, { kind: 'completed' | 'failed' }> | undefined;
+}
+
+/** The first note of a retry or fork: everything that the run takes from the earlier one. */
+export interface RunOrigin {
+  readonly kind: 'origin';
+  /** The id of the earlier workflow. It differs from the workflow's own id in a fork. */
+  readonly id: string;
+  readonly run: number;
+  /** The first value of `flow.now()`. Absent if nothing is kept. */
+  readonly startedMs?: number | undefined;
+  /** In their original order, so that parallel branches receive their own results. */
+  readonly results: readonly (KeptResult | UpdateRequest)[];
+  /** The number of leading results that unchanged code is certain to request. */
+  readonly certain: number;
+  readonly published: readonly KeptCommand[];
+  /** Failed children, which are retried with their parent. */
+  readonly children: readonly (KeptCommand & { readonly id: string })[];
+  readonly patches: readonly string[];
+  /** The seeds of the random values that are drawn before command `upTo`. The first match applies. */
+  readonly seeds: readonly { readonly upTo: number; readonly seed: string }[];
+}
 
 /** A command that the workflow is waiting for. */
 export interface WorkflowWait {
@@ -131,6 +197,20 @@ export function formatMarker(format: number, atMs: number): CommandEntry {
     atMs,
     format,
   };
+}
+
+/** Notes exist since format 2. They are stored on markers, so they do not affect the numbering of commands. */
+export function noteEntry(note: JournalNote, atMs: number): CommandEntry {
+  return { ...formatMarker(2, atMs), note };
+}
+
+export function noteOf(entry: JournalEntry | undefined): JournalNote | undefined {
+  return entry?.kind === 'command' ? entry.note : undefined;
+}
+
+export function originOf([first]: readonly JournalEntry[]): RunOrigin | undefined {
+  const note = noteOf(first);
+  return note?.kind === 'origin' ? note : undefined;
 }
 
 /** Returns undefined unless the entry is a format marker. */

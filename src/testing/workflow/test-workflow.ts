@@ -15,7 +15,12 @@ import { consoleLogger } from '../../system/console-logger.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { embedded } from '../../transports/embedded/embedded-transport.js';
 import type {
+  SignalInput,
+  SignalName,
   StepContext,
+  UpdateInput,
+  UpdateName,
+  UpdateResult,
   WorkflowInput,
   WorkflowReference,
   WorkflowResult,
@@ -24,9 +29,11 @@ import { referencedName } from '../../workflow/define/definition.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-message.js';
 import type { DeterminismGuard } from '../../workflow/define/determinism.js';
 import { SeededValues } from '../../workflow/replay/seeded-values.js';
-import type { SignalSendOptions, WorkflowHandle, WorkflowHistory } from '../../workflow/workflow-handle.js';
+import type { SignalSendOptions, HandleOf, WorkflowHistory } from '../../workflow/workflow-handle.js';
 import type { GivenDefinition } from '../../workflow/define/workflow-plans.js';
-import type { StartOptions } from '../../workflow/workflows.js';
+import type { ForkOptions, RetryOptions } from '../../workflow/rerun.js';
+import type { UpdateOptions } from '../../workflow/update.js';
+import type { SignalWithStartOptions, StartOptions } from '../../workflow/workflow-client.js';
 import { Workflows } from '../../workflow/workflows.js';
 import { GLOBAL_GUARD } from '../../workflow/workflows-options.js';
 import { MAX_WAITS } from '../../workflow/worker/new-commands.js';
@@ -131,10 +138,7 @@ export class WorkflowTest implements AsyncDisposable {
     return this.#ledger.violations;
   }
 
-  async start<W extends WorkflowReference>(
-    workflow: W,
-    options: StartOptions<WorkflowInput<W>>,
-  ): Promise<WorkflowHandle<WorkflowResult<W>>> {
+  async start<W extends WorkflowReference>(workflow: W, options: StartOptions<WorkflowInput<W>>): Promise<HandleOf<W>> {
     const handle = await this.#advanceUntilSettled(this.workflows.start(workflow, options));
     await this.settled();
     return handle;
@@ -149,6 +153,32 @@ export class WorkflowTest implements AsyncDisposable {
   ): Promise<void> {
     await this.#advanceUntilSettled(this.workflows.signal(workflow, id, name, payload, options));
     await this.settled();
+  }
+
+  signalWithStart<W extends WorkflowReference, N extends SignalName<W>>(
+    workflow: W,
+    options: SignalWithStartOptions<WorkflowInput<W>, N, SignalInput<W, N>>,
+  ): Promise<HandleOf<W>> {
+    return this.#advanceUntilSettled(this.workflows.signalWithStart(workflow, options));
+  }
+
+  /** Advances virtual time until the update is answered or times out. */
+  update<W extends WorkflowReference, N extends UpdateName<W>>(
+    workflow: W,
+    id: string,
+    name: N,
+    input: UpdateInput<W, N>,
+    options?: UpdateOptions,
+  ): Promise<UpdateResult<W, N>> {
+    return this.#advanceUntilSettled(this.workflows.update(workflow, id, name, input, options), options?.timeoutMs);
+  }
+
+  retry(workflow: WorkflowReference, id: string, options?: RetryOptions): Promise<void> {
+    return this.#advanceUntilSettled(this.workflows.retry(workflow, id, options));
+  }
+
+  fork<W extends WorkflowReference>(workflow: W, id: string, options: ForkOptions): Promise<HandleOf<W>> {
+    return this.#advanceUntilSettled(this.workflows.fork(workflow, id, options));
   }
 
   async cancel(workflow: WorkflowReference, id: string): Promise<void> {
@@ -197,7 +227,7 @@ export class WorkflowTest implements AsyncDisposable {
     if (next.wakeMs - this.clock.now() <= TAKE_OVER_MS || (await this.#hasPendingTimer())) return false;
     const waits = (await this.#store.get(next))?.waits ?? [];
     // A full list may omit a timer.
-    return waits.length < MAX_WAITS && waits.some(({ command }) => command === 'step' || command === 'compensate');
+    return waits.length < MAX_WAITS && waits.some(({ command }) => ['step', 'compensate', 'child'].includes(command));
   }
 
   /** Whether any running workflow has a pending timer or step timeout. */
@@ -371,12 +401,15 @@ export class WorkflowTest implements AsyncDisposable {
   }
 
   /** Advances time in small steps while waiting for work that depends on a timer. */
-  async #advanceUntilSettled<T>(work: Promise<T>): Promise<T> {
+  async #advanceUntilSettled<T>(work: Promise<T>, timeoutMs = 0): Promise<T> {
     const state = { isDone: false };
     const watched = work.finally(() => (state.isDone = true));
     watched.catch(() => undefined);
     await this.settled();
-    await this.clock.advanceUntil(() => state.isDone, { stepMs: 100, maxMs: TAKE_OVER_MS });
+    await this.clock.advanceUntil(() => state.isDone, {
+      stepMs: Math.max(100, timeoutMs / 1_000),
+      maxMs: TAKE_OVER_MS + 2 * timeoutMs,
+    });
     return watched;
   }
 }

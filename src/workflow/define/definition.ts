@@ -7,6 +7,15 @@ import type { RedeliveryPolicyOptions } from '../../core/outcome/redelivery-poli
 import type { Topic } from '../../core/message/topic.js';
 import type { WorkflowError } from './workflow-errors.js';
 
+/** The schemas of an update; see `flow.onUpdate`. */
+export interface UpdateSchemas {
+  readonly input: StandardSchemaV1;
+  /** @default unchecked */
+  readonly result?: StandardSchemaV1 | undefined;
+}
+
+export type DeclaredUpdates = Readonly<Record<string, UpdateSchemas>>;
+
 export interface WorkflowOptions<
   I extends StandardSchemaV1 = StandardSchemaV1,
   R extends StandardSchemaV1 = StandardSchemaV1,
@@ -20,6 +29,23 @@ export interface WorkflowOptions<
   readonly signals?: Readonly<Record<string, StandardSchemaV1>> | undefined;
   /** Result schemas by query name; see `flow.query`. @default any name, unchecked */
   readonly queries?: Readonly<Record<string, StandardSchemaV1>> | undefined;
+  /** Schemas by update name; see `flow.onUpdate`. @default none */
+  readonly updates?: DeclaredUpdates | undefined;
+}
+
+/** A workflow's name, version and schemas, without its code. */
+export interface WorkflowContract extends WorkflowOptions {
+  readonly name: string;
+}
+
+/**
+ * Declares a workflow for its callers. The worker adds the code with `defineWorkflow({ ...contract, run })`.
+ *
+ * @example
+ * const checkout = workflowContract({ name: 'checkout', version: 1, input: Order, result: Receipt });
+ */
+export function workflowContract<C extends WorkflowContract>(contract: C): C {
+  return contract;
 }
 
 export const WORKFLOW_OPTION_NAMES = [
@@ -28,19 +54,20 @@ export const WORKFLOW_OPTION_NAMES = [
   'result',
   'signals',
   'queries',
+  'updates',
 ] as const satisfies readonly (keyof WorkflowOptions)[];
 
 /** A workflow method. `Result` is its return type, before the `result` schema is applied. */
 export type WorkflowMethod<Input, Result> = (flow: Flow, input: Input) => Promise<Result>;
 
 /** A workflow to register with `Workflows.start`. `start()` accepts `In`, and `result()` returns `Out`. */
-export interface WorkflowDefinition<In = unknown, Out = unknown> {
+export interface WorkflowDefinition<In = unknown, Out = unknown, U = DeclaredUpdates> {
   readonly kind: 'workflow';
   readonly name: string;
   readonly options: WorkflowOptions;
   readonly run: WorkflowMethod<never, unknown>;
   /** For type inference only; never set at runtime. */
-  readonly types?: { readonly input: In; readonly result: Out } | undefined;
+  readonly types?: { readonly input: In; readonly result: Out; readonly updates?: U } | undefined;
 }
 
 /**
@@ -54,17 +81,25 @@ export interface WorkflowDefinition<In = unknown, Out = unknown> {
  *   run: (flow, { orderId }) => flow.step('charge', ({ idempotencyKey }) => charge(orderId, idempotencyKey)),
  * });
  */
-export function defineWorkflow<I extends StandardSchemaV1, R extends StandardSchemaV1 = StandardSchemaV1>(
+export function defineWorkflow<
+  I extends StandardSchemaV1,
+  R extends StandardSchemaV1 = StandardSchemaV1,
+  U extends DeclaredUpdates = DeclaredUpdates,
+>(
   options: WorkflowOptions<I, R> & {
     readonly name: string;
-    readonly run: WorkflowMethod<StandardSchemaV1.InferOutput<I>, StandardSchemaV1.InferInput<R>>;
+    readonly updates?: U | undefined;
+    readonly run: (
+      flow: WorkflowContext<U>,
+      input: StandardSchemaV1.InferOutput<I>,
+    ) => Promise<StandardSchemaV1.InferInput<R>>;
   },
-): WorkflowDefinition<StandardSchemaV1.InferInput<I>, StandardSchemaV1.InferOutput<R>> {
+): WorkflowDefinition<StandardSchemaV1.InferInput<I>, StandardSchemaV1.InferOutput<R>, U> {
   const check = new OptionChecker('defineWorkflow');
   check.object('options', options, '{ name, version, input, run }');
   check.throwIfAny();
   const { name, run, ...rest } = options;
-  return { kind: 'workflow', name, options: rest, run };
+  return { kind: 'workflow', name, options: rest, run: run as unknown as WorkflowDefinition['run'] };
 }
 
 /** The class property in which `@Workflow` stores its arguments. */
@@ -99,13 +134,16 @@ export function Workflow<I extends StandardSchemaV1, R extends StandardSchemaV1 
   name: string,
   options: WorkflowOptions<I, R>,
 ): (workflowClass: WorkflowClass<StandardSchemaV1.InferOutput<I>, StandardSchemaV1.InferInput<R>>) => void {
-  const record: WorkflowClassRecord = { name, options };
+  const record: WorkflowClassRecord = {
+    name,
+    options: isContract(options) && options.name === name ? optionsOf(options) : options,
+  };
   return (workflowClass) =>
     void Object.defineProperty(workflowClass, WORKFLOW_CLASS, { value: record, configurable: true });
 }
 
-/** Identifies a workflow by definition, class or name. A name carries no input or result types. */
-export type WorkflowReference = string | WorkflowDefinition | WorkflowClass;
+/** Identifies a workflow by definition, class, contract or name. A name carries no input or result types. */
+export type WorkflowReference = string | WorkflowDefinition | WorkflowClass | WorkflowContract;
 
 /** The input type of a workflow. */
 export type WorkflowInput<W> =
@@ -113,7 +151,9 @@ export type WorkflowInput<W> =
     ? In
     : W extends abstract new (...args: never[]) => { run(flow: Flow, input: infer In): Promise<unknown> }
       ? In
-      : unknown;
+      : W extends { readonly input: infer S }
+        ? SchemaInput<S>
+        : unknown;
 
 /** The result type of a workflow. */
 export type WorkflowResult<W> =
@@ -121,7 +161,26 @@ export type WorkflowResult<W> =
     ? Out
     : W extends abstract new (...args: never[]) => { run(flow: Flow, input: never): Promise<infer Out> }
       ? Out
-      : unknown;
+      : ResultOf<W>;
+
+type SchemaInput<S> = S extends StandardSchemaV1 ? StandardSchemaV1.InferInput<S> : unknown;
+type ResultOf<T> = T extends { readonly result: infer S } ? SignalPayload<S> : unknown;
+
+/** The signal names of a contract. Other references accept any name. */
+export type SignalName<W> = W extends { readonly signals: infer S } ? keyof S & string : string;
+export type SignalInput<W, N> = W extends { readonly signals: infer S } ? SchemaInput<S[N & keyof S]> : unknown;
+
+type UpdatesOf<W> =
+  W extends WorkflowDefinition<unknown, unknown, infer U>
+    ? U
+    : W extends { readonly updates: infer U }
+      ? U
+      : DeclaredUpdates;
+export type UpdateName<W> = keyof UpdatesOf<W> & string;
+export type UpdateInput<W, N extends UpdateName<W>> = UpdatesOf<W>[N] extends { readonly input: infer S }
+  ? SchemaInput<S>
+  : unknown;
+export type UpdateResult<W, N extends UpdateName<W>> = ResultOf<UpdatesOf<W>[N]>;
 
 /** The workflow name becomes part of a topic name, so only topic characters are allowed. */
 const NAME = /^[A-Za-z0-9][A-Za-z0-9_.-]*$/;
@@ -133,8 +192,16 @@ export function isWorkflowName(name: unknown): name is string {
 /** @returns undefined if `reference` is not a workflow name, definition or class */
 export function referencedName(reference: unknown): string | undefined {
   if (typeof reference === 'string') return reference;
-  if (isDefinition(reference)) return reference.name;
+  if (isDefinition(reference) || isContract(reference)) return reference.name;
   return typeof reference === 'function' ? recordOf(reference)?.name : undefined;
+}
+
+export function isContract(value: unknown): value is WorkflowContract {
+  return typeof value === 'object' && value !== null && 'name' in value && 'input' in value;
+}
+
+export function optionsOf({ name: _name, ...options }: WorkflowContract): WorkflowOptions {
+  return options;
 }
 
 export function isDefinition(value: unknown): value is WorkflowDefinition {
@@ -340,4 +407,32 @@ export interface Flow {
    * promise never resolves, so `return` it. In a cancelled workflow it rejects with WORKFLOW_CANCELLED.
    */
   continueAsNew(input: unknown): Promise<never>;
+}
+
+export interface UpdateHandlerOptions<In> {
+  /** Throws or returns false to reject the update before its handler runs. It must not change any state. @default none */
+  readonly validate?: ((input: In) => unknown) | undefined;
+}
+
+/** The complete `flow` argument of a workflow method. `U` is the `updates` option of its definition. */
+export interface WorkflowContext<U extends DeclaredUpdates = DeclaredUpdates> extends Flow {
+  /**
+   * Registers the handler for `workflows.update`. It is workflow code: it may change the method's variables and call
+   * `flow`, and runs concurrently with the method and other updates. An error fails the update, not the workflow.
+   */
+  onUpdate<N extends keyof U & string>(
+    name: N,
+    handler: (
+      input: SignalPayload<U[N]['input']>,
+    ) => SchemaInput<U[N]['result']> | Promise<SchemaInput<U[N]['result']>>,
+    options?: UpdateHandlerOptions<SignalPayload<U[N]['input']>>,
+  ): void;
+  /** Waits until `isMet`, which reads the method's variables, returns true. Returns false after `timeoutMs`. */
+  condition(
+    name: string,
+    isMet: () => boolean,
+    options?: { readonly timeoutMs?: number | undefined },
+  ): Promise<boolean>;
+  /** Sets search attributes for `list`, and keeps the others. `undefined` removes an attribute. */
+  setAttributes(changes: Readonly<Record<string, string | undefined>>): void;
 }

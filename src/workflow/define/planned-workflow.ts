@@ -6,9 +6,13 @@ import type { WorkflowMethod, WorkflowOptions } from './definition.js';
 import type { MethodWatch } from './determinism.js';
 import { revivedValue } from './plain-value.js';
 
-export interface PlannedWorkflow {
+/** The part of a definition that a client knows. */
+export interface DeclaredWorkflow {
   readonly name: string;
   readonly options: WorkflowOptions;
+}
+
+export interface PlannedWorkflow extends DeclaredWorkflow {
   /** Returns the method for one execution. A class is resolved on each call. */
   readonly method: () => Promise<WorkflowMethod<never, unknown>>;
   /** Undefined if the determinism guard is off. */

@@ -54,3 +54,21 @@ export function methodProblem(error: Error): WorkflowError {
   const message = `the workflow code threw ${error.name}: ${error.message}`;
   return new WorkflowError('WORKFLOW_DIVERGED', message, { cause: error });
 }
+
+export function invalid(workflow: WorkflowKey, rule: string): WorkflowError {
+  return new WorkflowError('WORKFLOW_VALUE_INVALID', `workflow ${keyOf(workflow)}: ${rule}`, { workflow });
+}
+
+export function notFound(workflow: WorkflowKey): WorkflowError {
+  return new WorkflowError('WORKFLOW_NOT_FOUND', `workflow ${keyOf(workflow)} was not found`, { workflow });
+}
+
+/** @param state continues the sentence "workflow NAME ID" */
+export function wrongState(workflow: WorkflowKey, state: string): WorkflowError {
+  return new WorkflowError('ILLEGAL_STATE', `workflow ${keyOf(workflow)} ${state}`, { workflow });
+}
+
+export function storeLacks(store: string, feature: string, member: string): PulseworkError {
+  const message = `the workflow store "${store}" does not support ${feature}; implement WorkflowStore.${member}`;
+  return new PulseworkError('NOT_SUPPORTED', message);
+}

@@ -3,8 +3,8 @@ import type { HandlerClass } from '../../core/handler/handler-definition.js';
 import { ConfigurationError, PulseworkError, describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { WorkflowClass, WorkflowDefinition, WorkflowMethod, WorkflowOptions } from './definition.js';
-import { WORKFLOW_OPTION_NAMES, isDefinition, isWorkflowName, recordOf } from './definition.js';
-import type { PlannedWorkflow } from './planned-workflow.js';
+import { WORKFLOW_OPTION_NAMES, isContract, optionsOf, isDefinition, isWorkflowName, recordOf } from './definition.js';
+import type { DeclaredWorkflow, PlannedWorkflow } from './planned-workflow.js';
 import type { ResolverShare } from '../../runtime/extension.js';
 
 /** A definition whose class is not instantiated yet. */
@@ -61,8 +61,27 @@ function readDefinition(
   return checked({ ...record, run: undefined, workflowClass: given as unknown as WorkflowClass }, check);
 }
 
-function checked(workflow: UnboundWorkflow, check: OptionChecker): UnboundWorkflow {
-  const { name, options, run, workflowClass } = workflow;
+/** Like `readDefinitions`, for a client. It ignores the code of definitions and classes. */
+export function readContracts(given: unknown, check: OptionChecker): readonly DeclaredWorkflow[] {
+  if (!Array.isArray(given) || given.length === 0) {
+    check.problem(`"contracts" must be a non-empty array of workflow contracts, got ${describeValue(given)}`);
+    return [];
+  }
+  return given.flatMap((each: unknown, at) => {
+    const declared = declaredBy(each);
+    if (declared !== undefined) check.problems.push(...checkDeclared(declared).problems);
+    else check.problem(`"contracts" takes results of workflowContract(), item ${at} is ${describeValue(each)}`);
+    return declared ?? [];
+  });
+}
+
+function declaredBy(given: unknown): DeclaredWorkflow | undefined {
+  if (isDefinition(given)) return given;
+  if (isContract(given)) return { name: given.name, options: optionsOf(given) };
+  return typeof given === 'function' ? recordOf(given) : undefined;
+}
+
+function checkDeclared({ name, options }: DeclaredWorkflow): OptionChecker {
   const own = new OptionChecker(`workflow ${JSON.stringify(name)}`);
   if (!isWorkflowName(name))
     own.problem(`its name may contain only letters, digits, ".", "_" and "-", got ${describeValue(name)}`);
@@ -72,13 +91,32 @@ function checked(workflow: UnboundWorkflow, check: OptionChecker): UnboundWorkfl
     own.positiveInteger('version', options['version']);
     for (const field of ['input', 'result']) checkSchema(field, options[field], own);
     for (const field of ['signals', 'queries']) checkSchemas(field, options[field], own);
+    checkUpdates(options['updates'], own);
   }
+  return own;
+}
+
+function checked(workflow: UnboundWorkflow, check: OptionChecker): UnboundWorkflow {
+  const { run, workflowClass } = workflow;
+  const own = checkDeclared(workflow);
   if (workflowClass === undefined) {
     own.required({ run }, { run: 'a function (flow, input)' });
     own.function('run', run);
   }
   check.problems.push(...own.problems);
   return workflow;
+}
+
+function checkUpdates(updates: unknown, check: OptionChecker): void {
+  if (updates === undefined || !check.object('updates', updates, '{ name: { input, result } }')) return;
+  for (const [name, schemas] of Object.entries(updates)) {
+    const place = `updates.${name}`;
+    if (!check.object(place, schemas, '{ input, result }')) continue;
+    check.required(schemas, { input: 'a Standard Schema' }, `${place}.`);
+    if (schemas['input'] === undefined) continue;
+    check.unknownOptions(schemas, ['input', 'result'], `${place}.`);
+    checkSchemas(place, schemas, check);
+  }
 }
 
 function checkSchemas(name: string, schemas: unknown, check: OptionChecker): void {

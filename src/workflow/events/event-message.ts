@@ -31,6 +31,11 @@ export type EventMessage = {
       readonly input?: unknown;
       readonly attributes?: Readonly<Record<string, string>> | undefined;
       readonly parent?: WorkflowParent | undefined;
+      readonly parentSeed?: string | undefined;
+      /** Set by a parent that was retried. Its ended child with this id keeps its results (`resume`) or starts over. */
+      readonly retry?: 'resume' | 'restart' | undefined;
+      /** A signal for the workflow, whether or not this event creates it. */
+      readonly signal?: { readonly eventId: string; readonly name: string; readonly payload?: unknown } | undefined;
     }
   | (WorkflowEvent & {
       /** Restricts a cancel event to a workflow that this parent started. */
@@ -80,7 +85,7 @@ export function parsedEvent(payload: Uint8Array | null): EventMessage | undefine
 
 function problemsOf(value: unknown): readonly string[] {
   if (typeof value !== 'object' || value === null) return [`an event must be an object, got ${describeValue(value)}`];
-  const { v, id, kind, eventId, name, version, attributes, payload, parent } = value as Readonly<
+  const { v, id, kind, eventId, name, version, attributes, payload, parent, signal } = value as Readonly<
     Record<string, unknown>
   >;
   const problems: string[] = [];
@@ -89,15 +94,16 @@ function problemsOf(value: unknown): readonly string[] {
   if (!KINDS.includes(kind)) problems.push(`"kind" must be one of ${KINDS.join(', ')}, got ${describeValue(kind)}`);
   else if (kind !== 'start' && !isNonEmptyString(eventId)) problems.push('"eventId" must be a non-empty string');
   if (kind === 'signal' && !isNonEmptyString(name)) problems.push('"name" of a signal must be a non-empty string');
-  return [...problems, ...originProblems({ version, attributes, parent }), ...payloadProblems(kind, payload)];
+  return [...problems, ...originProblems({ version, attributes, parent, signal }), ...payloadProblems(kind, payload)];
 }
 
-function originProblems({ version, attributes, parent }: Readonly<Record<string, unknown>>): readonly string[] {
+function originProblems({ version, attributes, parent, signal }: Readonly<Record<string, unknown>>): readonly string[] {
   const problems: string[] = [];
   if (version !== undefined && !Number.isSafeInteger(version))
     problems.push(`"version" must be an integer, got ${describeValue(version)}`);
   if (attributes !== undefined && !isStringMap(attributes))
     problems.push('"attributes" must be an object with string values');
+  if (signal !== undefined && !isSignal(signal)) problems.push('"signal" must be { eventId, name, payload }');
   if (parent !== undefined && !isParent(parent)) problems.push('"parent" must be { name, id, run, at }');
   return problems;
 }
@@ -113,6 +119,11 @@ function payloadProblems(kind: unknown, payload: unknown): readonly string[] {
 
 function isNonEmptyString(value: unknown): value is string {
   return typeof value === 'string' && value !== '';
+}
+
+function isSignal(value: unknown): boolean {
+  const { eventId, name } = (value ?? {}) as Readonly<Record<string, unknown>>;
+  return isNonEmptyString(eventId) && isNonEmptyString(name);
 }
 
 function isChildEnd(value: unknown): value is ChildEnd {

@@ -37,6 +37,8 @@ export interface ChildWork {
   readonly id: string;
   readonly input: unknown;
   readonly attributes: Readonly<Record<string, string>>;
+  /** The child failed in the run that this one retries. */
+  readonly hasFailed: boolean;
 }
 
 export interface PublishWork {
@@ -47,11 +49,13 @@ export interface PublishWork {
 
 /** The arguments of each kind of command. */
 export type CommandWork =
-  | { readonly command: 'step' | 'compensate'; readonly step: StepWork }
+  | { readonly command: 'step' | 'compensate'; readonly step: StepWork; readonly undoes?: number }
   | { readonly command: 'sleep'; readonly until: number | Date }
   | {
       readonly command: 'signal';
       readonly schema: StandardSchemaV1 | undefined;
+      /** Set by `flow.condition`, which waits for this instead of a signal. */
+      readonly condition?: () => boolean;
       readonly timeoutMs: number | undefined;
     }
   | { readonly command: 'child'; readonly child: ChildWork }
@@ -71,6 +75,8 @@ export class Command {
   askedMs = 0;
   /** When the latest attempt started. */
   startedMs: number | undefined;
+  /** When the start of a child was last repeated. */
+  resentMs: number | undefined;
   /** When a sleep ends, or a signal or remote step times out. */
   dueMs: number | undefined;
   /** Number of attempts started. */
@@ -92,6 +98,8 @@ export class Command {
   stuckBy: JournalError | undefined;
   /** A cancellation arrived during an attempt, so the step is not retried. */
   isCancelled = false;
+  /** Issued while a retry or fork was still receiving kept results, so a child's start is not sent with the command. */
+  isHeldBack = false;
   /** The stored result of the latest attempt that succeeded after its timeout. */
   late: { readonly value?: unknown } | undefined;
   /** Applied to this command's errors before they are recorded. */

@@ -17,6 +17,8 @@ import { checkSchema } from '../define/workflow-plans.js';
 import type { PromiseScope } from '../../ports/global-guard.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import type { PlannedWorkflow } from '../define/planned-workflow.js';
+import type { KeptResults } from './kept-results.js';
+import type { UpdateHandler, Updates } from './updates.js';
 import type { SeededValues } from './seeded-values.js';
 
 /** The part of an execution that a `Flow` uses. */
@@ -30,6 +32,9 @@ interface FlowHost {
   readonly cancelled: AbortSignal;
   readonly promises: PromiseScope;
   readonly isTurn: boolean;
+  readonly updates: Updates;
+  readonly kept: KeptResults | undefined;
+  setAttributes(changes: Readonly<Record<string, string | undefined>>): void;
   issue(name: string, work: CommandWork): Command;
   patched(change: string): boolean;
   continueAsNew(input: unknown): Promise<never>;
@@ -51,7 +56,7 @@ export function createFlow(execution: FlowHost): Flow {
   };
   const flow = {
     id: record.id,
-    run: record.run,
+    run: record.run - (record.retries ?? 0),
     get cancelled() {
       return execution.cancelled;
     },
@@ -84,6 +89,12 @@ export function createFlow(execution: FlowHost): Flow {
     random: () => next() / 2 ** 32,
     uuid: () => uuidOf(next),
     query: (name: string, answer: () => unknown) => registered(execution, name, answer),
+    onUpdate: (name: string, handle: UpdateHandler['handle'], options: Partial<UpdateHandler> = {}) =>
+      checkedCall(execution, 'onUpdate', () => registerUpdate(execution, name, handle, options)),
+    condition: (name: string, condition: () => boolean, options = {}) =>
+      conditionOf(execution, name, condition, options),
+    setAttributes: (changes: Readonly<Record<string, string | undefined>>) =>
+      checkedCall(execution, 'setAttributes', () => execution.setAttributes(checkedAttributes(changes))),
     patched: (change: string) => {
       if (isName(change)) return execution.patched(change);
       execution.refuse(`flow.patched() needs the name of the change, got ${describeValue(change)}`);
@@ -124,6 +135,61 @@ function registered(execution: FlowHost, name: string, answer: () => unknown): v
     execution.refuse(
       `flow.query() expects a name and a function, got ${describeValue(name)} and ${describeValue(answer)}`,
     );
+}
+
+function checkedCall(execution: FlowHost, method: string, call: () => void): void {
+  try {
+    if (execution.isTurn) call();
+    else execution.refuse(`flow.${method}() was called inside a step or a query; call it in the workflow method`);
+  } catch (error) {
+    execution.refuse(`invalid flow call: ${toError(error).message}`);
+  }
+}
+
+function registerUpdate(
+  execution: FlowHost,
+  name: string,
+  handle: UpdateHandler['handle'],
+  options: Partial<UpdateHandler>,
+): void {
+  const check = new OptionChecker(`update ${JSON.stringify(name)}`);
+  check.options(options, ['validate']);
+  check.required({ handler: handle }, { handler: 'a function' });
+  check.function('handler', handle);
+  check.function('validate', options.validate);
+  if (!Object.hasOwn(execution.workflow.options.updates ?? {}, name))
+    check.problem('declare it in the "updates" option of the workflow');
+  check.throwIfAny();
+  execution.updates.handlers.set(name, { handle, validate: options.validate });
+}
+
+function checkedAttributes<T>(changes: T): T {
+  const isObject = typeof changes === 'object' && changes !== null && !Array.isArray(changes);
+  if (isObject && Object.values(changes).every((value) => value === undefined || typeof value === 'string'))
+    return changes;
+  throw new TypeError('setAttributes() takes an object whose values are strings, or undefined to remove one');
+}
+
+function conditionOf(
+  execution: FlowHost,
+  name: string,
+  condition: () => boolean,
+  options: { readonly timeoutMs?: number },
+): Promise<boolean> {
+  const wait = asked(execution, name, () => {
+    const check = new OptionChecker(`condition ${JSON.stringify(name)}`);
+    check.options(options, ['timeoutMs']);
+    check.required({ condition }, { condition: 'a function' });
+    check.function('condition', condition);
+    const timeoutMs = notNegative(options.timeoutMs);
+    check.durationMs('timeoutMs', timeoutMs);
+    check.throwIfAny();
+    return { command: 'signal', schema: undefined, timeoutMs, condition };
+  });
+  return waitingFor(
+    [wait],
+    wait.then((value) => value === true),
+  );
 }
 
 /** Issues a command. Invalid arguments block the workflow, because no retry or compensation can fix them. */
@@ -186,9 +252,13 @@ function childOf(execution: FlowHost, workflow: unknown, input: unknown, options
   if (options.attributes !== undefined && !isStringMap(options.attributes))
     check.problem('"attributes" must be an object with string values');
   check.throwIfAny();
-  const own = options.id ?? `${ownName}/${id}/${run}/${execution.commands.length}`;
+  const failedId = execution.kept?.failedChild(name);
+  const own = options.id ?? failedId ?? `${ownName}/${id}/${run}/${execution.commands.length}`;
   const plain = plainValue(input, `the input of child ${JSON.stringify(name)}`);
-  return { command: 'child', child: { name, id: own, input: plain, attributes: { ...options.attributes } } };
+  return {
+    command: 'child',
+    child: { name, id: own, input: plain, attributes: { ...options.attributes }, hasFailed: own === failedId },
+  };
 }
 
 function commandsOf(promise: unknown): readonly Command[] {

@@ -1,17 +1,20 @@
 // Runs a workflow method against a journal. After each entry the method gets one turn to run as far as it can. Replayed
 // and new entries take the same path, so both behave alike. The activation performs the requested commands.
-import type { CommandEntry, JournalEntry } from '../../core/records/workflow-journal.js';
-import { markedFormat } from '../../core/records/workflow-journal.js';
+import type { CommandEntry, JournalEntry, JournalNote } from '../../core/records/workflow-journal.js';
+import { markedFormat, noteOf, originOf } from '../../core/records/workflow-journal.js';
 import { toError } from '../../core/base/errors.js';
 import type { Redact } from '../../core/outcome/redaction.js';
 import type { PromiseScope } from '../../ports/global-guard.js';
-import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import type { WorkflowRecord, WorkflowStoreCapabilities } from '../../ports/workflow-store.js';
 import { Command, commandText } from './command.js';
 import type { CommandWork } from './command.js';
 import { Compensations, undoOf } from './compensations.js';
 import { createFlow } from './create-flow.js';
 import type { PlannedWorkflow } from '../define/planned-workflow.js';
 import { checkedStored } from '../define/planned-workflow.js';
+import { KeptResults } from './kept-results.js';
+import { SearchAttributes } from './search-attributes.js';
+import { Updates } from './updates.js';
 import { SeededValues } from './seeded-values.js';
 import type { AttemptEnd, StepFacts } from './step-end.js';
 import { crashBackoffMs, entryOf } from './step-end.js';
@@ -45,6 +48,10 @@ export interface ExecutionHost {
   readonly promiseScope: () => PromiseScope;
   /** Applied to errors before they are recorded. */
   readonly redact?: Redact | undefined;
+  /** Undefined if nothing is written. */
+  readonly capabilities?: WorkflowStoreCapabilities | undefined;
+  /** The workflows that this worker registers. */
+  readonly names?: readonly string[] | undefined;
 }
 
 export class Execution {
@@ -56,6 +63,10 @@ export class Execution {
   /** Children abandoned since the last entry. They must be sent a cancel event. */
   readonly abandoned: Command[] = [];
   readonly promises: PromiseScope;
+  readonly updates: Updates;
+  readonly attributes: SearchAttributes;
+  /** Set in a retry or fork. */
+  kept: KeptResults | undefined;
   readonly #host: ExecutionHost;
   #format = new JournalFormat([]);
   /** The first answer of `patched` for each name. */
@@ -94,6 +105,8 @@ export class Execution {
     this.#host = host;
     this.promises = host.promiseScope();
     this.#timeMs = record.runStartedMs;
+    this.updates = new Updates(host.redact, (problem) => (this.problem ??= problem));
+    this.attributes = new SearchAttributes(record.attributes);
   }
 
   /** Part of idempotency keys and message ids. Runs that started in format 1 keep their ids without it. */
@@ -146,6 +159,17 @@ export class Execution {
     return this.#open;
   }
 
+  /** The open commands that may start or expire now. */
+  get runnable(): readonly Command[] {
+    if (this.kept?.isActive !== true) return this.open;
+    const { current } = this.kept;
+    return this.open.filter((command) => command === current);
+  }
+
+  get takesUpdates(): boolean {
+    return !this.#methodIsOver && this.#continued === undefined && !this.#cancelsNext;
+  }
+
   /** Starts the method and runs it to the end of the journal, or until `problem` is set. */
   async replay(journal: readonly JournalEntry[]): Promise<void> {
     if (journal.some((entry) => (markedFormat(entry) ?? 1) > JOURNAL_FORMAT)) {
@@ -153,6 +177,7 @@ export class Execution {
       return;
     }
     this.#format = new JournalFormat(journal);
+    this.#inherit(journal);
     this.#recorded = journal.filter((entry) => entry.kind === 'command').filter(({ format }) => format === undefined);
     this.#replayRemaining = journal.length;
     const input = await checkedStored(this.workflow.options.input, this.record.input);
@@ -163,11 +188,12 @@ export class Execution {
     const method = await this.workflow.method().catch((error: unknown) => void (this.problem = toError(error)));
     if (method === undefined) return;
     // A run that inherited a cancellation is cancelled before its method starts.
-    const skipped = this.#format.initial > 1 && journal[1]?.kind === 'cancelled' ? 2 : 0;
-    if (skipped > 0) this.#cancel();
-    this.#replayRemaining -= skipped;
+    const isCancelled = this.kept === undefined && this.#format.initial > 1 && journal[1]?.kind === 'cancelled';
+    if (isCancelled) this.#cancel();
+    const start = isCancelled ? 2 : Number(this.kept !== undefined);
+    this.#replayRemaining -= start;
     await this.#runTurn(() => void this.#program(method, input.value));
-    for (const entry of journal.slice(skipped)) {
+    for (const entry of journal.slice(start)) {
       if (this.problem !== undefined) return;
       this.abandoned.length = 0;
       this.#replayRemaining -= 1;
@@ -198,7 +224,7 @@ export class Execution {
   signalWait(name: string): Command | undefined {
     const { open } = this;
     const hasLost = ({ isWait, promise }: Command): boolean => isWait && this.promises.hasLostRace(promise);
-    const waits = open.filter((command) => command.kind === 'signal' && command.name === name);
+    const waits = open.filter(({ work, name: own }) => work.command === 'signal' && !work.condition && own === name);
     if (waits.length === 0) return undefined;
     // If only losers are left, the method depends on a side effect of one of them.
     // Runs that started in format 1 may always depend on one, because their losers received signals.
@@ -209,14 +235,16 @@ export class Execution {
 
   /** Applies a replayed or new entry and advances the method. */
   async apply(entry: JournalEntry): Promise<void> {
+    this.kept?.applied(entry);
     const format = markedFormat(entry);
     if (format !== undefined) {
       this.#format.current = format;
-      return;
+      return this.#applyNote(noteOf(entry), entry.atMs);
     }
     this.#entries += 1;
     if (entry.kind === 'completed' && entry.value !== undefined) this.#characters += JSON.stringify(entry.value).length;
-    if (entry.kind !== 'command') this.#timeMs = Math.max(this.#timeMs, entry.atMs);
+    if (entry.kind !== 'command')
+      this.#timeMs = Math.max(this.#timeMs, ('keptMs' in entry ? entry.keptMs : undefined) ?? entry.atMs);
     if (entry.kind === 'cancelled') return this.#cancellationTurn(() => this.#cancel());
     if (entry.kind === 'resumed') this.#resume();
     else if (entry.kind !== 'ended') await this.#applyTo(this.commands[entry.at], entry);
@@ -236,6 +264,7 @@ export class Execution {
     this.#compare(command);
     this.commands.push(command);
     this.#open.push(command);
+    this.kept?.issued(command);
     return command;
   }
 
@@ -246,7 +275,8 @@ export class Execution {
     // Format 1 records every call that returned true, and those calls must replay as recorded.
     const next = this.#recorded[this.commands.length];
     const isRecorded = next?.command === 'patched' && next.name === change;
-    const answer = isRecorded || (known !== false && next === undefined && this.#replayRemaining === 0);
+    const isNew = known !== false && next === undefined && this.#replayRemaining === 0;
+    const answer = this.kept?.isActive === true ? this.kept.origin.patches.includes(change) : isRecorded || isNew;
     this.#patches.set(change, known ?? answer);
     if (!answer) return false;
     const command = this.issue(change, { command: 'patched' });
@@ -268,6 +298,44 @@ export class Execution {
   /** Blocks the workflow because its code broke a rule. */
   refuse(sentence: string): void {
     this.problem ??= diverged(sentence);
+  }
+
+  setAttributes(changes: Readonly<Record<string, string | undefined>>): void {
+    const { capabilities } = this.#host;
+    if (capabilities === undefined || capabilities.updatesAttributes === true) this.attributes.set(changes);
+    else this.refuse('flow.setAttributes() needs a workflow store with the "updatesAttributes" capability');
+  }
+
+  /** Whether the start of this child goes through the broker, which may drop it. */
+  isRemoteChild({ name }: Command): boolean {
+    return this.#host.names?.includes(name) === false;
+  }
+
+  #inherit(journal: readonly JournalEntry[]): void {
+    const origin = originOf(journal);
+    if (origin === undefined) return;
+    this.kept = new KeptResults(origin);
+    this.values.inherited = origin.seeds;
+    this.#timeMs = origin.startedMs ?? this.#timeMs;
+  }
+
+  async #applyNote(note: JournalNote | undefined, atMs: number): Promise<void> {
+    if (note === undefined) return;
+    this.#entries += 1;
+    this.#characters += JSON.stringify(note).length;
+    if (note.kind === 'answers') this.updates.recorded(note.answers);
+    if (note.kind !== 'update') return;
+    const input = await checkedStored(this.workflow.options.updates?.[note.name]?.input, note.value);
+    if ('problem' in input)
+      return this.refuse(`recorded update ${JSON.stringify(note.name)} no longer matches its schema: ${input.problem}`);
+    this.#timeMs = Math.max(this.#timeMs, note.keptMs ?? atMs);
+    await this.#runTurn(() => void this.#watched(() => this.updates.run(note, input.value)));
+  }
+
+  /** Runs workflow code under the determinism guard. */
+  #watched(run: () => Promise<unknown>): Promise<unknown> {
+    const { watch } = this.workflow;
+    return watch === undefined ? run() : watch((sentence) => this.refuse(sentence), run);
   }
 
   #newCommand(name: string, work: CommandWork): Command {
@@ -322,7 +390,8 @@ export class Execution {
         Object.assign(command, { recorded: true, askedMs: entry.atMs, dueMs: entry.dueMs });
         return;
       case 'attempt':
-        begin(command, entry, this.record.seed);
+        if (command.kind === 'child') Object.assign(command, { attempts: entry.attempt, resentMs: entry.atMs });
+        else begin(command, entry, this.record.seed);
         return;
       case 'attempt-failed':
         return this.#attemptFailed(command, entry);
@@ -352,7 +421,9 @@ export class Execution {
     if (command.late === undefined || compensate === undefined) return command.reject(error);
     command.state = 'settled';
     const step = undoOf(compensate, revivedValue(command.late.value));
-    void this.issue(command.name, { command: 'compensate', step }).promise.then(() => command.reject(error));
+    void this.issue(command.name, { command: 'compensate', step, undoes: command.at }).promise.then(() =>
+      command.reject(error),
+    );
   }
 
   async #complete(command: Command, entry: Extract<JournalEntry, { kind: 'completed' }>): Promise<void> {
@@ -397,9 +468,7 @@ export class Execution {
 
   async #program(method: WorkflowMethod<never, unknown>, input: unknown): Promise<void> {
     try {
-      const run = (): Promise<unknown> => method(createFlow(this), input as never);
-      const { watch } = this.workflow;
-      const value = await (watch === undefined ? run() : watch((sentence) => this.refuse(sentence), run));
+      const value = await this.#watched(() => method(createFlow(this), input as never));
       if (this.#continued !== undefined) return;
       await this.#returned(value);
     } catch (error) {
@@ -411,7 +480,7 @@ export class Execution {
       await this.#whenSettled(false);
       // In-doubt steps have now been retried and settled, so it is safe to compensate.
       for (const { command, undo } of this.#compensations.reversed())
-        await this.issue(command.name, { command: 'compensate', step: undo }).promise;
+        await this.issue(command.name, { command: 'compensate', step: undo, undoes: command.at }).promise;
       this.ending ??= { kind: isCancellation(error) ? 'cancelled' : 'failed', error };
     }
   }

@@ -1,7 +1,10 @@
 // Pseudo-random values that are stable across replays. They depend on the number of preceding commands, so changing
 // later code does not affect earlier values.
+import type { RunOrigin } from '../../core/records/workflow-journal.js';
 
 export class SeededValues {
+  /** A retry or fork repeats the values that its kept steps may have used. */
+  inherited: RunOrigin['seeds'] = [];
   readonly #seed: string;
   #place = 0;
   #taken = 0;
@@ -16,7 +19,8 @@ export class SeededValues {
       this.#place = place;
       this.#taken = 0;
     }
-    return mixed(`${this.#seed}/${place}/${this.#taken++}`);
+    const seed = this.inherited.find(({ upTo }) => place <= upTo)?.seed ?? this.#seed;
+    return mixed(`${seed}/${place}/${this.#taken++}`);
   }
 }
 

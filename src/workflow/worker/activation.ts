@@ -17,18 +17,29 @@ import type { ActivationParts } from './activation-parts.js';
 import type { Command, RemoteWork } from '../replay/command.js';
 import { endOf } from './workflow-end.js';
 import { Execution } from '../replay/execution.js';
+import type { TakenEvent } from './inbox.js';
 import { Inbox } from './inbox.js';
 import { InboxFreshness } from './inbox-freshness.js';
 import { Lease } from './lease.js';
 import { OutgoingRows } from './outgoing-rows.js';
-import { dueEntry, stepInBackoff, newEntries, waitsOf, wakeMsOf } from './new-commands.js';
+import {
+  childStart,
+  childStartMs,
+  readyEntry,
+  dueEntry,
+  stepInBackoff,
+  newEntries,
+  waitsOf,
+  wakeMsOf,
+} from './new-commands.js';
 import type { AttemptEnd, StepFacts } from '../replay/step-end.js';
 import { StepRun } from './step-run.js';
 import { TimeoutBarrier } from './timeout-barrier.js';
 import { nextAttemptMs, remoteAttempt } from './remote-steps.js';
 import { idempotencyKeyOf } from '../events/workflow-ids.js';
 import { WorkflowError, keyOf, workflowCancelled } from '../define/workflow-errors.js';
-import { journalError } from '../../core/records/workflow-journal.js';
+import { answersEvent } from '../events/update-events.js';
+import { journalError, noteOf } from '../../core/records/workflow-journal.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
 import { commandText } from '../replay/command.js';
 
@@ -142,6 +153,9 @@ export class Activation {
     if (kept === undefined) {
       await this.#execution.replay(journal.length === 0 ? this.#firstEntries() : journal);
       await this.#applyEntries([]);
+      const carried =
+        this.#execution.problem === undefined && this.#inbox.takeAnswers(record.run, this.#parts.clock.now());
+      if (carried) await this.#consume(carried);
     }
     return this.#runUntilIdle();
   }
@@ -187,9 +201,9 @@ export class Activation {
       const ended = this.#ended.shift();
       if (ended !== undefined) await this.#attemptEnded(ended.run, ended.end);
       else if (this.#isAtEnd) return;
-      else if (!(await this.#takeEvent())) {
+      else if (!(await this.#takeNext())) {
         const facts = this.#facts;
-        if (this.#barrier.holds(this.#execution.open, facts.nowMs)) return;
+        if (this.#barrier.holds(this.#execution.runnable, facts.nowMs)) return;
         const due = dueEntry(this.#execution, facts);
         if (due === undefined) return;
         await this.#record(due);
@@ -215,20 +229,34 @@ export class Activation {
     return { nowMs: this.#parts.clock.now(), random: this.#parts.random };
   }
 
-  /** @returns false if no event can be consumed now */
-  async #takeEvent(): Promise<boolean> {
-    const taken = await this.#inbox.next(this.#execution, this.#facts);
-    if (taken === undefined) {
-      for (const signal of this.#inbox.newlyWithheld(this.#execution)) this.#log.withheld(signal);
-      return false;
+  /** Records a ready result, consumes an event or sends the start of a child. @returns false if none is possible */
+  async #takeNext(): Promise<boolean> {
+    const execution = this.#execution;
+    const facts = this.#facts;
+    const ready = readyEntry(execution, facts.nowMs);
+    if (ready !== undefined) await this.#record(ready);
+    if (ready !== undefined || execution.isOver) return true;
+    const taken = await this.#inbox.next(execution, facts);
+    if (taken !== undefined) {
+      await this.#consume(taken);
+      return true;
     }
+    for (const signal of this.#inbox.newlyWithheld(execution)) this.#log.withheld(signal);
+    const child = execution.runnable.find((command) => childStartMs(command, execution) <= facts.nowMs);
+    if (child === undefined) return false;
+    const { entry, outgoing } = await childStart(execution, child, this.#rows, this.#parts);
+    this.#batch.outgoing.push(...outgoing);
+    await this.#record(entry);
+    return true;
+  }
+
+  async #consume(taken: TakenEvent): Promise<void> {
     this.#batch.consumed.push(taken.event.seq);
     this.#barrier.consumed(taken.event);
     if (taken.dropped !== undefined) this.#log.dropped(taken.event, taken.dropped);
     if (taken.entry !== undefined) await this.#record(taken.entry);
     if (taken.entry?.kind === 'cancelled')
       for (const [command, run] of this.#running) if (command.kind === 'step') run.abort(workflowCancelled());
-    return true;
   }
 
   async #record(entry: JournalEntry): Promise<void> {
@@ -270,7 +298,7 @@ export class Activation {
   #add(entry: JournalEntry): void {
     const command = 'at' in entry ? this.#execution.commands[entry.at] : undefined;
     this.#reporter.note(entry, command);
-    if (command?.step !== undefined) this.#log.stepEnded(command, entry);
+    if (command?.step !== undefined && !('keptMs' in entry)) this.#log.stepEnded(command, entry);
     // A workflow can be terminated without an execution.
     const isTermination = entry.kind === 'ended' && entry.status === 'terminated';
     this.#batch.entries.push(...(isTermination ? [] : this.#execution.markersBefore(entry)), entry);
@@ -279,7 +307,7 @@ export class Activation {
   async #startSteps(which: (command: Command) => boolean): Promise<void> {
     if (this.#draining || this.#execution.problem !== undefined) return;
     const nowMs = this.#parts.clock.now();
-    const starting = this.#execution.open.filter(
+    const starting = this.#execution.runnable.filter(
       (command) =>
         command.step !== undefined &&
         !command.stuck &&
@@ -384,11 +412,22 @@ export class Activation {
     for (const entry of entries) this.#add(entry);
     this.#batch.outgoing.push(...outgoing);
     const isContinued = change.status === 'continued';
+    if (isContinued) await this.#carryAnswers();
     const wakeMs = isContinued ? this.#parts.clock.now() : undefined;
     // Unseen events stay in the inbox for the next run, which starts immediately.
     await this.#write(change, { seen: Number.MAX_SAFE_INTEGER, wakeMs });
     if (!isContinued) this.#parts.onEnded(this.key);
     return wakeMs;
+  }
+
+  async #carryAnswers(): Promise<void> {
+    const { updates, record } = this.#execution;
+    const nowMs = this.#parts.clock.now();
+    const event = answersEvent([...updates.answers.values()], record.run, nowMs);
+    if (event === undefined) return;
+    // Callers can read the event, so its answers must be durable first.
+    await this.#write({ status: 'running', waits: [] });
+    await this.#parts.store('storing a workflow event', (store) => store.append(this.key, event, { nowMs, keepMs: 0 }));
   }
 
   async #write(
@@ -445,12 +484,13 @@ class PendingWrite {
   }
 
   /** Empties the batch. A failed write is retried unchanged. */
-  take(): Pick<WorkflowWrite, 'entries' | 'consumed' | 'outgoing'> {
+  take(): Pick<WorkflowWrite, 'entries' | 'consumed' | 'outgoing' | 'attributes'> {
     const { entries, consumed, outgoing } = this;
     this.entries = [];
     this.consumed = [];
     this.outgoing = [];
-    return { entries, consumed, outgoing };
+    const note = entries.map(noteOf).findLast((each) => each?.kind === 'attributes');
+    return { entries, consumed, outgoing, ...(note && { attributes: note.attributes }) };
   }
 }
 

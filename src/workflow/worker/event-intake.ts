@@ -4,13 +4,16 @@ import { PulseworkError, isRefusedForGood, toError } from '../../core/base/error
 import { hours } from '../../core/base/options.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { StepDone } from '../../core/records/step-address.js';
-import { journalError } from '../../core/records/workflow-journal.js';
-import type { WorkflowEvent, WorkflowKey, WorkflowParent } from '../../ports/workflow-store.js';
+import { hasEnded, journalError } from '../../core/records/workflow-journal.js';
+import type { WorkflowEvent, WorkflowKey, WorkflowParent, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { ActivationParts } from './activation-parts.js';
 import type { ChildEnd, EventMessage } from '../events/event-message.js';
 import { exceededLimit } from '../events/event-limits.js';
+import { updateName } from '../events/update-events.js';
+import { messageIdOf } from '../events/workflow-ids.js';
+import { retriedWorkflow } from '../replay/run-origin.js';
 import { markerTime } from '../events/marker-event.js';
-import type { PlannedWorkflow } from '../define/planned-workflow.js';
+import type { DeclaredWorkflow } from '../define/planned-workflow.js';
 import { checkedStored } from '../define/planned-workflow.js';
 import { WorkflowError, keyOf } from '../define/workflow-errors.js';
 
@@ -25,7 +28,7 @@ export interface IntakeParts extends Pick<
 > {
   readonly storeName: string;
   /** Returns the registered versions of a workflow, newest first. */
-  versions(name: string): readonly PlannedWorkflow[];
+  versions(name: string): readonly DeclaredWorkflow[];
   /** Queues the workflow on this worker. */
   wake(key: WorkflowKey, terminates: boolean): void;
   /** Like `wake`, but lets the broker choose a worker if this one is busy. */
@@ -34,7 +37,7 @@ export interface IntakeParts extends Pick<
 
 /** `stored` includes duplicates and events that come too late. `unknown` means that the workflow does not exist. */
 export type Intake =
-  | { readonly kind: 'stored' | 'unknown' }
+  | { readonly kind: 'stored' | 'unknown'; readonly ignored?: 'exists' | 'ended' }
   | { readonly kind: 'invalid'; readonly error: Error }
   | { readonly kind: 'child-rejected'; readonly parent: string; readonly reply: EventMessage };
 
@@ -59,11 +62,19 @@ export async function storeEvent(
       return rejectEvent(key, event, error, parts);
     }
     if (event.kind !== 'start') return await happened(key, event, context, parts);
+    // The store buffers an early signal, so the workflow never runs without it.
+    const signal = signalOf(event);
+    const sent = signal && (await happened(key, signal, context, parts));
+    if (sent?.kind === 'stored' && sent.ignored === 'ended') return sent;
     return (await started(key, event, context, parts)) ? STORED : await handleExisting(key, event, parts);
   } catch (error) {
     if (isRefusedForGood(error)) return rejectEvent(key, event, toError(error), parts);
     throw error;
   }
+}
+
+function signalOf({ id, signal }: StartEvent): Exclude<EventMessage, StartEvent> | undefined {
+  return signal && { v: 1, id, kind: 'signal', eventId: signal.eventId, name: signal.name, payload: signal.payload };
 }
 
 /** Distinguishes an outage from an event that cannot be stored, by writing a signal that expires immediately. */
@@ -107,15 +118,59 @@ function rejectEvent(key: WorkflowKey, event: EventMessage, error: Error, { logg
 /** Usually a duplicate start. If this parent did not start the workflow, fail the child: it would never report back. */
 async function handleExisting(key: WorkflowKey, event: StartEvent, parts: IntakeParts): Promise<Intake> {
   const { parent } = event;
-  if (parent === undefined || (await isChildOf(parent, key, parts))) return STORED;
+  if (parent === undefined) return { kind: 'stored', ignored: 'exists' };
+  const known = await parts.store('reading a workflow', (store) => store.get(key));
+  if (known === undefined) return STORED;
+  const isSameSeed = known.parentSeed === undefined || known.parentSeed === event.parentSeed;
+  if (isStartedBy(parent, known) && isSameSeed) return hasEnded(known.status) ? repeatedEnd(known, parent) : STORED;
+  if (isLeftOver(known, parent, event) && (await restarted(key, event, parts))) return STORED;
   const rule = `workflow ${keyOf(key)} already exists and was not started by this parent; use a different child id`;
   return rejectEvent(key, event, new WorkflowError('WORKFLOW_FAILED', rule, { workflow: key }), parts);
+}
+
+/** The parent repeats a start while it has no result. The event has its original id, so a duplicate is dropped. */
+function repeatedEnd(record: WorkflowRecord, { name, id, run, at }: WorkflowParent): Intake {
+  const eventId = messageIdOf({ record, idSeed: record.seed }, 'ended');
+  const payload: ChildEnd = { run, at, value: record.result, error: record.error };
+  return { kind: 'child-rejected', parent: name, reply: { v: 1, id, kind: 'child-ended', eventId, payload } };
+}
+
+/** Whether the workflow is an ended child of this parent before its retry, or of a deleted parent with the same id. */
+function isLeftOver(known: WorkflowRecord, parent: WorkflowParent, { retry }: StartEvent): boolean {
+  if (!hasEnded(known.status) || known.parent?.name !== parent.name || known.parent.id !== parent.id) return false;
+  return isStartedBy(parent, known) || (retry !== undefined && known.parent.run < parent.run);
+}
+
+/** Runs a left-over child again. @returns false if the store cannot do that */
+async function restarted(key: WorkflowKey, event: StartEvent, parts: IntakeParts): Promise<boolean> {
+  const source = await parts.store('reading a workflow', (store) => store.read(key));
+  if (source === undefined) return started(key, event, undefined, parts);
+  const { input, attributes = {}, parent, parentSeed } = event;
+  const { record } = source;
+  if (record.parentSeed === parentSeed) return true;
+  const keeps = event.retry === 'resume' && JSON.stringify(input) === JSON.stringify(record.input);
+  const fresh = { input, attributes, version: startVersion(key, event, parts), retries: record.run };
+  const next = {
+    seed: parts.newSeed(),
+    nowMs: parts.clock.now(),
+    changes: { parent, parentSeed, ...(!keeps && fresh) },
+  };
+  const workflow = retriedWorkflow(keeps ? source : { record, journal: [] }, next);
+  // If the store returns false, a duplicate of this event was faster.
+  return (await parts.store('starting a workflow', async (store) => store.restore?.(workflow))) !== undefined;
+}
+
+function startVersion({ name }: WorkflowKey, event: StartEvent, parts: IntakeParts): number {
+  return versionToStart(event, parts.versions(name))?.options.version ?? event.version ?? 0;
 }
 
 /** Also true if the workflow does not exist. */
 async function isChildOf(parent: WorkflowParent, key: WorkflowKey, parts: IntakeParts): Promise<boolean> {
   const known = await parts.store('reading a workflow', (store) => store.get(key));
-  if (known === undefined) return true;
+  return known === undefined || isStartedBy(parent, known);
+}
+
+function isStartedBy(parent: WorkflowParent, known: WorkflowRecord): boolean {
   const { name, id, run, at } = known.parent ?? {};
   return name === parent.name && id === parent.id && run === parent.run && at === parent.at;
 }
@@ -127,10 +182,18 @@ async function started(
   context: MessageProperties | undefined,
   parts: IntakeParts,
 ): Promise<boolean> {
-  const { input, attributes = {}, parent } = event;
-  const version = versionToStart(event, parts.versions(key.name))?.options.version ?? event.version ?? 0;
+  const { input, attributes = {}, parent, parentSeed } = event;
+  const version = startVersion(key, event, parts);
   const kept = context === undefined ? {} : { context };
-  const workflow = { version, input, seed: parts.newSeed(), attributes, parent, ...kept };
+  const workflow = {
+    version,
+    input,
+    seed: parts.newSeed(),
+    attributes,
+    parent,
+    ...kept,
+    ...(parentSeed !== undefined && { parentSeed }),
+  };
   const atMs = parts.clock.now();
   const isNew = await parts.store('starting a workflow', (store) => store.start(key, workflow, atMs));
   if (!isNew || !parts.feed.hasListeners) return isNew;
@@ -156,7 +219,7 @@ async function happened(
   if (answer === 'unknown') return { kind: 'unknown' };
   if ((answer === 'ended' || answer === 'of another parent') && markerTime(event) === undefined)
     parts.logger.info('workflow event ignored', { workflow: key.name, id: key.id, event: kind, name, answer });
-  return STORED;
+  return answer === 'ended' ? { kind: 'stored', ignored: 'ended' } : STORED;
 }
 
 /** Returns the reason if the event is permanently invalid. */
@@ -164,9 +227,12 @@ async function problemOf(key: WorkflowKey, event: EventMessage, parts: IntakePar
   const versions = parts.versions(key.name);
   if (event.kind === 'start') {
     const checked = await checkedStored(versionToStart(event, versions)?.options.input, event.input);
-    return 'problem' in checked ? `its input does not match the schema: ${checked.problem}` : undefined;
+    if ('problem' in checked) return `its input does not match the schema: ${checked.problem}`;
+    const signal = signalOf(event);
+    return signal && problemOf(key, signal, parts);
   }
-  if (event.kind !== 'signal') return undefined;
+  // The workflow validates an update, because its caller waits for the answer.
+  if (event.kind !== 'signal' || updateName(event) !== undefined) return undefined;
   const problems = await Promise.all(versions.map(({ options }) => signalProblem(event, options.signals)));
   // An older version may accept a signal that the newest version rejects.
   if (problems.includes(undefined)) return undefined;
@@ -179,7 +245,7 @@ async function problemOf(key: WorkflowKey, event: EventMessage, parts: IntakePar
  * Selects the version that validated the input, or the newest version if that one was removed.
  * @returns undefined if the requested version is newer than any on this worker; the worker that runs it validates the input
  */
-function versionToStart({ version }: StartEvent, versions: readonly PlannedWorkflow[]): PlannedWorkflow | undefined {
+function versionToStart({ version }: StartEvent, versions: readonly DeclaredWorkflow[]): DeclaredWorkflow | undefined {
   const [newest] = versions;
   if (version === undefined) return newest;
   const own = versions.find(({ options }) => options.version === version);
@@ -188,7 +254,7 @@ function versionToStart({ version }: StartEvent, versions: readonly PlannedWorkf
 
 async function signalProblem(
   { name = '', payload }: WorkflowEvent,
-  signals: PlannedWorkflow['options']['signals'],
+  signals: DeclaredWorkflow['options']['signals'],
 ): Promise<string | undefined> {
   if (signals === undefined) return undefined;
   if (!Object.hasOwn(signals, name)) return `its definition does not declare the signal ${JSON.stringify(name)}`;

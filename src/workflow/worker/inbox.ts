@@ -1,5 +1,7 @@
 // Holds a workflow's unconsumed events and selects the next one that can be applied.
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
+import { noteEntry } from '../../core/records/workflow-journal.js';
+import { carriedAnswers, updateName } from '../events/update-events.js';
 import type { InboxEvent } from '../../ports/workflow-store.js';
 import type { ChildEnd } from '../events/event-message.js';
 import { answeredEntry } from './remote-steps.js';
@@ -54,7 +56,7 @@ export class Inbox {
 
   /** Once `next` finds nothing, an open wait for a buffered signal has lost a race. Returns each such name once. */
   newlyWithheld(execution: Execution): readonly string[] {
-    if (!this.has('signal')) return [];
+    if (!this.has('signal') || execution.kept?.isActive === true) return [];
     const awaited = new Set(execution.open.filter(({ kind }) => kind === 'signal').map(({ name }) => name));
     const names = [...awaited].filter(
       (name) =>
@@ -62,6 +64,15 @@ export class Inbox {
     );
     for (const name of names) this.#withheld.add(name);
     return names;
+  }
+
+  /** Removes and returns the update answers of the previous run. */
+  takeAnswers(run: number, atMs: number): TakenEvent | undefined {
+    const event = this.#events.find((each) => (carriedAnswers(each)?.run ?? run) < run);
+    if (event === undefined) return undefined;
+    this.#events = this.#events.filter((other) => other !== event);
+    const answers = carriedAnswers(event)?.answers ?? [];
+    return { event, entry: noteEntry({ kind: 'answers', answers, isCarried: true }, atMs) };
   }
 
   #take(
@@ -72,7 +83,8 @@ export class Inbox {
     const { nowMs: atMs } = facts;
     switch (event.kind) {
       case 'signal':
-        return signalled(event, execution, atMs);
+        if (execution.kept?.isActive === true) return undefined;
+        return (updateName(event) === undefined ? signalled : updated)(event, execution, atMs);
       case 'cancel':
         if (execution.continues) return undefined;
         return execution.takesCancellation ? { entry: { kind: 'cancelled', atMs } } : {};
@@ -99,6 +111,29 @@ async function signalled(
   if ('problem' in checked) return { dropped: checked.problem };
   const value = payload === undefined ? {} : { value: payload };
   return { entry: { kind: 'completed', at: waiting.at, atMs, ...value } };
+}
+
+/** An update stays in the inbox until the method registers its handler. */
+async function updated(
+  event: InboxEvent,
+  execution: Execution,
+  atMs: number,
+): Promise<Omit<TakenEvent, 'event'> | undefined> {
+  const { eventId: id, payload: value } = event;
+  const name = updateName(event) ?? '';
+  if (execution.updates.has(id)) return {};
+  if (!execution.takesUpdates) return undefined;
+  const { updates = {}, version } = execution.workflow.options;
+  const checked = Object.hasOwn(updates, name)
+    ? await checkedStored(updates[name]?.input, value)
+    : { problem: `version ${version} of the workflow does not declare it` };
+  if ('problem' in checked) {
+    const error = { name: 'Error', message: checked.problem };
+    return { entry: noteEntry({ kind: 'answers', answers: [{ id, name, atMs, error, rejected: true }] }, atMs) };
+  }
+  return execution.updates.handlers.has(name)
+    ? { entry: noteEntry({ kind: 'update', id, name, value }, atMs) }
+    : undefined;
 }
 
 function childEnded({ run, at, value, error }: ChildEnd, execution: Execution, atMs: number): JournalEntry | undefined {

@@ -1,7 +1,8 @@
 // Converts new commands to journal entries and outgoing messages, and computes their due times.
 import { toError } from '../../core/base/errors.js';
+import { hours, minutes } from '../../core/base/options.js';
 import type { CommandEntry, JournalEntry, WorkflowWait } from '../../core/records/workflow-journal.js';
-import { journalError } from '../../core/records/workflow-journal.js';
+import { journalError, noteEntry } from '../../core/records/workflow-journal.js';
 import type { OutgoingRow, WorkflowParent } from '../../ports/workflow-store.js';
 import type { ActivationParts } from './activation-parts.js';
 import type { Command } from '../replay/command.js';
@@ -15,6 +16,10 @@ type Parts = Pick<ActivationParts, 'clock' | 'newest' | 'onChild'>;
 
 /** Caps the list of waits, which is informational and part of every write. */
 export const MAX_WAITS = 100;
+
+/** The broker may drop the start or the result of a remote child. The start is repeated at doubling intervals. */
+const MIN_RESEND_MS = minutes(1);
+const MAX_RESEND_MS = hours(24);
 
 export interface NewEntries {
   readonly commands: readonly CommandEntry[];
@@ -33,6 +38,11 @@ export async function newEntries(execution: Execution, rows: OutgoingRows, parts
     if (command.kind !== 'child' && command.kind !== 'publish') continue;
     const { at, work } = command;
     if (work.command === 'child') parts.onChild(work.child.name);
+    if (work.command === 'child' && command.isHeldBack) continue;
+    if (execution.kept?.wasPublished(command) === true) {
+      settled.push({ kind: 'completed', at, atMs: nowMs, keptMs: execution.nowMs });
+      continue;
+    }
     try {
       outgoing.push(await messageOf(execution, command, rows, parts));
       if (command.kind === 'publish') settled.push({ kind: 'completed', at, atMs: nowMs });
@@ -41,12 +51,62 @@ export async function newEntries(execution: Execution, rows: OutgoingRows, parts
     }
   }
   for (const command of execution.abandoned.splice(0)) outgoing.push(...childCancel(execution, command, rows));
-  return { commands: asked.map((command) => commandEntry(command, nowMs)), outgoing, settled };
+  return {
+    commands: [...asked.map((command) => commandEntry(command, nowMs)), ...newNotes(execution, nowMs)],
+    outgoing,
+    settled,
+  };
+}
+
+function newNotes({ attributes, updates, ending }: Execution, nowMs: number): readonly CommandEntry[] {
+  const notes = [attributes.takeNote(), updates.newNote(nowMs, ending !== undefined)];
+  return notes.flatMap((note) => (note === undefined ? [] : noteEntry(note, nowMs)));
+}
+
+/** Returns an entry that needs no event or timer: a kept result, or the end of a `flow.condition`. */
+export function readyEntry(execution: Execution, atMs: number): JournalEntry | undefined {
+  if (execution.kept?.isActive === true) return execution.kept.nextEntry(atMs, (problem) => execution.refuse(problem));
+  try {
+    const met = execution.open.find(({ work }) => work.command === 'signal' && work.condition?.());
+    return met && { kind: 'completed', at: met.at, atMs, value: true };
+  } catch (error) {
+    execution.refuse(`the function given to flow.condition() threw: ${toError(error).message}`);
+    return undefined;
+  }
+}
+
+/** Returns when the start of a child must be sent, apart from the one that is sent with its command. */
+export function childStartMs(command: Command, execution: Execution): number {
+  const { kind, isHeldBack, attempts, askedMs, resentMs = askedMs } = command;
+  // A worker that predates journal format 2 would misread the entry.
+  if (kind !== 'child' || execution.idSeed === undefined) return Infinity;
+  if (isHeldBack && attempts === 0) return 0;
+  return execution.isRemoteChild(command)
+    ? resentMs + Math.min(MAX_RESEND_MS, MIN_RESEND_MS * 2 ** attempts)
+    : Infinity;
+}
+
+export async function childStart(
+  execution: Execution,
+  command: Command,
+  rows: OutgoingRows,
+  parts: Parts,
+): Promise<{ readonly entry: JournalEntry; readonly outgoing: readonly OutgoingRow[] }> {
+  const { at, attempts, isHeldBack } = command;
+  const atMs = parts.clock.now();
+  const attempt = Math.max(attempts, isHeldBack ? 0 : 1) + 1;
+  try {
+    const row = await messageOf(execution, command, rows, parts);
+    return { entry: { kind: 'attempt', at, attempt, atMs, sent: true }, outgoing: [row] };
+  } catch (error) {
+    return { entry: { kind: 'failed', at, atMs, error: journalError(toError(error)) }, outgoing: [] };
+  }
 }
 
 function commandEntry({ at, name, work }: Command, atMs: number): CommandEntry {
   const entry = { kind: 'command', at, command: work.command, name, atMs } as const;
   if (work.command === 'child') return { ...entry, child: work.child.id };
+  if (work.command === 'compensate') return { ...entry, undoes: work.undoes };
   if (work.command === 'sleep') {
     const { until } = work;
     return { ...entry, dueMs: until instanceof Date ? until.getTime() : atMs + until };
@@ -69,7 +129,8 @@ async function messageOf(
   const parent = parentIn(execution, at);
   const version = parts.newest(child.name)?.options.version;
   const start = { v: 1, id: child.id, kind: 'start', version, input, attributes, parent } as const;
-  return rows.event(child.name, start, messageId);
+  const retry = execution.record.retries === undefined ? undefined : child.hasFailed ? 'resume' : 'restart';
+  return rows.event(child.name, { ...start, parentSeed: execution.idSeed, retry }, messageId);
 }
 
 /** Returns no row if the event cannot be sent. In that case the child could not have been started either. */
@@ -92,7 +153,7 @@ function parentIn({ record: { name, id, run } }: Execution, at: number): Workflo
 /** Returns the entry for the earliest expired wait. */
 export function dueEntry(execution: Execution, facts: StepFacts): JournalEntry | undefined {
   const { nowMs } = facts;
-  const due = execution.open.filter(({ dueMs = Infinity }) => dueMs <= nowMs);
+  const due = execution.runnable.filter(({ dueMs = Infinity }) => dueMs <= nowMs);
   const first = due.reduce<Command | undefined>(
     (earliest, command) => ((command.dueMs ?? 0) < (earliest?.dueMs ?? Infinity) ? command : earliest),
     undefined,
@@ -113,8 +174,9 @@ export function wakeMsOf(
   heldUntilMs: number,
   which: (command: Command) => boolean = () => true,
 ): number | undefined {
-  const times = execution.open.flatMap((command) => {
+  const times = execution.runnable.flatMap((command) => {
     const { step, isSent, dueMs, stuck } = command;
+    if (command.kind === 'child') return [childStartMs(command, execution)].filter(Number.isFinite);
     if ((step === undefined || isSent) && dueMs !== undefined) return Math.max(dueMs, heldUntilMs);
     return step === undefined || stuck || !which(command) ? [] : nextAttemptMs(command, execution);
   });

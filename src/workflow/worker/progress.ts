@@ -55,7 +55,7 @@ type OfCommand = Extract<JournalEntry, { kind: 'attempt' | 'attempt-failed' | 'c
 function ofCommand(entry: OfCommand, facts: CommandFacts) {
   const command = { at: facts.at, command: facts.kind, name: facts.name };
   const durationMs = entry.atMs - (facts.startedMs ?? facts.askedMs);
-  const attempt = facts.attempts > 0 && { attempt: facts.attempts };
+  const attempt = facts.attempts > 0 && facts.kind !== 'child' && { attempt: facts.attempts };
   switch (entry.kind) {
     case 'attempt': {
       const sent = entry.sent && ({ sent: true } as const);
@@ -107,7 +107,7 @@ export class JournalProgress {
       this.#byCommand.set(at, { at, kind, name, askedMs, startedMs: undefined, dueMs, attempts: 0 });
     }
     const known = this.#of(entry);
-    if (entry.kind === 'attempt' && known !== undefined)
+    if (entry.kind === 'attempt' && known !== undefined && known.kind !== 'child')
       this.#byCommand.set(entry.at, { ...known, startedMs: entry.atMs, attempts: entry.attempt });
   }
 }

@@ -1,0 +1,57 @@
+// Updates travel as signals with reserved names, so every store can hold them.
+import { minutes } from '../../core/base/options.js';
+import type { JournalEntry, UpdateAnswer } from '../../core/records/workflow-journal.js';
+import { noteOf } from '../../core/records/workflow-journal.js';
+import type { WorkflowEvent, WorkflowSnapshot } from '../../ports/workflow-store.js';
+
+const UPDATE_PREFIX = 'pulsework/update/';
+/** `continueAsNew` empties the journal. This signal takes recent answers to the next run, for callers that still wait. */
+const ANSWERS_SIGNAL = 'pulsework/answers';
+const CARRY_MS = minutes(10);
+const MAX_CARRIED = 1_000;
+
+interface NamedEvent {
+  readonly kind: string;
+  readonly name?: string | undefined;
+}
+
+interface CarriedAnswers {
+  readonly run: number;
+  readonly answers: readonly UpdateAnswer[];
+}
+
+export function updateSignal(name: string): string {
+  return `${UPDATE_PREFIX}${name}`;
+}
+
+/** Returns undefined unless the event is an update. */
+export function updateName({ kind, name }: NamedEvent): string | undefined {
+  return kind === 'signal' && name?.startsWith(UPDATE_PREFIX) === true ? name.slice(UPDATE_PREFIX.length) : undefined;
+}
+
+/** The name of an event in traces. */
+export function operationOf(event: NamedEvent): string {
+  return updateName(event) === undefined ? event.kind : 'update';
+}
+
+/** Returns undefined if there is nothing to carry. */
+export function answersEvent(all: readonly UpdateAnswer[], run: number, nowMs: number): WorkflowEvent | undefined {
+  const answers = all.filter(({ atMs }) => atMs > nowMs - CARRY_MS).slice(-MAX_CARRIED);
+  if (answers.length === 0) return undefined;
+  return { kind: 'signal', name: ANSWERS_SIGNAL, eventId: `answers-${run}`, payload: { run, answers } };
+}
+
+/** The ids of callers' signals contain a slash, so a caller cannot send such an event. */
+export function carriedAnswers({ name, eventId, payload }: WorkflowEvent): CarriedAnswers | undefined {
+  return name === ANSWERS_SIGNAL && !eventId.includes('/') ? (payload as CarriedAnswers) : undefined;
+}
+
+export function findAnswer({ journal, inbox }: WorkflowSnapshot, id: string): UpdateAnswer | undefined {
+  const answers = [...journal.flatMap(answersIn), ...inbox.flatMap((event) => carriedAnswers(event)?.answers ?? [])];
+  return answers.find((answer) => answer.id === id);
+}
+
+function answersIn(entry: JournalEntry): readonly UpdateAnswer[] {
+  const note = noteOf(entry);
+  return note?.kind === 'answers' ? note.answers : [];
+}

@@ -1,0 +1,211 @@
+// Decides what a retry or fork keeps of a journal. It needs no workflow code, so a client can do it.
+import type {
+  CommandEntry,
+  JournalEntry,
+  JournalError,
+  KeptCommand,
+  KeptResult,
+  RunOrigin,
+} from '../../core/records/workflow-journal.js';
+import { noteEntry, noteOf, originOf } from '../../core/records/workflow-journal.js';
+import type { RestoredWorkflow, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { WorkflowError, keyOf } from '../define/workflow-errors.js';
+
+type Source = Pick<WorkflowSnapshot, 'record' | 'journal'>;
+type Settlement = NonNullable<KeptResult['entry']>;
+
+/** Where the new run stops following the journal. */
+interface Cut {
+  /** A journal index. Updates, failures and timeouts from here on are not kept. */
+  readonly index: number;
+  /** The first command that runs again regardless of its result. */
+  readonly fromAt: number;
+  /** Earlier failures that are retried too. */
+  readonly failures: ReadonlySet<JournalEntry>;
+}
+
+export interface NextRun {
+  readonly seed: string;
+  readonly nowMs: number;
+  /** The name or number of the first command to run again. @default the cause of the failure */
+  readonly from?: string | number | undefined;
+  /** Overrides fields of the new record. */
+  readonly changes: Partial<RestoredWorkflow['record']>;
+}
+
+export function retriedWorkflow(source: Source, next: NextRun): RestoredWorkflow {
+  const { run, retries = 0, createdMs, parent, parentSeed, context, seed } = source.record;
+  const own = { run: run + 1, retries: retries + 1, createdMs, parent, parentSeed, context };
+  const journal = [noteEntry(plannedOrigin(source, next.from), next.nowMs)];
+  return { record: { ...newRecord(source, next), ...own, ...next.changes }, journal, replacesSeed: seed };
+}
+
+export function forkedWorkflow(source: Source, next: NextRun): RestoredWorkflow {
+  const journal = [noteEntry({ ...plannedOrigin(source, next.from), children: [] }, next.nowMs)];
+  return { record: { ...newRecord(source, next), ...next.changes }, journal };
+}
+
+function newRecord({ record }: Source, { seed, nowMs }: NextRun): RestoredWorkflow['record'] {
+  const { name, id, version, input, attributes, run, retries = 0 } = record;
+  const times = { createdMs: nowMs, runStartedMs: nowMs };
+  return { name, id, version, input, attributes, seed, run: run - retries, status: 'running', waits: [], ...times };
+}
+
+function plannedOrigin(source: Source, from: NextRun['from']): RunOrigin {
+  const { record, journal } = source;
+  const plan = new Plan(journal, from === undefined ? failureCut(source) : commandCut(source, from));
+  const { results, published, children, patches, certain, lastKeptAt } = plan;
+  const earlier = originOf(journal);
+  const about = { kind: 'origin', id: record.id, run: record.run } as const;
+  if (earlier !== undefined && from === undefined && wasInterrupted(earlier, plan, journal)) {
+    const current = new Map(settled(results).map((kept) => [kept.place, kept]));
+    const merged = earlier.results.map((kept) => ('place' in kept ? (current.get(kept.place) ?? kept) : kept));
+    return { ...earlier, ...about, results: merged, certain };
+  }
+  const seeds = [...(earlier?.seeds ?? []), { upTo: Infinity, seed: record.seed }]
+    .map(({ upTo, seed }) => ({ upTo: Math.min(upTo, lastKeptAt), seed }))
+    .filter(({ upTo }, index, all) => upTo > (all[index - 1]?.upTo ?? -1));
+  const startedMs = lastKeptAt < 0 ? undefined : (earlier?.startedMs ?? record.runStartedMs);
+  return { ...about, startedMs, results, certain, published, children, patches, seeds };
+}
+
+/** Whether the run ended before it had received all results of its own origin. They remain valid. */
+function wasInterrupted(earlier: RunOrigin, { results }: Plan, journal: Source['journal']): boolean {
+  if (results.length >= earlier.results.length || journal.some((entry) => noteOf(entry)?.kind === 'new-path'))
+    return false;
+  const failed = new Map(settled(earlier.results).map(({ place, entry }) => [place, entry?.kind === 'failed']));
+  return settled(results).every(({ place, entry }) => entry?.kind !== 'failed' || failed.get(place) === true);
+}
+
+function settled(results: RunOrigin['results']): readonly KeptResult[] {
+  return results.filter((kept) => 'place' in kept);
+}
+
+/** A command is caused by the result before it. Commands caused by a result that is not kept are left out. */
+class Plan {
+  readonly results: RunOrigin['results'][number][] = [];
+  readonly published: KeptCommand[] = [];
+  readonly children: RunOrigin['children'][number][] = [];
+  readonly patches: string[] = [];
+  certain = 0;
+  lastKeptAt = -1;
+  readonly #commands: Map<number, KeptCommand & { readonly id: string | undefined }> = new Map();
+  readonly #compensated: ReadonlySet<number>;
+  readonly #all: readonly CommandEntry[];
+  #isCauseKept = true;
+  #isCertain = true;
+
+  constructor(journal: Source['journal'], cut: Cut) {
+    this.#all = journal.filter(isCommand);
+    this.#compensated = compensatedSteps(journal);
+    for (const [index, entry] of journal.entries()) {
+      const note = noteOf(entry);
+      const isBeforeCut = index < cut.index;
+      if (isCommand(entry) && entry.at < cut.fromAt) this.#command(entry);
+      else if (isSettlement(entry)) this.#settlement(entry, isBeforeCut && !cut.failures.has(entry));
+      else if (entry.kind === 'cancelled') this.#isCauseKept = false;
+      else if (note?.kind === 'update') {
+        this.#isCauseKept = isBeforeCut;
+        if (isBeforeCut) this.results.push({ keptMs: entry.atMs, ...note });
+      }
+      this.#isCertain &&= this.#isCauseKept && isBeforeCut;
+      if (this.#isCertain) this.certain = this.results.length;
+    }
+  }
+
+  #command({ at, command, name, child }: CommandEntry): void {
+    if (!this.#isCauseKept || command === 'compensate') return;
+    if (command === 'patched') this.patches.push(name);
+    else this.#commands.set(at, { place: this.#commands.size, command, name, id: child });
+  }
+
+  #settlement(entry: Settlement, keepsFailure: boolean): void {
+    // A late result is compensated before its failure reaches the method, so the failure remains the cause.
+    if (this.#all[entry.at]?.command === 'compensate') return;
+    const known = this.#commands.get(entry.at);
+    this.#isCauseKept = known !== undefined && (keepsFailure || !isFailure(entry, known));
+    if (known === undefined) return;
+    const { id, ...command } = known;
+    if (this.#isCauseKept) this.#keep(command, entry);
+    else if (id !== undefined) this.children.push({ ...command, id });
+  }
+
+  #keep(command: KeptCommand, entry: Settlement): void {
+    if (entry.kind === 'completed' && this.#compensated.has(entry.at)) {
+      this.results.push(command);
+      this.#isCertain = false;
+      return;
+    }
+    this.lastKeptAt = Math.max(this.lastKeptAt, entry.at);
+    const { at, atMs, keptMs = atMs } = entry;
+    const result: Settlement = entry.kind === 'failed' ? { kind: 'failed', at, atMs, error: entry.error } : entry;
+    if (command.command !== 'publish') this.results.push({ ...command, entry: { ...result, keptMs } });
+    else if (entry.kind === 'completed') this.published.push(command);
+  }
+}
+
+/** A sleep counts, because it is a timeout when it wins a race. */
+function isFailure(entry: Settlement, { command }: KeptCommand): boolean {
+  return entry.kind === 'failed' || entry.timedOut === true || command === 'sleep';
+}
+
+/** Returns the numbers of the steps whose compensation has begun. */
+function compensatedSteps(journal: Source['journal']): ReadonlySet<number> {
+  const commands = journal.filter(isCommand);
+  const completed = journal.flatMap((entry) => (entry.kind === 'completed' ? (commands[entry.at] ?? []) : []));
+  const found = new Set<number>();
+  for (const { command, name, undoes } of commands) {
+    if (command !== 'compensate') continue;
+    // Older journals have no `undoes`. Compensations run in reverse order of completion.
+    const at =
+      undoes ?? completed.findLast((step) => step.command === 'step' && step.name === name && !found.has(step.at))?.at;
+    if (at !== undefined) found.add(at);
+  }
+  return found;
+}
+
+function commandCut({ record, journal }: Source, from: string | number): Cut {
+  const commands = journal.filter(isCommand).filter(({ command }) => command !== 'compensate');
+  const first = commands.find(({ name, at }) => from === name || from === at);
+  if (first === undefined) {
+    const known = [...new Set(commands.map(({ name }) => name))].slice(0, 50).join(', ') || 'none';
+    const message = `workflow ${keyOf(record)} has no step ${JSON.stringify(from)}; recorded steps: ${known}`;
+    throw new WorkflowError('WORKFLOW_NOT_FOUND', message, { workflow: { name: record.name, id: record.id } });
+  }
+  return { index: Math.min(journal.indexOf(first), cancelIndex(journal)), fromAt: first.at, failures: new Set() };
+}
+
+/** Cuts at the failure behind the workflow's error, or else at the last result that the method received. */
+function failureCut({ record, journal }: Source): Cut {
+  const cut = { index: cancelIndex(journal), fromAt: Infinity, failures: new Set<JournalEntry>() };
+  const commands = journal.filter(isCommand);
+  const settlements = journal.filter(isSettlement).filter(({ at }) => commands[at]?.command !== 'compensate');
+  const isCause = (entry: JournalEntry): boolean =>
+    entry.kind === 'failed' && mentions(record.error, entry.error.message);
+  const cause = settlements.findLast(isCause) ?? settlements.at(-1);
+  if (record.status !== 'failed' || cause === undefined) return cut;
+  const index = journal.indexOf(cause);
+  // Parallel steps often fail together. Their failures are kept only if the method reacted to them.
+  for (let other = journal.findIndex((entry) => entry === commands[cause.at]); other < index; other++) {
+    const [entry, next] = journal.slice(other, other + 2) as [JournalEntry, JournalEntry];
+    if (isCause(entry) || (entry.kind === 'failed' && !isCommand(next))) cut.failures.add(entry);
+  }
+  return { ...cut, index: Math.min(cut.index, index) };
+}
+
+function mentions(error: JournalError | undefined, message: string): boolean {
+  return error !== undefined && (error.message.includes(message) || mentions(error.cause, message));
+}
+
+function cancelIndex(journal: Source['journal']): number {
+  const index = journal.findIndex(({ kind }) => kind === 'cancelled');
+  return index < 0 ? Infinity : index;
+}
+
+function isCommand(entry: JournalEntry): entry is CommandEntry {
+  return entry.kind === 'command' && entry.format === undefined;
+}
+
+function isSettlement(entry: JournalEntry): entry is Settlement {
+  return entry.kind === 'completed' || entry.kind === 'failed';
+}

@@ -1,0 +1,28 @@
+// Tracks the search attributes that a run sets. Only differences from the stored attributes are recorded, so a replay
+// writes nothing, and code may add or remove calls without a patch.
+import type { JournalNote } from '../../core/records/workflow-journal.js';
+
+export class SearchAttributes {
+  readonly #stored: Map<string, string>;
+  readonly #requested: Map<string, string | undefined> = new Map();
+
+  constructor(stored: Readonly<Record<string, string>>) {
+    this.#stored = new Map(Object.entries(stored));
+  }
+
+  set(changes: Readonly<Record<string, string | undefined>>): void {
+    for (const [name, value] of Object.entries(changes)) this.#requested.set(name, value);
+  }
+
+  /** Returns a note if the attributes have changed. The caller must record it. */
+  takeNote(): JournalNote | undefined {
+    if (this.#requested.size === 0) return undefined;
+    const changes = [...this.#requested].filter(([name, value]) => this.#stored.get(name) !== value);
+    this.#requested.clear();
+    for (const [name, value] of changes) {
+      if (value === undefined) this.#stored.delete(name);
+      else this.#stored.set(name, value);
+    }
+    return changes.length === 0 ? undefined : { kind: 'attributes', attributes: Object.fromEntries(this.#stored) };
+  }
+}

@@ -1,0 +1,72 @@
+// Runs the update handlers of one execution and collects their answers for the journal.
+import { toError } from '../../core/base/errors.js';
+import type { Redact } from '../../core/outcome/redaction.js';
+import type { JournalNote, UpdateAnswer, UpdateRequest } from '../../core/records/workflow-journal.js';
+import { plainValue } from '../define/plain-value.js';
+import { recordedError } from '../define/recorded-error.js';
+import { diverged, isProgrammingError, methodProblem } from '../define/workflow-errors.js';
+
+export interface UpdateHandler {
+  readonly handle: (input: unknown) => unknown;
+  readonly validate: ((input: unknown) => unknown) | undefined;
+}
+
+type Result = Pick<UpdateAnswer, 'value' | 'error' | 'rejected'>;
+
+const UNFINISHED: Result = { error: { name: 'Error', message: 'the run ended before the update handler finished' } };
+
+export class Updates {
+  readonly handlers: Map<string, UpdateHandler> = new Map();
+  /** Recorded answers, by update id. */
+  readonly answers: Map<string, UpdateAnswer> = new Map();
+  /** Updates without a recorded answer. */
+  readonly #open: Map<string, { readonly name: string; result?: Result }> = new Map();
+  readonly #redact: Redact | undefined;
+  readonly #block: (problem: Error) => void;
+
+  constructor(redact: Redact | undefined, block: (problem: Error) => void) {
+    this.#redact = redact;
+    this.#block = block;
+  }
+
+  has(id: string): boolean {
+    return this.#open.has(id) || this.answers.has(id);
+  }
+
+  /** Call during a turn. */
+  async run({ id, name }: UpdateRequest, input: unknown): Promise<void> {
+    const handler = this.handlers.get(name);
+    if (handler === undefined)
+      return this.#block(
+        diverged(`the history has update ${JSON.stringify(name)}, but the code registered no handler for it`),
+      );
+    const update: { readonly name: string; result?: Result } = { name };
+    this.#open.set(id, update);
+    let isAccepted = false;
+    try {
+      if ((await handler.validate?.(input)) === false) throw new Error('its validator returned false');
+      isAccepted = true;
+      update.result = {
+        value: plainValue(await handler.handle(input), `the result of update ${JSON.stringify(name)}`),
+      };
+    } catch (error) {
+      if (isAccepted && isProgrammingError(error)) return this.#block(methodProblem(error));
+      update.result = { error: recordedError(toError(error), this.#redact), ...(!isAccepted && { rejected: true }) };
+    }
+  }
+
+  recorded(answers: readonly UpdateAnswer[]): void {
+    for (const answer of answers) {
+      this.#open.delete(answer.id);
+      this.answers.set(answer.id, answer);
+    }
+  }
+
+  /** Returns a note with the unrecorded answers, if any. At the end of the run, unfinished handlers fail. */
+  newNote(atMs: number, isRunOver: boolean): JournalNote | undefined {
+    if (this.#open.size === 0) return undefined;
+    const finished = [...this.#open].filter(([, { result }]) => isRunOver || result !== undefined);
+    const answers = finished.map(([id, { name, result = UNFINISHED }]) => ({ id, name, atMs, ...result }));
+    return answers.length === 0 ? undefined : { kind: 'answers', answers };
+  }
+}

@@ -1,0 +1,100 @@
+// Retries or forks a workflow: stores a new run whose journal begins with the results that it keeps.
+import { describeValue } from '../core/base/errors.js';
+import { OptionChecker } from '../core/base/options.js';
+import { hasEnded, originOf } from '../core/records/workflow-journal.js';
+import type { RestoredWorkflow, WorkflowKey, WorkflowSnapshot } from '../ports/workflow-store.js';
+import type { ClientHost } from './client-host.js';
+import { checkedStored } from './define/planned-workflow.js';
+import { invalid, notFound, storeLacks, wrongState } from './define/workflow-errors.js';
+import type { NextRun } from './replay/run-origin.js';
+import { forkedWorkflow, retriedWorkflow } from './replay/run-origin.js';
+
+export interface RetryOptions {
+  /**
+   * The first step to run again, with everything after it. A name selects the first step, sleep, signal or child with
+   * that name, and a number is the `at` of a journal entry.
+   * @default the step that caused the failure
+   */
+  readonly from?: string | number | undefined;
+  /** The version of the definition for the new run. @default unchanged */
+  readonly version?: number | undefined;
+}
+
+export interface ForkOptions extends RetryOptions {
+  /** The id of the new workflow. */
+  readonly id: string;
+}
+
+export async function retry(host: ClientHost, key: WorkflowKey, options: RetryOptions): Promise<void> {
+  checkOptions('retry', options, []).throwIfAny();
+  const source = await readWorkflow(host, key);
+  const { status } = source.record;
+  if (!hasEnded(status) || status === 'completed') {
+    const remedy = status === 'stuck' ? 'resume' : 'fork';
+    throw wrongState(
+      key,
+      `is ${status}; only a failed, cancelled or terminated workflow can be retried, so ${remedy} it instead`,
+    );
+  }
+  const next = await nextRun(host, source, 'retry', { ...options, id: key.id });
+  // If a concurrent retry was faster, the workflow exists and is already running again.
+  if (!(await restore(host, retriedWorkflow(source, next)))) await readWorkflow(host, key);
+}
+
+export async function fork(host: ClientHost, key: WorkflowKey, options: ForkOptions): Promise<void> {
+  const check = checkOptions('fork', options, ['id']);
+  check.required(options, { id: 'the id of the new workflow' });
+  check.nonEmptyString('id', options.id);
+  if (options.id === key.id) check.problem('"id" must differ from the id of the original workflow');
+  check.throwIfAny();
+  const source = await readWorkflow(host, key);
+  if (await restore(host, forkedWorkflow(source, await nextRun(host, source, 'fork', options)))) return;
+  const target = { name: key.name, id: options.id };
+  if (originOf((await readWorkflow(host, target)).journal)?.id !== key.id)
+    throw wrongState(target, 'already exists; choose another id for the fork');
+}
+
+/** @throws WorkflowError WORKFLOW_NOT_FOUND */
+export async function readWorkflow(host: ClientHost, key: WorkflowKey): Promise<WorkflowSnapshot> {
+  const snapshot = await host.storeOnce('reading a workflow', (store) => store.read(key));
+  if (snapshot === undefined) throw notFound(key);
+  return snapshot;
+}
+
+function checkOptions(subject: string, options: RetryOptions, others: readonly string[]): OptionChecker {
+  const check = new OptionChecker(subject);
+  check.options(options, ['from', 'version', ...others]);
+  const { from, version } = options;
+  if (from !== undefined && typeof from !== 'string' && !Number.isInteger(from))
+    check.problem(`"from" must be the name or number of a step, got ${describeValue(from)}`);
+  check.positiveInteger('version', version);
+  return check;
+}
+
+async function nextRun(
+  host: ClientHost,
+  { record }: WorkflowSnapshot,
+  kind: string,
+  options: ForkOptions,
+): Promise<NextRun> {
+  const { id, from, version = record.version } = options;
+  const key = { name: record.name, id };
+  if (version !== record.version) {
+    const declared = host.versions(key.name).find((workflow) => workflow.options.version === version);
+    if (declared === undefined) throw invalid(key, `version ${version} is not registered`);
+    const input = await checkedStored(declared.options.input, record.input);
+    if ('problem' in input) throw invalid(key, `its input does not match version ${version}: ${input.problem}`);
+  }
+  const context = host.telemetry.contextOf({}, { workflow: key.name, id, kind });
+  return { from, seed: host.newSeed(), nowMs: host.clock.now(), changes: { id, version, ...(context && { context }) } };
+}
+
+async function restore(host: ClientHost, workflow: RestoredWorkflow): Promise<boolean> {
+  const isStored = await host.storeOnce('starting a workflow', async (store) => store.restore?.(workflow));
+  if (isStored === undefined) throw storeLacks(host.storeName, 'retry and fork', 'restore');
+  if (!isStored) return false;
+  const { name, id, run, version, runStartedMs } = workflow.record;
+  host.feed.tell({ workflow: name, id, run, atMs: runStartedMs, kind: 'started', version });
+  host.dispatch({ name, id }, false);
+  return true;
+}

@@ -1,0 +1,113 @@
+// Sends an update to a running workflow, and reads its answer from the store.
+import { PulseworkError } from '../core/base/errors.js';
+import { OptionChecker, seconds } from '../core/base/options.js';
+import type { UpdateAnswer } from '../core/records/workflow-journal.js';
+import { hasEnded } from '../core/records/workflow-journal.js';
+import type { WorkflowKey, WorkflowSnapshot } from '../ports/workflow-store.js';
+import type { ClientHost } from './client-host.js';
+import type { UpdateSchemas } from './define/definition.js';
+import { plainValue } from './define/plain-value.js';
+import { checkedStored, checkedValue } from './define/planned-workflow.js';
+import { recordedCause } from './define/recorded-error.js';
+import { WorkflowError, invalid, keyOf, notFound, wrongState } from './define/workflow-errors.js';
+import type { EventSender } from './event-sender.js';
+import { findAnswer, updateSignal } from './events/update-events.js';
+import { nextChange } from './follow.js';
+import { readWorkflow } from './rerun.js';
+
+export interface UpdateOptions {
+  /** Deduplicates the update. A call that reuses the id returns the first answer. @default a new id for each call */
+  readonly updateId?: string | undefined;
+  /** How long to wait for the answer. The update is not withdrawn after a timeout. @default 60 s */
+  readonly timeoutMs?: number | undefined;
+}
+
+interface UpdateCall {
+  readonly key: WorkflowKey;
+  readonly name: string;
+  readonly input: unknown;
+  readonly options: UpdateOptions;
+}
+
+const DEFAULT_TIMEOUT_MS = seconds(60);
+const MIN_POLL_MS = 20;
+
+export async function update(host: ClientHost, sender: EventSender, call: UpdateCall): Promise<unknown> {
+  const { key, name, options } = call;
+  const check = new OptionChecker('update');
+  check.options(options, ['updateId', 'timeoutMs']);
+  check.nonEmptyString('updateId', options.updateId);
+  check.durationMs('timeoutMs', options.timeoutMs);
+  check.throwIfAny();
+  const what = `update ${JSON.stringify(name)}`;
+  const snapshot = await readWorkflow(host, key);
+  const schemas = schemasOf(host, call, snapshot.record.version);
+  const input = await checkedValue(schemas.input, call.input);
+  if ('problem' in input) throw invalid(key, `${what} was rejected: ${input.problem}`);
+  const eventId = options.updateId ?? host.newSeed();
+  let answer = answerIn(snapshot, call, eventId);
+  if (answer === undefined) {
+    const payload = plainValue(call.input, what);
+    await sender.send(key, { v: 1, id: key.id, kind: 'signal', eventId, name: updateSignal(name), payload });
+    answer = await awaitAnswer(host, call, eventId);
+  }
+  const { error, rejected } = answer;
+  if (error !== undefined) {
+    const message = `workflow ${keyOf(key)}: ${what} ${rejected ? 'was rejected' : 'failed'}: ${error.message}`;
+    const about = { workflow: key, step: name, cause: recordedCause(error) };
+    throw new WorkflowError(rejected ? 'WORKFLOW_VALUE_INVALID' : 'WORKFLOW_STEP_FAILED', message, about);
+  }
+  const result = await checkedStored(schemas.result, answer.value);
+  if ('value' in result) return result.value;
+  const message = `workflow ${keyOf(key)}: ${what} ran, but its result does not match the schema: ${result.problem}`;
+  throw new WorkflowError('WORKFLOW_STEP_FAILED', message, { workflow: key, step: name });
+}
+
+function schemasOf(host: ClientHost, { key, name }: UpdateCall, version: number): UpdateSchemas {
+  const versions = host.versions(key.name);
+  const updates = (versions.find(({ options }) => options.version === version) ?? versions[0])?.options.updates ?? {};
+  const schemas = Object.hasOwn(updates, name) ? updates[name] : undefined;
+  if (schemas !== undefined) return schemas;
+  const known = Object.keys(updates).join(', ') || 'none';
+  throw invalid(key, `its definition does not declare the update ${JSON.stringify(name)}; declared updates: ${known}`);
+}
+
+/** @throws if no answer can come */
+function answerIn(
+  snapshot: WorkflowSnapshot | undefined,
+  { key, name }: UpdateCall,
+  updateId: string,
+): UpdateAnswer | undefined {
+  if (snapshot === undefined) throw notFound(key);
+  const answer = findAnswer(snapshot, `${updateSignal(name)}/${updateId}`);
+  const { status } = snapshot.record;
+  if (answer !== undefined || !hasEnded(status)) return answer;
+  throw wrongState(key, `has ended (${status}) and did not answer update ${JSON.stringify(name)}`);
+}
+
+/** Reads the store after local progress, and otherwise at growing intervals. Keeps waiting while the store is down. */
+async function awaitAnswer(host: ClientHost, call: UpdateCall, updateId: string): Promise<UpdateAnswer> {
+  const { timeoutMs = DEFAULT_TIMEOUT_MS } = call.options;
+  const what = `update ${JSON.stringify(call.name)} of workflow ${keyOf(call.key)}`;
+  const remedy = `it may still run; repeat the call with updateId ${JSON.stringify(updateId)} to get its answer`;
+  const startedMs = host.clock.elapsedMs();
+  for (;;) {
+    const waitedMs = host.clock.elapsedMs() - startedMs;
+    const pauseMs = Math.min(Math.max(MIN_POLL_MS, waitedMs / 5), host.scanIntervalMs, timeoutMs - waitedMs);
+    const change = nextChange(host, call.key, undefined, Math.max(0, pauseMs));
+    try {
+      if (change.isOver()) throw new PulseworkError('ALREADY_CLOSED', `the runtime closed during ${what}; ${remedy}`);
+      const [read] = await Promise.allSettled([host.storeOnce('reading a workflow', (store) => store.read(call.key))]);
+      const answer = read.status === 'fulfilled' ? answerIn(read.value, call, updateId) : undefined;
+      if (answer !== undefined) return answer;
+      const cause: unknown = read.status === 'rejected' ? read.reason : undefined;
+      if (waitedMs >= timeoutMs)
+        throw new PulseworkError('CALL_TIMED_OUT', `${what} had no answer within ${timeoutMs} ms; ${remedy}`, {
+          cause,
+        });
+      await change.happened;
+    } finally {
+      change.cancel();
+    }
+  }
+}

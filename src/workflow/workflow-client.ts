@@ -1,0 +1,411 @@
+// The public workflow client. Changes are sent as events; reads go directly to the store.
+import { describeValue } from '../core/base/errors.js';
+import { PulseworkError } from '../core/base/errors.js';
+import { WORKFLOW_STATUSES, hasEnded } from '../core/records/workflow-journal.js';
+import { OptionChecker } from '../core/base/options.js';
+import type { WorkflowFilter, WorkflowKey, WorkflowRecord, WorkflowStore } from '../ports/workflow-store.js';
+import { extenderOf } from '../runtime/extension.js';
+import type {
+  SignalInput,
+  SignalName,
+  UpdateInput,
+  UpdateName,
+  UpdateResult,
+  WorkflowClass,
+  WorkflowDefinition,
+  WorkflowInput,
+  WorkflowReference,
+  WorkflowResult,
+} from './define/definition.js';
+import { referencedName } from './define/definition.js';
+import { isStringMap } from './events/event-message.js';
+import { EventSender } from './event-sender.js';
+import { followed } from './follow.js';
+import { openStore } from './open-store.js';
+import { plainValue } from './define/plain-value.js';
+import { checkedValue } from './define/planned-workflow.js';
+import { uuidOf } from './replay/seeded-values.js';
+import { workflowTimeline } from './timeline.js';
+import type { ResultOptions, SignalSendOptions, HandleOf, WorkflowHandle, WorkflowHistory } from './workflow-handle.js';
+import { resultOf } from './workflow-handle.js';
+import { WORKFLOW_STORE_METHODS } from '../ports/workflow-store.js';
+import type { Runtime } from '../runtime/runtime.js';
+import type { ClientHost } from './client-host.js';
+import { ClientMachine } from './client-host.js';
+import { readContracts } from './define/workflow-plans.js';
+import type { EventMessage } from './events/event-message.js';
+import type { ForkOptions, RetryOptions } from './rerun.js';
+import { fork, readWorkflow, retry } from './rerun.js';
+import type { UpdateOptions } from './update.js';
+import { update } from './update.js';
+import { WorkflowError, invalid, keyOf, storeLacks, wrongState } from './define/workflow-errors.js';
+
+export interface StartOptions<In = unknown> {
+  /** A business id, such as an order id. Only one workflow can exist for each name and id. */
+  readonly id: string;
+  readonly input: In;
+  /** Search attributes for `list`. @default none */
+  readonly attributes?: Readonly<Record<string, string>> | undefined;
+}
+
+export interface SignalWithStartOptions<In = unknown, Name = string, Payload = unknown>
+  extends StartOptions<In>, SignalSendOptions {
+  /** The name of the signal. */
+  readonly signal: Name;
+  readonly payload?: Payload;
+}
+
+export interface WorkflowClientOptions {
+  /** A running runtime, which needs no handlers. The client uses it to wake workers, and closes with it. */
+  readonly runtime: Runtime;
+  /** The store of the workers. */
+  readonly store: WorkflowStore;
+  /** Results of `workflowContract`. Definitions and classes are accepted too; their code is never run. */
+  readonly contracts: readonly Exclude<WorkflowReference, string>[];
+}
+
+type StartEvent = Extract<EventMessage, { kind: 'start' }>;
+type Query = (key: WorkflowKey, name: string) => Promise<unknown>;
+
+export type ListOptions = Partial<WorkflowFilter>;
+
+/** Default page size of `list`. */
+const DEFAULT_LIMIT = 100;
+
+/** Controls and inspects workflows without running them. Create an instance with `WorkflowClient.connect`. */
+export class WorkflowClient {
+  /**
+   * Opens the store. The client subscribes to no topic, takes no lease and runs no step.
+   * @throws the same errors as `Workflows.start`
+   * @example
+   * const client = await WorkflowClient.connect({ runtime, store, contracts: [checkout] });
+   */
+  static async connect(options: WorkflowClientOptions): Promise<WorkflowClient> {
+    const check = new OptionChecker('workflow client');
+    check.options(options, ['runtime', 'store', 'contracts']);
+    const { runtime, store, contracts } = options;
+    const extend = extenderOf(runtime);
+    if (extend === undefined)
+      check.problem('"runtime" must be created by Runtime.start() from the same copy of pulsework');
+    check.required(options, { store: 'the store of the workers' });
+    check.methods('store', store, ['open', 'close', ...WORKFLOW_STORE_METHODS], 'e.g. postgresWorkflowStore()');
+    const declared = readContracts(contracts, check);
+    check.throwIfAny();
+    await openStore(runtime, store);
+    let host: ClientMachine | undefined;
+    await extend?.((context) => (host = new ClientMachine(store, declared, context))).catch(async (error: unknown) => {
+      if (host === undefined) await Promise.allSettled([store.close()]);
+      throw error;
+    });
+    const rule = 'a query replays the workflow code, which a client does not have; use an update or search attributes';
+    return new WorkflowClient(runtime, host as ClientMachine, () =>
+      Promise.reject(new PulseworkError('NOT_SUPPORTED', rule)),
+    );
+  }
+
+  readonly #sender: EventSender;
+  readonly #host: ClientHost;
+  readonly #query: Query;
+
+  protected constructor(runtime: Runtime, host: ClientHost, query: Query) {
+    this.#sender = new EventSender(runtime, host);
+    this.#host = host;
+    this.#query = query;
+  }
+
+  /**
+   * Starts a workflow on any available worker. Resolves once the workflow is stored or, while the store is down,
+   * once the broker confirms the start. Has no effect if a workflow with this name and id exists, even a finished one.
+   * @throws WorkflowError WORKFLOW_VALUE_INVALID, or WORKFLOW_NOT_FOUND if the name is not registered
+   * @throws the same errors as `publish`
+   * @example
+   * const handle = await workflows.start(checkout, { id: 'order-1', input: { orderId: 'order-1' } });
+   * const receipt = await handle.result();
+   */
+  async start<W extends WorkflowReference>(workflow: W, options: StartOptions<WorkflowInput<W>>): Promise<HandleOf<W>> {
+    const key = this.#startKey(workflow, options);
+    if (await this.#sender.send(key, await this.#startEvent(key, options))) await this.#warnIfFailed(key, 'start');
+    return this.handle(workflow, key.id);
+  }
+
+  /**
+   * Sends a signal, and starts the workflow unless it exists. A new workflow has the signal before its code runs.
+   * @throws the errors of `start` and `signal`; WorkflowError ILLEGAL_STATE if the workflow has ended
+   * @example
+   * await workflows.signalWithStart(cart, { id: 'user-1', input: {}, signal: 'added', payload: item });
+   */
+  async signalWithStart<W extends WorkflowReference, N extends SignalName<W>>(
+    workflow: W,
+    options: SignalWithStartOptions<WorkflowInput<W>, N, SignalInput<W, N>>,
+  ): Promise<HandleOf<W>> {
+    const key = this.#startKey(workflow, options, ['signal', 'payload', 'eventId']);
+    const [start, signal] = await Promise.all([
+      this.#startEvent(key, options),
+      this.#signalOf(key, options.signal, options.payload, { eventId: options.eventId }),
+    ]);
+    if ((await this.#sender.send(key, { ...start, signal })) === 'ended')
+      throw wrongState(key, 'has ended, so the signal was not delivered; delete the workflow or use another id');
+    return this.handle(workflow, key.id);
+  }
+
+  /** Returns a handle to a workflow, regardless of where or when it was started. */
+  handle<W extends WorkflowReference>(workflow: W, id: string): HandleOf<W> {
+    const key = checkedKey(this.#host, workflow, id);
+    const signal: WorkflowHandle['signal'] = (...args) => this.signal(key.name, id, ...args);
+    return {
+      ...key,
+      result: (options?: ResultOptions) => resultOf(this.#host, key, options) as Promise<WorkflowResult<W>>,
+      signal: signal as HandleOf<W>['signal'],
+      query: (name) => this.#query(key, name),
+      update: (name, input, options) => this.update(workflow, id, name, input, options),
+      retry: (options) => this.retry(key.name, id, options),
+      fork: (options) => this.fork(workflow, id, options),
+      delete: () => this.delete(key.name, id),
+      cancel: () => this.cancel(key.name, id),
+      terminate: () => this.terminate(key.name, id),
+      resume: () => this.resume(key.name, id),
+      describe: () => this.describe(key.name, id),
+      history: () => this.history(key.name, id),
+      timeline: async () => workflowTimeline(await this.history(key.name, id)),
+      events: (options = {}) => followed(this.#host, key, checkedFollow(options).signal),
+    };
+  }
+
+  /**
+   * Sends a signal to `flow.signal`. Resolves once it is durable, like `start`. A signal that arrives before the workflow
+   * starts is kept for 24 hours. A signal that arrives after it ends is dropped.
+   * @throws WorkflowError WORKFLOW_VALUE_INVALID if the newest definition rejects the signal name or payload
+   * @example
+   * await workflows.signal(checkout, 'order-1', 'packed', { by: 'dock-3' });
+   */
+  signal(
+    workflow: string | WorkflowDefinition | WorkflowClass,
+    id: string,
+    name: string,
+    payload?: unknown,
+    options?: SignalSendOptions,
+  ): Promise<void>;
+  signal<W extends WorkflowReference, N extends SignalName<W>>(
+    workflow: W,
+    id: string,
+    name: N,
+    payload?: SignalInput<W, N>,
+    options?: SignalSendOptions,
+  ): Promise<void>;
+  async signal(
+    workflow: WorkflowReference,
+    id: string,
+    name: string,
+    payload?: unknown,
+    options: SignalSendOptions = {},
+  ): Promise<void> {
+    const key = checkedKey(this.#host, workflow, id);
+    await this.#sender.send(key, { v: 1, id, kind: 'signal', ...(await this.#signalOf(key, name, payload, options)) });
+  }
+
+  /**
+   * Sends a request to the handler registered with `flow.onUpdate`, and returns its result.
+   * @throws WorkflowError WORKFLOW_VALUE_INVALID if the schema or the validator rejects it; WORKFLOW_STEP_FAILED if the
+   * handler fails; ILLEGAL_STATE if the workflow ends first; WORKFLOW_NOT_FOUND
+   * @throws PulseworkError CALL_TIMED_OUT, ALREADY_CLOSED: the update may still run
+   */
+  async update<W extends WorkflowReference, N extends UpdateName<W>>(
+    workflow: W,
+    id: string,
+    name: N,
+    input: UpdateInput<W, N>,
+    options: UpdateOptions = {},
+  ): Promise<UpdateResult<W, N>> {
+    const key = checkedKey(this.#host, workflow, id);
+    return (await update(this.#host, this.#sender, { key, name, input, options })) as UpdateResult<W, N>;
+  }
+
+  /**
+   * Runs a failed, cancelled or terminated workflow again under its id. Failed and compensated steps run again, with
+   * new idempotency keys. All other results are kept.
+   * @throws WorkflowError WORKFLOW_NOT_FOUND, or ILLEGAL_STATE for any other status
+   */
+  async retry(workflow: WorkflowReference, id: string, options: RetryOptions = {}): Promise<void> {
+    return retry(this.#host, checkedKey(this.#host, workflow, id), options);
+  }
+
+  /**
+   * Like `retry`, but starts a copy under a new id. The original may have any status and does not change.
+   * @throws WorkflowError WORKFLOW_NOT_FOUND, or ILLEGAL_STATE if the new id belongs to an unrelated workflow
+   */
+  async fork<W extends WorkflowReference>(workflow: W, id: string, options: ForkOptions): Promise<HandleOf<W>> {
+    await fork(this.#host, checkedKey(this.#host, workflow, id), options);
+    return this.handle(workflow, options.id);
+  }
+
+  /**
+   * Deletes an ended workflow and its history, but not its children. Returns false if it does not exist.
+   * @throws WorkflowError ILLEGAL_STATE if it has not ended
+   */
+  async delete(workflow: WorkflowReference, id: string): Promise<boolean> {
+    const key = checkedKey(this.#host, workflow, id);
+    const record = await this.describe(workflow, id);
+    if (record === undefined) return false;
+    if (!hasEnded(record.status))
+      throw wrongState(key, `is ${record.status}; cancel or terminate it before you delete it`);
+    const isDeleted = await this.#host.storeOnce('deleting a workflow', async (store) => store.delete?.(key));
+    if (isDeleted === undefined) throw storeLacks(this.#host.storeName, 'deletion', 'delete');
+    this.#host.telemetry.contextOf({}, { workflow: key.name, id, kind: 'delete' });
+    return isDeleted;
+  }
+
+  /**
+   * Requests cancellation: pending waits reject, and completed steps are compensated. Has no effect on a finished
+   * workflow.
+   */
+  async cancel(workflow: WorkflowReference, id: string): Promise<void> {
+    return this.#tell(workflow, id, 'cancel');
+  }
+
+  /** Ends the workflow immediately, without compensation. Its children keep running. */
+  async terminate(workflow: WorkflowReference, id: string): Promise<void> {
+    return this.#tell(workflow, id, 'terminate');
+  }
+
+  /** Resumes a `stuck` workflow after you fix the cause. Resets the failed compensation's retry limit. */
+  async resume(workflow: WorkflowReference, id: string): Promise<void> {
+    return this.#tell(workflow, id, 'resume');
+  }
+
+  /** Returns the current state, or undefined if the workflow does not exist. */
+  async describe(workflow: WorkflowReference, id: string): Promise<WorkflowRecord | undefined> {
+    const key = checkedKey(this.#host, workflow, id);
+    return this.#host.storeOnce('reading a workflow', (store) => store.get(key));
+  }
+
+  /** Returns the record and journal. @throws WorkflowError WORKFLOW_NOT_FOUND */
+  async history(workflow: WorkflowReference, id: string): Promise<WorkflowHistory> {
+    const key = checkedKey(this.#host, workflow, id);
+    const { record, journal } = await readWorkflow(this.#host, key);
+    return { format: 'pulsework-workflow-history', v: 1, record, journal };
+  }
+
+  /** Lists workflows by creation time, 100 by default. Pass the last record as `after` to get the next page. */
+  async list(filter: ListOptions = {}): Promise<readonly WorkflowRecord[]> {
+    const check = new OptionChecker('list');
+    const known = ['name', 'status', 'attributes', 'createdFromMs', 'createdBeforeMs', 'after', 'order', 'limit'];
+    if (check.object('filter', filter)) check.unknownOptions(filter, known);
+    check.throwIfAny();
+    check.positiveInteger('limit', filter.limit);
+    check.nonEmptyString('name', filter.name);
+    check.oneOf('order', filter.order, ['oldest', 'newest']);
+    check.oneOf('status', filter.status, WORKFLOW_STATUSES);
+    for (const name of ['createdFromMs', 'createdBeforeMs'] as const)
+      if (filter[name] !== undefined && !Number.isFinite(filter[name]))
+        check.problem(`"${name}" must be epoch milliseconds, got ${describeValue(filter[name])}`);
+    if (filter.after !== undefined && !isPlace(filter.after))
+      check.problem('"after" must be a record returned by list(), or its { createdMs, name, id }');
+    if (filter.attributes !== undefined && !isStringMap(filter.attributes))
+      check.problem('"attributes" must be an object with string values');
+    check.throwIfAny();
+    if (filter.order === 'newest' && this.#host.capabilities.listsNewestFirst !== true)
+      throw storeLacks(this.#host.storeName, 'newest-first listing', 'capabilities.listsNewestFirst');
+    return this.#page({ ...filter, limit: filter.limit ?? DEFAULT_LIMIT });
+  }
+
+  /** Skips the internal records of schedules and limits. */
+  async #page(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
+    const page: WorkflowRecord[] = [];
+    for (let { after } = filter; ;) {
+      const request = { ...filter, after };
+      const records = await this.#host.storeOnce('listing workflows', (store) => store.list(request));
+      for (const record of records) if (!record.name.startsWith('pulsework/')) page.push(record);
+      if (records.length < filter.limit || page.length >= filter.limit) return page.slice(0, filter.limit);
+      after = records.at(-1);
+    }
+  }
+
+  async #tell(workflow: WorkflowReference, id: string, kind: 'cancel' | 'terminate' | 'resume'): Promise<void> {
+    const key = checkedKey(this.#host, workflow, id);
+    const ignored = await this.#sender.send(key, { v: 1, id, kind, eventId: this.#newId() });
+    if (ignored !== undefined && kind === 'resume') await this.#warnIfFailed(key, kind);
+  }
+
+  async #warnIfFailed({ name, id }: WorkflowKey, call: string): Promise<void> {
+    const record = await this.describe(name, id).catch(() => undefined);
+    if (record?.status === 'failed')
+      this.#host.logger.warn(`${call}() has no effect on a failed workflow; use retry()`, { workflow: name, id });
+  }
+
+  async #startEvent(key: WorkflowKey, options: StartOptions): Promise<StartEvent> {
+    const newest = this.#host.versions(key.name)[0];
+    const checked = await checkedValue(newest?.options.input, options.input);
+    if ('problem' in checked) throw invalid(key, `its input does not match the schema: ${checked.problem}`);
+    const input = plainValue(options.input, `the input of workflow ${keyOf(key)}`);
+    const { attributes } = options;
+    return { v: 1, id: key.id, kind: 'start', version: newest?.options.version, input, attributes };
+  }
+
+  async #signalOf(
+    key: WorkflowKey,
+    name: string,
+    payload: unknown,
+    options: SignalSendOptions,
+  ): Promise<NonNullable<StartEvent['signal']>> {
+    const check = new OptionChecker('signal');
+    check.required({ name }, { name: 'a string' });
+    check.nonEmptyString('name', name);
+    check.options(options, ['eventId']);
+    check.nonEmptyString('eventId', options.eventId);
+    check.throwIfAny();
+    const signals = this.#host.versions(key.name)[0]?.options.signals;
+    if (signals !== undefined && !Object.hasOwn(signals, name))
+      throw invalid(
+        key,
+        `its definition does not declare the signal ${JSON.stringify(name)}; declared signals: ${Object.keys(signals).join(', ')}`,
+      );
+    const checked = await checkedValue(signals?.[name], payload);
+    if ('problem' in checked) throw invalid(key, `signal ${JSON.stringify(name)}: ${checked.problem}`);
+    const plain = plainValue(payload, `signal ${JSON.stringify(name)}`);
+    const eventId = options.eventId ?? this.#newId();
+    return { eventId, name, payload: plain };
+  }
+
+  #startKey(workflow: WorkflowReference, options: StartOptions, others: readonly string[] = []): WorkflowKey {
+    const check = new OptionChecker('start');
+    if (check.object('options', options, '{ id, input }'))
+      check.unknownOptions(options, ['id', 'input', 'attributes', ...others]);
+    check.throwIfAny();
+    if (options.attributes !== undefined && !isStringMap(options.attributes))
+      check.problem('"attributes" must be an object with string values');
+    check.throwIfAny();
+    return checkedKey(this.#host, workflow, options.id);
+  }
+
+  #newId(): string {
+    return uuidOf(() => Math.floor(this.#host.random() * 2 ** 32));
+  }
+}
+
+function checkedFollow(options: { readonly signal?: AbortSignal | undefined }): typeof options {
+  const check = new OptionChecker('events');
+  check.options(options, ['signal']);
+  check.throwIfAny();
+  return options;
+}
+
+function isPlace(after: unknown): boolean {
+  const { createdMs, name, id } = (after ?? {}) as Readonly<Record<string, unknown>>;
+  return Number.isFinite(createdMs) && typeof name === 'string' && typeof id === 'string';
+}
+
+/** @throws ConfigurationError; WorkflowError WORKFLOW_NOT_FOUND if the name is not registered */
+export function checkedKey(host: ClientHost, workflow: WorkflowReference, id: string): WorkflowKey {
+  const name = referencedName(workflow);
+  const check = new OptionChecker('workflow');
+  check.required({ id }, { id: 'a string' });
+  check.nonEmptyString('id', id);
+  if (name === undefined) check.problem('expected a workflow name, definition or class');
+  check.throwIfAny();
+  if (host.names.includes(name ?? '')) return { name: name ?? '', id };
+  const known = host.names.join(', ');
+  throw new WorkflowError(
+    'WORKFLOW_NOT_FOUND',
+    `no definition of workflow ${JSON.stringify(name)}; registered workflows: ${known}`,
+  );
+}
