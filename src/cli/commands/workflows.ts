@@ -1,0 +1,221 @@
+// `pulsework workflows`: inspects and controls workflows through a client. It runs no workflow code.
+import { text as readText } from 'node:stream/consumers';
+import type { Command } from 'commander';
+import { Option } from 'commander';
+import { toError } from '../../core/base/errors.js';
+import { WORKFLOW_STATUSES, hasEnded } from '../../core/records/workflow-journal.js';
+import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
+import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import { revivedValue } from '../../workflow/define/plain-value.js';
+import { keyOf, notFound } from '../../workflow/define/workflow-errors.js';
+import { workflowTimeline } from '../../workflow/timeline.js';
+import type { HandleOf } from '../../workflow/workflow-handle.js';
+import { durationMs, nameValue, pointInTime, positiveInteger } from '../arguments.js';
+import type { Cli } from '../cli.js';
+import { CliError, EXIT } from '../exit-codes.js';
+import { toJson } from '../output.js';
+import { workflowClient, workflowReader } from '../workflow-client.js';
+
+type Handle = HandleOf<string>;
+
+interface Flags {
+  readonly status?: WorkflowStatus;
+  readonly attribute?: Readonly<Record<string, string>>;
+  readonly since?: Date;
+  readonly until?: Date;
+  readonly limit?: number;
+  readonly oldest?: boolean;
+  readonly wait?: boolean;
+  readonly timeout?: number;
+  readonly eventId?: string;
+  readonly terminate?: boolean;
+  readonly from?: string;
+  readonly fork?: string;
+}
+
+const DEFAULT_LIMIT = 50;
+
+export function addWorkflowsCommand(program: Command, cli: Cli): void {
+  const group = program.command('workflows').description('inspect and control workflows');
+  addReadCommands(group, cli);
+  addSendCommands(group, cli);
+  addRepairCommands(group, cli);
+}
+
+function addReadCommands(group: Command, cli: Cli): void {
+  cli
+    .command(group, 'list [name]', {
+      description: 'list workflows, newest first',
+      examples: ['pulsework workflows list checkout --status failed --since 2h'],
+      connects: false,
+    })
+    .addOption(new Option('--status <status>', 'only this status').choices(WORKFLOW_STATUSES))
+    .option('--attribute <name=value>', 'only with this search attribute (repeatable)', nameValue)
+    .option('--since <time>', 'only started since this time or age', pointInTime)
+    .option('--until <time>', 'only started before this time or age', pointInTime)
+    .option('--limit <count>', 'the maximum number of workflows', positiveInteger, DEFAULT_LIMIT)
+    .option('--oldest', 'list the oldest first')
+    .action((name: string | undefined, flags: Flags) => list(cli, name, flags));
+  cli
+    .command(group, 'show <name> <id>', {
+      description: 'print the timeline and state of a workflow',
+      examples: ['pulsework workflows show checkout order-1'],
+      connects: false,
+    })
+    .action((name: string, id: string) => show(cli, name, id));
+  cli
+    .command(group, 'export <name> <id>', {
+      description: 'print the history as JSON, for replayHistory()',
+      examples: ['pulsework workflows export checkout order-1 > order-1.json'],
+      connects: false,
+    })
+    .action(async (name: string, id: string) => cli.out.json(await (await workflowReader(cli)).history(name, id)));
+}
+
+function addSendCommands(group: Command, cli: Cli): void {
+  const startCommand = cli
+    .command(group, 'start <name> <id> [input]', {
+      description: 'start a workflow; the input is JSON, or - for standard input',
+      examples: [`pulsework workflows start checkout order-1 '{"cents":500}' --wait`],
+    })
+    .option('--attribute <name=value>', 'a search attribute (repeatable)', nameValue);
+  withWait(startCommand).action(async (name: string, id: string, json: string | undefined, flags: Flags) => {
+    const input = await readValue(cli, json);
+    const client = await workflowClient(cli);
+    const existing = await client.describe(name, id);
+    if (existing !== undefined)
+      throw new CliError(
+        `workflow ${keyOf(existing)} already exists and is ${existing.status}; use another id, or "pulsework workflows retry"`,
+      );
+    await finish(cli, await client.start(name, { id, input, attributes: flags.attribute }), 'started', flags);
+  });
+  const signalCommand = cli
+    .command(group, 'signal <name> <id> <signal> [payload]', {
+      description: 'send a signal; the payload is JSON, or - for standard input',
+      examples: [`pulsework workflows signal expense E-7 approved '{"by":"ann"}'`],
+    })
+    .option('--event-id <id>', 'ignore the signal if one with this id was already sent');
+  signalCommand.action(async (name: string, id: string, signal: string, json: string | undefined) => {
+    const payload = await readValue(cli, json);
+    const handle = await unfinished(cli, name, id);
+    await handle.signal(signal, payload, { eventId: signalCommand.opts<Flags>().eventId });
+    await finish(cli, handle, 'signalled');
+  });
+}
+
+function addRepairCommands(group: Command, cli: Cli): void {
+  cli
+    .command(group, 'cancel <name> <id>', {
+      description: 'cancel a workflow and run its compensations',
+      examples: ['pulsework workflows cancel checkout order-1'],
+      destructive: true,
+    })
+    .option('--terminate', 'end it at once, without compensations')
+    .action(async (name: string, id: string, { terminate }: Flags) => {
+      const handle = await unfinished(cli, name, id);
+      await cli.confirm(`${terminate ? 'Terminate' : 'Cancel'} workflow ${keyOf(handle)}?`);
+      await (terminate ? handle.terminate() : handle.cancel());
+      await finish(cli, handle, terminate ? 'termination requested' : 'cancellation requested');
+    });
+  const retryCommand = cli
+    .command(group, 'retry <name> <id>', {
+      description: 'retry a failed workflow, resume a stuck one, or fork any',
+      examples: [
+        'pulsework workflows retry checkout order-1 --wait',
+        'pulsework workflows retry checkout order-1 --from ship --fork order-1b',
+      ],
+    })
+    .option('--from <step>', 'the name or number of the first step to run again')
+    .option('--fork <id>', 'start a copy with this id and leave the original unchanged');
+  withWait(retryCommand).action((name: string, id: string, flags: Flags) => retry(cli, name, id, flags));
+  cli
+    .command(group, 'delete <name> <id>', {
+      description: 'delete an ended workflow and its history',
+      examples: ['pulsework workflows delete checkout order-1'],
+      destructive: true,
+      connects: false,
+    })
+    .action(async (name: string, id: string) => {
+      const handle = (await workflowReader(cli)).handle(name, id);
+      await cli.confirm(`Delete the ${(await recordOf(handle)).status} workflow ${keyOf(handle)}?`);
+      await handle.delete();
+      await finish(cli, handle, 'deleted');
+    });
+}
+
+function withWait(command: Command): Command {
+  const timeout = new Option('--timeout <duration>', 'wait for at most this time').argParser(durationMs);
+  return command.option('--wait', 'wait for the result and print it').addOption(timeout.implies({ wait: true }));
+}
+
+async function list(cli: Cli, name: string | undefined, flags: Flags): Promise<void> {
+  const { status, attribute: attributes, since, until, limit = DEFAULT_LIMIT } = flags;
+  const canReverse = (await cli.workflows()).store.capabilities?.listsNewestFirst === true;
+  if (!canReverse && !flags.oldest) cli.out.note('This store lists the oldest workflows first.');
+  const order = canReverse && !flags.oldest ? 'newest' : 'oldest';
+  const times = { createdFromMs: since?.getTime(), createdBeforeMs: until?.getTime() };
+  const client = await workflowReader(cli);
+  const found = await client.list({ name, status, attributes, order, limit: limit + 1, ...times });
+  const records = found.slice(0, limit);
+  if (cli.json) for (const record of records) cli.out.json(record);
+  else if (records.length === 0) cli.out.note('No workflows found.');
+  else cli.out.table(['NAME', 'ID', 'STATUS', 'STARTED', 'DETAIL'], records.map(rowOf));
+  if (found.length > limit) cli.out.note(`Showing the first ${limit}; raise --limit to see more.`);
+}
+
+function rowOf({ name, id, status, createdMs, error, waits: [wait] }: WorkflowRecord): (string | undefined)[] {
+  const detail = error?.message.slice(0, 100) ?? (wait && `waits for ${wait.command} ${wait.name}`);
+  return [name, id, status, new Date(createdMs).toISOString(), detail];
+}
+
+async function show(cli: Cli, name: string, id: string): Promise<void> {
+  const history = await (await workflowReader(cli)).history(name, id);
+  const { input, attributes, parent, result } = history.record;
+  cli.report(history.record, () => {
+    cli.out.text(`${workflowTimeline(history)}\n`);
+    for (const [label, value] of Object.entries({ input, attributes, parent, result }))
+      if (value !== undefined) cli.out.line(`${label}: ${toJson(value)}`);
+  });
+}
+
+async function retry(cli: Cli, name: string, id: string, flags: Flags): Promise<void> {
+  const handle = (await workflowClient(cli)).handle(name, id);
+  const from = /^\d+$/.test(flags.from ?? '') ? Number(flags.from) : flags.from;
+  if (flags.fork !== undefined) return finish(cli, await handle.fork({ id: flags.fork, from }), 'forked', flags);
+  const resumes = (await recordOf(handle)).status === 'stuck' && from === undefined;
+  await (resumes ? handle.resume() : handle.retry({ from }));
+  return finish(cli, handle, resumes ? 'resumed' : 'retried', flags);
+}
+
+async function finish(cli: Cli, handle: Handle, action: string, { wait, timeout }: Flags = {}): Promise<void> {
+  const about = { name: handle.name, id: handle.id, action };
+  const message = `Workflow ${keyOf(handle)}: ${action}.`;
+  if (!wait) return cli.report(about, () => cli.out.line(message));
+  cli.out.note(`${message} Waiting for its result.`);
+  const result = await handle.result({ timeoutMs: timeout });
+  cli.report({ ...about, result }, () => cli.out.line(toJson(result)));
+}
+
+/** The API buffers or ignores an event for any other workflow, which would hide a mistyped id. */
+async function unfinished(cli: Cli, name: string, id: string): Promise<Handle> {
+  const handle = (await workflowClient(cli)).handle(name, id);
+  const { status } = await recordOf(handle);
+  if (hasEnded(status)) throw new CliError(`workflow ${keyOf(handle)} has already ended (${status})`);
+  return handle;
+}
+
+async function recordOf(handle: Handle): Promise<WorkflowRecord> {
+  const record = await handle.describe();
+  if (record === undefined) throw notFound({ name: handle.name, id: handle.id });
+  return record;
+}
+
+/** Accepts the stored form that `show` prints, so that a Date or bigint can be given too. */
+async function readValue(cli: Cli, json: string | undefined): Promise<unknown> {
+  if (json === undefined) return undefined;
+  try {
+    return revivedValue(JSON.parse(json === '-' ? await readText(cli.host.stdin) : json));
+  } catch (error) {
+    throw new CliError(`the value is not valid JSON: ${toError(error).message}`, EXIT.usage);
+  }
+}
