@@ -95,8 +95,8 @@ async function measureRound(fleet: Fleet, load: Load, admin: pg.Pool): Promise<M
   return {
     'ns/workflow': (elapsedMs * 1e6) / count,
     'cpu-ns/workflow': results.reduce((sum, { cpuUs }) => sum + cpuUs * 1e3, 0) / count,
-    'p50-ms': quantile(latenciesMs, 0.5),
-    'commits/workflow': ((await writeTransactions(admin)) - commitsBefore) / count,
+    'p50-us': quantile(latenciesMs, 0.5) * 1e3,
+    'commits/1,000 workflows': (((await writeTransactions(admin)) - commitsBefore) * 1e3) / count,
   };
 }
 
