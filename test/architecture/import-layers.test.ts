@@ -22,7 +22,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
   'src/core': ['records', 'handler', 'outcome', 'message', 'base'],
   'src/broker': ['clients', 'topics', 'transactions', 'dispatch', 'log', 'base'],
   'src/transports/wire': ['consumer', 'producer', 'cluster', 'network', 'encryption', 'authentication', 'protocol'],
-  'src/workflow': ['worker', 'replay', 'events', 'define'],
+  'src/workflow': ['controllers', 'worker', 'schedules', 'limits', 'replay', 'events', 'define'],
 };
 
 const sources: ImportGraph = new Map(

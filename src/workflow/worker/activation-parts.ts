@@ -10,7 +10,7 @@ import type {
 } from '../../ports/workflow-store.js';
 import type { Command } from '../replay/command.js';
 import type { ExecutionHost } from '../replay/execution.js';
-import type { StepContext } from '../define/definition.js';
+import type { RunningStep } from '../define/definition.js';
 import type { ExecutionCache } from './execution-cache.js';
 import type { OutgoingRowsOptions } from './outgoing-rows.js';
 import type { PlannedWorkflow } from '../define/planned-workflow.js';
@@ -42,10 +42,12 @@ export interface ActivationParts extends ExecutionHost {
   newest(name: string): PlannedWorkflow | undefined;
   newSeed(): string;
   /** Returns the test stub for a step, if any. */
-  workFor(workflow: WorkflowKey, command: Command): ((context: StepContext) => unknown) | undefined;
+  workFor(workflow: WorkflowKey, command: Command): ((context: RunningStep) => unknown) | undefined;
   /** Called when a child workflow is started. */
   onChild(name: string): void;
   sendMarker(key: WorkflowKey, sentMs: number): void;
+  /** Queues a workflow or controller on this worker. */
+  wake(key: WorkflowKey, terminates: boolean): void;
   onOutgoing(): void;
   onEnded(key: WorkflowKey): void;
 }

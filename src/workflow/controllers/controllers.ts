@@ -1,0 +1,26 @@
+// The controllers that a worker runs for each of its workflow types.
+import type { WorkflowKey, WorkflowVersion } from '../../ports/workflow-store.js';
+import { LIMITER_PREFIX } from '../limits/limit-protocol.js';
+import { limiter } from './limiter.js';
+import { SCHEDULE_PREFIX } from '../schedules/schedule-state.js';
+import { scheduler } from './scheduler.js';
+import type { ActivationParts } from '../worker/activation-parts.js';
+import type { IntakeParts } from '../worker/event-intake.js';
+import { CONTROLLER_VERSION } from '../events/controller-record.js';
+import { ControllerRun } from './controller-run.js';
+
+type AnyControllerRun = Pick<ControllerRun<never, never>, keyof ControllerRun<never, never>>;
+
+/** Includes the limiters of types without limits, which release their queues after a deploy removes the limits. */
+export function controllerVersions(workflows: readonly string[]): WorkflowVersion[] {
+  return workflows.flatMap((workflow) =>
+    [SCHEDULE_PREFIX, LIMITER_PREFIX].map((prefix) => ({ name: prefix + workflow, version: CONTROLLER_VERSION })),
+  );
+}
+
+/** Returns undefined if the key belongs to a workflow. */
+export function controllerFor(key: WorkflowKey, parts: ActivationParts & IntakeParts): AnyControllerRun | undefined {
+  if (key.name.startsWith(SCHEDULE_PREFIX)) return new ControllerRun(key, parts, scheduler(key, parts));
+  if (key.name.startsWith(LIMITER_PREFIX)) return new ControllerRun(key, parts, limiter(key, parts));
+  return undefined;
+}

@@ -1,0 +1,126 @@
+// The controller of one schedule. A workflow's id contains its tick, so repeating a start has no effect.
+import { minutes } from '../../core/base/options.js';
+import { hasEnded } from '../../core/records/workflow-journal.js';
+import type { LogFields } from '../../ports/logger.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { Controller, ControllerTurn } from '../events/controller-record.js';
+import { nextPollMs } from '../events/controller-record.js';
+import type { EventMessage } from '../events/event-message.js';
+import type { IntakeParts } from '../worker/event-intake.js';
+import { storeEvent } from '../worker/event-intake.js';
+import type { ScheduleCommand, ScheduleState } from '../schedules/schedule-state.js';
+import {
+  MAX_QUEUED,
+  SCHEDULE_ATTRIBUTE,
+  SCHEDULE_PREFIX,
+  applyCommand,
+  firstKeptTick,
+  queueDueTicks,
+  splitQueue,
+  tickId,
+  withStarts,
+} from '../schedules/schedule-state.js';
+
+type Parts = IntakeParts & { readonly leaseMs: number };
+
+export function scheduler(key: WorkflowKey, parts: Parts): Controller<ScheduleState, ScheduleCommand> {
+  const own = new Scheduler(key, parts);
+  return (state, commands) => own.turn(state, commands);
+}
+
+class Scheduler {
+  readonly #workflow: string;
+  readonly #id: string;
+  readonly #parts: Parts;
+
+  constructor({ name, id }: WorkflowKey, parts: Parts) {
+    this.#workflow = name.slice(SCHEDULE_PREFIX.length);
+    this.#id = id;
+    this.#parts = parts;
+  }
+
+  async turn(stored: ScheduleState, commands: readonly ScheduleCommand[]): Promise<ControllerTurn<ScheduleState>> {
+    // Read the time first: a pause that arrives during the starts must still prevent later ticks.
+    const nowMs = this.#parts.clock.now();
+    const commanded = commands.reduce(applyCommand, await this.#start(stored));
+    const state = await this.#applyOverlap(queueDueTicks(this.#catchUp(commanded, nowMs), nowMs));
+    const { starting, queued, nextMs } = state;
+    if (starting.length > 0) return { state, next: 'now' };
+    if (queued[0] === undefined) return { state, next: nextMs };
+    const pollMs = nextPollMs(state.lastStartMs ?? queued[0], nowMs);
+    return { state, next: queued.length < MAX_QUEUED ? Math.min(pollMs, nextMs ?? Infinity) : pollMs };
+  }
+
+  async #start(state: ScheduleState): Promise<ScheduleState> {
+    if (state.starting.length === 0) return state;
+    let error: Error | undefined;
+    for (const { id, input, attributes } of state.starting) {
+      error = await this.#send({
+        v: 1,
+        kind: 'start',
+        id,
+        input,
+        attributes: { ...attributes, [SCHEDULE_ATTRIBUTE]: this.#id },
+      });
+      if (error !== undefined)
+        this.#parts.logger.error('schedule could not start its workflow; correct it with schedules.set()', {
+          ...this.#fields,
+          error,
+        });
+    }
+    return { ...state, starting: [], lastStartMs: this.#parts.clock.now(), error: error?.message };
+  }
+
+  #catchUp(state: ScheduleState, nowMs: number): ScheduleState {
+    // A takeover after a crash delays ticks by a lease, which must not count as missing them.
+    const nextMs = firstKeptTick(state, nowMs - Math.max(minutes(1), 2 * this.#parts.leaseMs), nowMs);
+    if (nextMs !== state.nextMs)
+      this.#parts.logger.warn('schedule skipped missed ticks; set catchUp to "all" to run them', {
+        ...this.#fields,
+        fromMs: state.nextMs,
+        beforeMs: nextMs,
+      });
+    return { ...state, nextMs };
+  }
+
+  async #applyOverlap(state: ScheduleState): Promise<ScheduleState> {
+    // A triggered workflow has to exist before a tick can overlap with it.
+    if (state.queued.length === 0 || state.starting.length > 0) return state;
+    const overlap = state.options?.overlap ?? 'allow';
+    const busyId = overlap === 'allow' ? undefined : await this.#unfinished(state.lastId);
+    if (busyId !== undefined && overlap === 'replace')
+      await this.#send({ v: 1, kind: 'cancel', id: busyId, eventId: 'schedule/replace' });
+    const { start, keep } = splitQueue(state, busyId !== undefined);
+    const ticks = state.queued.length - start.length - keep.length;
+    if (ticks > 0)
+      this.#parts.logger.warn('schedule skipped ticks: its previous workflow has not ended', {
+        ...this.#fields,
+        ticks,
+        id: busyId,
+      });
+    return withStarts(
+      { ...state, queued: keep },
+      start.map((tickMs) => tickId(this.#id, tickMs)),
+    );
+  }
+
+  async #unfinished(id: string | undefined): Promise<string | undefined> {
+    if (id === undefined) return undefined;
+    const record = await this.#parts.store('reading a workflow', (store) => store.get({ name: this.#workflow, id }));
+    return record === undefined || hasEnded(record.status) ? undefined : id;
+  }
+
+  /** @returns the reason if the event is rejected */
+  async #send(event: EventMessage): Promise<Error | undefined> {
+    const { id, kind } = event;
+    const context = this.#parts.telemetry.contextOf({}, { workflow: this.#workflow, id, kind });
+    const result = await storeEvent(this.#workflow, event, context, this.#parts);
+    if (result.kind === 'invalid') return result.error;
+    this.#parts.dispatch({ name: this.#workflow, id }, false);
+    return undefined;
+  }
+
+  get #fields(): LogFields {
+    return { workflow: this.#workflow, schedule: this.#id };
+  }
+}

@@ -1,0 +1,45 @@
+// A controller is state that workers share, such as a schedule. It is a store record with a reserved name: `input`
+// holds the state, signals carry commands, and the lease admits one writer. It therefore works on every store.
+import type { WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
+
+/** The format of the state and the commands. */
+export const CONTROLLER_VERSION = 1;
+
+export interface ControllerTurn<State> {
+  readonly state: State;
+  /** When the next turn is due without a command. `now` keeps the lease. */
+  readonly next: 'now' | number | undefined;
+}
+
+/**
+ * Computes the next state. A turn may be repeated, or run on a worker that has lost the lease. It must therefore store
+ * a decision first, and carry it out idempotently in the next turn.
+ */
+export type Controller<State, Command> = (state: State, commands: readonly Command[]) => Promise<ControllerTurn<State>>;
+
+/** Has no effect if the record exists. */
+export async function createRecord(
+  store: WorkflowStore,
+  key: WorkflowKey,
+  state: unknown,
+  nowMs: number,
+  attributes: Readonly<Record<string, string>> = {},
+): Promise<void> {
+  await store.start(key, { version: CONTROLLER_VERSION, input: state, seed: 'controller', attributes }, nowMs);
+}
+
+/** The controller must exist. A repeated `eventId` is dropped. */
+export async function sendCommand(
+  store: WorkflowStore,
+  key: WorkflowKey,
+  eventId: string,
+  command: unknown,
+  nowMs: number,
+): Promise<void> {
+  await store.append(key, { kind: 'signal', name: 'command', eventId, payload: command }, { nowMs, keepMs: 0 });
+}
+
+/** When to check again for something that has been awaited since `sinceMs`. Long waits are checked less often. */
+export function nextPollMs(sinceMs: number, nowMs: number): number {
+  return nowMs + Math.min(60_000, Math.max(250, Math.ceil((nowMs - sinceMs) / 10)));
+}

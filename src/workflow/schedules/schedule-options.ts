@@ -1,0 +1,65 @@
+// The options of a schedule, and their validation.
+import { describeValue, toError } from '../../core/base/errors.js';
+import { OptionChecker, seconds } from '../../core/base/options.js';
+import { isStringMap } from '../events/event-message.js';
+import { ticksOf } from './ticks.js';
+
+export const OVERLAP_POLICIES = ['allow', 'skip', 'queue', 'replace'] as const;
+export const CATCH_UP_POLICIES = ['latest', 'all', 'none'] as const;
+
+export interface ScheduleOptions<In = unknown> {
+  /** A cron expression with five fields, or six with leading seconds. Set either this or `everyMs`. */
+  readonly cron?: string | undefined;
+  /** The IANA time zone of `cron`, such as `Europe/Berlin`. @default UTC */
+  readonly timeZone?: string | undefined;
+  /** An interval of at least one second. Ticks are its multiples since the Unix epoch. */
+  readonly everyMs?: number | undefined;
+  /** The input of each workflow. */
+  readonly input: In;
+  /** Search attributes of each workflow. @default none */
+  readonly attributes?: Readonly<Record<string, string>> | undefined;
+  /**
+   * What a tick does while the previous workflow is unfinished: start anyway, start nothing, wait for its end, or cancel
+   * it and wait for its end.
+   * @default 'allow'
+   */
+  readonly overlap?: (typeof OVERLAP_POLICIES)[number] | undefined;
+  /** Which of the ticks that were missed during an outage still start a workflow. @default 'latest' */
+  readonly catchUp?: (typeof CATCH_UP_POLICIES)[number] | undefined;
+}
+
+/** @throws ConfigurationError listing every problem */
+export function checkScheduleOptions(id: string, options: ScheduleOptions, nowMs: number): void {
+  const check = new OptionChecker(`schedule ${JSON.stringify(id)}`);
+  check.options(options, ['cron', 'timeZone', 'everyMs', 'input', 'attributes', 'overlap', 'catchUp']);
+  const { cron, timeZone, everyMs, attributes } = options;
+  if ((cron === undefined) === (everyMs === undefined)) check.problem('set either "cron" or "everyMs"');
+  if (timeZone !== undefined && cron === undefined) check.problem('"timeZone" applies only to "cron"');
+  check.nonEmptyString('cron', cron);
+  check.durationMs('everyMs', everyMs, { minMs: seconds(1) });
+  if (Number.isFinite(everyMs) && !Number.isInteger(everyMs)) check.problem('"everyMs" must be an integer');
+  check.oneOf('overlap', options.overlap, OVERLAP_POLICIES);
+  check.oneOf('catchUp', options.catchUp, CATCH_UP_POLICIES);
+  if (attributes !== undefined && !isStringMap(attributes))
+    check.problem('"attributes" must be an object with string values');
+  if (timeZone !== undefined && !isTimeZone(timeZone))
+    check.problem(`"timeZone" must be an IANA time zone such as "Europe/Berlin", got ${describeValue(timeZone)}`);
+  if (typeof cron === 'string') checkCron(cron, nowMs, check);
+  check.throwIfAny();
+}
+
+function checkCron(cron: string, nowMs: number, check: OptionChecker): void {
+  try {
+    if (ticksOf({ cron })(nowMs) === undefined) check.problem(`"cron" matches no future time: ${JSON.stringify(cron)}`);
+  } catch (error) {
+    check.problem(`"cron" is invalid: ${toError(error).message}`);
+  }
+}
+
+function isTimeZone(timeZone: string): boolean {
+  try {
+    return new Intl.DateTimeFormat('en', { timeZone }).resolvedOptions().timeZone !== '';
+  } catch {
+    return false;
+  }
+}

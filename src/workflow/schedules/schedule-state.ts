@@ -1,0 +1,117 @@
+// The stored state of a schedule, and the pure functions that advance it.
+import type { ScheduleOptions } from './schedule-options.js';
+import { lastTick, ticksOf } from './ticks.js';
+
+/** Followed by the workflow name. */
+export const SCHEDULE_PREFIX = 'pulsework/schedule/';
+/** The search attribute that holds the id of the schedule that started a workflow. */
+export const SCHEDULE_ATTRIBUTE = 'pulsework.schedule';
+/** Further ticks stay due until there is room, and are then subject to the catch-up policy. */
+export const MAX_QUEUED = 100;
+
+export interface ScheduleState {
+  /** Absent once the schedule is deleted. The record stays, because an ended record could not be created again. */
+  readonly options?: ScheduleOptions | undefined;
+  readonly paused: boolean;
+  /** The first tick that has not been handled. */
+  readonly nextMs?: number | undefined;
+  /** Ticks that wait for the overlap policy. */
+  readonly queued: readonly number[];
+  /** Workflows that the next turn starts. */
+  readonly starting: readonly ScheduledStart[];
+  /** The id of the latest workflow. */
+  readonly lastId?: string | undefined;
+  readonly lastStartMs?: number | undefined;
+  /** Why the latest workflow could not be started. */
+  readonly error?: string | undefined;
+}
+
+export interface ScheduledStart extends Pick<ScheduleOptions, 'input' | 'attributes'> {
+  readonly id: string;
+}
+
+export type ScheduleAction =
+  | { readonly kind: 'set'; readonly options: ScheduleOptions }
+  | { readonly kind: 'trigger'; readonly workflowId: string }
+  | { readonly kind: 'pause' | 'resume' | 'delete' };
+
+export type ScheduleCommand = ScheduleAction & { readonly atMs: number };
+
+export const NO_SCHEDULE: ScheduleState = { paused: false, queued: [], starting: [] };
+
+export function tickId(scheduleId: string, tickMs: number): string {
+  return `${scheduleId}@${new Date(tickMs).toISOString()}`;
+}
+
+/**
+ * Returns the tick for which a schedule started this workflow, however late it runs. Returns undefined unless the
+ * workflow's id has the form that schedules use.
+ * @example
+ * const day = scheduledTime(flow)?.toISOString().slice(0, 10);
+ */
+export function scheduledTime(flow: { readonly id: string }): Date | undefined {
+  const time = /@(\d{4}-\d\d-\d\dT[\d:.]{12}Z)(?:-manual-\w+)?$/.exec(flow.id)?.[1];
+  return time === undefined ? undefined : new Date(time);
+}
+
+export function applyCommand(state: ScheduleState, command: ScheduleCommand): ScheduleState {
+  const { options, paused } = state;
+  if (command.kind === 'set') {
+    // Services set their schedules at each start. That must not forget the ticks that they missed.
+    const keepsNext =
+      paused || (['cron', 'timeZone', 'everyMs'] as const).every((name) => options?.[name] === command.options[name]);
+    const nextMs = keepsNext ? state.nextMs : ticksOf(command.options)(command.atMs);
+    return { ...state, options: command.options, nextMs };
+  }
+  if (options === undefined) return state;
+  switch (command.kind) {
+    case 'pause':
+      return { ...state, paused: true, nextMs: undefined, queued: [] };
+    case 'resume':
+      return paused ? { ...state, paused: false, nextMs: ticksOf(options)(command.atMs) } : state;
+    case 'trigger':
+      return withStarts(state, [command.workflowId]);
+    case 'delete':
+      return { ...NO_SCHEDULE, starting: state.starting };
+  }
+}
+
+export function withStarts(state: ScheduleState, ids: readonly string[]): ScheduleState {
+  const { input, attributes } = state.options ?? {};
+  const starting = [...state.starting, ...ids.map((id) => ({ id, input, attributes }))];
+  return { ...state, starting, lastId: ids.at(-1) ?? state.lastId };
+}
+
+/** Applies the catch-up policy to the ticks up to `missedUntilMs`. @returns the first tick that remains */
+export function firstKeptTick(
+  { options, nextMs }: ScheduleState,
+  missedUntilMs: number,
+  nowMs: number,
+): number | undefined {
+  if (options === undefined || nextMs === undefined || nextMs > missedUntilMs || options.catchUp === 'all')
+    return nextMs;
+  const next = ticksOf(options);
+  return options.catchUp === 'none' ? next(missedUntilMs) : lastTick(next, nextMs, nowMs);
+}
+
+export function queueDueTicks(state: ScheduleState, nowMs: number): ScheduleState {
+  let { nextMs } = state;
+  if (state.options === undefined || nextMs === undefined || nextMs > nowMs) return state;
+  const next = ticksOf(state.options);
+  const queued = [...state.queued];
+  for (; nextMs !== undefined && nextMs <= nowMs && queued.length < MAX_QUEUED; nextMs = next(nextMs))
+    queued.push(nextMs);
+  return { ...state, queued, nextMs };
+}
+
+/** Applies the overlap policy. Ticks in neither list are skipped. */
+export function splitQueue(
+  { options, queued }: ScheduleState,
+  isBusy: boolean,
+): { readonly start: readonly number[]; readonly keep: readonly number[] } {
+  const overlap = options?.overlap ?? 'allow';
+  if (overlap === 'allow') return { start: queued, keep: [] };
+  const candidates = overlap === 'replace' ? queued.slice(-1) : queued;
+  const start = candidates.slice(0, isBusy ? 0 : 1);
+  return { start, keep: overlap === 'skip' ? [] : candidates.slice(start.length) };
+}

@@ -1,0 +1,167 @@
+// The public API for schedules. Changes are stored as commands, and reads include those that no worker has applied yet.
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { OptionChecker } from '../../core/base/options.js';
+import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
+import { createRecord, sendCommand } from '../events/controller-record.js';
+import type { WorkflowInput, WorkflowReference } from '../define/definition.js';
+import { referencedName } from '../define/definition.js';
+import { plainValue, revivedValue } from '../define/plain-value.js';
+import { checkedValue } from '../define/planned-workflow.js';
+import { WorkflowError } from '../define/workflow-errors.js';
+import type { ScheduleOptions } from './schedule-options.js';
+import { checkScheduleOptions } from './schedule-options.js';
+import type { ScheduleAction, ScheduleCommand, ScheduleState } from './schedule-state.js';
+import { NO_SCHEDULE, SCHEDULE_PREFIX, applyCommand, tickId } from './schedule-state.js';
+
+const SCHEDULE_RECORDS = { 'pulsework.controller': 'schedule' };
+const PAGE = 100;
+/** The input is stored once for each start in a turn. */
+const MAX_OPTIONS_LENGTH = 64 * 1024;
+
+export interface ScheduleDescription extends ScheduleOptions {
+  readonly workflow: string;
+  readonly id: string;
+  readonly paused: boolean;
+  /** The next tick, in epoch milliseconds. Absent while paused. A time in the past means that the schedule is behind. */
+  readonly nextMs?: number | undefined;
+  /** The number of ticks that wait for the previous workflow to end. */
+  readonly queued: number;
+  readonly lastWorkflowId?: string | undefined;
+  /** Why the latest workflow could not be started. */
+  readonly error?: string | undefined;
+}
+
+export interface SchedulesHost {
+  store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
+  now(): number;
+  /** Returns random letters and digits. */
+  newId(): string;
+  /** @throws WorkflowError WORKFLOW_NOT_FOUND if the workflow is not registered */
+  inputSchema(workflow: WorkflowReference, id: string): StandardSchemaV1 | undefined;
+  /** Runs the schedule now, if this process can. Otherwise a worker finds it with its next scan. */
+  wake(key: WorkflowKey): void;
+}
+
+/** Starts workflows at set times. A schedule is identified by its workflow and an id. Use `workflows.schedules`. */
+export class Schedules {
+  readonly #host: SchedulesHost;
+
+  constructor(host: SchedulesHost) {
+    this.#host = host;
+  }
+
+  /**
+   * Creates a schedule or replaces its options. Every worker may call it at startup. A paused schedule stays paused.
+   * @throws ConfigurationError; WorkflowError WORKFLOW_VALUE_INVALID, WORKFLOW_NOT_FOUND
+   * @example
+   * await workflows.schedules.set(report, 'nightly', { cron: '30 2 * * *', timeZone: 'Europe/Berlin', input: 'eu' });
+   */
+  async set<W extends WorkflowReference>(
+    workflow: W,
+    id: string,
+    options: ScheduleOptions<WorkflowInput<W>>,
+  ): Promise<void> {
+    const key = scheduleKey(workflow, id);
+    const nowMs = this.#host.now();
+    checkScheduleOptions(id, options, nowMs);
+    const what = `the input of ${scheduleText(key)}`;
+    const checked = await checkedValue(this.#host.inputSchema(workflow, id), options.input);
+    if ('problem' in checked)
+      throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} does not match the schema: ${checked.problem}`);
+    const { overlap = 'allow', catchUp = 'latest' } = options;
+    const stored = { ...options, overlap, catchUp, input: plainValue(options.input, what) };
+    if (JSON.stringify(stored).length > MAX_OPTIONS_LENGTH)
+      throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} is larger than 64 KiB; pass a reference to the data`);
+    await this.#host.store('creating a schedule', (store) =>
+      createRecord(store, key, NO_SCHEDULE, nowMs, SCHEDULE_RECORDS),
+    );
+    await this.#send(key, { kind: 'set', options: stored });
+  }
+
+  /** Stops future ticks and drops queued ones. Running workflows continue. @throws WorkflowError WORKFLOW_NOT_FOUND */
+  async pause(workflow: WorkflowReference, id: string): Promise<void> {
+    await this.#change(scheduleKey(workflow, id), { kind: 'pause' });
+  }
+
+  /** Continues with the next tick from now. @throws WorkflowError WORKFLOW_NOT_FOUND */
+  async resume(workflow: WorkflowReference, id: string): Promise<void> {
+    await this.#change(scheduleKey(workflow, id), { kind: 'resume' });
+  }
+
+  /**
+   * Starts an extra workflow, even if the schedule is paused or its previous workflow is unfinished.
+   * @returns the id of the workflow, which exists once a worker has started it
+   * @throws WorkflowError WORKFLOW_NOT_FOUND
+   */
+  async trigger(workflow: WorkflowReference, id: string): Promise<string> {
+    const workflowId = `${tickId(id, this.#host.now())}-manual-${this.#host.newId()}`;
+    await this.#change(scheduleKey(workflow, id), { kind: 'trigger', workflowId });
+    return workflowId;
+  }
+
+  /** Deletes a schedule. Running workflows continue. @returns false if the schedule does not exist */
+  async delete(workflow: WorkflowReference, id: string): Promise<boolean> {
+    const key = scheduleKey(workflow, id);
+    if ((await this.#read(key)) === undefined) return false;
+    await this.#send(key, { kind: 'delete' });
+    return true;
+  }
+
+  /** Returns undefined if the schedule does not exist. */
+  async describe(workflow: WorkflowReference, id: string): Promise<ScheduleDescription | undefined> {
+    return this.#read(scheduleKey(workflow, id));
+  }
+
+  /** Lists the schedules of one workflow, or of all, in creation order. */
+  async list(workflow?: WorkflowReference): Promise<readonly ScheduleDescription[]> {
+    const name = workflow === undefined ? undefined : scheduleKey(workflow, 'any').name;
+    const found: (ScheduleDescription | undefined)[] = [];
+    let after: WorkflowRecord | undefined;
+    do {
+      const filter = { name, attributes: SCHEDULE_RECORDS, after, limit: PAGE };
+      const page = await this.#host.store('listing schedules', (store) => store.list(filter));
+      found.push(...(await Promise.all(page.map((record) => this.#read({ name: record.name, id: record.id })))));
+      after = page[PAGE - 1];
+    } while (after !== undefined);
+    return found.filter((schedule) => schedule !== undefined);
+  }
+
+  async #read(key: WorkflowKey): Promise<ScheduleDescription | undefined> {
+    const snapshot = await this.#host.store('reading a schedule', (store) => store.read(key));
+    if (snapshot === undefined) return undefined;
+    const { options, paused, nextMs, queued, lastId, error } = snapshot.inbox
+      .map(({ payload }) => payload as ScheduleCommand)
+      .reduce(applyCommand, snapshot.record.input as ScheduleState);
+    if (options === undefined) return undefined;
+    const workflow = key.name.slice(SCHEDULE_PREFIX.length);
+    const status = { paused, nextMs, queued: queued.length, lastWorkflowId: lastId, error };
+    return { workflow, id: key.id, ...options, input: revivedValue(options.input), ...status };
+  }
+
+  async #change(key: WorkflowKey, action: ScheduleAction): Promise<void> {
+    if ((await this.#read(key)) === undefined)
+      throw new WorkflowError('WORKFLOW_NOT_FOUND', `${scheduleText(key)} was not found`);
+    await this.#send(key, action);
+  }
+
+  async #send(key: WorkflowKey, action: ScheduleAction): Promise<void> {
+    const command: ScheduleCommand = { ...action, atMs: this.#host.now() };
+    const eventId = `${command.atMs}/${this.#host.newId()}`;
+    await this.#host.store('changing a schedule', (store) => sendCommand(store, key, eventId, command, command.atMs));
+    this.#host.wake(key);
+  }
+}
+
+function scheduleKey(workflow: WorkflowReference, id: string): WorkflowKey {
+  const name = referencedName(workflow);
+  const check = new OptionChecker('schedule');
+  check.required({ id }, { id: 'a string' });
+  check.nonEmptyString('id', id);
+  if (name === undefined) check.problem('expected a workflow name, definition or class');
+  check.throwIfAny();
+  return { name: `${SCHEDULE_PREFIX}${name}`, id };
+}
+
+function scheduleText({ name, id }: WorkflowKey): string {
+  return `schedule ${JSON.stringify(id)} of workflow ${JSON.stringify(name.slice(SCHEDULE_PREFIX.length))}`;
+}
