@@ -1,0 +1,120 @@
+// Declares the topics whose messages start or signal a workflow.
+import { describeValue } from '../../core/base/errors.js';
+import { OptionChecker } from '../../core/base/options.js';
+import type { Delivery } from '../../core/handler/delivery.js';
+import type { PayloadOf } from '../../core/handler/handler-definition.js';
+import type { InitialPosition } from '../../core/message/subscription-spec.js';
+import type { Topic } from '../../core/message/topic.js';
+import { isTopic, topic } from '../../core/message/topic.js';
+
+/** The search attribute that holds the topic whose message started a workflow. */
+export const TRIGGER_ATTRIBUTE = 'pulsework.topic';
+
+interface TriggerOptions<P> {
+  /** Returns the workflow id, or undefined to ignore the message. */
+  readonly id: (message: Delivery<P>) => string | undefined;
+  /** @default `pulsework-workflow-<workflow name>` */
+  readonly subscription?: string | undefined;
+  /** Where a new subscription starts. @default as for handlers */
+  readonly initialPosition?: InitialPosition | undefined;
+}
+
+export interface StartOnOptions<P, In> extends TriggerOptions<P> {
+  /** @default the message's payload */
+  readonly input?: ((message: Delivery<P>) => In) | undefined;
+  /** Search attributes of the workflow. @default none */
+  readonly attributes?: ((message: Delivery<P>) => Readonly<Record<string, string>>) | undefined;
+}
+
+export interface SignalOnOptions<P> extends TriggerOptions<P> {
+  /** The signal name. */
+  readonly signal: string;
+  /** @default the message's payload */
+  readonly payload?: ((message: Delivery<P>) => unknown) | undefined;
+  /** A workflow receives one signal for each event id. @default the identity of the message */
+  readonly eventId?: ((message: Delivery<P>) => string) | undefined;
+}
+
+/** An item of a workflow's `triggers`. `In` is the input with which it starts the workflow. */
+export type WorkflowTrigger<In = unknown> = { readonly topic: Topic<never> } & (
+  | ({ readonly kind: 'start' } & StartOnOptions<unknown, In>)
+  | ({ readonly kind: 'signal' } & SignalOnOptions<unknown>)
+);
+
+/** A topic without a schema is checked only at runtime. */
+type DefaultInput<S> = unknown extends PayloadOf<S> ? never : PayloadOf<S>;
+
+/**
+ * Starts the workflow for each message on a topic, unless a workflow with that id exists.
+ * @example
+ * const triggers = [startOn(orders, { id: ({ payload }) => payload.orderId })];
+ */
+export function startOn<S extends Topic<never> | string, In = DefaultInput<S>>(
+  source: S,
+  options: StartOnOptions<PayloadOf<S>, In>,
+): WorkflowTrigger<NoInfer<In>> {
+  checkTrigger('startOn', source, options, ['input', 'attributes']).throwIfAny();
+  return { ...(options as StartOnOptions<unknown, In>), kind: 'start', topic: topicOf(source) };
+}
+
+/**
+ * Sends the workflow a signal for each message on a topic.
+ * @example
+ * const triggers = [signalOn(payments, { signal: 'paid', id: ({ payload }) => payload.orderId })];
+ */
+export function signalOn<S extends Topic<never> | string>(
+  source: S,
+  options: SignalOnOptions<PayloadOf<S>>,
+): WorkflowTrigger<never> {
+  const check = checkTrigger('signalOn', source, options, ['payload', 'eventId'], ['signal']);
+  check.required(options, { signal: 'the name of a signal' });
+  check.nonEmptyString('signal', options.signal);
+  check.throwIfAny();
+  return { ...(options as SignalOnOptions<unknown>), kind: 'signal', topic: topicOf(source) };
+}
+
+/** Checks the `triggers` option of a workflow against its declared `signals`. */
+export function checkTriggers(triggers: unknown, signals: unknown, check: OptionChecker): void {
+  if (triggers === undefined) return;
+  if (!Array.isArray(triggers) || !triggers.every(isTrigger))
+    return check.problem('"triggers" must be an array of results of startOn() and signalOn()');
+  for (const trigger of triggers) {
+    const about = `the trigger on topic ${JSON.stringify(trigger.topic.name)}`;
+    if (trigger.kind === 'signal' && signals !== undefined && !Object.hasOwn(Object(signals) as object, trigger.signal))
+      check.problem(`${about} sends the signal ${JSON.stringify(trigger.signal)}; declare it in "signals"`);
+    const first = triggers.find((other) => sharesSubscription(trigger, other)) ?? trigger;
+    if (first.topic.schema !== trigger.topic.schema || first.initialPosition !== trigger.initialPosition)
+      check.problem(
+        `${about} shares a subscription with another trigger; give both the same topic() and "initialPosition", or set "subscription"`,
+      );
+  }
+}
+
+export function sharesSubscription(a: WorkflowTrigger, b: WorkflowTrigger): boolean {
+  return a.topic.name === b.topic.name && a.subscription === b.subscription;
+}
+
+function isTrigger(value: unknown): value is WorkflowTrigger {
+  const given = (value ?? {}) as Partial<WorkflowTrigger>;
+  return (given.kind === 'start' || given.kind === 'signal') && isTopic(given.topic);
+}
+
+function topicOf(source: Topic<never> | string): Topic<never> {
+  return typeof source === 'string' ? topic(source) : source;
+}
+
+function checkTrigger(
+  caller: string,
+  source: unknown,
+  options: object,
+  functions: readonly string[],
+  others: readonly string[] = [],
+): OptionChecker {
+  const check = new OptionChecker(caller);
+  if (typeof source !== 'string' && !isTopic(source))
+    check.problem(`the first argument must be a topic() or its name, got ${describeValue(source)}`);
+  check.options(options, ['id', 'subscription', 'initialPosition', ...functions, ...others]);
+  check.required(options, { id: 'a function from the message to the workflow id' });
+  for (const name of ['id', ...functions]) check.function(name, Reflect.get(options, name));
+  return check;
+}

@@ -1,0 +1,100 @@
+// Consumes the topics in a workflow's `triggers`. A message is acknowledged once its events are stored.
+import { describeValue, toError } from '../../core/base/errors.js';
+import type { Delivery } from '../../core/handler/delivery.js';
+import type { HandlerDefinition } from '../../core/handler/handler-definition.js';
+import { defineHandler } from '../../core/handler/handler-definition.js';
+import type { Outcome } from '../../core/outcome/outcome.js';
+import { dependencyDown, poison, retry, skip, success } from '../../core/outcome/outcome.js';
+import { plainValue } from '../define/plain-value.js';
+import type { WorkflowTrigger } from '../define/triggers.js';
+import { TRIGGER_ATTRIBUTE, sharesSubscription } from '../define/triggers.js';
+import type { EventMessage } from '../events/event-message.js';
+import { eventTopicName, isStringMap } from '../events/event-message.js';
+import type { IntakeParts } from './event-intake.js';
+import { isStoreDown, storeEvent } from './event-intake.js';
+import type { TriggerLag } from './trigger-lag.js';
+
+/** Returns one handler for each subscription in the triggers of the newest version. */
+export function triggerHandlers(name: string, parts: IntakeParts, lag: TriggerLag | undefined): HandlerDefinition[] {
+  const triggers = parts.versions(name)[0]?.options.triggers ?? [];
+  return triggers.flatMap((trigger, i) => {
+    if (triggers.findIndex((other) => sharesSubscription(trigger, other)) < i) return [];
+    const group = triggers.filter((other) => sharesSubscription(trigger, other));
+    const { topic, subscription = eventTopicName(name), initialPosition } = trigger;
+    const signalLag = group.some(({ kind }) => kind === 'signal') ? lag : undefined;
+    return defineHandler({
+      name: `${subscription}:${topic.name}`,
+      source: topic,
+      subscription,
+      initialPosition,
+      type: 'key-shared',
+      ordering: 'key',
+      async handle(message) {
+        const outcome = await handle(name, group, message, parts);
+        const isSettled = outcome.kind !== 'retry' && outcome.kind !== 'dependency-down';
+        signalLag?.handled(message.id.topic, message.publishTimeMs, isSettled);
+        return outcome;
+      },
+    });
+  });
+}
+
+async function handle(
+  name: string,
+  triggers: readonly WorkflowTrigger[],
+  message: Delivery,
+  parts: IntakeParts,
+): Promise<Outcome> {
+  let events: EventMessage[];
+  try {
+    events = triggers.flatMap((trigger) => eventOf(trigger, message) ?? []);
+  } catch (error) {
+    // The functions depend only on the message, so a retry would fail again.
+    return poison(toError(error));
+  }
+  if (events.length === 0) return skip('no trigger returned a workflow id');
+  try {
+    for (const event of events) {
+      const result = await storeEvent(name, event, parts.telemetry.contextOf(message.properties), parts);
+      if (result.kind === 'invalid') return poison(result.error);
+      parts.wake({ name, id: event.id }, false);
+    }
+    return success();
+  } catch (error) {
+    if (!(await isStoreDown(error, parts))) return retry(toError(error));
+    return dependencyDown(`workflow store ${parts.storeName}`, { reason: toError(error) });
+  }
+}
+
+function eventOf(trigger: WorkflowTrigger, message: Delivery): EventMessage | undefined {
+  const id = trigger.id(message);
+  if (id === undefined) return undefined;
+  requireText('id', id);
+  if (trigger.kind === 'signal') {
+    const eventId = (trigger.eventId ?? identityOf)(message);
+    requireText('eventId', eventId);
+    const payload = plainValue((trigger.payload ?? payloadOf)(message), `signal ${JSON.stringify(trigger.signal)}`);
+    return { v: 1, id, kind: 'signal', name: trigger.signal, eventId, payload };
+  }
+  const attributes = trigger.attributes?.(message) ?? {};
+  if (!isStringMap(attributes))
+    throw new TypeError('the "attributes" function of a trigger must return an object with string values');
+  const input = plainValue((trigger.input ?? payloadOf)(message), 'the workflow input');
+  return { v: 1, id, kind: 'start', input, attributes: { ...attributes, [TRIGGER_ATTRIBUTE]: message.topic } };
+}
+
+function payloadOf({ payload }: Delivery): unknown {
+  return payload;
+}
+
+/** Includes the publish time, because a recreated topic can reuse message ids. */
+function identityOf({ topic, properties, originId, publishTimeMs }: Delivery): string {
+  return `${topic}/${properties['pulsework-message-id'] ?? `${originId}/${publishTimeMs}`}`;
+}
+
+function requireText(name: string, value: unknown): void {
+  if (typeof value !== 'string' || value === '')
+    throw new TypeError(
+      `the "${name}" function of a trigger must return a non-empty string, got ${describeValue(value)}`,
+    );
+}
