@@ -65,6 +65,8 @@ export interface StepStart {
 export interface StepObserver {
   /** Calls `run` in the context of this attempt and returns its result. */
   within<T>(run: () => T): T;
+  /** Called at most once a second while the attempt sends heartbeats. */
+  heartbeat?(): void;
   ended(end: StepEnd): void;
 }
 

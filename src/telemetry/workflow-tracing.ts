@@ -99,6 +99,7 @@ export class WorkflowTracing {
     const within = trace.setSpan(parent, span);
     return {
       within: (run) => contextApi.with(within, run),
+      heartbeat: () => void span.addEvent('heartbeat'),
       ended: ({ outcome, error }: StepEnd) => {
         if (!openSpans.has(span)) return;
         span.setAttribute(names.STEP_OUTCOME, outcome);

@@ -11,7 +11,7 @@ import type { Runtime } from '../runtime/runtime.js';
 import type { Command } from './replay/command.js';
 import type { DeterminismGuard } from './define/determinism.js';
 import { DETERMINISM_GUARDS } from './define/determinism.js';
-import type { StepContext } from './define/definition.js';
+import type { RunningStep } from './define/definition.js';
 import type { GivenDefinition, UnboundWorkflow } from './define/workflow-plans.js';
 import { readDefinitions } from './define/workflow-plans.js';
 
@@ -56,7 +56,7 @@ export const DEFAULT_WORKFLOWS_OPTIONS = {
 } as const;
 
 /** Returns a stub for a step, or undefined to run the real step. */
-export type StepStubs = (workflow: WorkflowKey, step: Command) => ((context: StepContext) => unknown) | undefined;
+export type StepStubs = (workflow: WorkflowKey, step: Command) => ((context: RunningStep) => unknown) | undefined;
 
 /** Test hook that replaces the global guard. Symbols keep test hooks out of the public options. */
 export const GLOBAL_GUARD: unique symbol = Symbol('pulsework.global-guard');

@@ -1,13 +1,13 @@
 // Options of `Workflows.start` whose steps are watched, and some of them replaced.
 import type { Command } from '../../workflow/replay/command.js';
-import type { StepContext } from '../../workflow/define/definition.js';
+import type { RunningStep } from '../../workflow/define/definition.js';
 import type { StepStubs, WorkflowsOptions } from '../../workflow/workflows-options.js';
 import { STEP_STUBS } from '../../workflow/workflows-options.js';
 import type { StepLedger } from './step-ledger.js';
 
 export function stubbedOptions(
   options: WorkflowsOptions,
-  stubs: Readonly<Record<string, (context: StepContext) => unknown>> = {},
+  stubs: Readonly<Record<string, (context: RunningStep) => unknown>> = {},
   ledger: StepLedger,
 ): WorkflowsOptions {
   const workFor: StepStubs = ({ name, id }, command) => {

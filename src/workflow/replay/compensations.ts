@@ -1,5 +1,5 @@
 // Completed steps that have a compensation, in completion order.
-import type { StepContext } from '../define/definition.js';
+import type { RunningStep } from '../define/definition.js';
 import { snapshot } from '../define/plain-value.js';
 import type { Command, PlannedCompensation, StepWork } from './command.js';
 
@@ -20,8 +20,8 @@ export class Compensations {
 }
 
 export function undoOf(compensate: PlannedCompensation, value: unknown): StepWork {
-  const { policy, timeoutMs } = compensate;
-  const undo = { policy, timeoutMs, compensate: undefined };
+  const { policy, timeoutMs, heartbeatTimeoutMs } = compensate;
+  const undo = { policy, timeoutMs, heartbeatTimeoutMs, compensate: undefined };
   if ('remote' in compensate) return { ...undo, remote: compensate.remote(value as never) };
-  return { ...undo, run: (context: StepContext) => compensate.run(snapshot(value) as never, context) };
+  return { ...undo, run: (context: RunningStep) => compensate.run(snapshot(value) as never, context) };
 }

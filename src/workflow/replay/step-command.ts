@@ -7,7 +7,7 @@ import { checkRedeliveryPolicy, resolveRedeliveryPolicy } from '../../core/outco
 import type { Topic } from '../../core/message/topic.js';
 import { isTopic, topic as topicNamed } from '../../core/message/topic.js';
 import type { PlannedCompensation, PlannedPolicy, RemoteWork, StepWork } from './command.js';
-import type { StepContext, StepOptions, StepPolicy } from '../define/definition.js';
+import type { RunningStep, StepOptions, StepPolicy } from '../define/definition.js';
 import { snapshot } from '../define/plain-value.js';
 
 interface RemoteGiven {
@@ -24,7 +24,7 @@ interface RemoteUndoing extends StepPolicy {
 }
 
 /** The second argument of `flow.step`. */
-export type GivenWork = ((context: StepContext) => unknown) | RemoteGiven;
+export type GivenWork = ((context: RunningStep) => unknown) | RemoteGiven;
 
 type GivenCompensation = NonNullable<StepOptions<never>['compensate']> | RemoteUndoing;
 
@@ -32,7 +32,9 @@ type GivenCompensation = NonNullable<StepOptions<never>['compensate']> | RemoteU
 export function createStepWork(name: string, work: GivenWork, options: StepOptions<never>): StepWork {
   const check = new OptionChecker(`step ${JSON.stringify(name)}`);
   if (typeof work !== 'function') checkRemote(work, check);
-  check.options(options, ['redelivery', 'timeoutMs', 'compensate', 'onCancel']);
+  check.options(options, ['redelivery', 'timeoutMs', 'heartbeatTimeoutMs', 'compensate', 'onCancel']);
+  if (typeof work !== 'function' && options.heartbeatTimeoutMs !== undefined)
+    check.problem('a remote step cannot send heartbeats; use "timeoutMs" instead of "heartbeatTimeoutMs"');
   check.oneOf('onCancel', options.onCancel, ['stop', 'rerun']);
   checkPolicy(options, check);
   const { compensate } = options;
@@ -71,7 +73,7 @@ function checkCompensation(compensate: GivenCompensation, check: OptionChecker):
     check.function('compensate.input', compensate.input);
     checkTopic(compensate.topic, place, check);
   } else {
-    check.unknownOptions(compensate, ['run', 'redelivery', 'timeoutMs'], place);
+    check.unknownOptions(compensate, ['run', 'redelivery', 'timeoutMs', 'heartbeatTimeoutMs'], place);
     check.required(compensate, { run: 'a function' }, place);
   }
   checkPolicy(compensate, check);
@@ -82,13 +84,14 @@ function checkTopic(given: unknown, place: string, check: OptionChecker): void {
   check.problem(`"${place}topic" must be a topic() or its name, got ${describeValue(given)}`);
 }
 
-function checkPolicy({ redelivery, timeoutMs }: StepPolicy, check: OptionChecker): void {
+function checkPolicy({ redelivery, timeoutMs, heartbeatTimeoutMs }: StepPolicy, check: OptionChecker): void {
   checkRedeliveryPolicy(redelivery, check);
   check.durationMs('timeoutMs', timeoutMs, { minMs: 1 });
+  check.durationMs('heartbeatTimeoutMs', heartbeatTimeoutMs, { minMs: 1 });
 }
 
-function plannedPolicy({ redelivery, timeoutMs }: StepPolicy): PlannedPolicy {
-  return { policy: resolveRedeliveryPolicy(redelivery), timeoutMs };
+function plannedPolicy({ redelivery, timeoutMs, heartbeatTimeoutMs }: StepPolicy): PlannedPolicy {
+  return { policy: resolveRedeliveryPolicy(redelivery), timeoutMs, heartbeatTimeoutMs };
 }
 
 function plannedCompensation(compensate: GivenCompensation): PlannedCompensation {

@@ -7,7 +7,7 @@ import type { AcquiredWorkflow, WorkflowChange, WorkflowRecord } from '../../por
 import type { ActivationEnd, ActivationObserver, StepEnd, StepObserver } from '../../ports/workflow-telemetry.js';
 import type { ActivationParts } from './activation-parts.js';
 import type { Command } from '../replay/command.js';
-import type { StepContext } from '../define/definition.js';
+import type { RunningStep } from '../define/definition.js';
 import { progressOf } from './progress.js';
 
 type Parts = Pick<ActivationParts, 'clock' | 'feed' | 'telemetry'>;
@@ -64,7 +64,7 @@ export class ActivationReporter {
   }
 
   /** Wraps `work` so that it runs inside the attempt's observer. */
-  observed(command: Command, work: (context: StepContext) => unknown): (context: StepContext) => unknown {
+  observed(command: Command, work: (context: RunningStep) => unknown): (context: RunningStep) => unknown {
     if (this.#observer === undefined) return work;
     const { name, attempts: attempt } = command;
     const kind = command.kind === 'compensate' ? 'compensate' : 'step';
@@ -72,6 +72,10 @@ export class ActivationReporter {
     if (step === undefined) return work;
     this.#steps.set(command, step);
     return (context) => step.within(() => work(context));
+  }
+
+  heartbeat(command: Command): void {
+    this.#steps.get(command)?.heartbeat?.();
   }
 
   /** @param entry the attempt's journal entry, or undefined if it was interrupted */

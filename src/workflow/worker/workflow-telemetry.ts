@@ -78,6 +78,7 @@ export class WorkflowTelemetry {
   #containedStep(step: StepObserver): StepObserver {
     return {
       within: (run) => this.#host.within(step, run),
+      heartbeat: () => this.#host.contain('heartbeat', () => step.heartbeat?.()),
       ended: (end: StepEnd) => this.#host.contain('ended', () => step.ended(end)),
     };
   }

@@ -11,7 +11,7 @@ import { StepLedger } from '../../../src/testing/workflow/step-ledger.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../../src/workflow/events/event-message.js';
 import type { EventMessage } from '../../../src/workflow/events/event-message.js';
 import type { Command } from '../../../src/workflow/replay/command.js';
-import type { StepContext } from '../../../src/workflow/define/definition.js';
+import type { RunningStep } from '../../../src/workflow/define/definition.js';
 import type { StepStubs, WorkflowsOptions } from '../../../src/workflow/workflows-options.js';
 import { KEPT_FROM, STEP_STUBS } from '../../../src/workflow/workflows-options.js';
 import { Workflows } from '../../../src/workflow/workflows.js';
@@ -114,7 +114,7 @@ export class Office implements WorkerPlace {
     return STORIES[this.#program.setting.story];
   }
 
-  #attempt({ name, id }: WorkflowKey, command: Command, context: StepContext, clock: ProcessClock): Promise<unknown> {
+  #attempt({ name, id }: WorkflowKey, command: Command, context: RunningStep, clock: ProcessClock): Promise<unknown> {
     const step = command.kind === 'compensate' ? `undo ${command.name}` : command.name;
     const { idempotencyKey, attempt } = context;
     this.#steps.ran({ workflow: name, id, step, attempt, idempotencyKey });

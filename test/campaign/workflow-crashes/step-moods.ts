@@ -3,7 +3,7 @@
 import { dependencyDown, poison, retryAfter, seconds } from '../../../src/index.js';
 import type { Clock } from '../../../src/ports/clock.js';
 import type { Command } from '../../../src/workflow/replay/command.js';
-import type { StepContext } from '../../../src/workflow/define/definition.js';
+import type { RunningStep } from '../../../src/workflow/define/definition.js';
 import { SeededValues } from '../../../src/workflow/replay/seeded-values.js';
 import type { Ledger } from './ledger.js';
 import type { Setting } from './program.js';
@@ -32,7 +32,7 @@ export interface AttemptParts {
   readonly isBroken: boolean;
 }
 
-export async function attemptOf(command: Command, context: StepContext, parts: AttemptParts): Promise<unknown> {
+export async function attemptOf(command: Command, context: RunningStep, parts: AttemptParts): Promise<unknown> {
   const { ledger, clock, setting } = parts;
   const { idempotencyKey: key, attempt, signal } = context;
   const run = command.step?.run ?? (() => undefined);

@@ -9,7 +9,7 @@ import { embedded } from '../../../src/embedded.js';
 import { postgresWorkflowStore } from '../../../src/postgres.js';
 import { sqliteStore, sqliteWorkflowStore } from '../../../src/sqlite.js';
 import { wire } from '../../../src/wire.js';
-import type { StepContext, WorkflowStore } from '../../../src/workflow.js';
+import type { RunningStep, WorkflowStore } from '../../../src/workflow.js';
 import { Workflows } from '../../../src/workflow.js';
 import type { Command } from '../../../src/workflow/replay/command.js';
 import { SeededValues } from '../../../src/workflow/replay/seeded-values.js';
@@ -45,7 +45,7 @@ function chanceOf(key: string): () => number {
 }
 
 /** The step's work, which may fail before or behind what it does, and takes its time. */
-async function moodyAttempt(command: Command, context: StepContext): Promise<unknown> {
+async function moodyAttempt(command: Command, context: RunningStep): Promise<unknown> {
   const { idempotencyKey: key, attempt } = context;
   const chance = chanceOf(`${key}/${attempt}`);
   const isMoody = (): boolean => attempt <= MAX_MOODY_ATTEMPTS && chance() < SHARE;
