@@ -1,0 +1,97 @@
+// `pulsework doctor` against namespaces with real policies.
+import { randomUUID } from 'node:crypto';
+import { defineHandler, success, topic } from 'pulsework';
+import type { HandlerDefinition } from 'pulsework';
+import { avroCodec } from 'pulsework/avro';
+import { expect } from 'vitest';
+import { z } from 'zod';
+import type { Finding } from '../../src/operations/doctor/finding.js';
+import { runCli } from '../support/fixtures/run-cli.js';
+import { test } from '../support/servers/real-pulsar/integration-test.js';
+import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import type { Json } from '../support/servers/real-pulsar/pulsar-admin.js';
+
+const base = { name: 'charge', source: 'orders', subscription: 'billing', handle: () => success() };
+const connection = { operationTimeoutMs: 60_000 };
+
+async function namespaceWith(pulsar: SharedPulsar, policies: Record<string, Json> = {}) {
+  const namespace = `public/doctor-${randomUUID()}`;
+  await pulsar.admin.createNamespace(namespace);
+  for (const [name, value] of Object.entries(policies))
+    await pulsar.admin.call('POST', `/namespaces/${namespace}/${name}`, value);
+  await pulsar.admin.createTopic(`persistent://${namespace}/orders`);
+  const env = { PULSAR_URL: pulsar.serviceUrl, PULSAR_ADMIN_URL: pulsar.address.adminUrl };
+  const run = (args: string[], handler: HandlerDefinition, more = {}) =>
+    runCli(args, { env: { ...env, ...more }, config: { namespace, connection, handlers: [handler] } });
+  const problems = async (handler: HandlerDefinition, more = {}): Promise<string[]> => {
+    const [{ findings }] = (await run(['doctor', '--json'], handler, more)).json() as [{ findings: Finding[] }];
+    return findings.flatMap(({ status, message }) =>
+      status === 'ok' ? [] : `${status} ${message.replace(`persistent://${namespace}/`, '')}`,
+    );
+  };
+  return { namespace, run, problems };
+}
+
+test('passes a healthy application and creates nothing', async ({ pulsar }) => {
+  const { namespace, problems } = await namespaceWith(pulsar);
+  const handler = defineHandler({ ...base, retryTopic: true, publishes: [topic('receipts')] });
+
+  expect(await problems(handler)).toEqual([]);
+  expect(await problems(handler, { PULSAR_ADMIN_URL: '' })).toEqual([expect.stringMatching(/^skipped TTL/)]);
+  expect(await problems(handler, { PULSEWORK_NAMESPACE: `${namespace}-typo` })).toContainEqual(
+    expect.stringMatching(/^error/),
+  );
+
+  expect(await pulsar.admin.call('GET', `/namespaces/${namespace}/topics`)).toEqual([
+    `persistent://${namespace}/orders`,
+  ]);
+  expect((await pulsar.admin.stats(`persistent://${namespace}/orders`)).subscriptions).toEqual({});
+});
+
+test('finds the policies that delete retries and dead letters, also behind a pattern', async ({ pulsar }) => {
+  const { problems } = await namespaceWith(pulsar, { messageTTL: 60, subscriptionExpirationTime: 30 });
+
+  expect(
+    await problems(defineHandler({ ...base, source: { pattern: /ord.*/ }, deadLetterSubscription: false })),
+  ).toEqual([
+    'error the TTL of orders (1 min) deletes messages that "charge" is still retrying',
+    'warning the TTL of orders-billing-DLQ (1 min) deletes dead letters',
+    'error the subscription that keeps the dead letters of orders-billing-DLQ expires after 30 min without a consumer',
+    'error orders-billing-DLQ has no subscription, so the broker can delete dead letters at any time',
+  ]);
+});
+
+test('prints the commands that create missing topics and subscriptions', async ({ pulsar }) => {
+  const { run, namespace } = await namespaceWith(pulsar, {
+    autoTopicCreation: { allowAutoTopicCreation: false },
+    autoSubscriptionCreation: { allowAutoSubscriptionCreation: false },
+  });
+
+  const { code, stdout } = await run(['doctor'], defineHandler(base));
+
+  expect(code).toBe(1);
+  expect(stdout).toContain(`fix: pulsar-admin topics create persistent://${namespace}/orders-billing-DLQ`);
+  expect(stdout).toContain('fix: pulsar-admin topics create-subscription --subscription billing');
+});
+
+test('compares codecs with the registered schema', async ({ pulsar }) => {
+  const { run, problems } = await namespaceWith(pulsar);
+  const reading = (fields: z.ZodRawShape) =>
+    defineHandler({ ...base, source: topic('orders', { codec: avroCodec(z.object(fields), { name: 'Order' }) }) });
+  await run(['publish', 'orders', '-d', '{"id":"A-1","n":1}'], reading({ id: z.string(), n: z.int() }));
+
+  expect(await problems(reading({ id: z.string(), n: z.int(), note: z.string().nullable() }))).toEqual([]);
+  expect(await problems(reading({ id: z.string() }))).toEqual([expect.stringMatching(/^error .* breaks FULL/)]);
+  expect(await problems(defineHandler(base))).toEqual(['error the json codec cannot read the avro schema of orders']);
+});
+
+test('reports whether the cluster has transactions', async ({ pulsar }) => {
+  const { problems } = await namespaceWith(pulsar);
+  const settings = (await pulsar.admin.call('GET', '/brokers/configuration/runtime')) as Record<string, string>;
+
+  expect(await problems(defineHandler({ ...base, transactional: true }))).toEqual(
+    settings['transactionCoordinatorEnabled'] === 'true'
+      ? []
+      : [expect.stringContaining('no transaction coordinators')],
+  );
+});

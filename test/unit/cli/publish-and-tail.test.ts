@@ -1,0 +1,111 @@
+import { PassThrough } from 'node:stream';
+import { defineHandler, success, topic } from 'pulsework';
+import { avroCodec } from 'pulsework/avro';
+import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { z } from 'zod';
+import type { Topic } from '../../../src/core/message/topic.js';
+import { runCli, startCli } from '../../support/fixtures/run-cli.js';
+import { startDevBroker } from '../../support/servers/dev-broker.js';
+import type { DevBroker } from '../../support/servers/dev-broker.js';
+
+let dev: DevBroker;
+let env: Record<string, string>;
+
+beforeAll(async () => {
+  dev = await startDevBroker();
+  env = { PULSAR_URL: dev.serviceUrl };
+});
+afterAll(() => dev.close());
+
+const stored = (name: string) => runCli(['tail', name, '--no-follow', '--json'], { env });
+const configFor = (source: Topic<never>) => ({
+  handlers: [defineHandler({ name: 'h', source, subscription: 's', handle: () => success() })],
+});
+
+it('reports what was published before a bad line, and continues with --skip', async () => {
+  const failed = await runCli(['publish', 'resumed'], { env, stdin: '1\n\n2\noops\n4\n' });
+  const resumed = await runCli(['publish', 'resumed', '--skip', '2', '--json'], { env, stdin: '1\n\n2\n3\n4\n' });
+
+  expect(failed.code).toBe(2);
+  expect(failed.stdout).toBe('Published 2 messages to persistent://public/default/resumed: records 1-2 (lines 1-3)\n');
+  expect(failed.stderr).toMatch(/line 4: invalid JSON.*--skip 2/s);
+  expect(resumed.json()).toMatchObject([{ count: 2, published: [{ firstRecord: 3, lastLine: 5 }], unconfirmed: [] }]);
+  expect((await stored('resumed')).json()).toMatchObject([1, 2, 3, 4].map((payload) => ({ payload })));
+});
+
+it('keeps large integers in payloads and keys', async () => {
+  await runCli(['publish', 'big', '-d', '{"a":{"id":9007199254740993}}', '--key-field', 'a.id', '-p', 'x=y=z'], {
+    env,
+  });
+
+  expect((await stored('big')).stdout).toContain(
+    '"key":"9007199254740993","properties":{"x":"y=z"},"payload":{"a":{"id":9007199254740993}}',
+  );
+});
+
+it('validates against the config, unless --no-validate is given', async () => {
+  const setup = {
+    env,
+    config: configFor(topic('valid', { payload: z.object({ id: z.string() }) })),
+    stdin: '{"id":1}',
+  };
+
+  expect((await runCli(['publish', 'valid'], setup)).stderr).toContain('line 1: payload does not match its schema: id');
+  expect((await runCli(['publish', 'valid', '--no-validate'], setup)).code).toBe(0);
+});
+
+it('encodes with the declared or the registered schema, and rejects an unknown field', async () => {
+  const payload = z.object({ id: z.bigint(), at: z.date() });
+  const config = configFor(topic('typed', { payload, codec: avroCodec(payload, { name: 'Order' }) }));
+  const stdin = '{"id":9007199254740993,"at":"2025-03-01T00:00:00.000Z"}';
+
+  expect(await runCli(['publish', 'typed'], { env, config, stdin })).toMatchObject({ code: 0, stderr: '' });
+  const second = await runCli(['publish', 'typed'], { env, stdin: `${stdin}\n${stdin.replace('{', '{"typo":1,')}` });
+
+  expect(second.stderr).toContain('line 2: the topic\'s schema has no field "typo"');
+  expect((await stored('typed')).stdout.match(/(?<="payload":).*(?=})/g)).toEqual([stdin, stdin]);
+});
+
+it('creates no topic in a dry run or in tail', async () => {
+  expect((await runCli(['publish', 'dry', '--dry-run'], { env, stdin: '[1,2]' })).stdout).toContain('Would publish 2');
+  expect(await stored('dry')).toMatchObject({ code: 1, stderr: expect.stringContaining('does not exist') });
+});
+
+it('publishes nothing after an oversized message', async () => {
+  const result = await runCli(['publish', 'large'], { env, stdin: `1\n"${'x'.repeat(6_000_000)}"\n3` });
+
+  expect(result.stderr).toContain("line 2: the message exceeds the broker's limit");
+  expect((await stored('large')).json()).toMatchObject([{ payload: 1 }]);
+});
+
+it('streams from an open pipe to tail, escapes control characters and stops on a signal', async () => {
+  await runCli(['publish', 'live', '-d', '"old"'], { env });
+  const tail = startCli(['tail', 'live'], { env });
+  await vi.waitUntil(() => tail.output.stderr.includes('Reading'), 60_000);
+  const stdin = new PassThrough();
+  const publish = startCli(['publish', 'live', '--key', '\u001b[2J\n'], { env, stdin });
+
+  stdin.write('"\u009b\u202e"\n');
+  await vi.waitUntil(() => tail.output.stdout !== '', 60_000);
+  publish.signal();
+  tail.signal();
+
+  expect(await publish.done).toMatchObject({ code: 130, stdout: expect.stringContaining('record 1 (line 1)') });
+  expect((await tail.done).code).toBe(0);
+  expect(tail.output.stdout.split('  ').slice(2)).toEqual(['key=\\u001b[2J\\n', '"\\u009b\\u202e"\n']);
+});
+
+it('does not count a message that the broker rejects', async () => {
+  await runCli(['publish', 'ended', '-d', '0'], { env });
+  const stdin = new PassThrough();
+  const publish = startCli(['publish', 'ended', '--json'], { env, stdin });
+  stdin.write('1\n');
+  await runCli(['tail', 'ended', '--from', 'earliest', '--limit', '2'], { env });
+
+  dev.broker.terminate('ended');
+  stdin.end('2\n');
+
+  const result = await publish.done;
+  expect(result.code).toBe(1);
+  expect(result.json()).toMatchObject([{ count: 1, published: [{ lastRecord: 1 }], failure: { line: 2 } }]);
+});
