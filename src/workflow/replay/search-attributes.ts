@@ -6,7 +6,7 @@ export class SearchAttributes {
   readonly #stored: Map<string, string>;
   readonly #requested: Map<string, string | undefined> = new Map();
 
-  constructor(stored: Readonly<Record<string, string>>) {
+  constructor(stored: Readonly<Record<string, string>> = {}) {
     this.#stored = new Map(Object.entries(stored));
   }
 

@@ -8,6 +8,7 @@ import { publishError } from '../../runtime/publish/topic-publisher.js';
 import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
 import type { EventMessage } from '../events/event-message.js';
 import { EVENT_SUBSCRIPTION, eventTopicName, parsedEvent } from '../events/event-message.js';
+import { operationOf } from '../events/update-events.js';
 import type { ActivationParts } from './activation-parts.js';
 import type { IntakeParts } from './event-intake.js';
 import { isStoreDown, storeEvent } from './event-intake.js';
@@ -63,7 +64,7 @@ export class DirectEvents {
       if (event === undefined) return false;
       // Keep the caller's trace when a plugin adds unrelated properties.
       const properties = { ...telemetry.contextOf({}), ...request.message.properties };
-      return store(event, telemetry.contextOf(properties, { workflow: name, id: event.id, kind: event.kind }));
+      return store(event, telemetry.contextOf(properties, { workflow: name, id: event.id, kind: operationOf(event) }));
     });
     if (failure !== undefined) throw publishError(topic, failure);
   }

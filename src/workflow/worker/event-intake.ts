@@ -136,9 +136,10 @@ function repeatedEnd(record: WorkflowRecord, { name, id, run, at }: WorkflowPare
 }
 
 /** Whether the workflow is an ended child of this parent before its retry, or of a deleted parent with the same id. */
-function isLeftOver(known: WorkflowRecord, parent: WorkflowParent, { retry }: StartEvent): boolean {
+function isLeftOver(known: WorkflowRecord, parent: WorkflowParent, { retry, parentSeed }: StartEvent): boolean {
   if (!hasEnded(known.status) || known.parent?.name !== parent.name || known.parent.id !== parent.id) return false;
-  return isStartedBy(parent, known) || (retry !== undefined && known.parent.run < parent.run);
+  const isIdReused = known.parentSeed !== parentSeed && (isStartedBy(parent, known) || known.parent.run > parent.run);
+  return isIdReused || (retry !== undefined && known.parent.run < parent.run);
 }
 
 /** Runs a left-over child again. @returns false if the store cannot do that */
