@@ -49,8 +49,10 @@ export default defineConfig({
     sequence: { sequencer: LongestFirst },
     // All of them: vitest leaves one processor free, which is half of a small machine.
     maxWorkers: availableParallelism(),
-    // Only a guard against hangs: tests on virtual time can be several times slower on a busy machine.
-    testTimeout: 90_000,
+    // Only guards against hangs: tests on virtual time can be several times slower on a busy machine.
+    testTimeout: 180_000,
+    hookTimeout: 180_000,
+    expect: { poll: { timeout: 60_000 } },
     env: { PULSEWORK_LOG_LEVEL: 'silent' },
     typecheck: { enabled: false },
   },
