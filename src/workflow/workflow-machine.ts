@@ -70,7 +70,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     const { leaseMs, scanIntervalMs, concurrency, retentionMs } = options;
     if (transport.isVolatile === true && options.store.name !== 'memory')
       logger.warn(
-        'the workflow store is durable, but the broker is in memory: a restart loses published messages and remote step requests; use embedded({ store: sqliteStore({ path }) })',
+        'the workflow store is durable, but the broker is in memory: a restart loses published messages and remote step requests; use embedded({ store: sqliteStore({ dir }) })',
         { store: options.store.name },
       );
     this.clock = clock;
