@@ -73,7 +73,7 @@ class Resolution {
     const [written, member] = [from.fields[index], memberName(index)];
     try {
       if (written !== undefined) return { field, member, read: this.resolve(written.type, field.type) };
-      if (field.default === undefined) throw new TypeError('is not written and has no default');
+      if (field.default === undefined) throw new TypeError("is missing from the writer's schema and has no default");
       return { field, member, read: () => defaultValue(field.default, field.type) };
     } catch (error) {
       throw new FieldError(field.name, error);

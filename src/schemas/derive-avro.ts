@@ -99,7 +99,7 @@ class Derivation {
     const distinct = [...new Map(all.map((branch) => [JSON.stringify(branch), branch])).values()];
     const kinds = distinct.map((branch) => (typeof branch === 'string' ? branch : (branch.name ?? branch.type)));
     if (new Set(kinds).size < kinds.length)
-      throw inexpressible(place, 'is a union of two types that Avro stores alike');
+      throw inexpressible(place, 'is a union of two types with the same Avro type');
     return distinct;
   }
 

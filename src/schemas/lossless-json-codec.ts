@@ -19,7 +19,7 @@ export class NumberText {
     this.text = text;
   }
 
-  /** Keeps a number from passing as a record. */
+  /** Keeps the check for plain objects from accepting this wrapper as a record. */
   readonly [Symbol.toStringTag]: string = 'NumberText';
 }
 

@@ -146,7 +146,8 @@ export function resolutionProblems(writer: AvroType, reader: AvroType): string[]
     return to.fields.flatMap((field) => {
       const written = from.fields[writtenField(from, field)];
       if (written !== undefined) return visit(written.type, field.type, `${path}.${field.name}`);
-      return field.default === undefined ? [`${path}.${field.name} is not written and has no default`] : [];
+      if (field.default !== undefined) return [];
+      return [`${path}.${field.name} is missing from the writer's schema and has no default`];
     });
   };
   const visit = (from: AvroType, wanted: AvroType, path: string): string[] => {

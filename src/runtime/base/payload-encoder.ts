@@ -48,7 +48,7 @@ function encodeValid(
   const value = topic.encode === 'output' ? result.value : outgoing.payload;
   const encoded = encode(outgoing, value);
   const changes = topic.codec.writesPlainJson === true ? jsonChanges(value) : undefined;
-  // A field that the validator strips was never meant to arrive.
+  // Ignore changes to fields that the validator strips.
   const lost = changes?.find(({ isLost, path }) => isLost && valueAt(result.value, path) !== undefined);
   if (lost !== undefined) throw publishRefused(topic.name, changeText(lost));
   if (audience === undefined || (changes === undefined && topic.encode !== 'output')) return encoded;

@@ -8,7 +8,7 @@ import { JOURNAL_FORMAT } from '../replay/journal-format.js';
 import type { ActivationParts } from './activation-parts.js';
 
 const PAGE = 100;
-/** A workflow that stays due for this long has probably no worker. */
+/** A workflow that stays due for this long probably has no worker. */
 const OVERDUE_MS = minutes(1);
 /** An older release quotes the format marker in the error with which it blocks a newer journal. */
 const MARKER_NAME = formatMarker(JOURNAL_FORMAT, 0).name;

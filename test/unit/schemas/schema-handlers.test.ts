@@ -45,7 +45,7 @@ it("resolves to the reader's schema and dead-letters with the writer's", async (
   expect(kit.published(anyVersion('users-s-DLQ'))).toMatchObject([{ payload: { name: 'Ann', age: 3 } }]);
   const breaking = topic('users', { codec: avroCodec(z.object({ name: z.string(), id: z.int() }), NAMED) });
   await expect(kit.publish(breaking, { name: 'Bo', id: 1 })).rejects.toThrow(
-    'User.id is not written and has no default',
+    "User.id is missing from the writer's schema and has no default",
   );
 });
 
