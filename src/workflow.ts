@@ -9,6 +9,7 @@ export type {
   RaceResult,
   RemoteCompensation,
   RemoteStep,
+  RunningStep,
   SignalOptions,
   SignalPayload,
   StepContext,
@@ -62,12 +63,19 @@ export type {
   WorkflowHooks,
 } from './ports/workflow-telemetry.js';
 export type { DeterminismGuard } from './workflow/define/determinism.js';
+export type { WorkflowLimit, WorkflowLimits } from './workflow/define/limit-options.js';
+export { signalOn, startOn } from './workflow/define/triggers.js';
+export type { SignalOnOptions, StartOnOptions, WorkflowTrigger } from './workflow/define/triggers.js';
+export type { ScheduleOptions } from './workflow/schedules/schedule-options.js';
+export { scheduledTime } from './workflow/schedules/schedule-state.js';
+export type { ScheduleDescription, Schedules } from './workflow/schedules/schedules.js';
 export { memoryWorkflowStore } from './stores/memory/memory-workflow-store.js';
 export type {
   CommandKind,
   JournalEntry,
   JournalError,
   JournalNote,
+  StepHeartbeat,
   WorkflowEndStatus,
   WorkflowStatus,
   WorkflowWait,

@@ -5,6 +5,9 @@ import { hasEnded, noteOf } from '../core/records/workflow-journal.js';
 import type { ProgressCommand, WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowRecord } from '../ports/workflow-store.js';
 import { commandText } from './replay/command.js';
+import { cutToBytes } from '../core/base/text.js';
+import { TRIGGER_ATTRIBUTE } from './define/triggers.js';
+import { SCHEDULE_ATTRIBUTE } from './schedules/schedule-state.js';
 import { JournalProgress } from './worker/progress.js';
 import type { WorkflowHistory } from './workflow-handle.js';
 
@@ -24,8 +27,12 @@ interface Line {
  * console.log(workflowTimeline(await workflows.history('checkout', 'order-1')));
  */
 export function workflowTimeline({ record, journal }: WorkflowHistory): string {
-  const began = { atMs: record.runStartedMs, what: record.run > 1 ? `run ${record.run} started` : 'started', how: '' };
-  const lines = [began, ...linesOf(storyOf(record, journal)), ...standing(record)];
+  const began = {
+    atMs: record.runStartedMs,
+    what: record.run > 1 ? `run ${record.run} started` : 'started',
+    how: starter(record),
+  };
+  const lines = [began, ...admission({ record, journal }), ...linesOf(storyOf(record, journal)), ...standing(record)];
   return [title(record), '', ...columns(lines, record.runStartedMs)].join('\n');
 }
 
@@ -64,6 +71,18 @@ function noteTexts(note: JournalNote, { id }: WorkflowRecord): readonly (readonl
         error === undefined ? 'answered' : `${rejected ? 'rejected' : 'failed'}: ${errorText(error)}`,
       ]);
   }
+}
+
+function starter({ run, attributes }: WorkflowRecord): string {
+  const { [SCHEDULE_ATTRIBUTE]: schedule, [TRIGGER_ATTRIBUTE]: topic } = run === 1 ? attributes : {};
+  if (schedule !== undefined) return `by schedule ${JSON.stringify(schedule)}`;
+  return topic === undefined ? '' : `by a message on ${topic}`;
+}
+
+function admission({ record, journal: [first] }: Pick<WorkflowHistory, 'record' | 'journal'>): readonly Line[] {
+  if (first?.kind !== 'command' || first.admitted !== true) return [];
+  const waited = durationText(Math.max(0, first.atMs - record.runStartedMs));
+  return [{ atMs: first.atMs, what: 'admitted', how: `after waiting ${waited} for its limits` }];
 }
 
 function title({ name, id, version, status, createdMs, runStartedMs, endedMs }: WorkflowRecord): string {
@@ -208,12 +227,21 @@ function standing({ status, waits, error, runStartedMs }: WorkflowRecord): reado
   const now = (what: string, how: string): Line => ({ atMs: Number.NaN, what, how });
   if (error !== undefined) return [now(status, errorText(error))];
   return waits.map((wait) =>
-    now(`waits for ${commandText({ kind: wait.command, name: wait.name })}`, until(wait, runStartedMs)),
+    now(
+      `waits for ${wait.limiter === undefined ? commandText({ kind: wait.command, name: wait.name }) : wait.name}`,
+      [until(wait, runStartedMs), heartbeatText(wait, runStartedMs)].filter((text) => text !== '').join(', '),
+    ),
   );
 }
 
 function until({ untilMs }: WorkflowWait, startMs: number): string {
   return untilMs === undefined ? '' : `until ${durationText(Math.max(0, untilMs - startMs))}`;
+}
+
+function heartbeatText({ heartbeat }: WorkflowWait, startMs: number): string {
+  if (heartbeat === undefined) return '';
+  const progress = heartbeat.progress === undefined ? '' : `: ${cutToBytes(JSON.stringify(heartbeat.progress), 200)}`;
+  return `last heartbeat at ${durationText(Math.max(0, heartbeat.atMs - startMs))}${progress}`;
 }
 
 function errorText({ name, code, message }: JournalError): string {

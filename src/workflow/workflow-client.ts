@@ -36,6 +36,7 @@ import { readContracts } from './define/workflow-plans.js';
 import type { EventMessage } from './events/event-message.js';
 import type { ForkOptions, RetryOptions } from './rerun.js';
 import { fork, readWorkflow, retry } from './rerun.js';
+import { Schedules } from './schedules/schedules.js';
 import type { UpdateOptions } from './update.js';
 import { update } from './update.js';
 import { WorkflowError, invalid, keyOf, storeLacks, wrongState } from './define/workflow-errors.js';
@@ -103,6 +104,8 @@ export class WorkflowClient {
     );
   }
 
+  /** Starts workflows at set times. */
+  readonly schedules: Schedules;
   readonly #sender: EventSender;
   readonly #host: ClientHost;
   readonly #query: Query;
@@ -111,6 +114,14 @@ export class WorkflowClient {
     this.#sender = new EventSender(runtime, host);
     this.#host = host;
     this.#query = query;
+    this.schedules = new Schedules({
+      store: (what, call) => host.storeOnce(what, call),
+      now: () => host.clock.now(),
+      newId: () => host.newSeed(),
+      inputSchema: (workflow, id) => host.versions(this.handle(workflow, id).name)[0]?.options.input,
+      // A client wakes workers through a workflow's event topic, and a schedule has none.
+      wake: (key) => (host instanceof ClientMachine ? undefined : host.wake(key, false)),
+    });
   }
 
   /**

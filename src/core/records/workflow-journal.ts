@@ -58,6 +58,8 @@ export type JournalEntry =
       readonly note?: JournalNote | undefined;
       /** For a compensation, the `at` of its step. */
       readonly undoes?: number | undefined;
+      /** Set only on the first format marker, if the workflow had to pass its limits. */
+      readonly admitted?: true | undefined;
     }
   /**
    * A step attempt is starting. Its result is unknown until a later entry records it. `sent` marks a remote step, whose
@@ -182,6 +184,17 @@ export interface WorkflowWait {
   readonly name: string;
   /** When the wait expires. Absent if it has no deadline. */
   readonly untilMs?: number | undefined;
+  /** The latest heartbeat of a step. */
+  readonly heartbeat?: StepHeartbeat | undefined;
+  /** Set if the workflow is queued behind one of its limits, which `name` describes. */
+  readonly limiter?: string | undefined;
+}
+
+export interface StepHeartbeat {
+  /** The step's command number. */
+  readonly at: number;
+  readonly atMs: number;
+  readonly progress?: unknown;
 }
 
 /**

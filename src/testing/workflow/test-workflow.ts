@@ -15,9 +15,9 @@ import { consoleLogger } from '../../system/console-logger.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { embedded } from '../../transports/embedded/embedded-transport.js';
 import type {
+  RunningStep,
   SignalInput,
   SignalName,
-  StepContext,
   UpdateInput,
   UpdateName,
   UpdateResult,
@@ -37,6 +37,7 @@ import type { SignalWithStartOptions, StartOptions } from '../../workflow/workfl
 import { Workflows } from '../../workflow/workflows.js';
 import { GLOBAL_GUARD } from '../../workflow/workflows-options.js';
 import { MAX_WAITS } from '../../workflow/worker/new-commands.js';
+import { nextDue } from './next-due.js';
 import { FakeClock } from '../faults/fake-clock.js';
 import { CrashableClock } from '../faults/crashable-clock.js';
 import { LastWarning, describeUnfinished } from './unfinished-workflow.js';
@@ -46,7 +47,7 @@ import { StepLedger } from './step-ledger.js';
 import { stubbedOptions } from './stubbed-workflows.js';
 
 /** Step stubs by step name. Name a compensation `undo NAME`. `undefined` is a valid result. */
-export type WorkflowStepStubs = Readonly<Record<string, (context: StepContext) => unknown>>;
+export type WorkflowStepStubs = Readonly<Record<string, (context: RunningStep) => unknown>>;
 
 export interface TestWorkflowOptions {
   /** As for `Workflows.start`. @default `new WorkflowClass()` */
@@ -215,7 +216,7 @@ export class WorkflowTest implements AsyncDisposable {
       if (record !== undefined && hasEnded(record.status)) return record;
       if (record?.status === 'blocked' || record?.status === 'stuck') return undefined;
       // Consider all workflows, because this workflow may be waiting for another.
-      const [next] = await this.#store.due({ names: this.#names, beforeMs: untilMs, limit: 1 });
+      const next = await nextDue(this.#store, this.#names, untilMs);
       if (next === undefined || (await this.#onlyRepeatsRequest(next))) return undefined;
       await this.clock.advanceBy(Math.max(seconds(1), next.wakeMs - this.clock.now()));
     }

@@ -5,6 +5,8 @@ import type { MessageOptions } from '../../core/message/message.js';
 import type { Defer, DependencyDown, Outcome, Poison, Retry, RetryAfter } from '../../core/outcome/outcome.js';
 import type { RedeliveryPolicyOptions } from '../../core/outcome/redelivery-policy.js';
 import type { Topic } from '../../core/message/topic.js';
+import type { WorkflowLimits } from './limit-options.js';
+import type { WorkflowTrigger } from './triggers.js';
 import type { WorkflowError } from './workflow-errors.js';
 
 /** The schemas of an update; see `flow.onUpdate`. */
@@ -23,6 +25,10 @@ export interface WorkflowOptions<
   /** A positive integer. Running workflows keep their version; new workflows use the highest one. */
   readonly version: number;
   readonly input: I;
+  /** Topics whose messages start or signal the workflow; see `startOn` and `signalOn`. @default none */
+  readonly triggers?: readonly WorkflowTrigger<NoInfer<StandardSchemaV1.InferInput<I>>>[] | undefined;
+  /** Limits on concurrency and rate, across all workers. @default none */
+  readonly limits?: WorkflowLimits<NoInfer<StandardSchemaV1.InferOutput<I>>> | undefined;
   /** Schema for the method's return value. @default unchecked */
   readonly result?: R | undefined;
   /** Payload schemas by signal name. Other signals are rejected. @default any name, unchecked */
@@ -51,6 +57,8 @@ export function workflowContract<C extends WorkflowContract>(contract: C): C {
 export const WORKFLOW_OPTION_NAMES = [
   'version',
   'input',
+  'triggers',
+  'limits',
   'result',
   'signals',
   'queries',
@@ -226,7 +234,21 @@ export interface StepContext {
   readonly signal: AbortSignal;
 }
 
+/** The argument of a local step or compensation. */
+export interface RunningStep extends StepContext {
+  /** The progress that an earlier attempt last reported, or undefined. */
+  readonly progress: unknown;
+  /**
+   * Reports that the step is alive and, optionally, its progress. Progress is stored about once a second, and when the
+   * attempt fails.
+   * @throws WorkflowError WORKFLOW_VALUE_INVALID if the progress cannot be stored or exceeds 64 KiB
+   */
+  readonly heartbeat: (progress?: unknown) => void;
+}
+
 export interface StepPolicy {
+  /** Times out an attempt of a local step that does not call `heartbeat` for this long. @default none */
+  readonly heartbeatTimeoutMs?: number | undefined;
   /** The retry policy. Omitted fields use their defaults. @default 10 attempts, 1 s to 10 min */
   readonly redelivery?: RedeliveryPolicyOptions | undefined;
   /**
@@ -238,7 +260,7 @@ export interface StepPolicy {
 }
 
 export interface Compensation<Done> extends StepPolicy {
-  readonly run: (done: Done, context: StepContext) => unknown;
+  readonly run: (done: Done, context: RunningStep) => unknown;
 }
 
 /** A compensation that a message handler runs. */
@@ -258,7 +280,7 @@ export interface StepOptions<Done> extends StepPolicy {
    * @default none
    */
   readonly compensate?:
-    | ((done: Done, context: StepContext) => unknown)
+    | ((done: Done, context: RunningStep) => unknown)
     | Compensation<Done>
     | RemoteCompensation<Done>
     | undefined;
@@ -335,7 +357,7 @@ export interface Flow {
    */
   step<R>(
     name: string,
-    run: (context: StepContext) => R,
+    run: (context: RunningStep) => R,
     options?: StepOptions<Exclude<Awaited<R>, Outcome>>,
   ): Promise<Exclude<Awaited<R>, Outcome>>;
   /**

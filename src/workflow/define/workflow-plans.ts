@@ -5,6 +5,8 @@ import { OptionChecker } from '../../core/base/options.js';
 import type { WorkflowClass, WorkflowDefinition, WorkflowMethod, WorkflowOptions } from './definition.js';
 import { WORKFLOW_OPTION_NAMES, isContract, optionsOf, isDefinition, isWorkflowName, recordOf } from './definition.js';
 import type { DeclaredWorkflow, PlannedWorkflow } from './planned-workflow.js';
+import { checkLimits } from './limit-options.js';
+import { checkTriggers } from './triggers.js';
 import type { ResolverShare } from '../../runtime/extension.js';
 
 /** A definition whose class is not instantiated yet. */
@@ -89,6 +91,8 @@ function checkDeclared({ name, options }: DeclaredWorkflow): OptionChecker {
     own.unknownOptions(options, WORKFLOW_OPTION_NAMES);
     own.required(options, { version: 'a positive integer', input: 'a Standard Schema (zod, valibot, arktype, ...)' });
     own.positiveInteger('version', options['version']);
+    checkLimits(options['limits'], own);
+    checkTriggers(options['triggers'], options['signals'], own);
     for (const field of ['input', 'result']) checkSchema(field, options[field], own);
     for (const field of ['signals', 'queries']) checkSchemas(field, options[field], own);
     checkUpdates(options['updates'], own);

@@ -6,7 +6,7 @@ import type { RedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
 import type { Redact } from '../../core/outcome/redaction.js';
 import type { Topic } from '../../core/message/topic.js';
 import type { CommandKind, JournalError } from '../../core/records/workflow-journal.js';
-import type { Compensation, StepContext } from '../define/definition.js';
+import type { Compensation, RunningStep } from '../define/definition.js';
 
 export interface RemoteWork {
   readonly topic: Topic<never>;
@@ -18,12 +18,13 @@ export interface RemoteWork {
 
 export interface PlannedPolicy {
   readonly policy: RedeliveryPolicy;
+  readonly heartbeatTimeoutMs?: number | undefined;
   readonly timeoutMs: number | undefined;
 }
 
 /** Has either `run` for a local step or `remote` for a step that a handler runs. */
 export interface StepWork extends PlannedPolicy {
-  readonly run?: ((context: StepContext) => unknown) | undefined;
+  readonly run?: ((context: RunningStep) => unknown) | undefined;
   readonly remote?: RemoteWork | undefined;
   readonly rerunsOnCancel?: boolean | undefined;
   readonly compensate: PlannedCompensation | undefined;

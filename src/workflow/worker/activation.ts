@@ -33,6 +33,9 @@ import {
   wakeMsOf,
 } from './new-commands.js';
 import type { AttemptEnd, StepFacts } from '../replay/step-end.js';
+import { Admission } from './admission.js';
+import type { PlannedWorkflow } from '../define/planned-workflow.js';
+import { StepHeartbeats } from './step-heartbeats.js';
 import { StepRun } from './step-run.js';
 import { TimeoutBarrier } from './timeout-barrier.js';
 import { nextAttemptMs, remoteAttempt } from './remote-steps.js';
@@ -62,6 +65,8 @@ export class Activation {
   readonly #batch = new PendingWrite();
   readonly #running = new Map<Command, StepRun>();
   readonly #ended: { readonly run: StepRun; readonly end: AttemptEnd }[] = [];
+  readonly #heartbeats = new StepHeartbeats();
+  #admission: Admission | undefined;
   #execution!: Execution;
   #inbox!: Inbox;
   #draining = false;
@@ -147,8 +152,12 @@ export class Activation {
     const { record, journal } = acquired;
     this.#inbox = new Inbox(acquired.inbox);
     const workflow = this.#parts.workflowFor(record);
+    this.#heartbeats.restore(record.waits);
+    this.#admission = Admission.of(acquired, workflow, this.#lease, this.#parts);
     if (this.#inbox.has('terminate')) return this.#terminate();
     if (workflow === undefined) return this.#postpone(record.version);
+    const queued = this.#admission && kept === undefined && (await this.#awaitPermits(workflow, journal));
+    if (queued) return queued.wakeMs;
     this.#execution = kept ?? new Execution(workflow, record, this.#parts);
     if (kept === undefined) {
       await this.#execution.replay(journal.length === 0 ? this.#firstEntries() : journal);
@@ -158,6 +167,26 @@ export class Activation {
       if (carried) await this.#consume(carried);
     }
     return this.#runUntilIdle();
+  }
+
+  /** @returns undefined if the workflow may run. A cancelled workflow needs no permit to compensate. */
+  async #awaitPermits(
+    workflow: PlannedWorkflow,
+    journal: readonly JournalEntry[],
+  ): Promise<{ readonly wakeMs: number | undefined } | undefined> {
+    if (journal.some(({ kind }) => kind === 'cancelled')) return undefined;
+    for (;;) {
+      const wait = await this.#admission?.request(workflow, this.#inbox.events);
+      if (wait === undefined) return undefined;
+      if (this.#inbox.has('cancel'))
+        return journal.length > 0 ? undefined : { wakeMs: await this.#terminate('cancelled') };
+      if (wait instanceof Error) return { wakeMs: await this.#block(wait) };
+      const waits = [wait, ...this.#heartbeats.waits];
+      const { released } = await this.#write({ status: 'running', waits }, { seen: this.#inbox.seen });
+      if (released) return { wakeMs: undefined };
+      await this.#fetch();
+      if (this.#inbox.has('terminate')) return { wakeMs: await this.#terminate() };
+    }
   }
 
   /** A cancellation that arrived as the previous run ended must take effect before this run does anything. */
@@ -295,13 +324,12 @@ export class Activation {
     return asked.settled;
   }
 
-  #add(entry: JournalEntry): void {
+  #add(entry: JournalEntry, isExecuted = true): void {
     const command = 'at' in entry ? this.#execution.commands[entry.at] : undefined;
     this.#reporter.note(entry, command);
     if (command?.step !== undefined && !('keptMs' in entry)) this.#log.stepEnded(command, entry);
-    // A workflow can be terminated without an execution.
-    const isTermination = entry.kind === 'ended' && entry.status === 'terminated';
-    this.#batch.entries.push(...(isTermination ? [] : this.#execution.markersBefore(entry)), entry);
+    const markers = isExecuted ? this.#execution.markersBefore(entry) : [];
+    this.#batch.entries.push(...(this.#admission?.marked(markers) ?? markers), entry);
   }
 
   async #startSteps(which: (command: Command) => boolean): Promise<void> {
@@ -343,7 +371,15 @@ export class Activation {
     this.#running.set(command, run);
     const own = command.step?.run ?? (() => undefined);
     const key = idempotencyKeyOf(this.#execution, command.at);
-    run.start(this.#reporter.observed(command, this.#parts.workFor(record, command) ?? own), key);
+    run.start(
+      this.#reporter.observed(command, this.#parts.workFor(record, command) ?? own),
+      key,
+      this.#heartbeats,
+      () => {
+        this.#reporter.heartbeat(command);
+        this.wake();
+      },
+    );
   }
 
   async #release(): Promise<{ readonly wakeMs: number | undefined } | undefined> {
@@ -362,7 +398,11 @@ export class Activation {
 
   #block(problem: Error): Promise<number | undefined> {
     this.#log.blocked(problem);
-    const change = { status: 'blocked', waits: [], error: journalError(problem, this.#parts.redact) } as const;
+    const change = {
+      status: 'blocked',
+      waits: this.#heartbeats.waits,
+      error: journalError(problem, this.#parts.redact),
+    } as const;
     return this.#park(change, this.#parts.clock.now() + BLOCKED_MS);
   }
 
@@ -397,11 +437,13 @@ export class Activation {
     return this.#park({ status: 'running', waits: this.#waits([], [command, ...others]) }, nextMs);
   }
 
-  #terminate(): Promise<number | undefined> {
-    const status = 'terminated';
-    const error = { name: 'WorkflowError', code: 'WORKFLOW_TERMINATED', message: 'the workflow was terminated' };
+  /** Ends the workflow without running its code. */
+  #terminate(status: 'terminated' | 'cancelled' = 'terminated'): Promise<number | undefined> {
+    const code = status === 'terminated' ? 'WORKFLOW_TERMINATED' : 'WORKFLOW_CANCELLED';
+    const error = { name: 'WorkflowError', code, message: `the workflow was ${status}` };
     const entry: JournalEntry = { kind: 'ended', atMs: this.#parts.clock.now(), status, error };
-    return this.#end({ status, error }, [entry], this.#rows.forParent(this.#lease.record, { error }));
+    this.#add(entry, false);
+    return this.#end({ status, error }, [], this.#rows.forParent(this.#lease.record, { error }));
   }
 
   async #end(
@@ -414,8 +456,10 @@ export class Activation {
     const isContinued = change.status === 'continued';
     if (isContinued) await this.#carryAnswers();
     const wakeMs = isContinued ? this.#parts.clock.now() : undefined;
+    if (!isContinued && this.#admission !== undefined) await this.#admission.ending();
     // Unseen events stay in the inbox for the next run, which starts immediately.
     await this.#write(change, { seen: Number.MAX_SAFE_INTEGER, wakeMs });
+    if (!isContinued) this.#admission?.ended();
     if (!isContinued) this.#parts.onEnded(this.key);
     return wakeMs;
   }
@@ -449,7 +493,8 @@ export class Activation {
 
   /** Waits for a wake-up or the next due time. */
   async #waitForWork(): Promise<void> {
-    if (!this.#batch.isEmpty) await this.#write({ status: 'running', waits: this.#waits() });
+    if (!this.#batch.isEmpty || this.#heartbeats.needsWrite)
+      await this.#write({ status: 'running', waits: this.#waits() });
     // Work that cannot start now must not set the timer, or this loop would spin.
     const mayStart = (command: Command): boolean => !this.#draining && !this.#running.has(command);
     const wakeMs = this.#execution.isOver ? undefined : wakeMsOf(this.#execution, this.#barrier.heldUntilMs, mayStart);
@@ -465,7 +510,8 @@ export class Activation {
 
   /** @param starting steps that start as soon as this write completes */
   #waits(starting: readonly Command[] = [], open = this.#execution.open): readonly WorkflowWait[] {
-    return waitsOf(open, (command) => this.#running.has(command) || starting.includes(command));
+    const waits = waitsOf(open, (command) => this.#running.has(command) || starting.includes(command));
+    return this.#heartbeats.addTo(waits, open);
   }
 
   #abortSteps(reason: Error): void {

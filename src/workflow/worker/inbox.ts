@@ -33,6 +33,10 @@ export class Inbox {
     return this.#seen;
   }
 
+  get events(): readonly InboxEvent[] {
+    return this.#events;
+  }
+
   has(kind: InboxEvent['kind']): boolean {
     return this.#events.some((event) => event.kind === kind);
   }
