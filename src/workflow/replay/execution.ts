@@ -226,8 +226,8 @@ export class Execution {
     const hasLost = ({ isWait, promise }: Command): boolean => isWait && this.promises.hasLostRace(promise);
     const waits = open.filter(({ work, name: own }) => work.command === 'signal' && !work.condition && own === name);
     if (waits.length === 0) return undefined;
-    // If only losers are left, the method depends on a side effect of one of them.
-    // Runs that started in format 1 may always depend on one, because their losers received signals.
+    // If every open wait has lost a race, the method can continue only through a callback of such a wait.
+    // Runs that started in format 1 always deliver signals to losing waits, as they did when they were recorded.
     return (
       waits.find((wait) => !hasLost(wait)) ?? (this.#format.initial === 1 || open.every(hasLost) ? waits[0] : undefined)
     );

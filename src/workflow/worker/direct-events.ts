@@ -97,7 +97,7 @@ export class DirectEvents {
     try {
       return await this.store(name, event, context);
     } catch (error) {
-      // The event handler retries and dead-letters an event that only fails by itself.
+      // If the store rejects only this event, publish it, so that the event handler retries and dead-letters it.
       if (await isStoreDown(error, this.#parts)) throw error;
       return false;
     }
