@@ -3,7 +3,7 @@ import type { DueWorkflow, WorkflowStore } from '../../ports/workflow-store.js';
 import { LIMITER_PREFIX } from '../../workflow/limits/limit-protocol.js';
 import type { LimiterState } from '../../workflow/limits/limiter-state.js';
 
-/** Ignores schedules and idle limiters, which become due forever. */
+/** Ignores schedules and idle limiters, which always have another wake time. */
 export async function nextDue(
   store: WorkflowStore,
   workflows: readonly string[],
