@@ -10,11 +10,14 @@ import type { Command } from './replay/command.js';
 import { eventHandler } from './worker/event-handler.js';
 import type { MethodWatch } from './define/determinism.js';
 import { methodWatch } from './define/determinism.js';
-import type { StepContext } from './define/definition.js';
+import type { RunningStep } from './define/definition.js';
 import { ExecutionCache } from './worker/execution-cache.js';
 import type { OutgoingRowsOptions } from './worker/outgoing-rows.js';
 import type { BoundWorkflows } from './define/workflow-plans.js';
 import type { PlannedWorkflow } from './define/planned-workflow.js';
+import { controllerFor, controllerVersions } from './controllers/controllers.js';
+import { triggerHandlers } from './worker/trigger-handlers.js';
+import { TriggerLag } from './worker/trigger-lag.js';
 import { ProgressFeed } from './worker/progress-feed.js';
 import { EndWatchers } from './end-watchers.js';
 import { WAKE_ONLY } from './events/marker-event.js';
@@ -63,11 +66,13 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
   readonly #counts: WorkflowCounts;
   /** Unregistered child workflow names that were already logged. */
   readonly #unregisteredChildren = new Set<string>();
+  /** For the workflow types that topics signal. */
+  readonly #lags = new Map<string, TriggerLag>();
   #releaseGlobals: (() => void) | undefined;
 
   constructor(options: ResolvedWorkflowsOptions, bound: BoundWorkflows, context: ExtensionContext) {
     const { clock, logger, environment, callTimeoutMs, transport } = context.options;
-    const { leaseMs, scanIntervalMs, concurrency, retentionMs } = options;
+    const { leaseMs, scanIntervalMs } = options;
     if (transport.isVolatile === true && options.store.name !== 'memory')
       logger.warn(
         'the workflow store is durable, but the broker is in memory: a restart loses published messages and remote step requests; use embedded({ store: sqliteStore({ dir }) })',
@@ -86,7 +91,10 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     this.heartbeatMs = Math.min(leaseMs / BEATS_PER_LEASE, scanIntervalMs);
     this.owner = `${environment.host}:${environment.processId}-${this.newSeed()}`;
     this.names = [...new Set(bound.workflows.map(({ name }) => name))];
-    this.registered = bound.workflows.map(({ name, options: { version } }) => ({ name, version }));
+    this.registered = [
+      ...bound.workflows.map(({ name, options: { version } }) => ({ name, version })),
+      ...controllerVersions(this.names),
+    ];
     this.changes = options.store.changes;
     this.ends = new EndWatchers(this.changes);
     this.directEvents = new DirectEvents(this, context.publishers);
@@ -114,14 +122,32 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
       telemetry: this.telemetry,
       names,
     });
+    this.#activations = this.#createActivations();
+    this.handlers = names.flatMap((name) => this.#handlersOf(name));
+  }
+
+  #createActivations(): Activations {
+    const { scanIntervalMs, concurrency, retentionMs } = this.#options;
     const stranded = new StrandedWorkflows(this, (key, terminates) => this.wake(key, terminates));
     const onScan = (): void => {
       void stranded.check();
       this.#relay.wake();
       this.#counts.look();
     };
-    this.#activations = new Activations({ parts: this, concurrency, scanIntervalMs, retentionMs, onScan });
-    this.handlers = names.map((name) => eventHandler(name, this));
+    return new Activations({
+      parts: this,
+      concurrency,
+      scanIntervalMs,
+      retentionMs,
+      onScan,
+      controllerFor: (key) => controllerFor(key, this),
+    });
+  }
+
+  #handlersOf(name: string): RuntimeExtension['handlers'] {
+    if (this.newest(name)?.options.triggers?.some(({ kind }) => kind === 'signal') === true)
+      this.#lags.set(name, new TriggerLag(this.clock));
+    return [eventHandler(name, this), ...triggerHandlers(name, this, this.#lags.get(name))];
   }
 
   get storeName(): string {
@@ -146,6 +172,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
       store: this.#options.store.name,
       leaseMs: this.leaseMs,
     });
+    for (const lag of this.#lags.values()) lag.start();
     this.#activations.start();
   }
 
@@ -180,6 +207,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     this.feed.close();
     this.#counts.close();
     this.#releaseGlobals?.();
+    for (const lag of this.#lags.values()) lag.close();
     this.#markers.close();
     this.ends.close();
   }
@@ -223,7 +251,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     return `${part()}${part()}`;
   }
 
-  workFor(workflow: WorkflowKey, command: Command): ((context: StepContext) => unknown) | undefined {
+  workFor(workflow: WorkflowKey, command: Command): ((context: RunningStep) => unknown) | undefined {
     return this.#options.stubs(workflow, command);
   }
 
@@ -259,7 +287,9 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
   }
 
   sendMarker(key: WorkflowKey, sentMs: number): void {
-    void this.#markers.send(key, sentMs);
+    const lag = this.#lags.get(key.name);
+    if (lag === undefined) void this.#markers.send(key, sentMs);
+    else lag.report(sentMs, (readUpToMs) => void this.#markers.send(key, readUpToMs));
   }
 }
 
