@@ -1,17 +1,27 @@
-// Runs one step attempt with an abort signal and a timeout, and reports its end once.
+// Runs one step attempt with an abort signal, timeouts and heartbeats, and reports its end once.
 import { durationText } from '../../core/base/duration-text.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Command } from '../replay/command.js';
 import { commandText } from '../replay/command.js';
-import type { StepContext } from '../define/definition.js';
+import type { RunningStep } from '../define/definition.js';
+import { plainValue, revivedValue } from '../define/plain-value.js';
+import type { StepHeartbeats } from './step-heartbeats.js';
 import type { AttemptEnd } from '../replay/step-end.js';
 import { WorkflowError, workflowCancelled } from '../define/workflow-errors.js';
+
+/** The minimum time between two writes for the heartbeats of one attempt. */
+const HEARTBEAT_WRITE_MS = 1_000;
+/** Progress is part of every write while the step is open. */
+const MAX_PROGRESS_LENGTH = 64 * 1024;
 
 export class StepRun {
   readonly command: Command;
   readonly #controller = new AbortController();
   readonly #clock: Clock;
   #timer: Timer | undefined;
+  #silenceTimer: Timer | undefined;
+  #writeTimer: Timer | undefined;
+  #writtenMs = -Infinity;
   #timedOut: Error | undefined;
   #end: ((end: AttemptEnd) => void) | undefined;
 
@@ -22,15 +32,33 @@ export class StepRun {
     this.#end = (end) => {
       this.#end = undefined;
       this.#timer?.cancel();
+      this.#silenceTimer?.cancel();
+      this.#writeTimer?.cancel();
       onEnd(this, end);
     };
   }
 
-  /** @param run the step function or its test stub */
-  start(run: (context: StepContext) => unknown, idempotencyKey: string): void {
-    const context = { idempotencyKey, attempt: this.command.attempts, signal: this.#controller.signal };
+  /**
+   * @param run the step function or its test stub
+   * @param onHeartbeat called when a heartbeat should be written
+   */
+  start(
+    run: (context: RunningStep) => unknown,
+    idempotencyKey: string,
+    heartbeats: StepHeartbeats,
+    onHeartbeat: () => void,
+  ): void {
+    const context: RunningStep = {
+      idempotencyKey,
+      attempt: this.command.attempts,
+      signal: this.#controller.signal,
+      progress: revivedValue(heartbeats.get(this.command)?.progress),
+      heartbeat: (progress) => this.#heartbeat(progress, heartbeats, onHeartbeat),
+    };
+    this.#expectHeartbeat();
     const timeoutMs = this.command.step?.timeoutMs;
-    if (timeoutMs !== undefined) this.#timer = this.#clock.setTimer(timeoutMs, () => this.#timeOut(timeoutMs));
+    if (timeoutMs !== undefined)
+      this.#timer = this.#clock.setTimer(timeoutMs, () => this.#timeOut(timeoutMs, 'timed out after'));
     // The cancelled attempt was lost in a crash. Run the step again, so that it can still report a result.
     if (this.command.isCancelled) this.abort(workflowCancelled());
     void this.#await(run, context);
@@ -40,7 +68,7 @@ export class StepRun {
     this.#controller.abort(reason);
   }
 
-  async #await(run: (context: StepContext) => unknown, context: StepContext): Promise<void> {
+  async #await(run: (context: RunningStep) => unknown, context: RunningStep): Promise<void> {
     let end: AttemptEnd;
     try {
       const value = await run(context);
@@ -54,13 +82,45 @@ export class StepRun {
     this.#end?.(this.#timedOut === undefined ? end : { kind: 'timed-out', error: this.#timedOut, late });
   }
 
-  #timeOut(timeoutMs: number): void {
+  #heartbeat(given: unknown, heartbeats: StepHeartbeats, onHeartbeat: () => void): void {
+    // An abandoned attempt must not overwrite the progress of its successor.
+    if (this.#end === undefined) return;
+    const { command } = this;
+    const atMs = this.#clock.now();
+    const progress = given === undefined ? heartbeats.get(command)?.progress : storedProgress(given, command);
+    heartbeats.set(command, { at: command.at, atMs, progress });
+    this.#expectHeartbeat();
+    this.#writeTimer ??= this.#clock.setTimer(Math.max(0, this.#writtenMs + HEARTBEAT_WRITE_MS - atMs), () => {
+      this.#writeTimer = undefined;
+      this.#writtenMs = this.#clock.now();
+      heartbeats.needsWrite = true;
+      onHeartbeat();
+    });
+  }
+
+  #expectHeartbeat(): void {
+    const timeoutMs = this.command.step?.heartbeatTimeoutMs;
+    if (timeoutMs === undefined || this.#timedOut !== undefined) return;
+    this.#silenceTimer?.cancel();
+    this.#silenceTimer = this.#clock.setTimer(timeoutMs, () => this.#timeOut(timeoutMs, 'sent no heartbeat for'));
+  }
+
+  #timeOut(timeoutMs: number, what: string): void {
+    this.#timer?.cancel();
+    this.#silenceTimer?.cancel();
     const { name } = this.command;
-    const message = `${commandText(this.command)} timed out after ${durationText(timeoutMs)}`;
+    const message = `${commandText(this.command)} ${what} ${durationText(timeoutMs)}`;
     this.#timedOut = new WorkflowError('WORKFLOW_STEP_TIMED_OUT', message, { step: name });
     this.#controller.abort(this.#timedOut);
     const end: AttemptEnd = { kind: 'timed-out', error: this.#timedOut };
     // Abandon the attempt if it is still running after a second timeout.
     this.#timer = this.#clock.setTimer(timeoutMs, () => this.#end?.(end));
   }
+}
+
+function storedProgress(given: unknown, command: Command): unknown {
+  const what = `the progress of ${commandText(command)}`;
+  const progress = plainValue(given, what);
+  if (JSON.stringify(progress).length <= MAX_PROGRESS_LENGTH) return progress;
+  throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} is larger than 64 KiB; report a position, not the data`);
 }
