@@ -3,7 +3,11 @@
 import type { CountedBase } from './generator.js';
 import { programOf, seedsOfAllCuts } from './generator.js';
 import { countedBases, explained, runCrash } from './workflow-crash.js';
+import { runCoordination } from './coordination.js';
 import type { Campaign } from '../campaign.js';
+
+/** Every so many seeds also run schedules, triggers, limits and heartbeats. */
+const COORDINATION_EVERY = 10;
 
 let bases: Promise<readonly CountedBase[]> | undefined;
 let allCuts = 0;
@@ -23,7 +27,8 @@ export const workflowCrashesCampaign: Campaign = {
     seen.workflows += run.seen.workflows.length;
     seen.processes += run.seen.processes;
     seen.effects += run.seen.effects.length;
-    return explained(program, run.violations);
+    const coordination = seed % COORDINATION_EVERY === 0 ? await runCoordination(seed) : [];
+    return [...(await explained(program, run.violations)), ...coordination];
   },
   summary: () =>
     `${seen.workflows} workflows, ${seen.effects} effects, ${seen.processes} processes; seeds 1 to ${allCuts} cover every fault at every call`,

@@ -1,0 +1,112 @@
+// Limits on concurrency and rate, in virtual time.
+import { minutes, seconds } from 'pulsework';
+import type { WorkflowTest } from 'pulsework/testing';
+import { testWorkflow } from 'pulsework/testing';
+import type { WorkflowLimits } from 'pulsework/workflow';
+import { defineWorkflow, workflowTimeline } from 'pulsework/workflow';
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+
+const key = (id: string): string => id.slice(0, 1);
+
+/** Takes ten seconds in each run, or waits for a signal. */
+const job = (limits: WorkflowLimits<string> | undefined, { runs = 1, waits = false } = {}) =>
+  defineWorkflow({
+    name: 'job',
+    version: 1,
+    input: z.string(),
+    limits,
+    async run(flow, input) {
+      await flow.step('begin', () => undefined);
+      await (waits ? flow.signal('go') : flow.sleep('work', seconds(10)));
+      if (flow.run < runs) await flow.continueAsNew(`other ${input}`);
+    },
+  });
+
+async function startAll(test: WorkflowTest, ids: string): Promise<void> {
+  for (const id of ids.split(' ')) await test.start('job', { id, input: id });
+}
+
+const begun = (test: WorkflowTest): string => test.runs.map(({ id }) => id).join(' ');
+
+it.each<[WorkflowLimits<string>, number[]]>([
+  [{ concurrency: 2 }, [0, 0, 10, 10, 20]],
+  [{ rate: { limit: 2, perMs: seconds(3) } }, [0, 0, 3, 3, 6]],
+  [{ concurrency: 1, rate: { limit: 2, perMs: seconds(25) } }, [0, 10, 25, 35, 50]],
+  [{ perKey: { key, concurrency: 1 } }, [0, 10, 20, 0, 10]],
+  [{ concurrency: 2, perKey: { key, concurrency: 1 } }, [0, 10, 20, 0, 10]],
+  // The rate of key "b" counts from when b1 began, not from when it passed the limit of its key.
+  [{ concurrency: 1, perKey: { key, rate: { limit: 1, perMs: seconds(30) } } }, [0, 30, 60, 10, 40]],
+])('with %j, workflows begin after %j seconds', async (limits, expected) => {
+  await using test = await testWorkflow(job(limits));
+  await startAll(test, 'a1 a2 a3 b1 b2');
+  await test.result('job', 'a3');
+  await test.result('job', 'b2');
+  const records = await test.workflows.list();
+  expect(records.map(({ createdMs, endedMs = 0 }) => (endedMs - createdMs) / 1_000 - 10)).toEqual(expected);
+});
+
+it('keeps the order of a long queue across a crash', async () => {
+  await using test = await testWorkflow(job({ concurrency: 1 }));
+  const ids = Array.from({ length: 230 }, (_, i) => i).join(' ');
+  await startAll(test, ids);
+  test.kill();
+  await test.restart();
+  await test.advanceBy(minutes(40));
+  expect(begun(test)).toBe(ids);
+});
+
+it('keeps a permit across continueAsNew, and shows the wait in the timeline', async () => {
+  await using test = await testWorkflow(job({ perKey: { key, concurrency: 1 } }, { runs: 2 }));
+  await startAll(test, 'a1 a2');
+  expect(workflowTimeline(await test.history('job', 'a2'))).toContain('waits for the limit of key "a"');
+  await test.advanceBy(seconds(20));
+  expect(begun(test)).toBe('a1 a1 a2');
+  expect(workflowTimeline(await test.history('job', 'a2'))).toMatch(/admitted +after waiting 20 ?s/);
+});
+
+it.each([
+  ['cancel', 'cancelled'],
+  ['terminate', 'terminated'],
+] as const)('%s frees a place in the queue or a permit, and a retry queues again', async (end, status) => {
+  await using test = await testWorkflow(job({ concurrency: 1, perKey: { key, concurrency: 2 } }));
+  await startAll(test, 'a1 a2 a3');
+  for (const id of ['a2', 'a1']) {
+    await test.workflows[end]('job', id);
+    await test.settled();
+    expect(await test.describe('job', id)).toMatchObject({ status });
+  }
+  await test.workflows.retry('job', 'a2');
+  await test.advanceBy(seconds(9));
+  expect(begun(test)).toBe('a1 a3');
+  await test.advanceBy(seconds(1));
+  expect(begun(test)).toBe('a1 a3 a2');
+});
+
+it.each([[{ concurrency: 3 }], [undefined]])('releases the queue after a deploy with the limits %j', async (limits) => {
+  await using test = await testWorkflow(job({ concurrency: 1 }, { waits: true }));
+  await startAll(test, 'a b c');
+  await test.restart(job(limits, { waits: true }));
+  await test.advanceBy(minutes(10));
+  expect(begun(test)).toBe('a b c');
+});
+
+it('lets the test kit report a workflow that is queued behind a missing signal', async () => {
+  await using test = await testWorkflow(job({ concurrency: 1 }, { waits: true }));
+  await startAll(test, 'a b');
+  await expect(test.result('job', 'b')).rejects.toThrow('the limit of the workflow type');
+});
+
+it('blocks a workflow without a key until the function is corrected', async () => {
+  await using test = await testWorkflow(job({ perKey: { key: () => undefined as never, concurrency: 1 } }));
+  await startAll(test, 'a');
+  expect((await test.describe('job', 'a'))?.error?.message).toContain('"limits.perKey.key" must return a string');
+  await test.restart(job({ perKey: { key, concurrency: 1 } }));
+  expect(await test.describe('job', 'a')).toMatchObject({ status: 'completed' });
+});
+
+it('rejects invalid limits at startup', async () => {
+  await expect(testWorkflow(job({ concurrency: 0, rate: { limit: 1e6, perMs: 1 }, perKey: { key } }))).rejects.toThrow(
+    /limits.concurrency.*at most 10000.*needs "concurrency" or "rate"/s,
+  );
+});

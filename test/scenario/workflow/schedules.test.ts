@@ -1,0 +1,124 @@
+// Schedules in virtual time.
+import { days, hours, minutes, seconds } from 'pulsework';
+import type { WorkflowTest } from 'pulsework/testing';
+import { testWorkflow } from 'pulsework/testing';
+import { defineWorkflow, scheduledTime, workflowTimeline } from 'pulsework/workflow';
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+
+const report = defineWorkflow({
+  name: 'report',
+  version: 1,
+  input: z.number(),
+  run: (flow, takesMs) => flow.sleep('work', takesMs),
+});
+const HOURLY = { everyMs: hours(1), input: 0 };
+
+async function startAt(time = '2030-01-01T00:00Z'): Promise<WorkflowTest> {
+  const test = await testWorkflow(report);
+  test.kill();
+  await test.clock.advanceBy(Date.parse(time) - minutes(5) - test.clock.now());
+  await test.restart();
+  await test.advanceBy(Date.parse(time) - test.clock.now());
+  return test;
+}
+
+const clockTime = (time: Date | number | undefined): string => new Date(time ?? NaN).toISOString().slice(11, 16);
+const ticks = async (test: WorkflowTest): Promise<string> =>
+  (await test.workflows.list()).map((record) => clockTime(scheduledTime(record))).join(' ');
+
+it.each([
+  ['a skipped time', '30 2 * * *', 'Europe/Berlin', '2030-03-30T00:00Z', days(3), '01:30 01:00 00:30'],
+  ['a repeated time', '30 2 * * *', 'Europe/Berlin', '2030-10-26T00:00Z', days(3), '00:30 00:30 01:30'],
+  ['each hour in spring', '0 * * * *', 'America/New_York', '2030-03-10T05:30Z', hours(3), '06:00 07:00 08:00'],
+  ['each hour in autumn', '0 * * * *', 'America/New_York', '2030-11-03T04:30Z', hours(3), '05:00 06:00 07:00'],
+  ['a half-hour change', '45 1 * * *', 'Australia/Lord_Howe', '2030-04-05T00:00Z', days(3), '14:45 14:45 15:15'],
+])('starts one workflow for %s of a daylight saving change', async (...[, cron, timeZone, from, forMs, expected]) => {
+  await using test = await startAt(from);
+  await test.workflows.schedules.set(report, 's', { cron, timeZone, input: 0 });
+  await test.advanceBy(forMs);
+  expect(await ticks(test)).toBe(expected);
+  for (const record of await test.workflows.list()) expect(record.createdMs).toBe(scheduledTime(record)?.getTime());
+});
+
+it.each([
+  ['allow', '01:00 completed, 02:00 running, 03:00 running'],
+  ['skip', '01:00 completed, 03:00 running'],
+  ['queue', '01:00 completed, 02:00 running'],
+  ['replace', '01:00 cancelled, 02:00 cancelled, 03:00 running'],
+] as const)('applies the overlap policy "%s"', async (overlap, expected) => {
+  await using test = await startAt();
+  await test.workflows.schedules.set(report, 's', { ...HOURLY, input: minutes(90), overlap });
+  await test.advanceBy(minutes(190));
+  const records = await test.workflows.list();
+  expect(records.map((record) => `${clockTime(scheduledTime(record))} ${record.status}`).join(', ')).toBe(expected);
+});
+
+it.each([
+  ['all', '01:00 02:00 03:00 04:00'],
+  [undefined, '03:00 04:00'],
+  ['none', '04:00'],
+] as const)('applies the catch-up policy %s, although the schedule is set again', async (catchUp, expected) => {
+  await using test = await startAt();
+  await test.workflows.schedules.set(report, 's', { ...HOURLY, catchUp });
+  await test.settled();
+  test.isolateStore();
+  await test.advanceBy(minutes(200));
+  test.isolateStore()();
+  await test.workflows.schedules.set(report, 's', { ...HOURLY, catchUp });
+  await test.advanceBy(hours(1));
+  expect(await ticks(test)).toBe(expected);
+});
+
+it('catches up on more ticks than its queue holds', async () => {
+  await using test = await startAt();
+  await test.workflows.schedules.set(report, 's', { ...HOURLY, catchUp: 'all' });
+  test.kill();
+  await test.clock.advanceBy(hours(130));
+  await test.restart();
+  expect(await test.workflows.list({ limit: 1_000 })).toHaveLength(130);
+});
+
+it('pauses, triggers, resumes, changes, deletes and recreates a schedule', async () => {
+  await using test = await startAt();
+  const { schedules } = test.workflows;
+  await schedules.set(report, 's', HOURLY);
+  await schedules.pause(report, 's');
+  await schedules.set(report, 's', HOURLY);
+  expect(await schedules.list()).toMatchObject([{ workflow: 'report', id: 's', paused: true, nextMs: undefined }]);
+  await test.advanceBy(minutes(130));
+  const id = await schedules.trigger(report, 's');
+  await test.result(report, id);
+  expect(workflowTimeline(await test.history(report, id))).toContain('by schedule "s"');
+  await schedules.resume(report, 's');
+  await test.advanceBy(hours(1));
+  await schedules.set(report, 's', { cron: '20 * * * *', input: 0 });
+  await test.advanceBy(hours(1));
+  expect([await schedules.delete(report, 's'), await schedules.delete(report, 's')]).toEqual([true, false]);
+  await test.advanceBy(hours(2));
+  expect(await schedules.list()).toEqual([]);
+  await expect(schedules.pause(report, 's')).rejects.toMatchObject({ code: 'WORKFLOW_NOT_FOUND' });
+  await schedules.set(report, 's', HOURLY);
+  await test.advanceBy(hours(1));
+  expect(await ticks(test)).toBe('02:10 03:00 03:20 07:00');
+});
+
+it('reports an input that a new version rejects', async () => {
+  await using test = await startAt();
+  await test.workflows.schedules.set(report, 's', HOURLY);
+  await test.restart(defineWorkflow({ name: 'report', version: 2, input: z.string(), run: async () => undefined }));
+  await test.advanceBy(hours(1));
+  expect((await test.workflows.schedules.describe(report, 's'))?.error).toContain('does not match the schema');
+});
+
+it.each([
+  [{}, 'either "cron" or "everyMs"'],
+  [{ cron: 'nightly' }, '"cron" is invalid'],
+  [{ cron: '0 0 30 2 *' }, 'no future time'],
+  [{ cron: '@daily', timeZone: 'Berlin' }, 'IANA time zone'],
+  [{ everyMs: 5 }, '"everyMs"'],
+  [{ everyMs: seconds(5), input: 'text' as never }, 'does not match the schema'],
+])('rejects %j', async (options, message) => {
+  await using test = await testWorkflow(report);
+  await expect(test.workflows.schedules.set(report, 's', { input: 0, ...options })).rejects.toThrow(message);
+});

@@ -1,0 +1,93 @@
+// Starting and signalling workflows from topics, in virtual time.
+import { hours, minutes, topic } from 'pulsework';
+import type { WorkflowTest } from 'pulsework/testing';
+import { testWorkflow } from 'pulsework/testing';
+import { defineWorkflow, signalOn, startOn, workflowTimeline } from 'pulsework/workflow';
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+
+const items = topic('items', { payload: z.object({ user: z.string().optional(), item: z.string() }) });
+const cart = defineWorkflow({
+  name: 'cart',
+  version: 1,
+  input: z.object({ user: z.string().optional() }),
+  signals: { added: z.string().max(5) },
+  triggers: [
+    startOn(items, { id: ({ payload }) => payload.user, attributes: ({ payload }) => ({ first: payload.item }) }),
+    signalOn(items, { signal: 'added', id: ({ payload }) => payload.user, payload: ({ payload }) => payload.item }),
+  ],
+  run: async (flow, { user }) => [user, await flow.signal('added'), await flow.signal('added')],
+});
+
+async function add(test: WorkflowTest, user: string | undefined, item: string, properties = {}): Promise<void> {
+  await test.broker.publish('items', { payload: Buffer.from(JSON.stringify({ user, item })), key: 'k', properties });
+  await test.settled();
+}
+
+it('starts a workflow once and signals it once for each message', async () => {
+  await using test = await testWorkflow(cart);
+  await add(test, 'ann', 'tea', { 'pulsework-message-id': 'm' });
+  await add(test, 'ann', 'tea', { 'pulsework-message-id': 'm' });
+  await add(test, undefined, 'none');
+  await add(test, 'ann', 'milk');
+  expect(await test.result(cart, 'ann')).toEqual(['ann', 'tea', 'milk']);
+  expect(await test.workflows.list()).toMatchObject([{ id: 'ann', attributes: { first: 'tea' } }]);
+  expect(workflowTimeline(await test.history(cart, 'ann'))).toContain(
+    'by a message on persistent://public/default/items',
+  );
+});
+
+it('dead-letters invalid messages, but none because of a store outage', async () => {
+  await using test = await testWorkflow(cart);
+  const restore = test.isolateStore();
+  await add(test, '', 'no id');
+  for (const item of ['tea', 'too long', 'milk']) await add(test, 'ann', item);
+  await test.advanceBy(hours(1));
+  restore();
+  await test.advanceBy(minutes(5));
+  expect(await test.result(cart, 'ann')).toEqual(['ann', 'tea', 'milk']);
+  expect(await test.published('items-pulsework-workflow-cart-DLQ')).toMatchObject([
+    { item: 'no id' },
+    { item: 'too long' },
+  ]);
+});
+
+it.each(['worker', 'store'])('a message beats a later timeout after an outage of the %s', async (what) => {
+  const wait = defineWorkflow({
+    name: 'wait',
+    version: 1,
+    input: z.null(),
+    triggers: [signalOn(items, { signal: 'added', id: ({ payload }) => payload.user })],
+    run: (flow) => flow.signal('added', { timeoutMs: minutes(1) }),
+  });
+  await using test = await testWorkflow(wait);
+  for (const id of ['ann', 'bob']) await test.start(wait, { id, input: null });
+  const restoreStore = test.isolateStore();
+  if (what === 'worker') test.kill();
+  for (let i = 0; i < 20; i++) await add(test, 'other', 'tea');
+  await add(test, 'ann', 'milk');
+  await test.advanceBy(minutes(5));
+  restoreStore();
+  if (what === 'worker') await test.restart();
+  expect(await test.result(wait, 'ann')).toMatchObject({ item: 'milk' });
+  expect(await test.result(wait, 'bob')).toBeUndefined();
+});
+
+it('rejects triggers that do not fit the workflow', async () => {
+  const wrong = defineWorkflow({
+    name: 'wrong',
+    version: 1,
+    input: z.number(),
+    signals: {},
+    triggers: [
+      // @ts-expect-error the payload is not a number
+      startOn(items, { id: () => '1' }),
+      startOn(items, { id: () => '2', input: ({ payload }) => payload.item.length }),
+      startOn('numbers', { id: ({ key }) => key }),
+      signalOn(items, { signal: 'added', id: () => '1' }),
+    ],
+    run: async () => undefined,
+  });
+  await expect(testWorkflow(wrong)).rejects.toThrow('declare it in "signals"');
+  expect(() => startOn(items, {} as never)).toThrow('"id"');
+});
