@@ -74,6 +74,10 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
     replayHistory: ['ReplayHistoryOptions'],
     workflowCrashes: ['CrashScenario', 'CrashOptions'],
   },
+  'workflow-schedules': {
+    'Schedule options': ['ScheduleOptions'],
+    'Trigger options': ['StartOnOptions', 'SignalOnOptions'],
+  },
   'wire-client': {
     'Publisher options': ['WirePublisherOptions'],
     Batching: ['BatchingOptions'],
