@@ -57,7 +57,7 @@ export interface SubscriptionSpec extends ConsumerOptions {
    */
   readonly deliverUnreadable?: boolean | undefined;
   /**
-   * False promises that no consumer of the subscription acknowledges in a transaction. Messages that the broker withholds
+   * Set to false if no consumer of the subscription acknowledges in a transaction. Messages that the broker withholds
    * from a batch then count as acknowledged, so that the batch can leave the backlog. A transport may ignore it.
    * @default true
    */

@@ -106,7 +106,7 @@ export class StalledDeliveries {
     return this.#lastPublished?.every(({ topic }) => topic !== name) === true;
   }
 
-  /** A rejected topic is forgotten with its last delivery. */
+  /** Forget a rejected topic once no delivery waits for it. */
   #assign(record: DeliveryRecord, rejected: RejectedTopic | undefined): void {
     const earlier = this.#rejectedByRecord.get(record);
     if (earlier === rejected) return;
