@@ -106,7 +106,7 @@ async function groups(cli: Cli, flags: SelectionFlags): Promise<void> {
         cell(reason),
       ]),
     );
-  if (ungrouped > 0) cli.out.note(`There are too many groups to show ${countText(ungrouped)}. Add a filter.`);
+  if (ungrouped > 0) cli.out.note(`Too many groups: ${countText(ungrouped)} not shown. Add a filter.`);
 }
 
 async function exportLetters(cli: Cli, ids: string[], flags: SelectionFlags & { output?: string }): Promise<void> {

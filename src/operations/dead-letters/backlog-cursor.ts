@@ -145,7 +145,7 @@ export class BacklogCursor {
     return entry;
   }
 
-  /** Only a broker that answers can be quiet. An unreachable one fails the scan. */
+  /** Silence may mean that the broker is unreachable, which must fail the scan instead of ending it. */
   async #checkQuiet(): Promise<void> {
     await retrying(() => this.subscription.backlogExtents(), this.#services);
     if (++this.#quietTicks < MAX_QUIET_TICKS) return;
