@@ -43,7 +43,7 @@ export class IdempotencyWorld {
   deliveryOf(id: string, handler = 'Billing.charge'): Delivery<Order> {
     const { signal } = this.aborts;
     const fields = { payload: { id }, originId: '1:2:-1', subscription: 'billing', handler, signal };
-    return fields as unknown as Delivery<Order>;
+    return { ...fields, properties: {} } as unknown as Delivery<Order>;
   }
 
   run(
