@@ -167,7 +167,8 @@ test('a plan made for a small table is replaced after the table grows', async ({
 });
 
 test('nothing is prepared behind PgBouncer in transaction mode', async ({ postgres, skip }) => {
-  skip(pgbouncerMissing() !== undefined);
+  const missing = pgbouncerMissing();
+  skip(missing !== undefined, missing);
   const connectionString = await startPgBouncer(postgres.url, 'pool_mode = transaction');
   const pool = postgres.newPool({ connectionString });
   const store = postgresWorkflowStore({ pool, schema: postgres.schema });

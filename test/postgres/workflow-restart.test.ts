@@ -8,10 +8,12 @@ import { NO_SCANS, define, gate } from '../support/workflow/fleet-tools.js';
 
 const IDS = ['a', 'b', 'c', 'd'];
 
-test.skipIf(postgresMissing() !== undefined)(
+test(
   'result() resolves on every worker after a server restart, and no step repeats',
   { timeout: 180_000 },
-  async ({ onTestFinished }) => {
+  async ({ onTestFinished, skip }) => {
+    const missing = postgresMissing();
+    skip(missing !== undefined, missing);
     const server = await PostgresServer.start();
     onTestFinished(() => server.stop());
     const place = new PostgresPlace(server.url);
