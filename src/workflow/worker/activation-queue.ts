@@ -3,7 +3,7 @@
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 
 const RESERVE_RATIO = 0.1;
-/** For shorter activations, a detour through the broker costs more than spreading them over workers gains. */
+/** Shorter activations are not worth the broker round trip that passes them to another worker. */
 const QUICK_MS = 1_000;
 /** The weight of the latest activation in `typicalMs`. */
 const SMOOTHING = 0.1;
