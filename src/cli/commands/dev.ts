@@ -1,5 +1,6 @@
 // `pulsework dev`: a local broker, and a worker process that restarts on change.
 import { once } from 'node:events';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Option } from 'commander';
 import type { Command } from 'commander';
@@ -57,6 +58,7 @@ async function startBroker(cli: Cli, { port, memory = false }: DevOptions): Prom
     import('../../sqlite.js'),
     import('../../dev-server/broker-server.js'),
   ]);
+  mkdirSync(join(cwd, DEV_FOLDER), { recursive: true });
   const transport = embedded(memory ? {} : { store: sqliteStore({ dir: join(cwd, DEV_FOLDER, 'broker') }) });
   cli.defer(() => transport.close());
   try {
