@@ -17,6 +17,8 @@ import { preparePostgres } from './workflow-places.js';
 const OTHER_BUILD = process.env['PULSEWORK_BENCH_OTHER_BUILD'];
 const BUSY = { inFlight: 64, durationMs: 1_500 };
 const SINGLE = { inFlight: 1, durationMs: 1_000 };
+/** Workers that share the load take longer to reach optimized code. */
+const SHARED_WARM_UP_ROUNDS = 8;
 const SHORT: Chain = { steps: 3, stepMs: 0 };
 const LONG: Chain = { steps: 20, stepMs: 0 };
 const SHORT_BUSY: Load = { chain: SHORT, ...BUSY };
@@ -44,11 +46,14 @@ export const chainBenchmarks: readonly Benchmark[] = [
       },
     ]),
   ),
-  benchmark('workflow/workers', [
-    variant('one worker', pulsework, SHORT_BUSY),
-    variant('two workers, callers on one', twoWorkers(0), SHORT_BUSY, 'one worker'),
-    variant('two workers, callers on both', twoWorkers(BUSY.inFlight / 2), SHORT_BUSY, 'one worker'),
-  ]),
+  benchmark(
+    'workflow/workers',
+    [
+      variant('one worker', pulsework, SHORT_BUSY),
+      variant('two workers, callers on one', twoWorkers(0), SHORT_BUSY, 'one worker'),
+      variant('two workers, callers on both', twoWorkers(BUSY.inFlight / 2), SHORT_BUSY, 'one worker'),
+    ].map((each) => ({ ...each, warmUpRounds: SHARED_WARM_UP_ROUNDS })),
+  ),
   benchmark('workflow/full-store', [
     variant('full store', withFullStore, SHORT_BUSY, 'empty store'),
     variant('empty store', pulsework, SHORT_BUSY),
