@@ -71,6 +71,10 @@ export class VirtualFleet {
 export function inVirtualTime(title: string, body: (fleet: VirtualFleet) => Promise<void>): void {
   onEveryStore(title, async ({ newStore }) => {
     const fleet = new VirtualFleet(newStore);
-    await body(fleet).finally(() => fleet.stopWorkers());
+    try {
+      await body(fleet);
+    } finally {
+      await fleet.stopWorkers();
+    }
   });
 }
