@@ -11,6 +11,7 @@ import { addInitCommand } from './commands/init.js';
 import { addPublishCommand } from './commands/publish.js';
 import { addRunCommand } from './commands/run.js';
 import { addTailCommand } from './commands/tail.js';
+import { addSchedulesCommand } from './commands/schedules.js';
 import { addWorkflowsCommand } from './commands/workflows.js';
 import { EXIT, EXIT_CODES_HELP, exitCodeOf } from './exit-codes.js';
 import type { ExitCode } from './exit-codes.js';
@@ -28,6 +29,7 @@ const COMMANDS: readonly AddCommand[] = [
   addDoctorCommand,
   addDeadLettersCommand,
   addWorkflowsCommand,
+  addSchedulesCommand,
 ];
 
 export function createProgram(cli: Cli, commands: readonly AddCommand[] = COMMANDS): Command {
