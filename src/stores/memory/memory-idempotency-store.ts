@@ -119,7 +119,7 @@ class InMemory implements MemoryIdempotencyStore {
     if (this.size >= this.#maxEntries && this.#recorded.size > 0) this.#forgetOldest();
     if (this.size < this.#maxEntries) return;
     for (const [key, { untilMs }] of this.#claims) if (untilMs <= nowMs) this.#claims.delete(key);
-    if (this.size >= this.#maxEntries) throw full(`all of its ${this.#maxEntries} keys ("maxEntries") are claimed`);
+    if (this.size >= this.#maxEntries) throw full(`running handlers hold all ${this.#maxEntries} keys ("maxEntries")`);
   }
 
   /** Stops at the first unexpired entry. Later entries with shorter TTLs may remain, which only costs memory. */
