@@ -19,16 +19,16 @@ export interface Setup {
 }
 
 /** Omits the settings of this project's own test run. */
-const env = {
+export const env = {
   ...Object.fromEntries(
     Object.entries(process.env).filter(
-      ([name]) => !/^(VITEST|PULSEWORK_|FORCE_COLOR|npm_config_local_prefix)/.test(name),
+      ([name]) => !/^(VITEST|PULSEWORK_|PULSAR_|FORCE_COLOR|npm_config_local_prefix)/.test(name),
     ),
   ),
   NO_COLOR: '1',
 };
 
-function run(cwd: string, command: string, ...args: string[]): Promise<string> {
+export function run(cwd: string, command: string, ...args: string[]): Promise<string> {
   return new Promise((resolve, reject) => {
     execFile(command, args, { cwd, env, timeout: TIMEOUT_MS }, (error, stdout) => {
       if (error === null) resolve(stdout.trim());
@@ -42,7 +42,7 @@ export class ConsumerLab {
 
   /** Installs each project from its lock file, and compiles it in both decorator modes. */
   async prepare(): Promise<void> {
-    const tarball = await this.#pack();
+    const tarball = await pack(this.#folder);
     for (const name of PROJECTS) {
       const project = join(this.#folder, name);
       for (const part of ['shared', name])
@@ -69,14 +69,14 @@ export class ConsumerLab {
   remove(): void {
     rmSync(this.#folder, { recursive: true, force: true });
   }
+}
 
-  /** Builds a copy, because other checks rebuild the checkout's dist at the same time. */
-  async #pack(): Promise<string> {
-    const copy = join(this.#folder, 'package');
-    for (const path of BUILD_INPUTS) cpSync(join(ROOT, path), join(copy, path), { recursive: true });
-    symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'));
-    // Otherwise npm builds twice.
-    await run(copy, 'npm', 'pkg', 'delete', 'scripts.prepare');
-    return join(copy, (await run(copy, 'npm', 'pack', '--silent', '--ignore-scripts=false')).split('\n').at(-1)!);
-  }
+/** Builds a copy, because other checks rebuild the checkout's dist at the same time. */
+export async function pack(folder: string): Promise<string> {
+  const copy = join(folder, 'package');
+  for (const path of BUILD_INPUTS) cpSync(join(ROOT, path), join(copy, path), { recursive: true });
+  symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'));
+  // Otherwise npm builds twice.
+  await run(copy, 'npm', 'pkg', 'delete', 'scripts.prepare');
+  return join(copy, (await run(copy, 'npm', 'pack', '--silent', '--ignore-scripts=false')).split('\n').at(-1)!);
 }
