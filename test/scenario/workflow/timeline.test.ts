@@ -133,6 +133,7 @@ it('the timeline has no line for the milliseconds between the asking for a step 
     createdMs: 0,
     runStartedMs: 0,
     endedMs: 900,
+    attributes: {},
     waits: [],
   };
   const asked = (at: number, atMs: number) => ({ kind: 'command', at, command: 'step', name: `s${at}`, atMs });
