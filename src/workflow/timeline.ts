@@ -58,7 +58,7 @@ function noteTexts(note: JournalNote, { id }: WorkflowRecord): readonly (readonl
     case 'origin':
       return [note.id === id ? ['retried', `after run ${note.run}`] : ['forked', `from ${JSON.stringify(note.id)}`]];
     case 'new-path':
-      return [['new path', 'later results of the earlier run no longer apply']];
+      return [['new path', 'some results of the earlier run no longer apply']];
     case 'attributes':
       return [['attributes', JSON.stringify(note.attributes)]];
     case 'update':

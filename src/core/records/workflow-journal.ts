@@ -56,6 +56,8 @@ export type JournalEntry =
       readonly format?: number | undefined;
       /** A fact that belongs to no command. Set only on a format marker. */
       readonly note?: JournalNote | undefined;
+      /** In a retry or fork, the `place` of the earlier command that this one repeats. */
+      readonly place?: number | undefined;
       /** For a compensation, the `at` of its step. */
       readonly undoes?: number | undefined;
       /** Set only on the first format marker, if the workflow had to pass its limits. */
@@ -125,7 +127,7 @@ export type JournalNote =
   | { readonly kind: 'answers'; readonly answers: readonly UpdateAnswer[]; readonly isCarried?: true | undefined }
   /** All search attributes, after a change. */
   | { readonly kind: 'attributes'; readonly attributes: Readonly<Record<string, string>> }
-  /** A retry or fork took another path than its origin, so later results are not kept. */
+  /** A retry or fork took another path than its origin, so the next results are skipped. */
   | { readonly kind: 'new-path' };
 
 export interface UpdateRequest {
@@ -146,7 +148,7 @@ export interface UpdateAnswer {
   readonly rejected?: true | undefined;
 }
 
-/** A command of an earlier run. `place` numbers the commands of the new run, except patches and compensations. */
+/** A command of an earlier run. `place` identifies it across retries. */
 export interface KeptCommand {
   readonly place: number;
   readonly command: CommandKind;
@@ -167,7 +169,11 @@ export interface RunOrigin {
   /** The first value of `flow.now()`. Absent if nothing is kept. */
   readonly startedMs?: number | undefined;
   /** In their original order, so that parallel branches receive their own results. */
-  readonly results: readonly (KeptResult | UpdateRequest)[];
+  readonly results: readonly ((KeptResult | UpdateRequest) & { readonly issues: readonly number[] })[];
+  /** The places of the commands before the first result. Each result likewise lists the commands that it caused. */
+  readonly issues: readonly number[];
+  /** Above every place in use. */
+  readonly nextPlace: number;
   /** The number of leading results that unchanged code is certain to request. */
   readonly certain: number;
   readonly published: readonly KeptCommand[];

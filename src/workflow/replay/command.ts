@@ -78,6 +78,8 @@ export class Command {
   startedMs: number | undefined;
   /** When the start of a child was last repeated. */
   resentMs: number | undefined;
+  /** In a retry or fork, identifies the earlier command that this one repeats. */
+  place: number | undefined;
   /** When a sleep ends, or a signal or remote step times out. */
   dueMs: number | undefined;
   /** Number of attempts started. */

@@ -7,14 +7,17 @@ import { commandText } from './command.js';
 
 export class KeptResults {
   readonly origin: RunOrigin;
-  /** By place. Stops growing once the run leaves the path of its origin. */
-  readonly #commands: Command[] = [];
+  /** By place. */
+  readonly #commands: Map<number, Command> = new Map();
+  /** The places of the commands that the latest result is expected to cause. The next one is last. */
+  #expected: number[];
   /** Undelivered results. The next one is last. */
   #pending: RunOrigin['results'][number][];
   #isOnPath = true;
 
   constructor(origin: RunOrigin) {
     this.origin = origin;
+    this.#expected = origin.issues.toReversed();
     this.#pending = origin.results.toReversed();
   }
 
@@ -30,7 +33,8 @@ export class KeptResults {
 
   issued(command: Command): void {
     command.isHeldBack = this.isActive;
-    if (this.#isOnPath && command.kind !== 'patched' && command.kind !== 'compensate') this.#commands.push(command);
+    if (command.kind !== 'patched' && command.kind !== 'compensate') command.place = this.#expected.pop();
+    if (command.place !== undefined) this.#commands.set(command.place, command);
   }
 
   wasPublished(command: Command): boolean {
@@ -39,8 +43,7 @@ export class KeptResults {
 
   /** Returns the id of the failed child that the next command repeats, if any. */
   failedChild(name: string): string | undefined {
-    if (!this.#isOnPath) return undefined;
-    return this.origin.children.find((kept) => kept.place === this.#commands.length && kept.name === name)?.id;
+    return this.origin.children.find((kept) => kept.place === this.#expected.at(-1) && kept.name === name)?.id;
   }
 
   /** Returns the next entry to record, or undefined while a step runs again. */
@@ -61,29 +64,24 @@ export class KeptResults {
 
   /** Call before the entry advances the method. */
   applied(entry: JournalEntry): void {
-    if (!this.isActive) return;
     const note = noteOf(entry);
-    if (note?.kind === 'update') this.#pending.pop();
-    else if (note?.kind === 'new-path') this.#leavePath();
-    else if (entry.kind === 'cancelled') {
-      this.#isOnPath = false;
-      this.#pending = [];
-    } else if ((entry.kind === 'completed' || entry.kind === 'failed') && entry.at === this.current?.at) {
-      this.#pending.pop();
-      if (entry.kind === 'failed' && entry.keptMs === undefined) this.#leavePath();
-    }
+    const isCurrent = (entry.kind === 'completed' || entry.kind === 'failed') && entry.at === this.current?.at;
+    if (isCurrent || note?.kind === 'update') this.#expected = this.#pending.pop()?.issues.toReversed() ?? [];
+    if (isCurrent && entry.kind === 'failed' && entry.keptMs === undefined) this.#leavePath();
+    else if (entry.kind === 'cancelled') this.#leavePath(() => true);
+    else if (note?.kind === 'new-path') this.#leavePath(() => this.current?.state !== 'open');
   }
 
-  /** Commands that are already waiting still receive their results. Later ones cannot be identified. */
-  #leavePath(): void {
+  /** Branches that did not change still receive their results. */
+  #leavePath(skipsNext: () => boolean = () => false): void {
     this.#isOnPath = false;
-    this.#pending = this.#pending.filter(
-      (kept) => 'place' in kept && kept.entry !== undefined && this.#commandFor(kept)?.state === 'open',
-    );
+    this.#expected = [];
+    this.#pending = this.#pending.filter((kept) => 'place' in kept);
+    while (this.isActive && skipsNext()) this.#pending.pop();
   }
 
   #commandFor({ place, command: kind, name }: KeptCommand): Command | undefined {
-    const command = this.#commands[place];
+    const command = this.#commands.get(place);
     return command?.kind === kind && command.name === name ? command : undefined;
   }
 }

@@ -5,6 +5,7 @@ import type {
   JournalError,
   KeptCommand,
   KeptResult,
+  UpdateRequest,
   RunOrigin,
 } from '../../core/records/workflow-journal.js';
 import { noteEntry, noteOf, originOf } from '../../core/records/workflow-journal.js';
@@ -54,30 +55,53 @@ function newRecord({ record }: Source, { seed, nowMs }: NextRun): RestoredWorkfl
 function plannedOrigin(source: Source, from: NextRun['from']): RunOrigin {
   const { record, journal } = source;
   const plan = new Plan(journal, from === undefined ? failureCut(source) : commandCut(source, from));
-  const { results, published, children, patches, certain, lastKeptAt } = plan;
+  const { results, published, children, patches, certain, lastKeptAt, issues } = plan;
   const earlier = originOf(journal);
-  const about = { kind: 'origin', id: record.id, run: record.run } as const;
-  if (earlier !== undefined && from === undefined && wasInterrupted(earlier, plan, journal)) {
-    const current = new Map(settled(results).map((kept) => [kept.place, kept]));
-    const merged = earlier.results.map((kept) => ('place' in kept ? (current.get(kept.place) ?? kept) : kept));
-    return { ...earlier, ...about, results: merged, certain };
-  }
+  const nextPlace = (earlier?.nextPlace ?? 0) + journal.length;
+  const about = { kind: 'origin', id: record.id, run: record.run, nextPlace } as const;
+  if (earlier !== undefined && from === undefined && wasInterrupted(earlier, plan, journal))
+    return { ...mergedOrigin(earlier, plan), ...about };
   const seeds = [...(earlier?.seeds ?? []), { upTo: Infinity, seed: record.seed }]
     .map(({ upTo, seed }) => ({ upTo: Math.min(upTo, lastKeptAt), seed }))
     .filter(({ upTo }, index, all) => upTo > (all[index - 1]?.upTo ?? -1));
   const startedMs = lastKeptAt < 0 ? undefined : (earlier?.startedMs ?? record.runStartedMs);
-  return { ...about, startedMs, results, certain, published, children, patches, seeds };
+  return { ...about, startedMs, issues, results, certain, published, children, patches, seeds };
 }
 
 /** Whether the run ended before it had received all results of its own origin. They remain valid. */
 function wasInterrupted(earlier: RunOrigin, { results }: Plan, journal: Source['journal']): boolean {
-  if (results.length >= earlier.results.length || journal.some((entry) => noteOf(entry)?.kind === 'new-path'))
-    return false;
-  const failed = new Map(settled(earlier.results).map(({ place, entry }) => [place, entry?.kind === 'failed']));
-  return settled(results).every(({ place, entry }) => entry?.kind !== 'failed' || failed.get(place) === true);
+  const turn = journal.find(
+    (entry) => noteOf(entry)?.kind === 'new-path' || (entry.kind === 'failed' && entry.keptMs === undefined),
+  );
+  if (noteOf(turn) !== undefined) return false;
+  const current = new Map(settled(results).map((kept) => [kept.place, kept]));
+  const changed = settled(earlier.results).find(
+    ({ place, entry }) => !current.has(place) || (entry === undefined && current.get(place)?.entry?.kind === 'failed'),
+  );
+  // If the method handled the new failure, it has taken another path.
+  return changed !== undefined && !current.has(changed.place);
 }
 
-function settled(results: RunOrigin['results']): readonly KeptResult[] {
+/** The earlier results in their order, then the results that other branches added. */
+function mergedOrigin(earlier: RunOrigin, plan: Plan): RunOrigin {
+  const added = new Map(settled(plan.results).map((kept) => [kept.place, kept]));
+  const results = earlier.results.map((kept) => {
+    const current = 'place' in kept ? added.get(kept.place) : undefined;
+    if (current === undefined) return kept;
+    added.delete(current.place);
+    return { ...current, issues: kept.issues };
+  });
+  const published = new Map([...earlier.published, ...plan.published].map((kept) => [kept.place, kept]));
+  return {
+    ...earlier,
+    results: [...results, ...added.values()],
+    published: [...published.values()],
+    children: [...plan.children, ...earlier.children],
+    certain: plan.certain,
+  };
+}
+
+function settled(results: RunOrigin['results']): readonly Extract<RunOrigin['results'][number], KeptResult>[] {
   return results.filter((kept) => 'place' in kept);
 }
 
@@ -87,15 +111,20 @@ class Plan {
   readonly published: KeptCommand[] = [];
   readonly children: RunOrigin['children'][number][] = [];
   readonly patches: string[] = [];
+  readonly issues: number[] = [];
   certain = 0;
   lastKeptAt = -1;
   readonly #commands: Map<number, KeptCommand & { readonly id: string | undefined }> = new Map();
   readonly #compensated: ReadonlySet<number>;
   readonly #all: readonly CommandEntry[];
+  readonly #firstPlace: number;
+  /** The `issues` of the latest result. */
+  #issues: number[] = this.issues;
   #isCauseKept = true;
   #isCertain = true;
 
   constructor(journal: Source['journal'], cut: Cut) {
+    this.#firstPlace = originOf(journal)?.nextPlace ?? 0;
     this.#all = journal.filter(isCommand);
     this.#compensated = compensatedSteps(journal);
     for (const [index, entry] of journal.entries()) {
@@ -106,17 +135,25 @@ class Plan {
       else if (entry.kind === 'cancelled') this.#isCauseKept = false;
       else if (note?.kind === 'update') {
         this.#isCauseKept = isBeforeCut;
-        if (isBeforeCut) this.results.push({ keptMs: entry.atMs, ...note });
+        if (isBeforeCut) this.#add({ keptMs: entry.atMs, ...note });
       }
       this.#isCertain &&= this.#isCauseKept && isBeforeCut;
       if (this.#isCertain) this.certain = this.results.length;
     }
   }
 
-  #command({ at, command, name, child }: CommandEntry): void {
+  #add(result: KeptResult | UpdateRequest): void {
+    this.#issues = [];
+    this.results.push({ ...result, issues: this.#issues });
+  }
+
+  #command({ at, command, name, child, place = this.#firstPlace + at }: CommandEntry): void {
     if (!this.#isCauseKept || command === 'compensate') return;
     if (command === 'patched') this.patches.push(name);
-    else this.#commands.set(at, { place: this.#commands.size, command, name, id: child });
+    else {
+      this.#commands.set(at, { place, command, name, id: child });
+      this.#issues.push(place);
+    }
   }
 
   #settlement(entry: Settlement, keepsFailure: boolean): void {
@@ -132,14 +169,14 @@ class Plan {
 
   #keep(command: KeptCommand, entry: Settlement): void {
     if (entry.kind === 'completed' && this.#compensated.has(entry.at)) {
-      this.results.push(command);
+      this.#add(command);
       this.#isCertain = false;
       return;
     }
     this.lastKeptAt = Math.max(this.lastKeptAt, entry.at);
     const { at, atMs, keptMs = atMs } = entry;
     const result: Settlement = entry.kind === 'failed' ? { kind: 'failed', at, atMs, error: entry.error } : entry;
-    if (command.command !== 'publish') this.results.push({ ...command, entry: { ...result, keptMs } });
+    if (command.command !== 'publish') this.#add({ ...command, entry: { ...result, keptMs } });
     else if (entry.kind === 'completed') this.published.push(command);
   }
 }
@@ -188,7 +225,7 @@ function failureCut({ record, journal }: Source): Cut {
   // Parallel steps often fail together. Their failures are kept only if the method reacted to them.
   for (let other = journal.findIndex((entry) => entry === commands[cause.at]); other < index; other++) {
     const [entry, next] = journal.slice(other, other + 2) as [JournalEntry, JournalEntry];
-    if (isCause(entry) || (entry.kind === 'failed' && !isCommand(next))) cut.failures.add(entry);
+    if (isCause(entry) || (entry.kind === 'failed' && next.kind !== 'command')) cut.failures.add(entry);
   }
   return { ...cut, index: Math.min(cut.index, index) };
 }

@@ -103,8 +103,15 @@ export async function childStart(
   }
 }
 
-function commandEntry({ at, name, work }: Command, atMs: number): CommandEntry {
-  const entry = { kind: 'command', at, command: work.command, name, atMs } as const;
+function commandEntry({ at, name, work, place }: Command, atMs: number): CommandEntry {
+  const entry = {
+    kind: 'command',
+    at,
+    command: work.command,
+    name,
+    atMs,
+    ...(place !== undefined && { place }),
+  } as const;
   if (work.command === 'child') return { ...entry, child: work.child.id };
   if (work.command === 'compensate') return { ...entry, undoes: work.undoes };
   if (work.command === 'sleep') {
