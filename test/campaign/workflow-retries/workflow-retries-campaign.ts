@@ -1,0 +1,130 @@
+// `workflow-retries`: a client drives a generated workflow to completion while its steps fail and its workers crash.
+import { deepStrictEqual } from 'node:assert';
+import { Runtime, consoleLogger, days, hours, minutes, poison, seconds } from 'pulsework';
+import { EmbeddedBroker, embedded } from 'pulsework/embedded';
+import { FakeClock } from 'pulsework/testing';
+import type { Flow } from 'pulsework/workflow';
+import { WorkflowClient, Workflows, defineWorkflow, memoryWorkflowStore, workflowContract } from 'pulsework/workflow';
+import { z } from 'zod';
+import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
+import { scattered } from '../../support/seeded.js';
+import type { Campaign } from '../campaign.js';
+import { Worker } from '../workflow-crashes/worker.js';
+
+const logger = consoleLogger({ level: 'silent' });
+const updates = { add: { input: z.number(), result: z.number() } };
+const contract = workflowContract({ name: 'main', version: 1, input: z.number(), updates });
+
+interface Task {
+  readonly label: string;
+  readonly isUndoable: boolean;
+  /** The task fails for the idempotency key with this index. */
+  readonly failsAt: number;
+  readonly keys: string[];
+  /** The keys whose effect exists. */
+  readonly applied: Set<string>;
+}
+
+export const workflowRetriesCampaign: Campaign = {
+  name: 'workflow-retries',
+  says: 'updates, retries and forks generated workflows while workers crash; each step and update must take effect once',
+  defaultRuns: 2_000,
+  async run(seed) {
+    const random = scattered(seed);
+    const below = (limit: number): number => Math.floor(random() * limit);
+    const some = <T>(create: (index: number) => T): T[] => Array.from({ length: 1 + below(3) }, (_, i) => create(i));
+    const lanes = some((lane) =>
+      some((at): Task => ({
+        label: `${lane}.${at}`,
+        isUndoable: below(2) === 0,
+        failsAt: below(4),
+        keys: [],
+        applied: new Set(),
+      })),
+    );
+    const clock = new FakeClock();
+    const place = { clock, broker: new EmbeddedBroker({ clock }), store: memoryWorkflowStore() };
+    const definitions = [definitionOf(lanes)];
+    let faults = 4;
+    new Worker({
+      ...place,
+      restartMs: () => seconds(2),
+      faultsOfNext: () =>
+        faults-- > 0
+          ? [{ do: 'fault', process: 0, at: 1 + below(50), fault: FAULTS[below(FAULTS.length)] ?? 'throws' }]
+          : [],
+      async serve(transport, store) {
+        const runtime = await Runtime.start({ transport, handlers: [], logger, random });
+        await Workflows.start({ runtime, store, definitions, scanIntervalMs: minutes(1) });
+      },
+    }).start();
+    const state = { isDone: false };
+    const driven = Runtime.start({ transport: embedded({ broker: place.broker }), handlers: [], logger, random })
+      .then((runtime) => WorkflowClient.connect({ runtime, store: place.store, contracts: [contract] }))
+      .then((client) => drive(client, lanes, random))
+      .then(
+        () => [],
+        (error: unknown) => [String(error)],
+      )
+      .finally(() => (state.isDone = true));
+    while (!state.isDone) await clock.advanceBy(seconds(1));
+    return driven;
+  },
+};
+
+/** All steps have the same name, so a result that reaches the wrong branch shows in the workflow's result. */
+function definitionOf(lanes: readonly Task[][]) {
+  const runLane = async (flow: Flow, tasks: readonly Task[]): Promise<string[]> => {
+    const labels: string[] = [];
+    for (const task of tasks) {
+      const compensate = task.isUndoable ? ({ key }: { key: string }) => task.applied.delete(key) : undefined;
+      labels.push(
+        (await flow.step('task', ({ idempotencyKey }) => perform(task, idempotencyKey), { compensate })).label,
+      );
+    }
+    return labels;
+  };
+  return defineWorkflow({
+    ...contract,
+    async run(flow, initial) {
+      let total = initial;
+      flow.onUpdate('add', async (amount) => (total += await flow.step('price', () => amount)));
+      await flow.condition('added', () => total > initial);
+      if (flow.run === 1) return flow.continueAsNew(total);
+      const go = await flow.signal('go', { timeoutMs: days(1) });
+      const labels = await flow.all(lanes.map((tasks) => runLane(flow, tasks)));
+      flow.setAttributes({ stage: 'done' });
+      return { total, go, labels };
+    },
+  });
+}
+
+function perform({ label, keys, failsAt, applied }: Task, key: string) {
+  if (!keys.includes(key)) keys.push(key);
+  if (keys[failsAt] === key) return poison(`task ${label} failed`);
+  applied.add(key);
+  return { label, key };
+}
+
+async function drive(client: WorkflowClient, lanes: readonly Task[][], random: () => number): Promise<void> {
+  const patient = { timeoutMs: hours(1) };
+  let handle = await client.signalWithStart(contract, { id: 'A', input: 0, signal: 'go', payload: 7 });
+  deepStrictEqual([await handle.update('add', 1, patient), await handle.update('add', 2, patient)], [1, 3]);
+  for (let left = lanes.flat().length; left > 0; left--) {
+    if (await handle.result(patient).catch(() => false)) break;
+    const failed = handle;
+    if (random() < 0.7) await failed.retry();
+    else handle = await failed.fork({ id: `${failed.id}+` });
+    if (handle !== failed) await failed.delete();
+  }
+  const labels = lanes.map((tasks) => tasks.map(({ label }) => label));
+  deepStrictEqual(await handle.result(patient), { total: 3, go: 7, labels });
+  deepStrictEqual(
+    lanes.flat().filter(({ applied }) => applied.size !== 1),
+    [],
+  );
+  deepStrictEqual(
+    (await client.list({ order: 'newest' })).map(({ attributes }) => attributes),
+    [{ stage: 'done' }],
+  );
+}

@@ -1,0 +1,134 @@
+// Retries, forks, updates and repeated child starts, in virtual time.
+import { days, minutes, poison } from 'pulsework';
+import { openTelemetry } from 'pulsework/otel';
+import { testWorkflow } from 'pulsework/testing';
+import type { WorkflowContext } from 'pulsework/workflow';
+import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
+import { expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import { workflowRetriesCampaign } from '../../campaign/workflow-retries/workflow-retries-campaign.js';
+import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
+
+const updates = { add: { input: z.number() } };
+const define = (run: (flow: WorkflowContext<typeof updates>, input: number) => Promise<unknown>, name = 'main') =>
+  defineWorkflow({ name, version: 1, input: z.number(), updates, run });
+const START = { id: '1', input: 0 };
+
+function failingOn(...calls: number[]) {
+  let call = 0;
+  return () => (calls.includes(++call) ? poison('down') : call);
+}
+
+it('a retry keeps values, sleeps, messages and handled failures, but not the work of its catch block', async () => {
+  const ship = failingOn(1);
+  const main = define(async (flow) => {
+    const values = [flow.uuid(), flow.now(), flow.run].join();
+    const saved = await flow.step('save', () => values);
+    await flow.step('primary', () => poison('declined')).catch(() => flow.step('fallback', () => 1));
+    await flow.publish('saved', 1);
+    await flow.sleep('nap', days(1));
+    try {
+      await flow.step('ship', ship);
+    } finally {
+      await flow.step('report', () => 1);
+    }
+    return saved === values;
+  });
+  await using test = await testWorkflow(main);
+  await test.start(main, START);
+  await expect(test.result(main, '1')).rejects.toThrow('down');
+  await test.retry(main, '1');
+  await test.advanceBy(1);
+
+  expect(await test.describe(main, '1')).toMatchObject({ result: true, retries: 1 });
+  expect(test.steps).toEqual(['save', 'primary', 'fallback', 'ship', 'report', 'ship', 'report']);
+  expect(await test.published('saved')).toEqual([1]);
+  await expect(test.fork(main, '1', { id: '2', from: 'shop' })).rejects.toThrow('recorded steps: save, primary');
+});
+
+it('a retry waits again for a signal that timed out, and blocks if the code skips a kept step', async () => {
+  const version = (step: string) =>
+    define(async (flow) => {
+      await flow.step(step, () => 1);
+      if ((await flow.signal('ok', { timeoutMs: days(1) })) === undefined) throw flow.failure('too late');
+    });
+  await using test = await testWorkflow(version('charge'));
+  await test.start('main', START);
+  await expect(test.result('main', '1')).rejects.toThrow('too late');
+  await test.fork('main', '1', { id: '2' });
+  await test.signal('main', '2', 'ok', true);
+  await test.result('main', '2');
+  await test.restart(version('renamed'));
+  await test.retry('main', '1');
+
+  await expect(test.result('main', '1')).rejects.toThrow('a result for step "charge"');
+  expect(test.steps).toEqual(['charge']);
+});
+
+it('a retry resumes a failed child, and a reused parent id starts its child from the beginning', async () => {
+  const ship = failingOn(1);
+  const child = define(
+    async (flow, input) => [await flow.step('charge', () => input), await flow.step('ship', ship)],
+    'child',
+  );
+  const main = define((flow, input) => flow.child(child, input));
+  await using test = await testWorkflow([main, child]);
+  await test.start(main, START);
+  await expect(test.result(main, '1')).rejects.toThrow('down');
+  await test.retry(main, '1');
+  expect(await test.result(main, '1')).toEqual([0, 2]);
+  await test.workflows.delete(main, '1');
+  await test.start(main, { id: '1', input: 9 });
+
+  expect(await test.result(main, '1')).toEqual([9, 3]);
+  expect(test.steps).toEqual(['charge', 'ship', 'ship', 'charge', 'ship']);
+});
+
+it('an update is answered across continueAsNew, and appears in traces and timelines', async () => {
+  const sdk = new OtelSdk();
+  sdk.register();
+  onTestFinished(() => OtelSdk.unregister());
+  const main = define(async (flow, initial) => {
+    let total = initial;
+    flow.setAttributes({ total: String(total) });
+    flow.onUpdate('add', async (n) => (total += await flow.step('price', () => (n > 0 ? n : poison('no price')))));
+    if (await flow.condition('changed', () => total > initial, { timeoutMs: days(1) }))
+      return flow.continueAsNew(total);
+    throw flow.failure('idle');
+  });
+  await using test = await testWorkflow(main, { telemetry: openTelemetry() });
+  const handle = await test.start(main, START);
+  expect(await test.update(main, '1', 'add', 2, { updateId: 'u' })).toBe(2);
+  expect(await test.update(main, '1', 'add', 3)).toBe(5);
+  expect(await test.update(main, '1', 'add', 2, { updateId: 'u' })).toBe(2);
+  await expect(test.update(main, '1', 'add', 0)).rejects.toMatchObject({ code: 'WORKFLOW_STEP_FAILED' });
+  await expect(test.result(main, '1')).rejects.toThrow('idle');
+  expect(await handle.timeline()).toMatch(/attributes +\{"total":"5"\}.*update "add" +received.*update "add" +failed/s);
+  await test.retry(main, '1');
+  await test.advanceBy(1);
+
+  expect(await handle.timeline()).toMatch(/retried +after run 3.*step "price" +kept from the earlier run/s);
+  expect(sdk.spans.map(({ name }) => name)).toEqual(expect.arrayContaining(['update main', 'retry main']));
+});
+
+it('a parent repeats the start of a child that the broker dropped', async () => {
+  const main = define((flow) => flow.child('child', 4));
+  await using test = await testWorkflow(main);
+  await test.start(main, START);
+  await test.advanceBy(1_000);
+  test.broker.deleteTopic('pulsework-workflow-child', { force: true });
+  const definitions = [define(async (_flow, input) => input * 2, 'child')];
+  await Promise.all([
+    Workflows.start({ runtime: test.runtime, store: memoryWorkflowStore(), definitions }),
+    test.advanceBy(30_000),
+  ]);
+  expect(await test.describe(main, '1')).toMatchObject({ status: 'running' });
+  await test.advanceBy(minutes(1));
+
+  expect(await test.describe(main, '1')).toMatchObject({ result: 8 });
+});
+
+it('generated workflows survive retries, forks and crashes', { timeout: 300_000 }, async () => {
+  for (let seed = 1; seed <= 25; seed++)
+    expect(await workflowRetriesCampaign.run(seed, 0, {}), `seed ${seed}`).toEqual([]);
+});
