@@ -4,11 +4,12 @@
 import { Runtime, consoleLogger, days, defer, poison } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
-import type { Flow, StepContext } from 'pulsework/workflow';
+import type { Flow, RunningStep } from 'pulsework/workflow';
 import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { z } from 'zod';
 import type { ChildPlan, Operations, StepPlan, Value } from './interpreter.js';
 import { interpret } from './interpreter.js';
+import { launch, launchOptions } from './launch.js';
 import type { Program } from './program.js';
 import type { Observed } from './reference.js';
 
@@ -33,13 +34,13 @@ export async function durableRun(program: Program, times: readonly number[]): Pr
   const observed: Observed = { states: [], effects: [], end: undefined };
   const settled = async <T>(work: Promise<T>): Promise<T> => (await Promise.all([work, clock.advanceBy(0)]))[0];
   const run = (flow: Flow, input: Value) => interpret(program, operationsOf(flow, clock, observed.effects), input);
-  const main = defineWorkflow({ name: 'main', version: 1, input: anyValue, run });
+  const main = defineWorkflow({ ...launchOptions(program), name: 'main', version: 1, input: anyValue, run });
   const transport = embedded({ broker: new EmbeddedBroker({ clock }) });
   const runtime = await settled(Runtime.start({ transport, handlers: [], logger: consoleLogger({ level: 'silent' }) }));
   try {
     const options = { runtime, store: memoryWorkflowStore(), leaseMs: days(1), scanIntervalMs: days(1) };
     const workflows = await settled(Workflows.start({ ...options, definitions: [main, child] }));
-    const handle = await settled(workflows.start(main, { id: '1', input: { items: [1] } }));
+    const handle = workflows.handle(main, await settled(launch(program, runtime, workflows)));
     const startMs = clock.now();
     for (const atMs of times) {
       await clock.advanceBy(startMs + atMs - clock.now());
@@ -56,7 +57,9 @@ export async function durableRun(program: Program, times: readonly number[]): Pr
 }
 
 function operationsOf(flow: Flow, clock: FakeClock, effects: string[]): Operations {
-  const work = async (plan: StepPlan, { attempt, signal }: StepContext) => {
+  const work = async (plan: StepPlan, { attempt, signal, progress, heartbeat }: RunningStep) => {
+    if (progress !== (attempt === 1 ? undefined : plan.name)) effects.push(`wrong progress in ${plan.name}`);
+    heartbeat(plan.name);
     if (attempt === 1) return defer(plan.waitMs, 'evicts the workflow');
     await new Promise<void>((resolve, reject) => {
       clock.setTimer(plan.runMs, resolve);
