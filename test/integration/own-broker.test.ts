@@ -5,6 +5,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { afterAll, describe, expect } from 'vitest';
+import { defineHandler, success } from '../../src/index.js';
+import { runCli } from '../support/fixtures/run-cli.js';
 import { runOutage } from '../campaign/outage/outage-run.js';
 import {
   WireClient,
@@ -238,6 +240,33 @@ describe('who a client is', PATIENT, () => {
     await expect(subscribing).rejects.toMatchObject(forbidden);
     await expect(failureOf(byToken)).resolves.toMatchObject(forbidden);
     await expect(failureOf(connect(broker, tlsAuthentication(), { tls: nobody }))).resolves.toMatchObject(forbidden);
+  });
+
+  test('doctor tells a missing permission from rejected credentials', async ({ broker }) => {
+    const handlers = [defineHandler({ name: 'h', source: 'checked', subscription: 's', handle: () => success() })];
+    const config = { handlers, connection: { tls: { ca }, operationTimeoutMs: 60_000 } };
+    const doctor = (token: string) =>
+      runCli(['doctor'], { config, env: { PULSAR_URL: security.tlsUrl, PULSAR_TOKEN: token } });
+    await broker.admin.call('POST', '/namespaces/public/default/permissions/reader', ['consume']);
+    await broker.admin.call('POST', '/namespaces/public/default/permissions/writer', ['produce']);
+    for (const name of ['checked', 'checked-s-DLQ'])
+      await broker.admin.createSubscription(`persistent://public/default/${name}`, 's');
+
+    const results = await Promise.all(
+      [ADMIN, 'reader', 'writer', 'nobody'].map((role) => doctor(security.token(role))),
+    );
+    said.push(results);
+
+    expect(results.map(({ stdout }) => stdout.match(/(?<=may not )\w+/g))).toEqual([
+      null,
+      ['produce'],
+      ['consume', 'consume'],
+      ['access', 'access'],
+    ]);
+    expect(await doctor('not-a-valid-token')).toMatchObject({
+      code: 3,
+      stdout: expect.stringContaining('PULSAR_TOKEN'),
+    });
   });
 
   test('its certificate must be of an authority that the broker knows, and not have run out', async ({ broker }) => {
