@@ -107,6 +107,15 @@ function closingQuote(line: string, opening: number): number {
   return at;
 }
 
+/** Common mistakes, matched outside strings. */
+const HINTS: readonly (readonly [RegExp, string])[] = [
+  [/^```/, '; remove the Markdown fence'],
+  [/['“”]/, '; use straight double quotes'],
+  [/\/[/*]|#/, '; remove the comment'],
+  [/NaN|Infinity/, '; write NaN and Infinity as null or as strings'],
+  [/,\s*([}\]]|$)/, '; remove the trailing comma'],
+];
+
 function validated(record: JsonRecord): JsonRecord {
   const { text, line } = record;
   if (text === '') throw new InputError(line, 'invalid JSON: the array has an extra comma');
@@ -117,7 +126,9 @@ function validated(record: JsonRecord): JsonRecord {
     const { message } = toError(error);
     const linesBefore = text.slice(0, Number(/at position (\d+)/.exec(message)?.[1] ?? 0)).split('\n').length - 1;
     // Some messages quote the payload.
-    const reason = message.replace(/( in JSON)? at position.*|(, )?(\.\.\.)?".*is not valid JSON$/s, '') || 'not a value';
-    throw new InputError(line + linesBefore, `invalid JSON: ${reason}`);
+    const reason =
+      message.replace(/( in JSON)? at position.*|(, )?(\.\.\.)?".*is not valid JSON$/s, '') || 'not a value';
+    const [, hint = ''] = HINTS.find(([pattern]) => pattern.test(text.replace(/"[^"\\]*(\\.[^"\\]*)*"/g, '""'))) ?? [];
+    throw new InputError(line + linesBefore, `invalid JSON: ${reason}${hint}`);
   }
 }

@@ -56,6 +56,8 @@ it.each([
   ['[\n{},\n{\n"a":1\n"b":2}\n]', 1, /^line 5: invalid JSON/],
   ['[\n{},\n]', 1, /^line 3: .*extra comma/],
   ['[\n{},', 1, /^line 2: .*closing bracket/],
+  ['{"url":"a://b",}', 0, /^line 1: .*trailing comma/],
+  ['{}\n// note', 1, /^line 2: .*remove the comment/],
   ['[1,2]\n[3,4]', 0, /^line 2: .*--no-split/],
   [Buffer.from('{}\n"Zoë"', 'latin1'), 1, /^line 2: .*not UTF-8/],
 ])('reports the bad line of %j', async (input, count, error) => {
