@@ -10,6 +10,7 @@ import { planApplication } from './application-plan.js';
 import type { PulseworkConfig } from './config.js';
 
 type Fields = Record<string, unknown>;
+type Channel = Fields & { readonly messages: Fields };
 
 /**
  * Creates an AsyncAPI 3.0 document with a channel for each source, declared output, retry topic and dead letter topic.
@@ -55,7 +56,7 @@ function addHandler(document: Document, plan: HandlerPlan): void {
 }
 
 class Document {
-  readonly channels: Map<string, Fields & { readonly messages: Fields }> = new Map();
+  readonly channels: Map<string, Channel> = new Map();
   readonly operations: Map<string, Fields> = new Map();
   readonly messages: Map<string, Fields> = new Map();
   readonly #ids: Map<string, string> = new Map();
@@ -70,7 +71,7 @@ class Document {
   /** Records that `topic` carries the messages of `source`. */
   forward(source: string, topic: string): void {
     const [id, message] = [this.#channelId(topic), this.#channelId(source)];
-    const channel = this.channels.get(id) ?? { ...addressOf(topic), messages: {} as Fields };
+    const channel: Channel = this.channels.get(id) ?? { ...addressOf(topic), messages: {} };
     channel.messages[message] = { $ref: `#/components/messages/${message}` };
     this.channels.set(id, channel);
   }

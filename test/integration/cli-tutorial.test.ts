@@ -29,7 +29,9 @@ function start(...args: string[]) {
   const stop = async (signal: NodeJS.Signals): Promise<unknown> => (child.kill(signal), (await closed)[0]);
   onTestFinished(() => stop('SIGKILL').then(() => undefined), TIMEOUT_MS);
   const prints = async (text: RegExp): Promise<void> => {
-    await vi.waitFor(() => void (child.exitCode ?? expect(output).toMatch(text)), 180_000);
+    await vi.waitFor(() => {
+      if (child.exitCode === null) expect(output).toMatch(text);
+    }, 180_000);
     expect(output).toMatch(text);
   };
   return { stop, prints };

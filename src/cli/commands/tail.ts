@@ -36,9 +36,7 @@ export function addTailCommand(program: Command, cli: Cli): void {
 async function tail(cli: Cli, name: string, options: Options): Promise<void> {
   const { follow, from = follow ? 'latest' : 'earliest', limit = Infinity, key } = options;
   const topic = await cli.topic(name);
-  const declared = planApplication(await cli.config()).topics.get(withoutPartition(topic))?.codec;
-  // The writer's schema shows every field. Only custom codecs and PROTOBUF know more than the registry.
-  const knowsMore = declared?.pulsar ? declared.pulsar.schema?.type === 'protobuf' : declared?.writesPlainJson !== true;
+  const codec = await ownCodec(cli, topic);
   const transport = await cli.transport();
   transport.observe({
     logger: consoleLogger({ level: 'warn', write: (line) => cli.out.note(line) }),
@@ -54,7 +52,7 @@ async function tail(cli: Cli, name: string, options: Options): Promise<void> {
     follow,
     signal,
     onOpen,
-    codec: knowsMore ? declared : undefined,
+    codec,
   })) {
     out.progress(`Read ${++read}`);
     if (key !== undefined && shownKey(message.key) !== key) continue;
@@ -63,6 +61,13 @@ async function tail(cli: Cli, name: string, options: Options): Promise<void> {
     await out.drained();
   }
   if (!follow) signal.throwIfAborted();
+}
+
+async function ownCodec(cli: Cli, topic: string): Promise<TailOptions['codec']> {
+  const declared = planApplication(await cli.config()).topics.get(withoutPartition(topic))?.codec;
+  // The writer's schema shows every field. Only custom codecs and PROTOBUF know more than the registry.
+  const knowsMore = declared?.pulsar ? declared.pulsar.schema?.type === 'protobuf' : declared?.writesPlainJson !== true;
+  return knowsMore ? declared : undefined;
 }
 
 function messageLine({ publishTime, id, key, payload, decodeError }: TailedMessage): string {

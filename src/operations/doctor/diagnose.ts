@@ -157,20 +157,24 @@ class Doctor {
     exists: boolean | undefined,
     policies: TopicPolicies,
   ): Promise<void> {
-    if (exists === undefined)
-      return this.#add(
+    if (exists === undefined) {
+      this.#add(
         'topics',
         'skipped',
         'this broker cannot look up a topic without creating it',
         'compare "pulsar-admin topics list" with "pulsework explain"',
       );
-    if (!exists && (await this.#transport.isTopicMissing(topic)))
-      return this.#add(
+      return;
+    }
+    if (!exists && (await this.#transport.isTopicMissing(topic))) {
+      this.#add(
         'topics',
         'error',
         `the ${role} topic ${topic} does not exist and is not created automatically`,
         `pulsar-admin topics create ${topic}`,
       );
+      return;
+    }
     await this.#inspector.connectToOwner(topic);
     if (!exists && role === 'source')
       this.#add(
@@ -200,13 +204,15 @@ class Doctor {
   /** A lookup succeeds with either permission. Only opening a producer or a reader tells them apart. */
   async #checkAccess(use: TopicUse, exists: boolean): Promise<void> {
     const { topic } = use;
-    if (!exists)
-      return this.#add(
+    if (!exists) {
+      this.#add(
         'permissions',
         'skipped',
         `cannot test ${actionsOf(use).join(' and ')} on ${topic} without creating it`,
         'create the topic and run doctor again',
       );
+      return;
+    }
     for (const action of actionsOf(use)) {
       try {
         const opened =

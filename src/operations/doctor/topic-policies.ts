@@ -62,7 +62,7 @@ export class PolicyReader {
       updatesSchemas: namespace.is_allow_auto_update_schema,
     });
     const applied = Object.entries(exists ? APPLIED : {}).map(async ([name, resource]) => {
-      const path = `${topicPath(withoutPartition(topic))}/${String(resource)}?applied=true`;
+      const path = `${topicPath(withoutPartition(topic))}/${resource}?applied=true`;
       return [name, await this.#get(path).catch(unlessUnavailable)] as const;
     });
     return { ...defaults, ...inherited, ...withoutAbsent(Object.fromEntries(await Promise.all(applied))) };
