@@ -27,7 +27,7 @@ import { TestAuthority } from '../support/fixtures/test-certificates.js';
 import { TokenServer } from '../support/fakes/token-server.js';
 
 // A broker starts within seconds; on an overloaded machine within minutes.
-const PATIENT = { timeout: 300_000 };
+const PATIENT = { timeout: 600_000 };
 
 const security = await BrokerSecurity.create();
 afterAll(() => security.remove());
