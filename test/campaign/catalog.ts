@@ -29,6 +29,7 @@ import { wireCutsCampaign } from './wire-cuts/wire-cuts-campaign.js';
 import { workflowCrashesCampaign } from './workflow-crashes/workflow-crashes-campaign.js';
 import { workflowKillsCampaign } from './workflow-kills/workflow-kills-campaign.js';
 import { workflowProgramsCampaign } from './workflow-programs/workflow-programs-campaign.js';
+import { workflowRetriesCampaign } from './workflow-retries/workflow-retries-campaign.js';
 
 export const CAMPAIGNS: readonly Campaign[] = [
   conformanceCampaign,
@@ -53,6 +54,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
   workflowCrashesCampaign,
   workflowKillsCampaign,
   workflowProgramsCampaign,
+  workflowRetriesCampaign,
   nackScheduleCampaign,
   otelLinesCampaign,
   outageCampaign,
