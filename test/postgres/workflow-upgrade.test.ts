@@ -6,9 +6,10 @@ import { embedded } from 'pulsework/embedded';
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import type { Flow, WorkflowStore } from 'pulsework/workflow';
-import { beforeAll, describe, expect } from 'vitest';
+import { beforeAll, beforeEach, describe, expect } from 'vitest';
 import { z } from 'zod';
 import { ADDITIONS, MIGRATIONS, migrate } from '../../src/stores/postgres/postgres-format.js';
+import { RELEASE } from '../compat/stored-data.js';
 import { test } from '../support/servers/postgres/postgres-test.js';
 import { Fleet, eventually } from '../support/workflow/every-store.js';
 import { define, publishEvent } from '../support/workflow/fleet-tools.js';
@@ -66,8 +67,11 @@ async function upgradeAndRollBack(fleet: Fleet, oldStore: () => WorkflowStore): 
   expect(fleet.broker.topics().filter((name) => name.endsWith('-DLQ'))).toEqual([]);
 }
 
-describe.runIf(hasRelease)('upgrade, rollback and mixed fleet', () => {
-  beforeAll(async () => void (released = await releasedPackage()), 90_000);
+describe('upgrade, rollback and mixed fleet', () => {
+  beforeAll(async () => {
+    if (hasRelease) released = await releasedPackage();
+  }, 180_000);
+  beforeEach(({ skip }) => skip(!hasRelease, `this clone does not contain commit ${RELEASE}`));
 
   test('SQLite', ({ onTestFinished }) => {
     const dir = mkdtempSync(join(tmpdir(), 'pulsework-upgrade-'));
