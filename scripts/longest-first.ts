@@ -6,9 +6,11 @@ import { BaseSequencer } from 'vitest/node';
 const LONGEST = [
   'integration/cluster.test.ts',
   'compat/install.test.ts',
+  'test/consumer/consumer.test.ts',
   'own-broker-transactions.test.ts',
   'own-broker.test.ts',
   'own-broker-tuned.test.ts',
+  'cli-tutorial.test.ts',
   'conformance/pulsar.test.ts',
   'conformance/wire.test.ts',
   'integration/examples.test.ts',

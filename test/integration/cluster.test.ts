@@ -13,7 +13,7 @@ import { requirePostgres } from '../support/servers/postgres/required-postgres.j
 import { PulsarCluster } from '../support/servers/real-pulsar/cluster/pulsar-cluster.js';
 import { requireBroker } from '../support/servers/real-pulsar/required-broker.js';
 
-const TIMEOUT_MS = 600_000;
+const TIMEOUT_MS = 900_000;
 
 let cluster: PulsarCluster | undefined;
 

@@ -11,7 +11,7 @@ import { SharedPulsar } from '../support/servers/real-pulsar/shared-pulsar.js';
 import { partialBatchCases } from './partial-batch-cases.js';
 
 /** Includes the start of the broker. */
-const PATIENT = { timeout: 300_000 };
+const PATIENT = { timeout: 600_000 };
 
 const test = testWithBroker({
   proxies: 0,

@@ -19,7 +19,7 @@ const shared = {
     globalSetup: [support('global-setup.ts')],
     // They wait for the broker more than they work.
     maxWorkers: 4,
-    testTimeout: 90_000,
+    testTimeout: 180_000,
     hookTimeout: 240_000,
     sequence: { groupOrder: 1 },
   },

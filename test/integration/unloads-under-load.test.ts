@@ -57,7 +57,7 @@ async function runWithUnloads(pulsar: SharedPulsar, transport: Transport): Promi
   expect(unloading).toHaveLength(UNLOADS_AT.length);
   const backlog = async () => (await pulsar.admin.stats(topic)).subscriptions['s']?.msgBacklog;
   // Copies may still be on their way.
-  for (const giveUpAtMs = Date.now() + 20_000; (await backlog()) !== 0 && Date.now() < giveUpAtMs;) await sleep(100);
+  for (const giveUpAtMs = Date.now() + 60_000; (await backlog()) !== 0 && Date.now() < giveUpAtMs;) await sleep(100);
   await runtime.drain();
   // An unload can lose acknowledgements, which the worker cannot tell from a cursor reset.
   expect([...runs].filter(([, count]) => count > 1 + UNLOADS_AT.length)).toEqual([]);

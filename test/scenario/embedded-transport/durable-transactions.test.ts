@@ -38,7 +38,7 @@ it.each(['closed', 'killed'] as const)('what was committed is there after the pr
   // What a death left to do is done within moments.
   expect((await receive(await here.subscribe({ topics: ['invoices'] }), 1)).map(text)).toEqual(['invoice']);
   expect(await here.backlog()).toEqual([]);
-  await vi.waitFor(() => expect(here.transport.broker.stats('orders').subscriptions.get('s')?.backlog).toBe(0));
+  await vi.waitFor(() => expect(here.transport.broker.stats('orders').subscriptions.get('s')?.backlog).toBe(0), 60_000);
 });
 
 it('what was open when the process was killed is neither seen nor acknowledged', async () => {

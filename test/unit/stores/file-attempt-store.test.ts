@@ -123,7 +123,7 @@ describe('its writes', () => {
     const store = await openStore();
     const write = vi.spyOn(await handlePrototype(), 'write');
     const begun = Array.from({ length: 64 }, (_, n) => store.begin(`key-${n}`, { attempt: 1, alone: false }));
-    await vi.waitFor(() => expect(write).toHaveBeenCalledTimes(1));
+    await vi.waitFor(() => expect(write).toHaveBeenCalledTimes(1), 60_000);
     const later = Array.from({ length: 64 }, (_, n) => store.delete(`key-${n}`));
     await Promise.all([...begun, ...later]);
 

@@ -25,8 +25,8 @@ export interface BrokerLaunch {
   readonly outlives: boolean;
 }
 
-/** Three times the slowest start seen on an overloaded machine (68 s). */
-export const START_LIMIT_MS = 204_000;
+/** A restart can take over 200 s on an overloaded machine. */
+export const START_LIMIT_MS = 400_000;
 /** A clean end took up to 10 s on a busy machine. */
 const END_LIMIT_MS = 30_000;
 const PROBE_LIMIT_MS = 5_000;

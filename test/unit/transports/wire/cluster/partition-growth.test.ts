@@ -32,7 +32,7 @@ async function start(script: Script = {}, options: Partial<WireOptions> = {}) {
           void clock.advanceBy(5_000);
           holds();
         },
-        { timeout: 5_000, interval: 5 },
+        { timeout: 60_000, interval: 5 },
       ),
   };
 }

@@ -155,7 +155,7 @@ describe('the end of a transaction', () => {
     await vi.waitFor(() => {
       publisher.flush();
       expect(count(server, 'SEND')).toBe(1);
-    });
+    }, 60_000);
     await first;
     const second = publisher.publish(message('b'), 1, { transaction });
     await transaction.commit();

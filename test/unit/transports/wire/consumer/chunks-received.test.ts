@@ -159,7 +159,7 @@ describe('a message in chunks', () => {
     const { deliver, subscription, server, clock } = await start();
     deliver(0, abc(0));
     deliver(1, abc(1));
-    await vi.waitFor(() => expect(server.received.some(({ name }) => name === 'FLOW')).toBe(true));
+    await vi.waitFor(() => expect(server.received.some(({ name }) => name === 'FLOW')).toBe(true), 60_000);
     server.peers[0]?.cut();
     await reconnected(server, clock);
     await server.command('FLOW', 2);

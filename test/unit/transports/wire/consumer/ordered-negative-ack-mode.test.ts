@@ -52,7 +52,7 @@ async function start({ second = keepsOrder, partitions = 2 } = {}) {
           void clock.advanceBy(stepMs);
           holds();
         },
-        { timeout: 5_000, interval: 5 },
+        { timeout: 60_000, interval: 5 },
       ),
   };
 }

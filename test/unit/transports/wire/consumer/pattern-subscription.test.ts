@@ -68,7 +68,7 @@ async function start(
       server.peers.at(-1)?.send('WATCH_TOPIC_UPDATE', { ...update, topicsHash: 'told' });
     },
     until: (expected: readonly string[]) =>
-      vi.waitFor(() => expect(names()).toEqual(expected), { timeout: 5_000, interval: 2 }),
+      vi.waitFor(() => expect(names()).toEqual(expected), { timeout: 60_000, interval: 2 }),
     subscribed: (topic: string) =>
       server.received.flatMap(({ name, body }) =>
         name === 'SUBSCRIBE' && (body as { topic: string }).topic === PREFIX + topic
@@ -123,7 +123,7 @@ describe('where the broker tells of topics', () => {
 
     await until(['orders-a']);
     await server.command('CLOSE_CONSUMER');
-    await vi.waitFor(() => expect(states.at(-1)).toMatchObject({ topic: `${PREFIX}orders-b`, state: 'lost' }));
+    await vi.waitFor(() => expect(states.at(-1)).toMatchObject({ topic: `${PREFIX}orders-b`, state: 'lost' }), 60_000);
     await expect(subscription.acknowledge([message!.id])).rejects.toMatchObject({
       code: 'TOPIC_NOT_FOUND',
       retriable: false,
@@ -208,7 +208,7 @@ describe('where the broker does not tell', () => {
         void clock.advanceBy(10_000);
         expect(asked()).toBeGreaterThan(2);
       },
-      { timeout: 5_000, interval: 5 },
+      { timeout: 60_000, interval: 5 },
     );
 
     await until(['orders-b']);

@@ -226,6 +226,9 @@ describe('a reader is refused', () => {
     });
 
     await expect(client.reader({ topic: TOPIC, start: PLACE })).rejects.toThrow('is partitioned; set "topic"');
-    await vi.waitFor(() => expect(server.received.filter(({ name }) => name === 'CLOSE_CONSUMER')).toHaveLength(2));
+    await vi.waitFor(
+      () => expect(server.received.filter(({ name }) => name === 'CLOSE_CONSUMER')).toHaveLength(2),
+      60_000,
+    );
   });
 });

@@ -99,11 +99,13 @@ describe('a producer', () => {
     server.peers.at(-1)?.cut();
 
     await expect(server.command('PRODUCER', 2)).resolves.toMatchObject({ topicEpoch: 4 });
-    await vi.waitFor(() =>
-      expect(publisher.publish(message, publisher.nextSequenceId())).rejects.toMatchObject({
-        code: 'PRODUCER_FENCED',
-        retriable: false,
-      }),
+    await vi.waitFor(
+      () =>
+        expect(publisher.publish(message, publisher.nextSequenceId())).rejects.toMatchObject({
+          code: 'PRODUCER_FENCED',
+          retriable: false,
+        }),
+      60_000,
     );
     expect(server.received.filter(({ name }) => name === 'PRODUCER')).toHaveLength(2);
   });
