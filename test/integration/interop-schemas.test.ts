@@ -14,6 +14,7 @@ import { wire } from '../../src/wire.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 import { problemLog } from '../support/problem-log.js';
 import { test as base } from '../support/pulsar-client/addon-test.js';
+import { needsClient } from '../support/servers/real-pulsar/integration-test.js';
 import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import type { Peer } from '../support/servers/real-pulsar/peer.js';
 import { javaSchemaPeer, pythonSchemaPeer } from '../support/servers/real-pulsar/schemas/schema-peers.js';
@@ -30,8 +31,14 @@ const clientOf =
     peer.request(command, { topic: source, sample });
 
 const test = base.extend<{ typedJava: Client; typedPython: Client; source: string }>({
-  typedJava: async ({ pulsar }, use) => use(clientOf(await (peers.java ??= javaSchemaPeer(pulsar.serviceUrl)))),
-  typedPython: async ({ pulsar }, use) => use(clientOf(await (peers.python ??= pythonSchemaPeer(pulsar.serviceUrl)))),
+  typedJava: async ({ pulsar, skip }, use) => {
+    await needsClient('java', skip);
+    await use(clientOf(await (peers.java ??= javaSchemaPeer(pulsar.serviceUrl))));
+  },
+  typedPython: async ({ pulsar, skip }, use) => {
+    await needsClient('python', skip);
+    await use(clientOf(await (peers.python ??= pythonSchemaPeer(pulsar.serviceUrl))));
+  },
   source: async ({ pulsar }, use) =>
     use(`${await (enforced ??= pulsar.admin.newTopicWithPolicy('schemaValidationEnforced', true))}-${randomUUID()}`),
 });

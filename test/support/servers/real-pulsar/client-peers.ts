@@ -10,7 +10,7 @@ import { Peer } from './peer.js';
 import { runTool } from './processes.js';
 import { PulsarPeer } from './pulsar-peer.js';
 
-const PYTHON_CLIENT = 'pulsar-client[avro]==3.13.0';
+const PYTHON_PACKAGES = ['pulsar-client==3.13.0', 'fastavro==1.12.1'];
 const PYTHON_PROGRAM = fileURLToPath(new URL('pulsar_peer.py', import.meta.url));
 const LOG_SETTINGS = fileURLToPath(new URL('log4j2-peer.xml', import.meta.url));
 const INSTALL_LIMIT_MS = 300_000;
@@ -34,10 +34,18 @@ async function answering(peer: Peer): Promise<PulsarPeer> {
   return new PulsarPeer(peer);
 }
 
+/** Returns why the Python client cannot be installed, or undefined if it can. */
+export function pythonMissing(): Promise<string | undefined> {
+  return runTool('python3', ['-c', 'import venv, ensurepip']).then(
+    () => undefined,
+    () => 'not found: python3 with venv (the Python client is installed with it)',
+  );
+}
+
 /** The interpreter of an environment that has the client. */
 export async function pythonWithClient(): Promise<string> {
   const version = (await runTool('python3', ['-c', 'import sys; print("%d.%d" % sys.version_info[:2])'])).trim();
-  const folder = join(cacheFolder(), `python-${version}-${PYTHON_CLIENT.replace(/[[\]=]+/g, '-')}`);
+  const folder = join(cacheFolder(), `python-${version}-${PYTHON_PACKAGES.join('-').replaceAll('==', '-')}`);
   const python = join(folder, 'bin', 'python');
   const complete = join(folder, 'complete');
   if (existsSync(complete)) return python;
@@ -46,7 +54,7 @@ export async function pythonWithClient(): Promise<string> {
     if (existsSync(complete)) return python;
     await rm(folder, { recursive: true, force: true });
     await runTool('python3', ['-m', 'venv', folder], { limitMs: INSTALL_LIMIT_MS });
-    const install = ['-m', 'pip', 'install', '--quiet', '--only-binary', ':all:', PYTHON_CLIENT];
+    const install = ['-m', 'pip', 'install', '--quiet', '--only-binary', ':all:', ...PYTHON_PACKAGES];
     await runTool(python, install, { limitMs: INSTALL_LIMIT_MS });
     await writeFile(complete, '');
     return python;

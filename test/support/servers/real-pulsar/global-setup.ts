@@ -1,6 +1,9 @@
 // vitest's global set-up of the integration tests: one broker for the whole run, ended with it.
 import type { TestProject } from 'vitest/node';
+import { brokerClassPath, javaPrograms } from './artifacts.js';
+import { pythonMissing, pythonWithClient } from './client-peers.js';
 import { requireBroker } from './required-broker.js';
+import { schemaPeerClassPath } from './schemas/schema-peers.js';
 import { sharedBroker } from './shared-broker.js';
 
 export default async function setUp(project: TestProject): Promise<() => Promise<void>> {
@@ -8,5 +11,17 @@ export default async function setUp(project: TestProject): Promise<() => Promise
   requireBroker(address === undefined ? origin : cannotStart);
   console.log(`broker  ${origin}`);
   project.provide('pulsar', { address, origin, cannotStart });
+  // Downloads and compilation must not count against a test's timeout. After a failure, the tests that need the client
+  // try again and report the error.
+  await Promise.allSettled([preparePython(), ...(cannotStart === undefined ? [prepareJava()] : [])]);
   return release;
+}
+
+async function preparePython(): Promise<void> {
+  if ((await pythonMissing()) === undefined) await pythonWithClient();
+}
+
+async function prepareJava(): Promise<void> {
+  await javaPrograms(await brokerClassPath());
+  await schemaPeerClassPath();
 }

@@ -1,9 +1,8 @@
 // `test` for integration tests: what a test names of a real Pulsar it gets, or is skipped with the reason why not.
 import { afterAll, inject, test as base } from 'vitest';
 import { closedAfterTest } from '../../closed-after-test.js';
-import { startJavaPeer, startPythonPeer } from './client-peers.js';
+import { pythonMissing, startJavaPeer, startPythonPeer } from './client-peers.js';
 import type { FaultyProxy } from './faulty-proxy.js';
-import { runTool } from './processes.js';
 import type { PulsarPeer } from './pulsar-peer.js';
 import { requireBroker } from './required-broker.js';
 import type { ProvidedPulsar } from './required-broker.js';
@@ -48,13 +47,11 @@ export const test = base.extend<IntegrationFixtures>({
     for (const broker of started) await broker.stop();
   },
   java: async ({ skip }, use) => {
-    const { cannotStart } = provided();
-    if (cannotStart !== undefined) return skipped(skip, cannotStart);
+    await needsClient('java', skip);
     await useOpened(await peers.java(), use);
   },
   python: async ({ skip }, use) => {
-    if (!(await hasPython()))
-      return skipped(skip, 'not found: python3 with venv (the Python client is installed with it)');
+    await needsClient('python', skip);
     await useOpened(await peers.python(), use);
   },
 });
@@ -82,12 +79,13 @@ async function useOpened(client: PulsarPeer, use: (peer: PulsarPeer) => Promise<
 /** One of each for all files of a worker, a Java process takes seconds to start: they end with the worker, as their input does. */
 const peers = { java: once(startJavaPeer), python: once(startPythonPeer) };
 
-const hasPython = once(() =>
-  runTool('python3', ['-c', 'import venv, ensurepip']).then(
-    () => true,
-    () => false,
-  ),
-);
+const missingPython = once(pythonMissing);
+
+/** Skips the test if this machine cannot run the client. */
+export async function needsClient(client: 'java' | 'python', skip: (reason: string) => never): Promise<void> {
+  const missing = client === 'java' ? provided().cannotStart : await missingPython();
+  if (missing !== undefined) skipped(skip, missing);
+}
 
 function provided(): ProvidedPulsar {
   const pulsar = inject('pulsar') as ProvidedPulsar | undefined;

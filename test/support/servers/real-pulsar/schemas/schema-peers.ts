@@ -7,9 +7,14 @@ import { Peer } from '../peer.js';
 
 const path = (relative: string): string => fileURLToPath(new URL(relative, import.meta.url));
 
-export async function javaSchemaPeer(serviceUrl: string): Promise<Peer> {
+/** Compiles the Java peer unless it is cached. */
+export async function schemaPeerClassPath(): Promise<string> {
   const libraries = await brokerClassPath();
-  const classPath = [await javaPrograms(libraries, path('.')), libraries].join(delimiter);
+  return [await javaPrograms(libraries, path('.')), libraries].join(delimiter);
+}
+
+export async function javaSchemaPeer(serviceUrl: string): Promise<Peer> {
+  const classPath = await schemaPeerClassPath();
   const flags = [
     '-Xmx128m',
     '-XX:+UseSerialGC',
