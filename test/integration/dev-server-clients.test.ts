@@ -88,7 +88,7 @@ describe.each(CLIENTS)('the $client client', ({ test }) => {
     await peer.produce(dev.serviceUrl, topic, numbered(10), { batching: 'on', batchSize: 4 });
 
     expect(values(await peer.readAll(dev.serviceUrl, topic))).toEqual(names(10));
-    expect(dev.broker.stats(topic).subscriptions.size).toBe(0);
+    await expect.poll(() => dev.broker.stats(topic).subscriptions.size, { timeout: WAIT_MS }).toBe(0);
   });
 
   test('delays a message', async ({ peer }) => {

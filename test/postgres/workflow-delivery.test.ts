@@ -210,15 +210,17 @@ onEveryStore('a drain that waits for one step does not poll for a step that it w
     inbox: (...args) => (calls.inbox++, inner.inbox(...args)),
     renew: (...args) => (calls.renew++, inner.renew(...args)),
   });
+  const running = new Set<string>();
   const both = define('both', (flow) =>
     flow.all([
-      flow.step('long', () => long.opened),
-      flow.step('short', () => short.opened).then(() => flow.step('next', () => 1)),
+      flow.step('long', () => (running.add('long'), long.opened)),
+      flow.step('short', () => (running.add('short'), short.opened)).then(() => flow.step('next', () => 1)),
     ]),
   );
   const { runtime, workflows } = await fleet.worker([both], { store, scanIntervalMs: 20 });
   const handle = await workflows.start(both, { id: 'a', input: 0 });
-  await fleet.waitsFor(handle, 'long');
+  // The store shows a step before it starts, and a drain starts no step.
+  await eventually(() => running.size).toBe(2);
   const drained = runtime.drain();
   short.open();
   await fleet.waitsFor(handle, 'next');

@@ -32,7 +32,8 @@ describe('a method that never waits', () => {
     const runtime = await Runtime.start({ transport: embedded(), handlers: [], logger });
     const workflows = await Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: [job] });
     const handle = await workflows.start(job, START);
-    setTimeout(() => void handle.terminate(), 50);
+    await expect.poll(() => turns, { timeout: 60_000, interval: 5 }).toBeGreaterThan(300);
+    await handle.terminate();
 
     await expect(handle.result()).rejects.toMatchObject({ code: 'WORKFLOW_TERMINATED' });
     expect((await handle.history()).journal.length).toBeGreaterThan(100);

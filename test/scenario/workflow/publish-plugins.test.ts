@@ -46,6 +46,7 @@ function withTenant(request: PublishRequest, tenant = 'none'): PublishRequest {
 
 it("a plugin adds the caller's context to a start, and the caller reads it at once", async () => {
   const tenant = new AsyncLocalStorage<string>();
+  onTestFinished(() => tenant.disable());
   const workflows = await startWith((request, next) => next(withTenant(request, tenant.getStore())));
   const handle = await tenant.run('acme', () => workflows.start(parent, first));
 
