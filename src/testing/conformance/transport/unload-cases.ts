@@ -130,14 +130,19 @@ const others: readonly ConformanceCase[] = [
     needs: ['unload', 'producer-batches', 'statistics'],
     async run(world) {
       const topic = await world.newTopic();
-      const options = { redelivery: { maxDeliveries: 5, backoff: fixedBackoff(2_000) } };
-      const handler = await WatchedHandler.start(world, topic, options, ({ payload, attempt }) =>
-        payload === 'b' && attempt === 1 ? retry() : success(),
-      );
+      const options = { concurrency: 4, redelivery: { maxDeliveries: 5, backoff: fixedBackoff(2_000) } };
+      const { opened, open } = gate();
+      const handler = await WatchedHandler.start(world, topic, options, async ({ payload, attempt }) => {
+        if (payload === 'b' && attempt === 1) return retry();
+        // A slow unload could lose an earlier acknowledgement.
+        if (payload === 'b') await opened;
+        return success();
+      });
       await world.publishBatch(topic, json('a'), json('b'), json('c'));
       await handler.until('a1', 'b1', 'c1');
       await world.eventually(() => handler.waiting === 1, 'one message is waiting for its retry');
       await unloadAndAwaitRecovery(world, topic, handler);
+      open();
       await handler.until('b2');
       await expectNothingLeft(world, topic, handler, 'shared');
       expectRunsWithRepeats(handler, ['b1', 'after1', 'b2'], ['a1', 'c1']);
@@ -227,13 +232,18 @@ const registry: readonly ConformanceCase[] = forTypes(
       const topic = await world.newTopic();
       const redelivery = { maxDeliveries: 5, backoff: fixedBackoff(2_000) };
       const options = { type, concurrency: 4, redelivery };
-      const handler = await WatchedHandler.start(world, topic, options, ({ payload, attempt }) =>
-        payload === 'a' && attempt < 3 ? retry() : success(),
-      );
+      const { opened, open } = gate();
+      const handler = await WatchedHandler.start(world, topic, options, async ({ payload, attempt }) => {
+        if (payload === 'a' && attempt < 3) return retry();
+        // A slow unload could lose an earlier acknowledgement.
+        if (payload === 'a') await opened;
+        return success();
+      });
       await world.publish(topic, json('a', { key: 'a' }));
       await handler.until('a1');
       await world.eventually(() => handler.waiting === 1, 'the message is waiting for its delay');
       await unloadAndAwaitRecovery(world, topic, handler);
+      open();
       await handler.until('a3');
       await expectNothingLeft(world, topic, handler, type);
       handler.expectRuns('a1', 'after1', 'a2', 'a3');
@@ -298,7 +308,8 @@ const registry: readonly ConformanceCase[] = forTypes(
       // A message published during an unload may be stored twice, which this case does not test.
       const { opened: stored, open: allStored } = gate();
       const handler = await WatchedHandler.start(world, topic, { type, concurrency: 4 }, ({ payload }) => {
-        if (payload === 5) unloading = stored.then(() => world.unload(topic));
+        // A repeat of this message must not start another unload.
+        if (payload === 5) unloading ??= stored.then(() => world.unload(topic));
         return success();
       });
       const sent = Array.from({ length: 10 }, (_, i) => json(i, { key: `k${i}` }));

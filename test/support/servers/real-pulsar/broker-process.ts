@@ -25,7 +25,7 @@ export interface BrokerLaunch {
   readonly outlives: boolean;
 }
 
-/** A restart can take over 200 s on an overloaded machine. */
+/** A restart can take minutes on an overloaded machine. */
 export const START_LIMIT_MS = 400_000;
 /** A clean end took up to 10 s on a busy machine. */
 const END_LIMIT_MS = 30_000;
