@@ -116,7 +116,9 @@ test.for(['producer_request_hold', 'producer_exception'])(
   { timeout: 180_000 },
   async (policy, { pulsar }) => {
     const { admin } = pulsar;
-    const { namespace, full, warnings, runs, start, read } = await namespaceWith(pulsar, { deduplication: true });
+    // A periodic deduplication snapshot can make the broker admit a producer despite the quota.
+    const policies = { deduplication: true, deduplicationSnapshotInterval: 0 };
+    const { namespace, full, warnings, runs, start, read } = await namespaceWith(pulsar, policies);
     await admin.createSubscription(full('receipts'), 'reader');
     const { runtime, input, stalls } = await start();
     await runtime.publisher(receipts).publish(0, { properties: { filler: 'x'.repeat(20_000) } });
