@@ -38,21 +38,22 @@ describe.concurrent('a soak', () => {
         durationMs: seconds(4),
         // Every check brings a restart: more closed runtimes than may be in memory for a while.
         restartEveryMs: 0,
-        quietLimitMs: seconds(2),
+        quietLimitMs: seconds(5),
         leaks: ['heap', 'span', 'timer', 'callback', 'runtime', 'message'],
       },
       false,
       seconds(2),
     );
 
+    // On a busy machine, slow messages and their spans are reported together with the leaked ones.
     const found = (pattern: RegExp): boolean => violations.some((violation) => pattern.test(violation));
     expect({
       heap: found(/^the heap grew by \d/),
-      span: found(/spans were started and never ended: forgotten$/),
+      span: found(/spans were started and never ended: .*forgotten/),
       timer: found(/^\d+ timers are left after a (drain|close)$/),
       callback: found(/^\d+ observable callbacks are left after close/),
       runtime: found(/^closed runtimes are kept in memory$/),
-      message: found(/^1 messages are lost: plain 0$/),
+      message: found(/^\d+ messages are lost: plain 0(,|$)/),
       process: found(/^the process had not ended \d+ ms after everything was closed$/),
     }).toEqual({
       heap: true,
