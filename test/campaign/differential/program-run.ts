@@ -84,8 +84,9 @@ export class ProgramRun {
       await this.#do(action, expected);
       return 'done';
     } catch (error) {
-      if (error instanceof TransportError) return error.code;
-      throw error;
+      if (!(error instanceof TransportError)) throw error;
+      // No program loses a connection during a call, so the report should show the cause.
+      return error.code === 'CONNECTION_LOST' ? `${error.code}: ${error.message}` : error.code;
     }
   }
 
