@@ -47,6 +47,8 @@ function storyOf(record: WorkflowRecord, journal: WorkflowHistory['journal']): r
     const note = noteOf(entry);
     if (note !== undefined) return noteTexts(note, record).map(line);
     return progress.told(record, [entry]).flatMap((event) => {
+      if (event.kind === 'attempt-started' && event.command === 'child')
+        return line([whatOf(event), 'start sent again']);
       if (!('command' in event) || !kept.has(event.at)) return event;
       return event.kind === 'asked' ? [] : line([whatOf(event), 'kept from the earlier run']);
     });
@@ -99,7 +101,6 @@ function linesOf(story: readonly Moment[]): readonly Line[] {
   const nexts = nextOfEach(story);
   return story.flatMap((progress, i) => {
     if (progress.kind === 'line') return progress;
-    if (progress.kind === 'attempt-started' && progress.command === 'child') return lineOf(progress, progress.atMs);
     const next = nexts[i];
     if (progress.kind === 'asked' && next !== undefined && isAtOnce(progress, next)) return [];
     if (progress.kind === 'attempt-started' && next?.kind === 'attempt-started') {
@@ -108,7 +109,7 @@ function linesOf(story: readonly Moment[]): readonly Line[] {
     }
     if (progress.kind === 'attempt-started' && isSame(progress, story[i + 1])) return [];
     const before = story[i - 1];
-    const isWhole = before?.kind === 'attempt-started' && before.command !== 'child' && isSame(progress, before);
+    const isWhole = before?.kind === 'attempt-started' && isSame(progress, before);
     return lineOf(progress, isWhole ? before.atMs : progress.atMs);
   });
 }

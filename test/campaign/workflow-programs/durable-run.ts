@@ -1,6 +1,7 @@
 // Runs a program on a worker in virtual time, through the public API only. Every step defers its first attempt, so the
 // worker evicts the workflow at each await and replays it afterwards. A running parallel step prevents eviction, so a
 // query also replays the stored journal after every event.
+import { deepStrictEqual } from 'node:assert';
 import { Runtime, consoleLogger, days, defer, poison } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
@@ -50,6 +51,11 @@ export async function durableRun(program: Program, times: readonly number[]): Pr
       observed.states.push({ atMs, trace: await settled(handle.query('trace').catch(String)) });
     }
     const { status = 'missing', result } = (await handle.describe()) ?? {};
+    if (status === 'completed' && !program.events.some(({ name }) => name === 'cancel')) {
+      // A fork keeps every result, so it must end in the same way at once, and without further effects.
+      const fork = await settled(handle.fork({ id: '2' }));
+      deepStrictEqual((await fork.describe())?.result, result, await fork.timeline());
+    }
     return structuredClone({ ...observed, end: { status, ...(result !== undefined && { result }) } });
   } finally {
     await Promise.all([runtime.close(), clock.advanceBy(60_000)]);

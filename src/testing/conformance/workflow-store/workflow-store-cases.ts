@@ -6,6 +6,7 @@ import type { WorkflowStoreCase } from './workflow-store-case.js';
 import { KEEP, KEY, LEASE, NEW, begun, entry, signal, writeOf } from './workflow-store-case.js';
 import { equal, expectThat, rejectsWith } from './workflow-store-expectations.js';
 import { LEASE_CASES } from './workflow-store-lease-cases.js';
+import { OPTIONAL_CASES } from './workflow-store-optional-cases.js';
 import { READING_CASES } from './workflow-store-reading-cases.js';
 
 const INBOX_CASES: readonly WorkflowStoreCase[] = [
@@ -196,4 +197,5 @@ export const workflowStoreCases: readonly WorkflowStoreCase[] = [
   ...WRITE_CASES,
   ...LEASE_CASES,
   ...READING_CASES,
+  ...OPTIONAL_CASES,
 ];

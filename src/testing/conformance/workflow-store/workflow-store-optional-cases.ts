@@ -1,0 +1,66 @@
+// Conformance cases for the optional members of WorkflowStore. A store without the member passes its case.
+import { newState } from '../../../ports/workflow-state.js';
+import type { WorkflowStoreCase } from './workflow-store-case.js';
+import { KEY, LEASE, NEW, begun, entry, writeOf } from './workflow-store-case.js';
+import { equal, expectThat, rejectsWith } from './workflow-store-expectations.js';
+
+const FAILED = {
+  change: { status: 'failed', error: { name: 'Error', message: 'down' } },
+  entries: [entry(0)],
+} as const;
+
+export const OPTIONAL_CASES: readonly WorkflowStoreCase[] = [
+  {
+    title: 'restore replaces an ended workflow once, and rejects writes from its earlier run',
+    run: async (store) => {
+      if (store.restore === undefined) return;
+      const held = await begun(store);
+      const record = { ...newState(KEY, { ...NEW, seed: 'next' }, 0), run: 2, retries: 1 };
+      const next = { record, journal: [entry(5)], replacesSeed: NEW.seed };
+      equal(await store.restore(next), false);
+      await store.write(KEY, writeOf(held, FAILED));
+      equal(await store.restore({ record, journal: [] }), false);
+      equal((await Promise.all([store.restore(next), store.restore(next)])).filter(Boolean), [true]);
+      equal(await store.read(KEY), { record: { ...record, wakeMs: 0 }, journal: [entry(5)], inbox: [] });
+      await rejectsWith('WORKFLOW_LEASE_LOST', store.write(KEY, writeOf(held, FAILED)));
+      expectThat(((await store.acquire(KEY, LEASE))?.epoch ?? 0) > held.epoch, 'the epoch keeps growing');
+    },
+  },
+  {
+    title: 'delete removes only an ended workflow, and frees its key',
+    run: async (store) => {
+      if (store.delete === undefined) return;
+      const held = await begun(store);
+      equal(await store.delete(KEY), false);
+      await store.write(KEY, writeOf(held, FAILED));
+      equal([await store.delete(KEY), await store.delete(KEY)], [true, false]);
+      equal((await begun(store)).journal, []);
+    },
+  },
+  {
+    title: 'a write replaces the search attributes',
+    run: async (store) => {
+      if (store.capabilities?.updatesAttributes !== true) return;
+      const attributes = { stage: 'paid' };
+      await store.write(KEY, writeOf(await begun(store), { attributes }));
+      equal(
+        (await store.list({ attributes, limit: 9 })).map((record) => record.attributes),
+        [attributes],
+      );
+      equal(await store.list({ attributes: NEW.attributes, limit: 9 }), []);
+    },
+  },
+  {
+    title: 'a newest-first listing pages through workflows with equal creation times',
+    run: async (store) => {
+      if (store.capabilities?.listsNewestFirst !== true) return;
+      for (const [id, nowMs] of Object.entries({ a: 2, b: 1, c: 1 })) await store.start({ ...KEY, id }, NEW, nowMs);
+      const first = await store.list({ order: 'newest', limit: 2 });
+      const second = await store.list({ order: 'newest', limit: 2, after: first.at(-1) });
+      equal(
+        [...first, ...second].map(({ id }) => id),
+        ['a', 'c', 'b'],
+      );
+    },
+  },
+];
