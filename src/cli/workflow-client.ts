@@ -3,7 +3,7 @@ import { seconds } from '../core/base/options.js';
 import type { Logger } from '../ports/logger.js';
 import type { Transport } from '../ports/transport.js';
 import { Runtime } from '../runtime/runtime.js';
-import { embedded } from '../transports/embedded/embedded-transport.js';
+import { embedded } from '../embedded.js';
 import { WorkflowClient } from '../workflow/workflow-client.js';
 import type { Cli } from './cli.js';
 import { CliError, EXIT } from './exit-codes.js';

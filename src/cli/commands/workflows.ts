@@ -190,7 +190,10 @@ async function retry(cli: Cli, name: string, id: string, flags: Flags): Promise<
 async function finish(cli: Cli, handle: Handle, action: string, { wait, timeout }: Flags = {}): Promise<void> {
   const about = { name: handle.name, id: handle.id, action };
   const message = `Workflow ${keyOf(handle)}: ${action}.`;
-  if (!wait) return cli.report(about, () => cli.out.line(message));
+  if (!wait) {
+    cli.report(about, () => cli.out.line(message));
+    return;
+  }
   cli.out.note(`${message} Waiting for its result.`);
   const result = await handle.result({ timeoutMs: timeout });
   cli.report({ ...about, result }, () => cli.out.line(toJson(result)));

@@ -93,8 +93,7 @@ export function createFlow(execution: FlowHost): Flow {
       checkedCall(execution, 'onUpdate', () => registerUpdate(execution, name, handle, options)),
     condition: (name: string, condition: () => boolean, options = {}) =>
       conditionOf(execution, name, condition, options),
-    setAttributes: (changes: Readonly<Record<string, string | undefined>>) =>
-      checkedCall(execution, 'setAttributes', () => execution.setAttributes(checkedAttributes(changes))),
+    setAttributes: (changes: Readonly<Record<string, string | undefined>>) => setAttributes(execution, changes),
     patched: (change: string) => {
       if (isName(change)) return execution.patched(change);
       execution.refuse(`flow.patched() needs the name of the change, got ${describeValue(change)}`);
@@ -161,6 +160,10 @@ function registerUpdate(
     check.problem('declare it in the "updates" option of the workflow');
   check.throwIfAny();
   execution.updates.handlers.set(name, { handle, validate: options.validate });
+}
+
+function setAttributes(execution: FlowHost, changes: Readonly<Record<string, string | undefined>>): void {
+  checkedCall(execution, 'setAttributes', () => execution.setAttributes(checkedAttributes(changes)));
 }
 
 function checkedAttributes<T>(changes: T): T {

@@ -326,8 +326,10 @@ export class Execution {
     if (note.kind === 'answers') this.updates.recorded(note.answers);
     if (note.kind !== 'update') return;
     const input = await checkedStored(this.workflow.options.updates?.[note.name]?.input, note.value);
-    if ('problem' in input)
-      return this.refuse(`recorded update ${JSON.stringify(note.name)} no longer matches its schema: ${input.problem}`);
+    if ('problem' in input) {
+      this.refuse(`recorded update ${JSON.stringify(note.name)} no longer matches its schema: ${input.problem}`);
+      return;
+    }
     this.#timeMs = Math.max(this.#timeMs, note.keptMs ?? atMs);
     await this.#runTurn(() => void this.#watched(() => this.updates.run(note, input.value)));
   }

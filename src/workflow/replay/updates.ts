@@ -36,10 +36,12 @@ export class Updates {
   /** Call during a turn. */
   async run({ id, name }: UpdateRequest, input: unknown): Promise<void> {
     const handler = this.handlers.get(name);
-    if (handler === undefined)
-      return this.#block(
+    if (handler === undefined) {
+      this.#block(
         diverged(`the history has update ${JSON.stringify(name)}, but the code registered no handler for it`),
       );
+      return;
+    }
     const update: { readonly name: string; result?: Result } = { name };
     this.#open.set(id, update);
     let isAccepted = false;
@@ -50,7 +52,10 @@ export class Updates {
         value: plainValue(await handler.handle(input), `the result of update ${JSON.stringify(name)}`),
       };
     } catch (error) {
-      if (isAccepted && isProgrammingError(error)) return this.#block(methodProblem(error));
+      if (isAccepted && isProgrammingError(error)) {
+        this.#block(methodProblem(error));
+        return;
+      }
       update.result = { error: recordedError(toError(error), this.#redact), ...(!isAccepted && { rejected: true }) };
     }
   }
