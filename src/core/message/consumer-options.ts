@@ -38,7 +38,9 @@ export function checkConsumerFields(
   const { priorityLevel, subscriptionProperties: properties, readCompacted, stickyRanges } = options;
   check.nonEmptyString(`${prefix}consumerName`, options.consumerName);
   if (priorityLevel !== undefined && !isIntegerIn(priorityLevel, 0, 2 ** 31 - 1))
-    check.problem(`"${prefix}priorityLevel" must be a non-negative 32-bit integer, got ${describeValue(priorityLevel)}`);
+    check.problem(
+      `"${prefix}priorityLevel" must be a non-negative 32-bit integer, got ${describeValue(priorityLevel)}`,
+    );
   const hasProperties = properties !== undefined && check.object(`${prefix}subscriptionProperties`, properties);
   if (hasProperties && Object.values(properties).some((value) => typeof value !== 'string'))
     check.problem(`the values of "${prefix}subscriptionProperties" must be strings`);

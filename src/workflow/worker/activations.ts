@@ -23,7 +23,10 @@ const RETRY_MS = seconds(5);
 const PURGE_INTERVAL_MS = hours(1);
 
 /** The work on one stored record: an activation, or the controller of an internal record. */
-export type Activity = Pick<Activation, 'run' | 'wake' | 'wasAcquired' | 'wasWoken' | 'drain' | 'interrupt' | 'abandon'>;
+export type Activity = Pick<
+  Activation,
+  'run' | 'wake' | 'wasAcquired' | 'wasWoken' | 'drain' | 'interrupt' | 'abandon'
+>;
 
 export interface ActivationsOptions {
   readonly parts: ActivationParts;

@@ -43,6 +43,9 @@ it('continues the trace of a request or a handler, unless the message has its ow
   await world.publish('orders', 1, { properties });
   await world.clock.advanceBy(100);
 
-  const traces = (await world.read('mails')).map((mail) => [payloadOf(mail), mail.properties['traceparent']?.split('-')[1]]);
+  const traces = (await world.read('mails')).map((mail) => [
+    payloadOf(mail),
+    mail.properties['traceparent']?.split('-')[1],
+  ]);
   expect(Object.fromEntries(traces)).toEqual({ withoutRuntime, request, own: given, handler: given });
 });

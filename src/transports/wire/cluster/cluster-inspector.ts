@@ -20,7 +20,10 @@ export class ClusterInspector {
   /** The `adminUrl` option, or an HTTP service URL. */
   get adminUrl(): string | undefined {
     const { options, pool } = this.#context;
-    const { tls, hosts: [host] } = options.serviceUrl;
+    const {
+      tls,
+      hosts: [host],
+    } = options.serviceUrl;
     return options.adminUrl ?? (pool.discovery && host && `${tls ? 'https' : 'http'}://${hostPortText(host)}`);
   }
 
