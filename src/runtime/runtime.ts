@@ -321,7 +321,7 @@ export class Runtime {
       try {
         await this.#calls.run(`opening the ${kind}`, async () => {
           await store.open();
-          if ('checkRelay' in store) await store.checkRelay?.();
+          if (kind === 'outbox') await store.checkRelay?.();
         });
       } catch (error) {
         throw startFailed(`${kind} ${store.name}`, error);

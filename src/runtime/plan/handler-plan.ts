@@ -160,12 +160,8 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
   const maxInFlight = concurrency * (batch?.maxMessages ?? 1);
   const readers = readersOf(definition, fullName);
   const pattern = patternOf(definition.source);
-  const spec = specOf(
-    definition,
-    { ...options, prefetch: options.prefetch ?? maxInFlight },
-    [...readers.keys()],
-    context,
-  );
+  const prefetch = options.prefetch ?? maxInFlight;
+  const spec = specOf(definition, { ...options, prefetch }, [...readers.keys()], context);
   return {
     name,
     spec,

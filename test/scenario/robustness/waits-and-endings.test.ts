@@ -21,7 +21,6 @@ import {
   minutes,
   on,
   poison,
-  retry,
   seconds,
   skip,
   success,
