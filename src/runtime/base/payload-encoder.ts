@@ -105,7 +105,7 @@ function warnOnce(audience: Audience, topic: string, problem: () => string): voi
   const warned = warnedTopics.get(audience) ?? new Set();
   if (warned.has(topic) || warned.size >= MAX_TOPICS_WARNED) return;
   warnedTopics.set(audience, warned.add(topic));
-  audience.logger.warn('consumers will not receive this payload as it was published', { topic, problem: problem() });
+  audience.logger.warn('consumers will not read back the value that was published', { topic, problem: problem() });
 }
 
 function valueAt(root: unknown, path: JsonChange['path']): unknown {
