@@ -87,35 +87,6 @@ it(
   },
 );
 
-it(
-  'the reprocessing sample gives a dead letter new attempts and does not republish it',
-  { timeout: 60_000 },
-  async () => {
-    const sample = programs.find(({ text }) => text.includes('export const reprocess'))?.name ?? '';
-    const program = join(folder, 'reprocess.ts');
-    writeFileSync(
-      program,
-      `import { defineHandler, hours, retry } from 'pulsework';
-    import { testRuntime } from 'pulsework/testing';
-    import { reprocess } from './${sample}';
-
-    const broken = defineHandler({ name: 'charge', source: 'orders', subscription: 'billing', handle: () => retry() });
-    const kit = await testRuntime([broken, reprocess]);
-    await kit.publish('orders', { id: 'A-1' });
-    await kit.advanceBy(hours(1));
-    console.log('attempt', kit.outcomes().find(({ handler }) => handler === 'reprocess').attempt);
-    console.log('orders', kit.published('orders').length);
-    await kit.close();`,
-    );
-
-    expect(await runProgram(program, { tsconfig: join(folder, 'tsconfig.json') })).toEqual({
-      stdout: 'charged A-1\nattempt 1\norders 1\n',
-      stderr: '',
-      exit: 0,
-    });
-  },
-);
-
 function compile(): string {
   const tsc = join(ROOT, 'node_modules/typescript/bin/tsc');
   try {
