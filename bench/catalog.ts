@@ -13,7 +13,6 @@ import { trackerBenchmark } from './runtime/tracker-benchmark.js';
 import { transactionalBenchmark, transactionalWireBenchmark } from './runtime/transactional-benchmark.js';
 import type { Benchmark } from './harness/variant.js';
 import { wireConsumeBenchmark } from './wire/wire-consume-benchmark.js';
-import { runtimePublishBenchmark } from './wire/runtime-publish-benchmark.js';
 import { wireProduceBenchmark } from './wire/wire-produce-benchmark.js';
 import { avroBenchmark } from './worker/avro-benchmark.js';
 import { latencyBenchmark } from './worker/latency-benchmark.js';
@@ -39,7 +38,6 @@ export const BENCHMARKS: readonly Benchmark[] = [
   trackerBenchmark,
   brokerBenchmark,
   wireProduceBenchmark,
-  runtimePublishBenchmark,
   wireConsumeBenchmark,
   orderingWireBenchmark,
   transactionalBenchmark,
