@@ -73,6 +73,8 @@ export interface HandlerPlan {
   readonly transactional: TransactionalPlan | undefined;
   /** Full names of the topics this handler may send to; undefined: anywhere. */
   readonly publishes: ReadonlySet<string> | undefined;
+  /** The handlers that were planned together, including this one. */
+  readonly peers?: readonly Pick<HandlerPlan, 'name' | 'spec' | 'publishes'>[];
   readonly deadLetter: DeadLetterChoice;
   /** Whether a permanent failure blocks the key until an operator intervenes. */
   readonly keyBlocks: boolean;
