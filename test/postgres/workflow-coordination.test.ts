@@ -15,8 +15,11 @@ onEveryStore('two workers start one workflow for each tick', async (fleet) => {
   await eventually(async () => (await workflows.list({ status: 'completed' })).length).toBeGreaterThanOrEqual(2);
   await workflows.schedules.pause(report, 's');
   expect(await workers[1].workflows.schedules.list()).toMatchObject([{ id: 's', paused: true, input: new Date(5) }]);
-  const ticks = (await workflows.list()).map((record) => Number(scheduledTime(record))).toSorted((a, b) => a - b);
-  expect(ticks).toEqual(ticks.map((_, i) => Math.min(...ticks) + seconds(i)));
+  // Starts that were due together can arrive in any order.
+  await eventually(async () => {
+    const ticks = (await workflows.list()).map((record) => Number(scheduledTime(record))).toSorted((a, b) => a - b);
+    return ticks.filter((tick, i) => tick !== Math.min(...ticks) + seconds(i));
+  }).toEqual([]);
 });
 
 onEveryStore('two workers share the limits of workflows that a topic starts', async (fleet) => {
