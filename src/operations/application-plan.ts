@@ -1,21 +1,19 @@
 // Resolves the handlers and topics of an application without starting it.
 import { OptionChecker } from '../core/base/options.js';
-import { defineHandler } from '../core/handler/handler-definition.js';
 import type { HandlerDefinition } from '../core/handler/handler-definition.js';
 import { DEFAULT_NAMESPACE } from '../core/message/topic-name.js';
 import { isTopic, topic } from '../core/message/topic.js';
 import type { Topic } from '../core/message/topic.js';
-import { success } from '../core/outcome/outcome.js';
 import { ANY_TRANSPORT } from '../runtime/explain.js';
 import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
 import { planHandlers } from '../runtime/plan/start-checks.js';
-import { readDefinitions } from '../workflow/define/workflow-plans.js';
-import { EVENT_SUBSCRIPTION, eventTopic } from '../workflow/events/event-message.js';
+import { eventTopic } from '../workflow/events/event-message.js';
 import { defineConfig, deployedTopic } from './config.js';
 import type { PulseworkConfig } from './config.js';
+import { WorkflowHandlers } from './workflow-handlers.js';
 
 export interface ApplicationPlan {
-  /** Includes the consumer of each workflow's event topic. */
+  /** Includes the consumers of each workflow's event topic and triggers. */
   readonly plans: readonly HandlerPlan[];
   /** The sources and declared outputs of the handlers, by full name. */
   readonly topics: ReadonlyMap<string, Topic<never>>;
@@ -27,9 +25,8 @@ export function planApplication(config: PulseworkConfig): ApplicationPlan {
   const { handlers = [], workflows, namespace = DEFAULT_NAMESPACE, redelivery } = defineConfig(config);
   const fullName = (name: string): string => deployedTopic(config, name);
   const check = new OptionChecker();
-  const flows = workflows === undefined ? [] : readDefinitions(workflows.definitions, true, check);
-  check.throwIfAny();
-  const all = [...handlers, ...[...new Set(flows.map(({ name }) => name))].map(eventConsumer)];
+  const flows = new WorkflowHandlers(workflows);
+  const all = [...handlers, ...flows.all];
   const context = {
     fullName,
     namespace,
@@ -53,7 +50,7 @@ export function planApplication(config: PulseworkConfig): ApplicationPlan {
   return {
     plans,
     topics,
-    workflows: flows.map(({ name, options: { version } }) => ({
+    workflows: flows.declared.map(({ name, options: { version } }) => ({
       name,
       version,
       topic: fullName(eventTopic(name).name),
@@ -69,16 +66,4 @@ function topicsOf({ source, codec, payload, options }: HandlerDefinition): Topic
 /** Of several declarations of one topic, the most detailed one describes it. */
 function detailOf({ producer, codec, schema }: Topic<never>): number {
   return (producer ? 4 : 0) + (codec.pulsar?.schema ? 2 : 0) + (schema ? 1 : 0);
-}
-
-/** Describes the subscription that `Workflows.start` opens. It never runs. */
-function eventConsumer(workflow: string): HandlerDefinition {
-  const source = eventTopic(workflow);
-  return defineHandler({
-    name: source.name,
-    source,
-    subscription: EVENT_SUBSCRIPTION,
-    type: 'key-shared',
-    handle: () => success(),
-  });
 }

@@ -2,9 +2,12 @@
 import type { WorkflowKey, WorkflowStore, WorkflowStoreCapabilities } from '../ports/workflow-store.js';
 import { PortCalls } from '../runtime/base/port-calls.js';
 import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
+import { extenderOf } from '../runtime/extension.js';
+import type { Runtime } from '../runtime/runtime.js';
 import type { DeclaredWorkflow } from './define/planned-workflow.js';
 import { EndWatchers } from './end-watchers.js';
 import { WAKE_ONLY } from './events/marker-event.js';
+import { openStore } from './open-store.js';
 import type { ActivationParts } from './worker/activation-parts.js';
 import { DirectEvents } from './worker/direct-events.js';
 import type { IntakeParts } from './worker/event-intake.js';
@@ -19,6 +22,22 @@ export interface ClientHost extends IntakeParts, Pick<ActivationParts, 'names' |
   readonly directEvents: DirectEvents;
   readonly scanIntervalMs: number;
   readonly retentionMs: number;
+}
+
+/** Opens the store, which then closes with the runtime. */
+export async function connectClientHost(
+  runtime: Runtime,
+  store: WorkflowStore,
+  declared: readonly DeclaredWorkflow[],
+): Promise<ClientHost> {
+  await openStore(runtime, store);
+  const extend = extenderOf(runtime);
+  let host: ClientMachine | undefined;
+  await extend?.((context) => (host = new ClientMachine(store, declared, context))).catch(async (error: unknown) => {
+    if (host === undefined) await Promise.allSettled([store.close()]);
+    throw error;
+  });
+  return host as ClientMachine;
 }
 
 export class ClientMachine implements ClientHost, RuntimeExtension {

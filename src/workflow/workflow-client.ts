@@ -21,7 +21,6 @@ import { referencedName } from './define/definition.js';
 import { isStringMap } from './events/event-message.js';
 import { EventSender } from './event-sender.js';
 import { followed } from './follow.js';
-import { openStore } from './open-store.js';
 import { plainValue } from './define/plain-value.js';
 import { checkedValue } from './define/planned-workflow.js';
 import { uuidOf } from './replay/seeded-values.js';
@@ -31,7 +30,7 @@ import { resultOf } from './workflow-handle.js';
 import { WORKFLOW_STORE_METHODS } from '../ports/workflow-store.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { ClientHost } from './client-host.js';
-import { ClientMachine } from './client-host.js';
+import { ClientMachine, connectClientHost } from './client-host.js';
 import { readContracts } from './define/workflow-plans.js';
 import type { EventMessage } from './events/event-message.js';
 import type { ForkOptions, RetryOptions } from './rerun.js';
@@ -85,23 +84,15 @@ export class WorkflowClient {
     const check = new OptionChecker('workflow client');
     check.options(options, ['runtime', 'store', 'contracts']);
     const { runtime, store, contracts } = options;
-    const extend = extenderOf(runtime);
-    if (extend === undefined)
+    if (extenderOf(runtime) === undefined)
       check.problem('"runtime" must be created by Runtime.start() from the same copy of pulsework');
     check.required(options, { store: 'the store of the workers' });
     check.methods('store', store, ['open', 'close', ...WORKFLOW_STORE_METHODS], 'e.g. postgresWorkflowStore()');
     const declared = readContracts(contracts, check);
     check.throwIfAny();
-    await openStore(runtime, store);
-    let host: ClientMachine | undefined;
-    await extend?.((context) => (host = new ClientMachine(store, declared, context))).catch(async (error: unknown) => {
-      if (host === undefined) await Promise.allSettled([store.close()]);
-      throw error;
-    });
+    const host = await connectClientHost(runtime, store, declared);
     const rule = 'a query replays the workflow code, which a client does not have; use an update or search attributes';
-    return new WorkflowClient(runtime, host as ClientMachine, () =>
-      Promise.reject(new PulseworkError('NOT_SUPPORTED', rule)),
-    );
+    return new WorkflowClient(runtime, host, () => Promise.reject(new PulseworkError('NOT_SUPPORTED', rule)));
   }
 
   /** Starts workflows at set times. */

@@ -145,9 +145,9 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
   }
 
   #handlersOf(name: string): RuntimeExtension['handlers'] {
-    if (this.newest(name)?.options.triggers?.some(({ kind }) => kind === 'signal') === true)
-      this.#lags.set(name, new TriggerLag(this.clock));
-    return [eventHandler(name, this), ...triggerHandlers(name, this, this.#lags.get(name))];
+    const triggers = this.newest(name)?.options.triggers ?? [];
+    if (triggers.some(({ kind }) => kind === 'signal')) this.#lags.set(name, new TriggerLag(this.clock));
+    return [eventHandler(name, () => this), ...triggerHandlers(name, triggers, () => this, this.#lags.get(name))];
   }
 
   get storeName(): string {

@@ -3,6 +3,7 @@ import { basename } from 'node:path';
 import type { Command } from 'commander';
 import { planApplication } from '../../operations/application-plan.js';
 import { asyncApiDocument } from '../../operations/asyncapi.js';
+import { WorkflowHandlers } from '../../operations/workflow-handlers.js';
 import { explain } from '../../runtime/explain.js';
 import type { Cli } from '../cli.js';
 import { readManifest } from '../manifest.js';
@@ -25,7 +26,8 @@ export function addExplainCommand(program: Command, cli: Cli): void {
       }
       const { workflows } = planApplication(config);
       const { namespace, topics, redelivery, attemptStore } = config;
-      const { handlers, text } = explain(config.handlers ?? [], { namespace, topics, redelivery, attemptStore });
+      const all = [...(config.handlers ?? []), ...new WorkflowHandlers(config.workflows).triggers];
+      const { handlers, text } = explain(all, { namespace, topics, redelivery, attemptStore });
       const flows = workflows.map(
         ({ name, version, topic }) => `workflow ${name}, version ${version}: events on ${topic}`,
       );

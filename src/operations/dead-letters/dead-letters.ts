@@ -6,6 +6,7 @@ import { planStart } from '../../runtime/plan/start-checks.js';
 import type { StartPlan } from '../../runtime/plan/start-checks.js';
 import { runtimeOptionsOf } from '../config.js';
 import { installedAutoCodec } from '../installed-codec.js';
+import { WorkflowHandlers } from '../workflow-handlers.js';
 import { Grouping } from './grouping.js';
 import { LocalHandlers } from './local-handlers.js';
 import { Payloads } from './payloads.js';
@@ -26,6 +27,8 @@ import type {
   RedriveOptions,
 } from './types.js';
 
+const NOT_A_LETTER = 'the message is not a dead letter; set "topic" to a dead letter topic, such as orders-billing-DLQ';
+
 /**
  * The dead letters of an application. Each call streams the letters that exist when it begins, in bounded memory. Only one
  * call at a time can use a dead letter topic. Another waits for 10 s and then fails with CONSUMER_BUSY.
@@ -35,13 +38,16 @@ import type {
  */
 export class DeadLetters {
   readonly #application: RuntimeOptions;
+  readonly #workflows: DeadLettersOptions['workflows'];
   readonly #start: StartPlan;
   readonly #transport: BrowsingTransport;
 
   /** Does not connect or start anything. @throws ConfigurationError */
   constructor({ transport, ...config }: DeadLettersOptions) {
     this.#application = runtimeOptionsOf(config, transport);
-    this.#start = planStart(this.#application);
+    this.#workflows = config.workflows;
+    const handlers = [...this.#application.handlers, ...new WorkflowHandlers(config.workflows).all];
+    this.#start = planStart({ ...this.#application, handlers });
     if (!('listTopics' in transport))
       throw new ConfigurationError([
         `the ${transport.name} transport cannot browse dead letters; use wire() from pulsework/wire`,
@@ -80,13 +86,16 @@ export class DeadLetters {
   async redrive(options: RedriveOptions = {}): Promise<DeadLetterResult> {
     checkQuery('redrive', options);
     const parts = await this.#sweepParts(options);
-    return new Redrive(parts, new LocalHandlers(this.#application, parts.scan, options.maxDeliveries)).run();
+    const workflows = new WorkflowHandlers(this.#workflows);
+    return new Redrive(parts, new LocalHandlers(this.#application, workflows, parts.scan, options.maxDeliveries)).run();
   }
 
   /** Removes letters permanently. Without a filter, it removes all of them. */
   async purge(options: PurgeOptions = {}): Promise<DeadLetterResult> {
     checkQuery('purge', options);
-    const sweep = new Sweep(await this.#sweepParts(options), async () => async () => 'completed');
+    const sweep = new Sweep(await this.#sweepParts(options), async ({ queue, originTopic }) =>
+      queue.isRecognized || originTopic !== undefined ? async () => 'completed' : NOT_A_LETTER,
+    );
     return { ...(await sweep.run()), routes: {} };
   }
 

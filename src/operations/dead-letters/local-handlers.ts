@@ -9,6 +9,7 @@ import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { planStart } from '../../runtime/plan/start-checks.js';
 import { Runtime } from '../../runtime/runtime.js';
+import type { WorkflowHandlers } from '../workflow-handlers.js';
 import { LetterFeed } from './letter-feed.js';
 import type { Scan } from './scan.js';
 
@@ -16,6 +17,7 @@ const MESSAGE_HOOKS = ['aroundHandler', 'aroundPublish', 'onSettled', 'onDeadLet
 
 export class LocalHandlers {
   readonly #options: RuntimeOptions;
+  readonly #workflows: WorkflowHandlers;
   readonly #scan: Scan;
   readonly #maxDeliveries: number | undefined;
   /** By handler name. */
@@ -24,15 +26,23 @@ export class LocalHandlers {
   #closed: Promise<void> | undefined;
   #isStopping = false;
 
-  constructor(options: RuntimeOptions, scan: Scan, maxDeliveries: number | undefined) {
+  constructor(options: RuntimeOptions, workflows: WorkflowHandlers, scan: Scan, maxDeliveries: number | undefined) {
     this.#options = options;
+    this.#workflows = workflows;
     this.#scan = scan;
     this.#maxDeliveries = maxDeliveries;
   }
 
+  /** Returns the reason if the handler cannot run in this process. */
+  problemWith({ name }: HandlerPlan): string | undefined {
+    if (this.#workflows.store?.name !== 'memory' || !this.#workflows.has(name)) return undefined;
+    return 'the workflow store is in memory, so a worker might never see the event; redrive via "source"';
+  }
+
   /** Starts the handlers on first use, and waits until this one can take a letter. Do not call concurrently. */
   async feedOf({ name }: HandlerPlan): Promise<LetterFeed> {
-    if (this.#runtime === undefined) await this.#start();
+    const runtime = this.#runtime ?? (await this.#start());
+    if (this.#workflows.has(name) && !this.#isStopping) await this.#workflows.connect(runtime);
     const feed = this.#feed(name);
     await feed.emptied();
     return feed;
@@ -54,7 +64,7 @@ export class LocalHandlers {
     return feed;
   }
 
-  async #start(): Promise<void> {
+  async #start(): Promise<Runtime> {
     const { transport, plugins = [] } = this.#options;
     const scan = this.#scan;
     const observer: Plugin = {
@@ -76,6 +86,7 @@ export class LocalHandlers {
     this.#closed = this.#watch(this.#runtime);
     if (scan.signal.aborted) this.#onAbort();
     else scan.signal.addEventListener('abort', this.#onAbort);
+    return this.#runtime;
   }
 
   async #watch(runtime: Runtime): Promise<void> {
@@ -90,7 +101,7 @@ export class LocalHandlers {
     const { classes, options } = planStart(this.#options);
     const cursors = this.#scan.cursors.filter(({ snapshot }) => Object.keys(snapshot).length > 0);
     const plans = new Map(cursors.flatMap(({ queue }) => queue.plans).map((plan) => [plan.name, plan]));
-    const definitions = handlers.filter((handler) => typeof handler === 'object');
+    const definitions = [...handlers, ...this.#workflows.all].filter((handler) => typeof handler === 'object');
     for (const each of classes) {
       if (each.definitions.some(({ name }) => plans.has(name))) await each.resolve(resolverOf(resolve), options.logger);
       definitions.push(...each.definitions);

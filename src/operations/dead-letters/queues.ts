@@ -11,6 +11,8 @@ import type { DeadLetterQuery } from './types.js';
 export interface Queue {
   readonly topic: string;
   readonly subscription: string;
+  /** Whether the config or the topic's name shows that this is a dead letter topic. */
+  readonly isRecognized: boolean;
   /** The handlers that publish dead letters to the topic. */
   readonly plans: readonly HandlerPlan[];
   /** Whether this queue accounts for a handler's letters. Each subscription of a shared topic receives them all. */
@@ -79,7 +81,10 @@ function queuesOf(
   all: readonly HandlerPlan[],
   named: string | undefined,
 ): Queue[] {
-  if (named !== undefined) return [{ topic, subscription: named, plans: writers ?? all, holds: () => true }];
+  const isRecognized = writers !== undefined || topic.endsWith('-DLQ');
+  if (!isRecognized) rejectLiveTopic(topic, all, named);
+  if (named !== undefined)
+    return [{ topic, subscription: named, isRecognized, plans: writers ?? all, holds: () => true }];
   if (writers === undefined)
     throw new ConfigurationError([
       `no configured handler uses ${topic}; set "subscription" to the subscription that retains its letters`,
@@ -87,9 +92,21 @@ function queuesOf(
   return [...new Set(writers.map(retainingSubscription))].sort().map((subscription, index) => ({
     topic,
     subscription,
+    isRecognized,
     plans: writers,
     holds: (plan) => (plan === undefined ? index === 0 : retainingSubscription(plan) === subscription),
   }));
+}
+
+/** The backlog of a source or retry topic is unprocessed work, which a purge would delete. */
+function rejectLiveTopic(topic: string, plans: readonly HandlerPlan[], named: string | undefined): void {
+  for (const { name, spec, retry } of plans) {
+    const consumes = takesFrom(spec, topic) || (retry !== undefined && takesFrom(retry.spec, topic));
+    if (consumes && (named === undefined || named === spec.subscription))
+      throw new ConfigurationError([
+        `${topic} is not a dead letter topic: handler "${name}" consumes it; set "handler" instead of "topic" and "subscription"`,
+      ]);
+  }
 }
 
 function retainingSubscription(plan: HandlerPlan): string {

@@ -47,6 +47,8 @@ export class Redrive {
       return `${originTopic} does not exist or is not persistent, so the message could be lost; use another route`;
     }
     if (plan === undefined || letter.reader === undefined) return NO_HANDLER;
+    const problem = this.#handlers.problemWith(plan);
+    if (problem !== undefined) return problem;
     if (options.dryRun === true) return NOTHING;
     const feed = await this.#handlers.feedOf(plan);
     const { id, publishTimeMs } = letter.message;

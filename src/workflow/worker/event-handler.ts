@@ -16,7 +16,7 @@ const NEWER_FORMAT_RETRY_MS = seconds(30);
 /** Longer than a deploy. Later events of the same workflow wait behind the deferred one. */
 const NEWER_FORMAT_KEEP_MS = hours(24);
 
-export function eventHandler(name: string, parts: IntakeParts): HandlerDefinition {
+export function eventHandler(name: string, parts: () => IntakeParts): HandlerDefinition {
   return defineHandler({
     name: eventTopicName(name),
     source: eventTopic(name),
@@ -25,7 +25,7 @@ export function eventHandler(name: string, parts: IntakeParts): HandlerDefinitio
     type: 'key-shared',
     ordering: 'key',
     handle: (delivery) =>
-      isNewerFormat(delivery.payload) ? awaitUpgrade(name, delivery, parts) : handle(name, delivery, parts),
+      isNewerFormat(delivery.payload) ? awaitUpgrade(name, delivery, parts()) : handle(name, delivery, parts()),
   });
 }
 

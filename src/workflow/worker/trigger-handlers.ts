@@ -14,9 +14,13 @@ import type { IntakeParts } from './event-intake.js';
 import { isStoreDown, storeEvent } from './event-intake.js';
 import type { TriggerLag } from './trigger-lag.js';
 
-/** Returns one handler for each subscription in the triggers of the newest version. */
-export function triggerHandlers(name: string, parts: IntakeParts, lag: TriggerLag | undefined): HandlerDefinition[] {
-  const triggers = parts.versions(name)[0]?.options.triggers ?? [];
+/** Returns one handler for each subscription in the triggers. */
+export function triggerHandlers(
+  name: string,
+  triggers: readonly WorkflowTrigger[],
+  parts: () => IntakeParts,
+  lag?: TriggerLag,
+): HandlerDefinition[] {
   return triggers.flatMap((trigger, i) => {
     if (triggers.findIndex((other) => sharesSubscription(trigger, other)) < i) return [];
     const group = triggers.filter((other) => sharesSubscription(trigger, other));
@@ -30,7 +34,7 @@ export function triggerHandlers(name: string, parts: IntakeParts, lag: TriggerLa
       type: 'key-shared',
       ordering: 'key',
       async handle(message) {
-        const outcome = await handle(name, group, message, parts);
+        const outcome = await handle(name, group, message, parts());
         const isSettled = outcome.kind !== 'retry' && outcome.kind !== 'dependency-down';
         signalLag?.handled(message.id.topic, message.publishTimeMs, isSettled);
         return outcome;

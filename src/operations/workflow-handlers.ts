@@ -1,0 +1,48 @@
+// The handlers that `Workflows.start` adds to a runtime, for operations that start no workflow worker.
+import { PulseworkError } from '../core/base/errors.js';
+import { OptionChecker } from '../core/base/options.js';
+import type { HandlerDefinition } from '../core/handler/handler-definition.js';
+import type { WorkflowStore } from '../ports/workflow-store.js';
+import type { Runtime } from '../runtime/runtime.js';
+import { connectClientHost } from '../workflow/client-host.js';
+import type { ClientHost } from '../workflow/client-host.js';
+import type { DeclaredWorkflow } from '../workflow/define/planned-workflow.js';
+import { readDefinitions } from '../workflow/define/workflow-plans.js';
+import { eventHandler } from '../workflow/worker/event-handler.js';
+import { triggerHandlers } from '../workflow/worker/trigger-handlers.js';
+import type { PulseworkConfig } from './config.js';
+
+export class WorkflowHandlers {
+  readonly declared: readonly DeclaredWorkflow[];
+  readonly store: WorkflowStore | undefined;
+  /** The consumers of the trigger topics. */
+  readonly triggers: readonly HandlerDefinition[];
+  /** The consumers of the event topics, and `triggers`. They can run only after `connect`. */
+  readonly all: readonly HandlerDefinition[];
+  #host: ClientHost | undefined;
+
+  /** @throws ConfigurationError */
+  constructor(workflows: PulseworkConfig['workflows']) {
+    const check = new OptionChecker();
+    this.declared = workflows === undefined ? [] : readDefinitions(workflows.definitions, true, check);
+    check.throwIfAny();
+    this.store = workflows?.store;
+    const ascending = this.declared.toSorted((a, b) => a.options.version - b.options.version);
+    const newest = [...new Map(ascending.map(({ name, options }) => [name, options]))];
+    const host = (): ClientHost => {
+      if (this.#host === undefined) throw new PulseworkError('ILLEGAL_STATE', 'the workflow store is not open');
+      return this.#host;
+    };
+    this.triggers = newest.flatMap(([name, { triggers = [] }]) => triggerHandlers(name, triggers, host));
+    this.all = [...newest.map(([name]) => eventHandler(name, host)), ...this.triggers];
+  }
+
+  has(handler: string): boolean {
+    return this.all.some(({ name }) => name === handler);
+  }
+
+  /** Opens the store until the runtime closes. The handlers store events and wake the workers, as a client does. */
+  async connect(runtime: Runtime): Promise<void> {
+    if (this.store !== undefined) this.#host ??= await connectClientHost(runtime, this.store, this.declared);
+  }
+}

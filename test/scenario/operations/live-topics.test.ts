@@ -1,0 +1,40 @@
+// Dead letter operations that are pointed at a topic with unprocessed messages.
+import { embedded } from 'pulsework/embedded';
+import { expect, it } from 'vitest';
+import { DeadLetterWorld, listAll, numbersOf } from '../../support/fixtures/dead-letter-world.js';
+
+async function withBacklog(topic: string, properties = {}) {
+  const { broker } = embedded();
+  const world = new DeadLetterWorld(() => embedded({ broker }));
+  const options = { initialSubscription: 'billing' };
+  const publisher = await world.transport().publisher(`persistent://public/default/${topic}`, options);
+  await publisher.publish({ payload: Buffer.from('{"n":1}'), properties }, publisher.nextSequenceId());
+  const query = { topic, subscription: 'billing' };
+  return { world, query, backlog: async () => numbersOf(await listAll(world.letters([]), query)) };
+}
+
+it.each(['orders', 'orders-billing-RETRY'])('rejects a purge of %s, which a handler consumes', async (topic) => {
+  const { world, query, backlog } = await withBacklog(topic);
+  const letters = world.letters([world.handler({ retryTopic: true })]);
+
+  await expect(letters.purge(query)).rejects.toThrow('handler "charge" consumes it');
+  await expect(letters.groups({ topic })).rejects.toThrow('is not a dead letter topic');
+  expect(await backlog()).toEqual([1]);
+});
+
+it('keeps ordinary messages when it purges without a config', async () => {
+  const { world, query, backlog } = await withBacklog('orders');
+
+  expect(await world.letters([]).purge(query)).toMatchObject({ completed: 0, skipped: 1 });
+  expect(await backlog()).toEqual([1]);
+});
+
+it.each([
+  ['orders-billing-DLQ', {}],
+  ['failures', { REAL_TOPIC: 'persistent://public/default/orders' }],
+])('purges the letters on %s without a config', async (topic, properties) => {
+  const { world, query, backlog } = await withBacklog(topic, properties);
+
+  expect(await world.letters([]).purge(query)).toMatchObject({ completed: 1, skipped: 0 });
+  expect(await backlog()).toEqual([]);
+});

@@ -1,0 +1,64 @@
+// Operations on the trigger and event topics of workflows.
+import { consoleLogger, topic } from 'pulsework';
+import { embedded } from 'pulsework/embedded';
+import { DeadLetters, startApplication } from 'pulsework/operations';
+import { defineWorkflow, memoryWorkflowStore, startOn } from 'pulsework/workflow';
+import { expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import { addExplainCommand } from '../../../src/cli/commands/explain.js';
+import { planApplication } from '../../../src/operations/application-plan.js';
+import { listAll, until } from '../../support/fixtures/dead-letter-world.js';
+import { runCli } from '../../support/fixtures/run-cli.js';
+
+const orders = topic('orders', { payload: z.string() });
+const checkout = defineWorkflow({
+  name: 'checkout',
+  version: 2,
+  input: z.string(),
+  triggers: [startOn(orders, { id: ({ payload }) => payload })],
+  run: async (_, id) => `shipped ${id}`,
+});
+
+async function withDeadLetter(source: string, storeName: string) {
+  const transport = embedded();
+  const store = Object.assign(memoryWorkflowStore(), { name: storeName });
+  const config = { workflows: { store, definitions: [checkout] }, logger: consoleLogger({ level: 'silent' }) };
+  let isDead = false;
+  const plugins = [{ name: 'observe', onDeadLettered: () => void (isDead = true) }];
+  const { runtime, workflows } = await startApplication({ ...config, plugins }, transport);
+  onTestFinished(async () => void (await runtime.close()));
+  await runtime.publisher(topic<number>(source)).publish(7);
+  await until(() => isDead);
+  return { workflows, letters: new DeadLetters({ ...config, transport: embedded({ broker: transport.broker }) }) };
+}
+
+it.each([
+  ['orders', 'A-1'],
+  ['pulsework-workflow-checkout', { v: 1, id: 'A-1', kind: 'start', input: 'A-1' }],
+])('lists a dead letter of %s and starts the workflow from its correction', async (source, payload) => {
+  const { workflows, letters } = await withDeadLetter(source, 'shared');
+  expect(await letters.redrive()).toMatchObject({ completed: 0, failed: 1 });
+  const ids = (await listAll(letters)).map(({ id }) => id);
+
+  expect(await letters.redrive({ ids, payload })).toMatchObject({ completed: 1, routes: { handler: 1 } });
+  expect(await workflows?.handle(checkout, 'A-1').result()).toBe('shipped A-1');
+  expect(await listAll(letters)).toEqual([]);
+});
+
+it('keeps a letter instead of writing it to a memory store', async () => {
+  const { letters } = await withDeadLetter('orders', 'memory');
+
+  expect(await letters.redrive()).toMatchObject({ completed: 0, skipped: 1 });
+  expect(await listAll(letters)).toHaveLength(1);
+});
+
+it('plans and explains the triggers of the newest version', async () => {
+  const triggers = [startOn('legacy', { id: () => 'A-1' })];
+  const old = defineWorkflow({ name: 'checkout', version: 1, input: z.string(), triggers, run: async () => '' });
+  const config = { workflows: { store: memoryWorkflowStore(), definitions: [checkout, old] } };
+  const { stdout } = await runCli(['explain'], { config, commands: [addExplainCommand] });
+
+  expect(stdout).toContain('orders-pulsework-workflow-checkout-DLQ');
+  expect(stdout).not.toContain('legacy');
+  expect(planApplication(config).topics.get('persistent://public/default/orders')).toBe(orders);
+});
