@@ -27,6 +27,9 @@ const BY_CODE: Partial<Record<PulseworkError['code'], ExitCode>> = {
   CONFIGURATION_INVALID: EXIT.usage,
   TOPIC_NAME_INVALID: EXIT.usage,
   MESSAGE_ID_INVALID: EXIT.usage,
+  WORKFLOW_VALUE_INVALID: EXIT.usage,
+  // The cause describes the workflow, not this command.
+  WORKFLOW_FAILED: EXIT.failed,
   CONNECTION_LOST: EXIT.connection,
   AUTHENTICATION_FAILED: EXIT.connection,
   NOT_ALLOWED: EXIT.connection,

@@ -38,3 +38,7 @@ it.each([
   expect(stderr).toContain(message);
   expect(code).not.toBe(0);
 });
+
+it('exits with code 2 if the input fails its schema', async () => {
+  expect((await newCli()('set report s --every 1h --input 5')).code).toBe(2);
+});
