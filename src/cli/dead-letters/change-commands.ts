@@ -8,6 +8,7 @@ import { REDRIVE_ROUTES } from '../../operations/dead-letters/query.js';
 import type { DeadLetterResult, PurgeOptions, RedriveRoute } from '../../operations/dead-letters/types.js';
 import { decodeText } from '../../operations/json-input.js';
 import { parseLossless } from '../../schemas/lossless-json-codec.js';
+import { limitHeapGrowth } from '../../system/heap-growth.js';
 import { positiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
@@ -73,6 +74,8 @@ export function addChangeCommands(group: Command, cli: Cli): void {
 }
 
 async function change(cli: Cli, { verb, past, run }: Change, ids: string[], flags: ChangeFlags): Promise<void> {
+  // Letters that wait for the broker outlive the young generation, so only a full collection frees them.
+  limitHeapGrowth();
   const query = queryOf(cli, flags, ids);
   const expected = Math.min(new Set(ids).size, flags.limit ?? Infinity);
   const preview = flags.dryRun === true || flags.yes !== true ? await run({ ...query, dryRun: true }) : undefined;
