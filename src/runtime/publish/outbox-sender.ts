@@ -29,7 +29,7 @@ export class RowRefused extends Error {
   override readonly name = 'RowRefused';
 }
 
-/** Permanent errors when opening a producer. All others are retried. */
+/** Permanent errors when opening a producer. */
 const REFUSING_TOPICS: readonly string[] = ['TOPIC_TERMINATED', 'TOPIC_NAME_INVALID'];
 
 export class OutboxSender {
@@ -88,7 +88,7 @@ export class OutboxSender {
       telemetry.failed(observed?.observer, toError(error));
       const failure = publishFailure(error, topic, message);
       this.#producers.failed(publisher, failure);
-      throw isPermanent(failure) ? refused(error) : error;
+      throw isPermanent(failure) || rejectsOwnSchema(error, message.schema) ? refused(error) : error;
     }
   }
 
@@ -121,7 +121,7 @@ export class OutboxSender {
     try {
       return await this.#producers.get(topic, request);
     } catch (error) {
-      throw saysTopicRefuses(error) ? refused(error) : error;
+      throw saysTopicRefuses(error) || rejectsOwnSchema(error, schema) ? refused(error) : error;
     }
   }
 }
@@ -138,6 +138,11 @@ function namesFullTopic(row: ClaimedRow): boolean {
 
 function saysTopicRefuses(error: unknown): boolean {
   return error instanceof TransportError && REFUSING_TOPICS.includes(error.code);
+}
+
+/** A row's schema never changes, so a retry would hold up the valid rows of other keys indefinitely. */
+function rejectsOwnSchema(error: unknown, schema: EncodedMessage['schema']): boolean {
+  return schema !== undefined && error instanceof TransportError && error.code === 'SCHEMA_INCOMPATIBLE';
 }
 
 function refused(cause: unknown): RowRefused {

@@ -28,6 +28,28 @@ it('opens the producer with the stored options, except those that conflict with 
   expect(await world.read('mails')).toHaveLength(1);
 });
 
+it('rejects a row with an incompatible schema, and holds up only its key', async () => {
+  const world = new World();
+  onTestFinished(() => world.end());
+  const transport = embedded({ broker: world.broker });
+  await (await transport.publisher(world.broker.fullName('mails'), { schema })).close();
+  const outbox = memoryOutbox({ clock: world.clock });
+  const tx = outbox.begin();
+  const valid = Array.from({ length: 200 }, (_, n) => outboxRecord('mails', { ...plain, schema, key: `k${n}` }));
+  const invalid = outboxRecord('mails', { ...plain, schema: { type: 'int32', definition: '' }, key: 'k0' });
+  outbox.store.append(tx, [invalid, ...valid]);
+  tx.commit();
+  await world.start({ handlers: [], outbox, transport });
+  await world.clock.advanceBy(5_000);
+
+  expect(await world.read('mails')).toHaveLength(199);
+  const refused = await outbox.refused();
+  expect(refused).toMatchObject([{ reason: expect.stringContaining('incompatible') }]);
+  await outbox.skip(refused[0]!.id);
+  await world.clock.advanceBy(5_000);
+  expect(await world.read('mails')).toHaveLength(200);
+});
+
 it('uses a new format version only for rows that an older relay would publish wrongly', () => {
   const messages = [plain, { ...plain, schema }, { ...plain, producer: { encryptWith: ['key'] } }];
   const headers = messages.map((message): unknown => JSON.parse(outboxRecord('mails', message).headers));
