@@ -6,7 +6,8 @@
 //
 // `acquire` grants the lease with an epoch above all earlier ones for the key. Regardless of clocks, a write needs the
 // newest epoch and the current version, so a stalled or disconnected owner cannot write after a takeover. The caller
-// supplies the time (`nowMs`), but a store shared by several machines may use its own clock.
+// supplies the time (`nowMs`), but a store shared by several machines may use its own clock. Epochs must keep
+// growing when a key is deleted or purged and then reused.
 import type { RecordedMessage } from '../core/records/recorded-outcome.js';
 import type {
   JournalEntry,

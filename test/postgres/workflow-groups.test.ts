@@ -28,11 +28,12 @@ const WRITE: WorkflowWrite = {
   change: { status: 'running', waits: [] },
 };
 
-/** Opens a store and leases A, B and C. */
+/** Opens a store and leases A, B and C under the epoch of `WRITE`. */
 async function leased(pool: PostgresPool, schema: string, clock?: FakeClock): Promise<WorkflowStore> {
   const store = postgresWorkflowStore({ pool, schema, clock });
   await store.open();
   await Promise.all([A, B, C].map((key) => store.start(key, NEW, 0).then(() => store.acquire(key, LEASE))));
+  await pool.query(`UPDATE ${schema}.workflow SET epoch = ${WRITE.epoch}`);
   return store;
 }
 
@@ -67,7 +68,8 @@ async function mixedCalls(store: WorkflowStore): Promise<unknown> {
     const message = { topic: 'persistent://a/b/c', payload: null, properties: {} };
     const outgoing = [1, 2].slice(n % 5).map((place) => ({ messageId: `${n}/${place}`, message }));
     const consumed = held[n]?.inbox.slice(n % 4).map(({ seq }) => seq) ?? [];
-    return store.write(key, { ...WRITE, ...writes[n], entries: [entry(key.id), entry('last')], consumed, outgoing });
+    const write = { ...WRITE, ...writes[n], epoch: held[n]!.epoch };
+    return store.write(key, { ...write, entries: [entry(key.id), entry('last')], consumed, outgoing });
   });
   return {
     answers,
@@ -141,7 +143,7 @@ test('statements are prepared, and calls survive a session reset', async ({ post
   await pool.query('DISCARD ALL');
 
   expect(await store.start(keyOf(1), NEW, 0)).toBe(true);
-  expect(await store.acquire(keyOf(1), LEASE)).toMatchObject({ epoch: 1 });
+  expect(await store.acquire(keyOf(1), LEASE)).toMatchObject({ record: keyOf(1), writeVersion: 0 });
 });
 
 test('a plan made for a small table is replaced after the table grows', async ({ postgres }) => {

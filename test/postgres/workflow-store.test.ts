@@ -187,13 +187,14 @@ describe.each(['read committed', 'repeatable read', 'serializable'])('two proces
   test('race for leases: each workflow goes to one, under an epoch of its own', async ({ postgres }) => {
     const stores = [await storeOf(postgres, options), await storeOf(postgres, options)] as const;
     await Promise.all(keys.map((key) => stores[0].start(key, NEW, 0)));
+    const first = await Promise.all(keys.map((key) => stores[0].acquire(key, { owner: 'p', nowMs: 0, leaseMs: 1 })));
     for (let round = 1; round <= 3; round++) {
       const lease = { nowMs: round * 1_000, leaseMs: 1_000 };
       const taken = await Promise.all(
         keys.flatMap((key) => stores.map((store, n) => store.acquire(key, { owner: `p${n}`, ...lease }))),
       );
       const epochs = taken.flatMap((held) => (held === undefined ? [] : `${held.record.id} ${held.epoch}`));
-      expect(epochs.sort()).toEqual(keys.map(({ id }) => `${id} ${round}`).sort());
+      expect(epochs.sort()).toEqual(keys.map(({ id }, n) => `${id} ${first[n]!.epoch + round}`).sort());
     }
   });
 

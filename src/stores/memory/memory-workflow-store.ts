@@ -51,6 +51,8 @@ class InMemory implements WorkflowStore {
   #opened = 0;
   #wasOpened = false;
   #lastSeq = 0;
+  /** Shared by all workflows, so that a reused id never repeats an epoch. */
+  #lastEpoch = 0;
 
   async open(): Promise<void> {
     this.#opened += 1;
@@ -95,7 +97,7 @@ class InMemory implements WorkflowStore {
     const kept = this.#workflows.get(keyText(key));
     if (kept === undefined || hasEnded(kept.state.status) || kept.leaseUntilMs > lease.nowMs) return undefined;
     if (!hasVersion(kept.state, lease.versions)) return undefined;
-    kept.epoch += 1;
+    kept.epoch = ++this.#lastEpoch;
     kept.owner = lease.owner;
     kept.leaseUntilMs = lease.nowMs + lease.leaseMs;
     // The holder sets the next wake time. If it crashes, the workflow becomes due when the lease expires.

@@ -15,6 +15,11 @@ export type GroupOperation = 'start' | 'append' | 'acquire' | 'write' | 'inbox' 
 const WRITE_PARTS: readonly WritePart[] = ['events', 'continued', 'outgoing', 'attributes'];
 /** With `IS NULL`, stale statistics can make the planner read the whole index of unfinished workflows. */
 const IS_UNFINISHED = 'num_nulls(w.ended_ms) = 1';
+/**
+ * A workflow's first epoch is the 64-bit transaction id. Every later epoch uses up a transaction id too, so a reused
+ * workflow id starts above all epochs of its deleted predecessor. A sequence would need DDL privileges on upgrade.
+ */
+const NEXT_EPOCH = 'CASE WHEN w.epoch = 0 THEN txid_current() ELSE w.epoch + 1 END';
 
 export class WorkflowGroupStatements {
   readonly #workflows: string;
@@ -106,7 +111,7 @@ export class WorkflowGroupStatements {
     const fields = `owner text, now_ms float8, until_ms float8, known_version bigint, known_seed text, versions bigint[]`;
     const visible = `(SELECT ARRAY[v.write_version, v.last_event] FROM ${this.#workflows} v WHERE v.number = w.number) AS visible`;
     return `WITH ${this.#given(fields, visible, locked)}
-      UPDATE ${this.#workflows} w SET epoch = w.epoch + 1, owner = g.owner, until_ms = g.until_ms, wake_ms = g.until_ms
+      UPDATE ${this.#workflows} w SET epoch = ${NEXT_EPOCH}, owner = g.owner, until_ms = g.until_ms, wake_ms = g.until_ms
       FROM given g WHERE w.number = g.number AND ${IS_UNFINISHED} AND w.until_ms <= g.now_ms
         AND (g.versions IS NULL OR w.version = ANY (g.versions))
       RETURNING w.key, w.number, w.epoch, w.write_version, ${RECORD_COLUMNS}, ${inboxText(this.#events, 'w.number')},

@@ -113,6 +113,9 @@ export const TABLE_MIGRATIONS: readonly string[] = [
 const TABLE_ADDITIONS: Additions = {
   pulsework_outbox_topic:
     'CREATE INDEX pulsework_outbox_topic ON pulsework_outbox (topic, id) WHERE number IS NULL AND refused_ms IS NULL',
+  // The highest epoch of any deleted workflow. New workflows start from it, so that a reused id never repeats an epoch.
+  pulsework_workflow_epoch:
+    'CREATE TABLE pulsework_workflow_epoch (epoch INTEGER NOT NULL); INSERT INTO pulsework_workflow_epoch VALUES (0)',
 };
 
 /** Leaves all other tables untouched. */

@@ -57,7 +57,7 @@ export class WorkflowStatements {
     const { name, id, status, createdMs, attributes } = state;
     this.#sql(
       `INSERT INTO pulsework_workflow (name, id, status, state, created_ms, wake_ms, epoch, until_ms, write_version, last_epoch, was_released)
-       VALUES (?, ?, ?, ?, ?, ?, 0, 0, 0, 0, 0)`,
+       VALUES (?, ?, ?, ?, ?, ?, (SELECT coalesce(max(epoch), 0) FROM pulsework_workflow_epoch), 0, 0, 0, 0)`,
     ).run(storedText(name), storedText(id), status, JSON.stringify(state), createdMs, wakeMs);
     const number = this.find(state)?.number ?? 0;
     this.replaceAttributes(number, attributes);
@@ -289,6 +289,9 @@ export class WorkflowStatements {
   }
 
   remove(number: number): void {
+    this.#sql(
+      'UPDATE pulsework_workflow_epoch SET epoch = max(epoch, (SELECT w.epoch FROM pulsework_workflow w WHERE w.number = ?))',
+    ).run(number);
     this.removeEntries(number);
     this.removeEvents(number);
     this.#sql('DELETE FROM pulsework_workflow_attribute WHERE workflow = ?').run(number);
