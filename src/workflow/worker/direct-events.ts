@@ -20,6 +20,11 @@ interface AddressedEvent {
   readonly event: EventMessage;
 }
 
+/** Version 0.0.0 sets `version` without validating the input, and never sets `parentSeed`. */
+function isValidatedByParent({ version, parentSeed }: Extract<EventMessage, { kind: 'start' }>): boolean {
+  return version !== undefined && parentSeed !== undefined;
+}
+
 export class DirectEvents {
   readonly #parts: Parts;
   readonly #publishers: Publishers;
@@ -91,8 +96,8 @@ export class DirectEvents {
 
   async #storeRelayed({ name, event }: AddressedEvent, properties: MessageProperties): Promise<boolean> {
     const { names, telemetry } = this.#parts;
-    // A child that is not registered here may belong to a service with another store.
-    if (event.kind === 'start' && !names.includes(name)) return false;
+    // A child that neither this worker nor the parent's worker registers may belong to a service with another store.
+    if (event.kind === 'start' && !names.includes(name) && !isValidatedByParent(event)) return false;
     const context = telemetry.contextOf(properties, { workflow: name, id: event.id, kind: event.kind });
     try {
       return await this.store(name, event, context);

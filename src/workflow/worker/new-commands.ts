@@ -5,6 +5,7 @@ import type { CommandEntry, JournalEntry, WorkflowWait } from '../../core/record
 import { journalError, noteEntry } from '../../core/records/workflow-journal.js';
 import type { OutgoingRow, WorkflowParent } from '../../ports/workflow-store.js';
 import type { ActivationParts } from './activation-parts.js';
+import { checkedStored } from '../define/planned-workflow.js';
 import type { Command } from '../replay/command.js';
 import type { Execution } from '../replay/execution.js';
 import type { OutgoingRows } from './outgoing-rows.js';
@@ -134,7 +135,9 @@ async function messageOf(
   const { child } = work as Extract<Command['work'], { command: 'child' }>;
   const { input, attributes } = child;
   const parent = parentIn(execution, at);
-  const version = parts.newest(child.name)?.options.version;
+  const local = parts.newest(child.name)?.options;
+  // Any worker may store a start that has a version. Invalid input must reach a worker that can reject it.
+  const version = local && 'value' in (await checkedStored(local.input, input)) ? local.version : undefined;
   const start = { v: 1, id: child.id, kind: 'start', version, input, attributes, parent } as const;
   const retry = execution.record.retries === undefined ? undefined : child.hasFailed ? 'resume' : 'restart';
   return rows.event(child.name, { ...start, parentSeed: execution.idSeed, retry }, messageId);
