@@ -10,7 +10,6 @@ import type { MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { BrowsingSubscription, BrowsingTransport } from '../../ports/backlog-browsing.js';
 import type { Clock, Timer } from '../../ports/clock.js';
-import type { Logger } from '../../ports/logger.js';
 import type { Queue } from './queues.js';
 import type { DeadLetterSnapshot } from './types.js';
 import { retrying } from './waiting.js';
@@ -25,7 +24,6 @@ const MIN_PREFETCH = 10;
 export interface CursorServices {
   readonly transport: BrowsingTransport;
   readonly clock: Clock;
-  readonly logger: Logger;
   readonly signal: AbortSignal;
   readonly consumerName: string;
 }
@@ -147,12 +145,12 @@ export class BacklogCursor {
 
   /** Silence may mean that the broker is unreachable, which must fail the scan instead of ending it. */
   async #checkQuiet(): Promise<void> {
-    await retrying(() => this.subscription.backlogExtents(), this.#services);
-    if (++this.#quietTicks < MAX_QUIET_TICKS) return;
-    this.#services.logger.warn('the broker delivered fewer dead letters than it counts; the result may be incomplete', {
-      topics: [...this.#remainders.keys()],
-    });
-    this.#remainders.clear();
+    const extents = await retrying(() => this.subscription.backlogExtents(), this.#services);
+    for (const [topic, { entries }] of extents) if (entries === 0) this.#remainders.delete(topic);
+    if (this.#remainders.size === 0 || ++this.#quietTicks < MAX_QUIET_TICKS) return;
+    const topics = [...this.#remainders.keys()].join(', ');
+    const message = `the result is incomplete: the broker delivered fewer dead letters than it counts on ${topics}; run the operation again`;
+    throw new TransportError('CALL_TIMED_OUT', message, { retriable: true });
   }
 }
 

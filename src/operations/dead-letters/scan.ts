@@ -49,9 +49,8 @@ export class Scan {
   /** Opens every queue first, so that all of them end at the same moment. Call `close` even if this fails. */
   async open(): Promise<void> {
     const { transport, clock, signal } = this;
-    const { options, context } = this.#start;
-    const consumerName = context.consumerName('dead-letters');
-    const services = { transport, clock, signal, consumerName, logger: options.logger };
+    const consumerName = this.#start.context.consumerName('dead-letters');
+    const services = { transport, clock, signal, consumerName };
     for (const queue of await findQueues(this.#start, this.#query, this.directory)) {
       const cursor = await BacklogCursor.open(queue, services, this.#query.snapshot).catch((error: unknown) => {
         if (!signal.aborted) throw error;
