@@ -31,6 +31,8 @@ export interface StepDone {
   readonly error?: JournalError | undefined;
   /** `false` disables retries; a number is a delay in milliseconds. @default true, which uses the step's policy */
   readonly retry?: boolean | number | undefined;
+  /** If set, only the step with this key accepts the reply. A delayed reply may outlive its workflow id. */
+  readonly onlyFor?: string | undefined;
 }
 
 export function isStepDone(value: unknown): value is StepDone {

@@ -94,7 +94,7 @@ export function planHandlers(
     if (own.length === 0) plans.push(planHandler(definition, { ...context, capabilities: transport.capabilities }));
   }
   problems.push(...problemsTogether(plans));
-  return { plans, classes, problems };
+  return { plans: plans.map((plan) => ({ ...plan, peers: plans })), classes, problems };
 }
 
 function collectHandlers(

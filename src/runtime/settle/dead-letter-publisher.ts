@@ -51,8 +51,8 @@ export class DeadLetterPublisher {
     settlement: DeadLetterSettlement | GiveUp,
     { observer }: PendingSettlement,
   ): Promise<PublishFailure | undefined> {
-    const { plan, publishers, logger } = this.#options;
-    const reply = abandonedStepReply(record.message.properties, settlement.failure, plan);
+    const { plan, publishers, logger, clock } = this.#options;
+    const reply = abandonedStepReply(record, settlement.failure, plan, clock.now());
     const failure = reply && (await publishers.publishAll([reply], observer));
     if (failure === undefined || failure.kind === 'passing') return failure;
     // The reply address comes from the message, so it may never become valid.

@@ -62,16 +62,20 @@ export async function answeredEntry(
   execution: Execution,
   facts: StepFacts,
 ): Promise<JournalEntry | undefined> {
-  const { run, at, attempt, value } = done;
+  const { at, attempt, value } = done;
   const command = execution.commands[at];
   const remote = command?.step?.remote;
-  if (run !== execution.record.run || command?.state !== 'open' || remote === undefined) return undefined;
+  if (!isForRun(done, execution) || command?.state !== 'open' || remote === undefined) return undefined;
   const isCurrent = command.isSent && attempt === command.attempts;
   const checked = done.error === undefined ? await checkedStored(remote.result, value) : undefined;
   if (checked !== undefined && 'value' in checked)
     return { kind: 'completed', at, atMs: facts.nowMs, ...(value !== undefined && { value }) };
   if (!isCurrent) return undefined;
   return checked === undefined ? failure(command, done, facts) : mismatch(command, checked.problem, facts);
+}
+
+function isForRun({ run, at, onlyFor }: StepDone, execution: Execution): boolean {
+  return run === execution.record.run && (onlyFor === undefined || onlyFor === idempotencyKeyOf(execution, at));
 }
 
 function failure(command: Command, { error, retry = true }: StepDone, facts: StepFacts): JournalEntry {

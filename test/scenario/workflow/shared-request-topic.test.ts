@@ -1,0 +1,56 @@
+// A dead letter from a second subscription on a remote step's topic must not overtake the real reply.
+import { defineHandler, minutes, poison, retryAfter, seconds, success, topic } from 'pulsework';
+import type { Delivery, HandlerOptions, Outcome } from 'pulsework';
+import { memoryWorkflowStore, stepResult, workflowEvents } from 'pulsework/workflow';
+import { expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import { define } from '../../support/workflow/fleet-tools.js';
+import { VirtualFleet } from '../../support/workflow/virtual-fleet.js';
+
+const source = topic('charges', { payload: z.any() });
+const charge = define('charge', (flow) => flow.step('charge', { topic: source, input: {} }));
+const START = { id: 'a', input: 0 };
+
+/** The audit handler dead-letters only the first request. */
+async function started(handle: (delivery: Delivery) => Outcome, options: HandlerOptions = {}) {
+  const fleet = new VirtualFleet(memoryWorkflowStore);
+  onTestFinished(() => fleet.stopWorkers());
+  let audits = 0;
+  const runtime = await fleet.runtime([
+    defineHandler({
+      name: 'audit',
+      source,
+      subscription: 'audit',
+      handle: () => (audits++ ? success() : poison('no')),
+    }),
+    defineHandler({ name: 'bank', source, subscription: 'bank', handle, ...options }),
+  ]);
+  const workflows = await fleet.worker([charge], { runtime, scanIntervalMs: minutes(5) });
+  const workflow = await workflows.start(charge, START);
+  const after = (ms: number) => fleet.advanceBy(ms).then(() => workflow.describe());
+  return { workflows, after };
+}
+
+it('a slow reply wins, and the delayed failure does not reach a later workflow with the same id', async () => {
+  const { workflows, after } = await started((delivery) =>
+    delivery.attempt === 1 ? retryAfter(minutes(20)) : stepResult(delivery, 'paid'),
+  );
+  expect(await after(minutes(21))).toMatchObject({ result: 'paid' });
+  await workflows.delete(charge, 'a');
+  await workflows.start(charge, START);
+
+  expect(await after(minutes(21))).toMatchObject({ result: 'paid' });
+});
+
+it('the step fails after 30 minutes if no handler replies', async () => {
+  const { after } = await started(() => poison('declined'));
+
+  expect(await after(minutes(29))).toMatchObject({ status: 'running' });
+  expect(await after(minutes(2))).toMatchObject({ status: 'failed' });
+});
+
+it('a handler that declares the reply topic fails the step at once', async () => {
+  const { after } = await started(() => poison('declined'), { publishes: [workflowEvents(charge)] });
+
+  expect(await after(seconds(1))).toMatchObject({ error: { message: expect.stringContaining('declined') } });
+});
