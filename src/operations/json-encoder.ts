@@ -47,7 +47,11 @@ function encode(text: string, codec: Codec): EncodedPayload {
   const isText = codec === textCodec || schema?.type === 'string';
   if (codec === jsonCodec || (isText && !text.startsWith('"'))) return { payload: Buffer.from(text) };
   const value = parseLossless(schema?.definition.includes('"decimal"') === true ? quoteLongFractions(text) : text);
-  if (codec.pulsar?.encodeWithKey !== undefined) return codec.pulsar.encodeWithKey(value);
+  if (codec.pulsar?.encodeWithKey !== undefined) {
+    const pair = codec.pulsar.encodeWithKey(value);
+    checkFields(value, codec.pulsar.decoderFor(schema)(pair.payload, pair.key), '');
+    return pair;
+  }
   const payload = codec.encode(value);
   if (['avro', 'json', 'key-value'].includes(String(schema?.type))) checkFields(value, codec.decode(payload), '');
   return { payload };

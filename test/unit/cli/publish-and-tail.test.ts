@@ -1,6 +1,10 @@
 import { PassThrough } from 'node:stream';
+import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt';
 import { defineHandler, success, topic } from 'pulsework';
+import type { Codec } from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
+import { protobufNativeCodec } from 'pulsework/protobuf';
+import { keyValueCodec, stringCodec } from 'pulsework/schemas';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import type { Topic } from '../../../src/core/message/topic.js';
@@ -64,6 +68,27 @@ it('encodes with the declared or the registered schema, and rejects an unknown f
 
   expect(second.stderr).toContain('line 2: the topic\'s schema has no field "typo"');
   expect((await stored('typed')).stdout.match(/(?<="payload":).*(?=})/g)).toEqual([stdin, stdin]);
+});
+
+const file = avroCodec(z.object({ name: z.string() }), { name: 'File' });
+const pair = { key: 'k', value: { name: 'a' } };
+
+it.each([
+  ['protobuf-native', protobufNativeCodec(FileDescriptorProtoSchema), { name: 'a', dependency: ['b'] }],
+  ['key-value-inline', keyValueCodec(stringCodec, file), pair],
+  ['key-value-separated', keyValueCodec(stringCodec, file, { encoding: 'separated' }), pair],
+])('publishes to a %s topic, and rejects an unknown field', async (name, codec: Codec, payload) => {
+  const config = configFor(topic(name, { codec }));
+  const stdin = JSON.stringify(payload);
+
+  expect(await runCli(['publish', name], { env, config, stdin })).toMatchObject({ code: 0, stderr: '' });
+  const second = await runCli(['publish', name], {
+    env,
+    stdin: `${stdin}\n${stdin.replace('"name"', '"typo":1,"name"')}`,
+  });
+
+  expect(second).toMatchObject({ code: 2, stderr: expect.stringMatching(/line 2: .*typo/) });
+  expect((await stored(name)).json()).toMatchObject([{ payload }, { payload }]);
 });
 
 it('creates no topic in a dry run or in tail', async () => {
