@@ -38,7 +38,7 @@ export type {
   StartOptions,
   WorkflowClientOptions,
 } from './workflow/workflow-client.js';
-export type { ForkOptions, RetryOptions } from './workflow/rerun.js';
+export type { ForkOptions, RetryWorkflowOptions } from './workflow/rerun.js';
 export type { UpdateOptions } from './workflow/update.js';
 export type {
   HandleOf,

@@ -9,7 +9,7 @@ import { invalid, notFound, storeLacks, wrongState } from './define/workflow-err
 import type { NextRun } from './replay/run-origin.js';
 import { forkedWorkflow, retriedWorkflow } from './replay/run-origin.js';
 
-export interface RetryOptions {
+export interface RetryWorkflowOptions {
   /**
    * The first step to run again, with everything after it. A name selects the first step, sleep, signal or child with
    * that name, and a number is the `at` of a journal entry.
@@ -20,12 +20,12 @@ export interface RetryOptions {
   readonly version?: number | undefined;
 }
 
-export interface ForkOptions extends RetryOptions {
+export interface ForkOptions extends RetryWorkflowOptions {
   /** The id of the new workflow. */
   readonly id: string;
 }
 
-export async function retry(host: ClientHost, key: WorkflowKey, options: RetryOptions): Promise<void> {
+export async function retry(host: ClientHost, key: WorkflowKey, options: RetryWorkflowOptions): Promise<void> {
   checkOptions('retry', options, []).throwIfAny();
   const source = await readWorkflow(host, key);
   const { status } = source.record;
@@ -61,7 +61,7 @@ export async function readWorkflow(host: ClientHost, key: WorkflowKey): Promise<
   return snapshot;
 }
 
-function checkOptions(subject: string, options: RetryOptions, others: readonly string[]): OptionChecker {
+function checkOptions(subject: string, options: RetryWorkflowOptions, others: readonly string[]): OptionChecker {
   const check = new OptionChecker(subject);
   check.options(options, ['from', 'version', ...others]);
   const { from, version } = options;

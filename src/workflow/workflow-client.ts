@@ -33,7 +33,7 @@ import type { ClientHost } from './client-host.js';
 import { ClientMachine, connectClientHost } from './client-host.js';
 import { readContracts } from './define/workflow-plans.js';
 import type { EventMessage } from './events/event-message.js';
-import type { ForkOptions, RetryOptions } from './rerun.js';
+import type { ForkOptions, RetryWorkflowOptions } from './rerun.js';
 import { fork, readWorkflow, retry } from './rerun.js';
 import { Schedules } from './schedules/schedules.js';
 import type { UpdateOptions } from './update.js';
@@ -227,7 +227,7 @@ export class WorkflowClient {
    * new idempotency keys. All other results are kept.
    * @throws WorkflowError WORKFLOW_NOT_FOUND, or ILLEGAL_STATE for any other status
    */
-  async retry(workflow: WorkflowReference, id: string, options: RetryOptions = {}): Promise<void> {
+  async retry(workflow: WorkflowReference, id: string, options: RetryWorkflowOptions = {}): Promise<void> {
     return retry(this.#host, checkedKey(this.#host, workflow, id), options);
   }
 

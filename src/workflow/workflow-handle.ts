@@ -14,7 +14,7 @@ import type {
   UpdateResult,
   WorkflowResult,
 } from './define/definition.js';
-import type { ForkOptions, RetryOptions } from './rerun.js';
+import type { ForkOptions, RetryWorkflowOptions } from './rerun.js';
 import type { UpdateOptions } from './update.js';
 import { checkedStored } from './define/planned-workflow.js';
 import type { ClientHost } from './client-host.js';
@@ -86,7 +86,7 @@ export interface HandleOf<W> extends WorkflowHandle<WorkflowResult<W>> {
     input: UpdateInput<W, N>,
     options?: UpdateOptions,
   ): Promise<UpdateResult<W, N>>;
-  retry(options?: RetryOptions): Promise<void>;
+  retry(options?: RetryWorkflowOptions): Promise<void>;
   fork(options: ForkOptions): Promise<HandleOf<W>>;
   delete(): Promise<boolean>;
 }

@@ -64,10 +64,20 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
   workflows: {
     'Defining a workflow': ['WorkflowOptions'],
     'Workflows.start': ['WorkflowsOptions'],
-    'Controlling workflows': ['StartOptions', 'ResultOptions', 'SignalSendOptions', 'WorkflowHandle'],
+    'Controlling workflows': [
+      'StartOptions',
+      'ResultOptions',
+      'SignalSendOptions',
+      'WorkflowHandle',
+      'ForkOptions',
+      'RetryWorkflowOptions',
+      'SignalWithStartOptions',
+      'UpdateOptions',
+    ],
+    WorkflowClient: ['WorkflowClientOptions'],
     'Listing workflows': ['WorkflowFilter'],
     'Progress events': ['ProgressOptions'],
-    'The flow object': ['Flow', 'SignalOptions', 'ChildOptions', 'FailureOptions'],
+    'The flow object': ['Flow', 'SignalOptions', 'ChildOptions', 'FailureOptions', 'UpdateHandlerOptions'],
     Steps: ['StepOptions', 'StepPolicy', 'StepContext'],
     'Remote steps': ['RemoteStep', 'StepFailureOptions'],
     testWorkflow: ['TestWorkflowOptions'],
@@ -77,6 +87,17 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
   'workflow-schedules': {
     'Schedule options': ['ScheduleOptions'],
     'Trigger options': ['StartOnOptions', 'SignalOnOptions'],
+  },
+  operations: {
+    DeadLetters: ['DeadLettersOptions', 'DeadLetterQuery', 'PurgeOptions', 'RedriveOptions'],
+    publishJson: ['PublishJsonOptions'],
+    tailTopic: ['TailOptions'],
+  },
+  '../guides/client-options': { 'Consumer options': ['ConsumerOptions'], 'Producer options': ['ProducerOptions'] },
+  '../guides/nestjs': { NestJS: ['PulseworkModuleOptions'] },
+  '../guides/schemas': {
+    'Choose a codec': ['KeyValueOptions'],
+    'Derive the schema from a validator': ['DeriveOptions'],
   },
   'wire-client': {
     'Publisher options': ['WirePublisherOptions'],
@@ -142,8 +163,8 @@ it.each(documented.filter(({ type }) => TABULATED.includes(type)))(
 
 it('every exported option type has a section', () => {
   const exported = textOf('test/architecture/public-api.txt').match(/\b\w+Options\b/g) ?? [];
-  // ListOptions is an alias for Partial<WorkflowFilter>.
-  const covered = new Set(['ListOptions', ...documented.map(({ type }) => type)]);
+  // These aliases declare no members: they pick those of WorkflowFilter and of Nest's own types.
+  const covered = new Set(['ListOptions', 'PulseworkModuleAsyncOptions', ...documented.map(({ type }) => type)]);
 
   expect(exported).toContain('HandlerOptions');
   expect(exported.filter((type) => !covered.has(type))).toEqual([]);

@@ -31,7 +31,7 @@ import type { DeterminismGuard } from '../../workflow/define/determinism.js';
 import { SeededValues } from '../../workflow/replay/seeded-values.js';
 import type { SignalSendOptions, HandleOf, WorkflowHistory } from '../../workflow/workflow-handle.js';
 import type { GivenDefinition } from '../../workflow/define/workflow-plans.js';
-import type { ForkOptions, RetryOptions } from '../../workflow/rerun.js';
+import type { ForkOptions, RetryWorkflowOptions } from '../../workflow/rerun.js';
 import type { UpdateOptions } from '../../workflow/update.js';
 import type { SignalWithStartOptions, StartOptions } from '../../workflow/workflow-client.js';
 import { Workflows } from '../../workflow/workflows.js';
@@ -174,7 +174,7 @@ export class WorkflowTest implements AsyncDisposable {
     return this.#advanceUntilSettled(this.workflows.update(workflow, id, name, input, options), options?.timeoutMs);
   }
 
-  retry(workflow: WorkflowReference, id: string, options?: RetryOptions): Promise<void> {
+  retry(workflow: WorkflowReference, id: string, options?: RetryWorkflowOptions): Promise<void> {
     return this.#advanceUntilSettled(this.workflows.retry(workflow, id, options));
   }
 
