@@ -93,9 +93,11 @@ export class DeadLetters {
   /** Removes letters permanently. Without a filter, it removes all of them. */
   async purge(options: PurgeOptions = {}): Promise<DeadLetterResult> {
     checkQuery('purge', options);
-    const sweep = new Sweep(await this.#sweepParts(options), async ({ queue, originTopic }) =>
-      queue.isRecognized || originTopic !== undefined ? async () => 'completed' : NOT_A_LETTER,
-    );
+    const sweep = new Sweep(await this.#sweepParts(options), async ({ queue, originTopic }) => {
+      // Retry letters record their origin too, but are still waiting to run.
+      if (!queue.isRecognized && queue.topic.endsWith('-RETRY')) return 'the message is waiting in a retry topic';
+      return queue.isRecognized || originTopic !== undefined ? async () => 'completed' : NOT_A_LETTER;
+    });
     return { ...(await sweep.run()), routes: {} };
   }
 

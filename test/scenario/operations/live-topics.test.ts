@@ -22,8 +22,11 @@ it.each(['orders', 'orders-billing-RETRY'])('rejects a purge of %s, which a hand
   expect(await backlog()).toEqual([1]);
 });
 
-it('keeps ordinary messages when it purges without a config', async () => {
-  const { world, query, backlog } = await withBacklog('orders');
+it.each([
+  ['orders', {}],
+  ['orders-billing-RETRY', { REAL_TOPIC: 'persistent://public/default/orders' }],
+])('keeps the messages of %s when it purges without a config', async (topic, properties) => {
+  const { world, query, backlog } = await withBacklog(topic, properties);
 
   expect(await world.letters([]).purge(query)).toMatchObject({ completed: 0, skipped: 1 });
   expect(await backlog()).toEqual([1]);
