@@ -13,15 +13,12 @@ import { partialBatchCases } from './partial-batch-cases.js';
 /** Includes the start of the broker. */
 const PATIENT = { timeout: 600_000 };
 
-const test = testWithBroker({
-  proxies: 0,
-  transactions: true,
-  settings: {
-    acknowledgmentAtBatchIndexLevelEnabled: true,
-    isDelayedDeliveryDeliverAtTimeStrict: true,
-    delayedDeliveryTickTimeMillis: 100,
-  },
-});
+const settings = {
+  acknowledgmentAtBatchIndexLevelEnabled: true,
+  isDelayedDeliveryDeliverAtTimeStrict: true,
+  delayedDeliveryTickTimeMillis: 100,
+};
+const test = testWithBroker({ proxies: 0, transactions: true, settings });
 
 describe('with batch index acknowledgement', PATIENT, () => {
   for (const { title, run } of partialBatchCases) {
@@ -52,10 +49,14 @@ describe.concurrent('conformance with batch index acknowledgement and strict del
   }
 });
 
-test('the embedded broker gives the same results with batch index acknowledgement', PATIENT, async ({ broker }) => {
-  // With transactions on, Pulsar 4.0.7 still withholds the acknowledged messages of a batch after a seek.
-  await broker.restart({ transactions: false });
-  const differences = [1, 2, 3, 4].map((seed) => differenceOf(programFrom(seed), new SharedPulsar(broker), 30_000));
+test(
+  'the embedded broker gives the same results with batch index acknowledgement',
+  PATIENT,
+  async ({ startBroker }) => {
+    // With transactions on, Pulsar 4.0.7 still withholds the acknowledged messages of a batch after a seek.
+    const broker = await startBroker({ proxies: 0, settings });
+    const differences = [1, 2, 3, 4].map((seed) => differenceOf(programFrom(seed), new SharedPulsar(broker), 30_000));
 
-  expect((await Promise.all(differences)).filter((found) => found !== undefined)).toEqual([]);
-});
+    expect((await Promise.all(differences)).filter((found) => found !== undefined)).toEqual([]);
+  },
+);

@@ -39,15 +39,16 @@ async function reclaim(
     if (payload !== 'quick') await end.opened;
     return success();
   };
+  // Publish first, so that the client is full before the ack timeout however long publishing takes.
+  await publish(topic);
+  await world.publish(topic, ...FILLERS.map((text) => json(text)));
   const handler = await WatchedHandler.start(
     world,
     topic,
     { concurrency: 1, prefetch: 1, redelivery: { maxDeliveries: 100 }, ...options },
     hang,
   );
-  await publish(topic);
   await handler.until('slow1');
-  await world.publish(topic, ...FILLERS.map((text) => json(text)));
   await world.elapse(100);
   const other = await world.subscribe(topic, { subscription: SUBSCRIPTION });
   const taken = await other.takeThrough('"slow"');
