@@ -1,7 +1,7 @@
 // Recognises duplicates of acknowledged entries, so that they do not run the handler again.
-import { EntryMap } from '../../core/message/entry-map.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { Clock } from '../../ports/clock.js';
+import { AcknowledgementTimes } from './acknowledgement-times.js';
 
 /** Above this many entries per window, the oldest are evicted early and a late duplicate runs again. */
 const MAX_PER_GENERATION = 50_000;
@@ -17,8 +17,8 @@ export class DuplicateFilter {
   readonly #clock: Clock;
   readonly #windowMs: number;
   /** Acknowledgement times in epoch milliseconds. Two generations bound memory and make eviction cheap. */
-  #current: EntryMap<number> = new EntryMap();
-  #previous: EntryMap<number> = new EntryMap();
+  #current: AcknowledgementTimes = new AcknowledgementTimes();
+  #previous: AcknowledgementTimes = new AcknowledgementTimes();
   #currentSinceMs = 0;
   /**
    * Entries whose redelivery was requested while they ran. Such a duplicate can stay in the receiver queue for the life
@@ -43,7 +43,7 @@ export class DuplicateFilter {
     const nowMs = this.#clock.now();
     if (Math.abs(nowMs - this.#currentSinceMs) > this.#windowMs || this.#current.size >= MAX_PER_GENERATION) {
       this.#previous = this.#current;
-      this.#current = new EntryMap();
+      this.#current = new AcknowledgementTimes();
       this.#currentSinceMs = nowMs;
     }
     this.#current.set(id, nowMs);
