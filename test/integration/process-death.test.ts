@@ -57,8 +57,9 @@ test.concurrent(
     const settings = world.settings({ maxDeliveries: MAX_DELIVERIES });
     for (let lives = 0; lives < MAX_DELIVERIES + 2; lives++) await world.live(settings);
 
-    const killed = { told: ['ready', 'run killer 1'], exit: 13 };
-    expect(world.lives.map(({ told, exit }) => ({ told: [...told].sort(), exit }))).toEqual([
+    // A prefetched message can end the process before it prints "ready".
+    const killed = { told: ['run killer 1'], exit: 13 };
+    expect(world.lives.map(({ told, exit }) => ({ told: told.filter((line) => line !== 'ready'), exit }))).toEqual([
       killed,
       killed,
       killed,
