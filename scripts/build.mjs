@@ -6,6 +6,7 @@ import { mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'nod
 import { dirname, join, relative, sep } from 'node:path';
 import process from 'node:process';
 import { build } from 'esbuild';
+import { bundleAssets } from './dashboard-assets.mjs';
 import { EMIT, ROOT, runStep } from './step.mjs';
 
 const DIST = join(ROOT, 'dist');
@@ -71,8 +72,16 @@ function declarationAt(importer, path) {
   return join(dirname(importer), path.replace(/\.js$/, '.d.ts'));
 }
 
+/** Assets inside a module need no file paths, so they also work from CommonJS and from a user's bundle. */
+async function embedDashboardAssets() {
+  const file = join(DIST, 'src/dashboard/http/assets.js');
+  writeFileSync(file, `export async function loadAssets() {\n  return ${JSON.stringify(await bundleAssets())};\n}\n`);
+  rmSync(`${file}.map`);
+}
+
 rmSync(DIST, { recursive: true, force: true });
 if (await runStep('build', EMIT)) {
+  await embedDashboardAssets();
   const files = readdirSync(DIST, { recursive: true, encoding: 'utf8' }).map((file) => join(DIST, file));
   await emitCommonJs(files.filter((file) => file.endsWith('.js')));
   shareDeclarations(files.filter((file) => file.endsWith('.d.ts')));

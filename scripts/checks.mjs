@@ -1,9 +1,10 @@
 // What `npm run check` adds to the tests: format, lint, build and what the package holds. One after the other, beside the
 // tests, which wait more than they work.
-import { runStep } from './step.mjs';
+import { UI_TYPE_CHECK, runStep } from './step.mjs';
 
 const CHECKS = [
   ['format', ['oxfmt', '--check']],
+  ['UI types', UI_TYPE_CHECK],
   ['lint', ['oxlint']],
   ['build', ['node', 'scripts/build.mjs']],
   ['publint', ['publint', '--strict']],

@@ -20,6 +20,8 @@ export const TYPE_CHECK = [
   '--tsBuildInfoFile',
   'types.tsbuildinfo',
 ];
+/** The browser code has its own project, so that server code cannot use DOM types. */
+export const UI_TYPE_CHECK = [...COMPILER, '-p', 'dashboard-ui'];
 export const EMIT = [...COMPILER, '-p', 'tsconfig.build.json', '--noCheck'];
 
 /** Runs a tool that this package has installed, or `node`. Gives whether it ended with exit code 0. */

@@ -52,6 +52,16 @@ export interface DrainReport {
   readonly stillRunning: readonly string[];
 }
 
+/** The parts of a runtime that the dashboard reads. Not public API. */
+export interface RuntimeInternals {
+  readonly runtime: Runtime;
+  readonly startPlan: () => StartPlan;
+  readonly runners: () => readonly SubscriptionRunner[];
+}
+
+/** Keyed by the object that plugins receive in `onStart`. */
+export const runtimeInternals = new WeakMap<RuntimeControl, RuntimeInternals>();
+
 export class Runtime {
   /**
    * Validates the options, opens all subscriptions and starts the handlers. If opening fails, everything is closed
@@ -226,6 +236,7 @@ export class Runtime {
       if (transactional !== undefined) await this.#transactions.check(transactional.name);
       for (const plan of this.#plan.plans) this.#runners.push(await this.#open(plan));
       const control = this.#control();
+      runtimeInternals.set(control, { runtime: this, startPlan: () => this.#plan, runners: () => this.#runners });
       this.#telemetry.start(control);
       await this.#plugins.start(control);
     } catch (error) {

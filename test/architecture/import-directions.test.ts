@@ -66,8 +66,17 @@ const RULES: Readonly<Record<string, Rule>> = {
   },
   'src/operations': { parts: BELOW_OPERATIONS, packages: [SCHEMA, 'lossless-json', 'node:'] },
   'src/operations.ts': { parts: ['src/operations'], packages: [] },
+  'src/dashboard': { parts: ['src/operations', ...BELOW_OPERATIONS], packages: ['node:'] },
+  'src/dashboard.ts': { parts: ['src/dashboard'], packages: [] },
   'src/cli': {
-    parts: ['src/operations', 'src/dev-server', 'src/embedded.ts', 'src/sqlite.ts', ...BELOW_OPERATIONS],
+    parts: [
+      'src/dashboard',
+      'src/operations',
+      'src/dev-server',
+      'src/embedded.ts',
+      'src/sqlite.ts',
+      ...BELOW_OPERATIONS,
+    ],
     packages: ['commander', 'tsx', 'node:'],
   },
   'src/testing': {

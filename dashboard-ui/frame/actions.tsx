@@ -1,0 +1,148 @@
+// Buttons that change something, their confirmation dialogs, and the messages that report the result.
+import type { ComponentChildren, VNode } from 'preact';
+import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { messageOf } from './api.js';
+import { Notice } from './layout.js';
+import type { Tone } from './layout.js';
+import { useSession } from './session.js';
+import { Store, useStore } from './store.js';
+
+type Kind = 'primary' | 'danger';
+
+const TOAST_MS = 10_000;
+const currentToast = new Store<{ readonly text: string; readonly tone: Tone } | undefined>(undefined);
+
+/** An error stays until it is dismissed or replaced. */
+export function toast(text: string, tone: Tone = 'good'): void {
+  const shown = { text, tone };
+  currentToast.set(shown);
+  if (tone !== 'bad') setTimeout(() => currentToast.value === shown && currentToast.set(undefined), TOAST_MS);
+}
+
+export function Toasts(): VNode {
+  const shown = useStore(currentToast);
+  return (
+    <div aria-live="polite">
+      {shown && (
+        <div class={`toast tone-${shown.tone}`}>
+          <span>{shown.text}</span>
+          <button type="button" class="link" onClick={() => currentToast.set(undefined)}>
+            Dismiss
+          </button>
+        </div>
+      )}
+    </div>
+  );
+}
+
+/** Runs one task at a time, so that a double click makes one change. */
+function useTask(onError: (message: string) => void): readonly [boolean, (task: () => Promise<void>) => void] {
+  const running = useRef(false);
+  const [busy, setBusy] = useState(false);
+  const start = (task: () => Promise<void>): void => {
+    if (running.current) return;
+    setBusy((running.current = true));
+    void task()
+      .catch((error: unknown) => onError(messageOf(error)))
+      .finally(() => setBusy((running.current = false)));
+  };
+  return [busy, start];
+}
+
+interface ActionProps {
+  readonly label: string;
+  readonly run: (form: FormData) => unknown;
+  /** The message after a success. */
+  readonly done?: string | undefined;
+  readonly kind?: Kind | undefined;
+  readonly disabled?: boolean | undefined;
+  /** Asks first, in a dialog that shows the children. */
+  readonly confirm?: { readonly title: string; readonly label?: string | undefined } | undefined;
+  readonly children?: ComponentChildren;
+}
+
+/** Renders nothing in read-only mode. */
+export function Action({ label, run, done, kind, disabled, confirm, children }: ActionProps): VNode | null {
+  const [asking, setAsking] = useState(false);
+  const [busy, start] = useTask((message) => toast(message, 'bad'));
+  if (useSession().readOnly) return null;
+  const perform = async (form = new FormData()): Promise<void> => {
+    await run(form);
+    if (done !== undefined) toast(done);
+  };
+  const click = ({ detail: clicks }: MouseEvent): void => {
+    if (confirm) setAsking(true);
+    // The first click of two may already have turned Pause into Resume.
+    else if (clicks < 2) start(perform);
+  };
+  return (
+    <>
+      <button type="button" class={kind} disabled={disabled} aria-disabled={busy} onClick={click}>
+        {label}
+      </button>
+      {asking && confirm && (
+        <Dialog
+          title={confirm.title}
+          confirmLabel={confirm.label ?? label}
+          kind={kind}
+          onConfirm={perform}
+          onClose={() => setAsking(false)}
+        >
+          {children}
+        </Dialog>
+      )}
+    </>
+  );
+}
+
+interface DialogProps {
+  readonly title: string;
+  readonly confirmLabel: string;
+  readonly kind?: Kind | undefined;
+  readonly disabled?: boolean | undefined;
+  /** The dialog closes when this resolves, and shows the error if it rejects. */
+  readonly onConfirm: (form: FormData) => unknown;
+  readonly onClose: () => void;
+  readonly children?: ComponentChildren;
+}
+
+/** A modal form. The focus starts on its first field or on Close, so a stray Enter confirms nothing. */
+export function Dialog({ title, confirmLabel, kind, disabled, onConfirm, onClose, children }: DialogProps): VNode {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const titleId = useId();
+  const [error, setError] = useState<string>();
+  const [busy, start] = useTask((message) => (dialog.current?.open ? setError(message) : toast(message, 'bad')));
+  useLayoutEffect(() => dialog.current?.showModal(), []);
+  // The native close event comes a frame later, when the user may already have reopened the dialog.
+  const close = (): void => {
+    if (dialog.current === null) return;
+    dialog.current.close();
+    onClose();
+  };
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    event.stopPropagation();
+    start(async () => {
+      setError(undefined);
+      await onConfirm(new FormData(event.target as HTMLFormElement));
+      close();
+    });
+  };
+  return (
+    <dialog ref={dialog} aria-labelledby={titleId} onCancel={close}>
+      <form class="stack" onSubmit={submit}>
+        <h2 id={titleId}>{title}</h2>
+        {children}
+        {error !== undefined && <Notice tone="bad">{error}</Notice>}
+        <div class="row dialog-buttons">
+          <button type="button" onClick={close}>
+            Close
+          </button>
+          <button type="submit" class={kind ?? 'primary'} disabled={disabled} aria-disabled={busy}>
+            {confirmLabel}
+          </button>
+        </div>
+      </form>
+    </dialog>
+  );
+}

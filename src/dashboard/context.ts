@@ -1,0 +1,71 @@
+// The application that a dashboard shows, as its routes see it.
+import { setMaxListeners } from 'node:events';
+import { PulseworkError, toError } from '../core/base/errors.js';
+import { planApplication } from '../operations/application-plan.js';
+import type { PulseworkConfig } from '../operations/config.js';
+import type { Clock } from '../ports/clock.js';
+import type { Logger } from '../ports/logger.js';
+import type { Transport } from '../ports/transport.js';
+import type { RuntimeInternals } from '../runtime/runtime.js';
+import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
+import type { DashboardOptions } from './dashboard-options.js';
+
+export interface DashboardContext extends RuntimeInternals {
+  /** Set only in `pulsework dashboard`, whose runtime has no handlers. */
+  readonly config: PulseworkConfig | undefined;
+  readonly transport: Transport;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly readOnly: boolean;
+  /** A link template that contains `{traceId}`. */
+  readonly traceUrl: string | undefined;
+  /** Aborts when the runtime begins to shut down. */
+  readonly signal: AbortSignal;
+  /** The application's handlers, including those of workflows. The list can grow after startup. */
+  readonly plans: () => readonly HandlerPlan[];
+  /** Calls `create` once per dashboard, so that views can share its result. */
+  readonly service: <T>(create: (context: DashboardContext) => T) => T;
+  /** Runs `close` after `signal` aborts. The drain awaits it, so it may wait for changes but never for reads. */
+  readonly onClose: (close: () => unknown) => void;
+}
+
+export function openContext(
+  internals: RuntimeInternals,
+  { readOnly = false, traceUrl }: DashboardOptions,
+  config: PulseworkConfig | undefined,
+): { readonly context: DashboardContext; readonly close: () => Promise<void> } {
+  const { transport, clock, logger } = internals.startPlan().options;
+  const configuredPlans = config && planApplication(config).plans;
+  const services = new Map<unknown, unknown>();
+  const cleanups: (() => unknown)[] = [];
+  const closing = new AbortController();
+  setMaxListeners(0, closing.signal);
+  const cleanUp = async (cleanup: () => unknown): Promise<void> => {
+    try {
+      await cleanup();
+    } catch (error) {
+      logger.warn('dashboard cleanup failed', { error: toError(error) });
+    }
+  };
+  const context: DashboardContext = {
+    ...internals,
+    config,
+    transport,
+    clock,
+    logger,
+    readOnly,
+    traceUrl,
+    signal: closing.signal,
+    plans: () => configuredPlans ?? internals.startPlan().plans,
+    service: <T>(create: (context: DashboardContext) => T): T => {
+      if (!services.has(create)) services.set(create, create(context));
+      return services.get(create) as T;
+    },
+    onClose: (cleanup) => void (closing.signal.aborted ? cleanUp(cleanup) : cleanups.push(cleanup)),
+  };
+  const close = async (): Promise<void> => {
+    closing.abort(new PulseworkError('ALREADY_CLOSED', 'the dashboard is shutting down'));
+    await Promise.all(cleanups.map(cleanUp));
+  };
+  return { context, close };
+}

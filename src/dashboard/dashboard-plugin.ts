@@ -1,0 +1,108 @@
+// The plugin that serves the dashboard while its runtime runs.
+import { PulseworkError } from '../core/base/errors.js';
+import type { PulseworkConfig } from '../operations/config.js';
+import type { Plugin } from '../ports/plugin.js';
+import type { RuntimeControl } from '../ports/runtime-view.js';
+import { runtimeInternals } from '../runtime/runtime.js';
+import { systemEnvironment } from '../system/environment.js';
+import { openContext } from './context.js';
+import { TOKEN_VARIABLE, checkDashboardOptions, randomToken } from './dashboard-options.js';
+import type { DashboardOptions } from './dashboard-options.js';
+import { Access } from './http/access.js';
+import { Api } from './http/api.js';
+import { DashboardServer } from './http/dashboard-server.js';
+import { deadLetterRoutes } from './routes/dead-letters.js';
+import { overviewRoutes } from './routes/overview.js';
+import { sessionRoutes } from './routes/session.js';
+import { workflowRoutes } from './routes/workflows.js';
+
+export interface Dashboard extends Plugin {
+  /** The listening address, such as `http://127.0.0.1:8090/`. Undefined before start and after shutdown. */
+  readonly url: string | undefined;
+  /** A link that signs the user in. It contains the token, and uses `publicUrl` if that is set. */
+  readonly signInUrl: string | undefined;
+}
+
+/**
+ * Creates a plugin that serves a web dashboard for the runtime's handlers, dead letters and workflows. It logs its
+ * address at startup.
+ * @throws ConfigurationError if an option is invalid or unknown.
+ * @example
+ * await Runtime.start({ transport, handlers, plugins: [dashboard()] });
+ */
+export function dashboard(options: DashboardOptions = {}): Dashboard {
+  return new DashboardPlugin(options);
+}
+
+export class DashboardPlugin implements Dashboard {
+  readonly name: string = 'dashboard';
+  readonly options: DashboardOptions;
+  readonly #config: PulseworkConfig | undefined;
+  readonly #token: string | false;
+  readonly #isTokenGenerated: boolean;
+  #server: DashboardServer | undefined;
+  #closeContext: (() => Promise<unknown>) | undefined;
+
+  /** @param config the application to show, if the runtime does not run it. */
+  constructor(options: DashboardOptions, config?: PulseworkConfig) {
+    const variable = systemEnvironment.variable(TOKEN_VARIABLE)?.trim();
+    checkDashboardOptions(options, variable);
+    this.options = options;
+    this.#config = config;
+    this.#isTokenGenerated = (options.token ?? variable) === undefined;
+    this.#token = options.token ?? variable ?? randomToken();
+  }
+
+  get url(): string | undefined {
+    return this.#server?.url;
+  }
+
+  get signInUrl(): string | undefined {
+    const url = this.#browserUrl;
+    return url === undefined || this.#token === false ? url : `${url}#token=${encodeURIComponent(this.#token)}`;
+  }
+
+  /** The link for logs. It includes a generated token, which nobody could learn otherwise. */
+  get announcedUrl(): string | undefined {
+    return this.#isTokenGenerated ? this.signInUrl : this.#browserUrl;
+  }
+
+  get #browserUrl(): string | undefined {
+    return this.url && (this.options.publicUrl ?? this.url).replace(/\/?$/, '/');
+  }
+
+  async onStart(control: RuntimeControl): Promise<void> {
+    const internals = runtimeInternals.get(control);
+    if (internals === undefined)
+      throw new PulseworkError('START_FAILED', 'import the dashboard and the runtime from the same copy of pulsework');
+    if (this.#closeContext !== undefined)
+      throw new PulseworkError('START_FAILED', 'this dashboard is used by another runtime; create one per runtime');
+    const { context, close } = openContext(internals, this.options, this.#config);
+    this.#closeContext = close;
+    try {
+      const routes = [sessionRoutes, overviewRoutes, deadLetterRoutes, workflowRoutes].flatMap((of) => of(context));
+      this.#server = new DashboardServer(
+        new Api(routes, context),
+        new Access(this.#token, this.options),
+        context.logger,
+      );
+      await this.#server.listen(this.options);
+    } catch (error) {
+      await this.onClose();
+      throw error;
+    }
+    context.logger.info('dashboard listening', { url: this.announcedUrl, readOnly: context.readOnly });
+    if (this.#token === false) context.logger.warn('the dashboard has no token; anyone who can connect can use it');
+  }
+
+  onDrain(): Promise<void> {
+    return this.onClose();
+  }
+
+  async onClose(): Promise<void> {
+    const closeContext = this.#closeContext;
+    this.#server?.close();
+    this.#server = this.#closeContext = undefined;
+    await closeContext?.();
+  }
+}

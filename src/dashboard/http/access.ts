@@ -1,0 +1,49 @@
+// Decides which requests the dashboard accepts: the Host, Origin and token checks.
+import { createHash, timingSafeEqual } from 'node:crypto';
+import type { IncomingHttpHeaders } from 'node:http';
+import { isIP } from 'node:net';
+import type { DashboardOptions } from '../dashboard-options.js';
+import { HttpError } from '../route.js';
+
+const HOST = /^(?:\[([\da-f:.]+)\]|([\w.-]+))(?::\d+)?$/;
+const REMEDY = 'set "publicUrl" (or --public-url) to the address that the browser uses';
+
+export class Access {
+  /** The path of `publicUrl` without its last slash. A proxy may forward or remove it. */
+  readonly prefix: string;
+  readonly #tokenHash: Buffer | undefined;
+  readonly #publicOrigin: string | undefined;
+  readonly #hostNames: readonly (string | undefined)[];
+
+  constructor(token: string | false, { publicUrl, host }: DashboardOptions) {
+    const url = publicUrl === undefined ? undefined : new URL(publicUrl);
+    this.prefix = url?.pathname.replace(/\/$/, '') ?? '';
+    this.#tokenHash = token === false ? undefined : hash(token);
+    this.#publicOrigin = url?.origin;
+    this.#hostNames = ['localhost', host?.toLowerCase(), url?.hostname];
+  }
+
+  /** Stops DNS rebinding, which needs a host name. Any port is accepted, so that port forwards work. */
+  checkHost({ host = '' }: IncomingHttpHeaders): void {
+    const [, ipv6, name = ipv6 ?? ''] = HOST.exec(host.toLowerCase()) ?? [];
+    if (isIP(name) === 0 && !this.#hostNames.includes(name))
+      throw new HttpError(403, `the dashboard does not serve the host ${JSON.stringify(host)}; ${REMEDY}`);
+  }
+
+  /**
+   * The token is not a cookie, because browsers send a cookie to every port of a host. It has its own header, which
+   * leaves Authorization to proxies.
+   */
+  checkCaller(headers: IncomingHttpHeaders): void {
+    const { origin, host = '', 'sec-fetch-site': site, 'x-pulsework-token': token = '' } = headers;
+    const isOwnOrigin = origin === undefined || origin === this.#publicOrigin || origin === `http://${host}`;
+    if (!isOwnOrigin || site === 'cross-site' || site === 'same-site')
+      throw new HttpError(403, `the request came from another origin; behind a proxy, ${REMEDY}`);
+    if (this.#tokenHash !== undefined && !timingSafeEqual(hash(String(token)), this.#tokenHash))
+      throw new HttpError(401, 'the token is missing or wrong');
+  }
+}
+
+function hash(token: string): Buffer {
+  return createHash('sha256').update(token).digest();
+}

@@ -1,0 +1,120 @@
+// The HTTP server: connections, security headers and static files.
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { extname } from 'node:path';
+import { PulseworkError } from '../../core/base/errors.js';
+import { seconds } from '../../core/base/options.js';
+import type { Logger } from '../../ports/logger.js';
+import { DEFAULT_HOST, DEFAULT_PORT } from '../dashboard-options.js';
+import type { DashboardOptions } from '../dashboard-options.js';
+import { HttpError } from '../route.js';
+import type { Access } from './access.js';
+import { errorReply } from './api.js';
+import type { Api, Reply } from './api.js';
+import { loadAssets } from './assets.js';
+
+const SECURITY_HEADERS = {
+  'content-security-policy': [
+    "default-src 'none'",
+    "script-src 'self'",
+    "style-src 'self'",
+    "img-src 'self'",
+    "connect-src 'self'",
+    "base-uri 'none'",
+    "form-action 'none'",
+    "frame-ancestors 'none'",
+    "require-trusted-types-for 'script'",
+    "trusted-types 'none'",
+  ].join('; '),
+  'cache-control': 'no-store',
+  'cross-origin-resource-policy': 'same-origin',
+  'referrer-policy': 'no-referrer',
+  'x-content-type-options': 'nosniff',
+};
+
+const CONTENT_TYPES: Readonly<Record<string, string>> = {
+  '.html': 'text/html',
+  '.js': 'text/javascript',
+  '.css': 'text/css',
+  '.svg': 'image/svg+xml',
+};
+
+/** Leaves file descriptors for the worker. A browser opens up to six connections. */
+const MAX_CONNECTIONS = 256;
+/** The keep-alive timeout exceeds the 60 s that proxies commonly keep an idle connection. */
+const TIMEOUTS = { headersTimeout: seconds(30), requestTimeout: seconds(60), keepAliveTimeout: seconds(65) };
+
+export class DashboardServer {
+  readonly #server: Server = createServer(TIMEOUTS, (request, response) => void this.#serve(request, response));
+  readonly #api: Api;
+  readonly #access: Access;
+  readonly #logger: Logger;
+
+  constructor(api: Api, access: Access, logger: Logger) {
+    this.#api = api;
+    this.#access = access;
+    this.#logger = logger;
+    this.#server.maxConnections = MAX_CONNECTIONS;
+  }
+
+  get url(): string | undefined {
+    const bound = this.#server.address() as AddressInfo | null;
+    if (bound === null) return undefined;
+    // Browsers cannot open a wildcard address.
+    const address = bound.address === '0.0.0.0' || bound.address === '::' ? DEFAULT_HOST : bound.address;
+    return `http://${address.includes(':') ? `[${address}]` : address}:${bound.port}/`;
+  }
+
+  async listen({ host = DEFAULT_HOST, port }: DashboardOptions): Promise<void> {
+    try {
+      await once(this.#server.listen({ host, port: port ?? DEFAULT_PORT }), 'listening');
+      this.#server.on('error', (error) => this.#logger.warn('dashboard server error', { error }));
+    } catch (error) {
+      // Several workers on one machine must start with default options.
+      if (port === undefined) return this.listen({ host, port: 0 });
+      const { code, message } = error as NodeJS.ErrnoException;
+      const why = code === 'EADDRINUSE' ? 'the port is in use; choose another, or 0 for a free one' : message;
+      throw new PulseworkError('START_FAILED', `the dashboard cannot listen on ${host}, port ${port}: ${why}`, {
+        cause: error,
+      });
+    }
+  }
+
+  /** Does not wait for open connections or pending responses. */
+  close(): void {
+    this.#server.close();
+    this.#server.closeAllConnections();
+  }
+
+  async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const disconnected = new AbortController();
+    response.once('close', () => {
+      if (!response.writableEnded) disconnected.abort();
+    });
+    const { status, headers, body } = await this.#reply(request, disconnected.signal).catch(errorReply);
+    response.writeHead(status, { ...SECURITY_HEADERS, ...headers, 'content-length': Buffer.byteLength(body) });
+    response.end(body);
+  }
+
+  async #reply(request: IncomingMessage, signal: AbortSignal): Promise<Reply> {
+    this.#access.checkHost(request.headers);
+    const { prefix } = this.#access;
+    const [fullPath = '', query] = (request.url ?? '').split(/\?(.*)/);
+    // The page uses relative URLs, so its own must end in a slash.
+    if (fullPath === prefix) return { status: 307, headers: { location: `${prefix}/` }, body: '' };
+    const path = fullPath.slice(fullPath.startsWith(`${prefix}/`) ? prefix.length + 1 : 1);
+    if (!path.startsWith('api/')) return asset(request, path || 'index.html');
+    this.#access.checkCaller(request.headers);
+    return this.#api.reply(request, path.slice('api/'.length), new URLSearchParams(query), signal);
+  }
+}
+
+/** Assets contain no application data, and the sign-in page needs them, so they require no token. */
+async function asset({ method }: IncomingMessage, name: string): Promise<Reply> {
+  const body = (await loadAssets())[name];
+  if (typeof body !== 'string' || (method !== 'GET' && method !== 'HEAD')) throw new HttpError(404, 'not found');
+  const type = CONTENT_TYPES[extname(name)] ?? 'text/plain';
+  return { status: 200, headers: { 'content-type': `${type}; charset=utf-8` }, body };
+}

@@ -1,0 +1,22 @@
+// Tells the browser which dashboard it has signed in to.
+import { VERSION } from '../../core/base/version.js';
+import type { DashboardContext } from '../context.js';
+import { read } from '../route.js';
+import type { Route } from '../route.js';
+
+export interface Session {
+  readonly readOnly: boolean;
+  /** True in `pulsework dashboard`, which runs no handlers. */
+  readonly standalone: boolean;
+  readonly namespace: string;
+  readonly host: string;
+  readonly processId: number;
+  readonly version: string;
+}
+
+export function sessionRoutes({ readOnly, config, startPlan }: DashboardContext): Route[] {
+  const { namespace, environment } = startPlan().options;
+  const { host, processId } = environment;
+  const session: Session = { readOnly, standalone: config !== undefined, namespace, host, processId, version: VERSION };
+  return [read('session', () => session)];
+}
