@@ -1,0 +1,27 @@
+// Simulates the services that the shop calls. Each planned fault ends by itself, so a redrive or a retry succeeds.
+import { setTimeout as sleep } from 'node:timers/promises';
+
+const MAX_PLANNED_FAULTS = 10_000;
+const faults = new Map<string, { remaining: number; readonly message: string }>();
+
+/** Returns a generator of repeatable numbers in [0, 1). */
+export function seededRandom(seed: number): () => number {
+  let state = seed;
+  return () => (state = (state * 48_271) % 2_147_483_647) / 2_147_483_647;
+}
+
+const jitter = seededRandom(7);
+
+/** Fails the next `times` calls of a service for one id. */
+export function planFault(service: string, id: string, times: number, message: string): void {
+  if (faults.size >= MAX_PLANNED_FAULTS) faults.clear();
+  faults.set(`${service} ${id}`, { remaining: times, message });
+}
+
+export async function call(service: string, id: string, typicalMs: number): Promise<void> {
+  await sleep(typicalMs * (0.6 + 2 * jitter() ** 4));
+  const fault = faults.get(`${service} ${id}`);
+  if (fault === undefined) return;
+  if (--fault.remaining === 0) faults.delete(`${service} ${id}`);
+  throw new Error(fault.message);
+}
