@@ -1,28 +1,18 @@
 // Opens the dashboard in Chromium. A test fails if its page throws, violates the content security policy, renders
 // `MARKUP` as HTML or sends a request to another origin.
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { delimiter, join } from 'node:path';
+import { join } from 'node:path';
 import type { Browser, BrowserContext, Page } from 'playwright-core';
 import { afterAll, expect } from 'vitest';
 import type { TestContext } from 'vitest';
+import { NO_CHROMIUM, launchChromium } from './chromium.js';
 import type { DashboardAddress } from './dashboard-api.js';
 
 /** Put this in any field that the dashboard displays. */
 export const MARKUP = '"><img data-injected src=x onerror=alert(1)>';
 
 const VIEWPORT = { width: 1360, height: 860 };
-const MISSING = 'Chromium is not on PATH; install it or set CHROMIUM_PATH';
-const FLAGS = [
-  '--disable-gpu',
-  '--disable-quic',
-  '--no-first-run',
-  '--disable-background-networking',
-  '--disable-component-update',
-  '--disable-sync',
-  '--no-proxy-server',
-  '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost',
-];
 const PAGE_GUARDS = `
   addEventListener('securitypolicyviolation', (event) =>
     reportError(new Error('CSP violation: ' + event.violatedDirective + ' ' + event.blockedURI)));
@@ -32,23 +22,24 @@ const PAGE_GUARDS = `
 
 export interface TestBrowser {
   /** Opens a page such as `/dead-letters` in a new profile. It is signed in if the link contains a token. */
-  open(context: Pick<TestContext, 'skip' | 'onTestFinished'>, dashboard: DashboardAddress, path?: string): Promise<Page>;
+  open(
+    context: Pick<TestContext, 'skip' | 'onTestFinished'>,
+    dashboard: DashboardAddress,
+    path?: string,
+  ): Promise<Page>;
 }
 
 /** Call this once at the top of a test file. Its tests share one browser process. */
 export function useBrowser(): TestBrowser {
-  let browser: Promise<Browser> | undefined;
+  let browser: Promise<Browser | undefined> | undefined;
   afterAll(async () => (await browser)?.close());
   return {
     async open(context, { signInUrl }, path = '/') {
-      const executablePath = findChromium();
-      if (executablePath === undefined) return context.skip(MISSING);
-      browser ??= import('playwright-core').then(({ chromium }) => chromium.launch({ executablePath, args: FLAGS }));
+      const chromium = await (browser ??= launchChromium());
+      if (chromium === undefined) return context.skip(NO_CHROMIUM);
       const url = new URL(signInUrl!);
       const token = new URLSearchParams(url.hash.slice(1)).get('token');
-      const profile = await (
-        await browser
-      ).newContext({ viewport: VIEWPORT, timezoneId: 'UTC', reducedMotion: 'reduce' });
+      const profile = await chromium.newContext({ viewport: VIEWPORT, timezoneId: 'UTC', reducedMotion: 'reduce' });
       profile.setDefaultTimeout(60_000);
       const problems = await watchProblems(profile, url.origin);
       context.onTestFinished(async () => {
@@ -65,15 +56,6 @@ export function useBrowser(): TestBrowser {
       return page;
     },
   };
-}
-
-function findChromium(): string | undefined {
-  const { CHROMIUM_PATH, PATH = '', PULSEWORK_REQUIRE_BROWSER } = process.env;
-  const names = ['chromium', 'chromium-browser', 'google-chrome'];
-  const candidates = names.flatMap((name) => PATH.split(delimiter).map((folder) => join(folder, name)));
-  const found = CHROMIUM_PATH ?? candidates.find((path) => existsSync(path));
-  if (found === undefined && PULSEWORK_REQUIRE_BROWSER === '1') throw new Error(MISSING);
-  return found;
 }
 
 async function watchProblems(profile: BrowserContext, origin: string): Promise<string[]> {
