@@ -14,6 +14,10 @@ import type { PulsarPeer } from '../support/servers/real-pulsar/pulsar-peer.js';
 const PATIENT = { timeout: 60_000 };
 const range = (count: number, first = 0): number[] => Array.from({ length: count }, (_, n) => first + n);
 
+/** The backlog shrinks before the receipts arrive. A message without its receipt is acknowledged again, not rerun. */
+const receiptsArrived = (worker: Runtime) =>
+  expect.poll(() => worker.health(), PATIENT).toMatchObject([{ running: 0, pendingSettlements: 0 }]);
+
 async function newJobs({ serviceUrl, admin }: SharedPulsar, name: string, java: PulsarPeer, connect: () => Transport) {
   const runs: number[] = [];
   await admin.createTopic(name);
@@ -94,9 +98,10 @@ describe.each([
   });
 
   test.for([1, 10])('a cursor reset runs every message again with batches of %i', async (batchSize, { jobs }) => {
-    await jobs.start();
+    const worker = await jobs.start();
     await jobs.publish(range(30), batchSize);
     await jobs.emptied();
+    await receiptsArrived(worker);
     jobs.runs.length = 0;
     await jobs.operate('POST', '/resetcursor/1');
     await expect.poll(jobs.distinctRuns, PATIENT).toBe(30);
@@ -109,15 +114,17 @@ describe.each([
     // The official client sends acknowledgements in the background, in order.
     await jobs.publish([10], 1);
     await expect.poll(jobs.backlog, PATIENT).toBe(1);
+    await receiptsArrived(worker);
     jobs.runs.length = 0;
     await jobs.operate('POST', '/resetcursor/1');
     await expect.poll(() => jobs.runs, PATIENT).toEqual(expect.arrayContaining(range(9)));
   });
 
   test('a deleted subscription is created again and runs the retained messages', async ({ jobs }) => {
-    await jobs.start(undefined, { initialPosition: 'earliest' });
+    const worker = await jobs.start(undefined, { initialPosition: 'earliest' });
     await jobs.publish(range(20), 10);
     await jobs.emptied();
+    await receiptsArrived(worker);
     jobs.runs.length = 0;
     await jobs.operate('DELETE', '?force=true');
     await expect.poll(jobs.distinctRuns, PATIENT).toBe(20);
