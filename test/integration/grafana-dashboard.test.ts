@@ -11,8 +11,8 @@ import { Prometheus, prometheusMissing } from '../support/servers/prometheus.js'
 
 /** What Grafana puts in for its variables. */
 const VARIABLES = { $job: '.*', $handler: '.*', $__rate_interval: '1m', $__range: '1m' };
-/** Three times what it took on a busy machine. */
-const LIMIT_MS = 300_000;
+/** The slowest metric, the workflow count, is updated every 15 s. */
+const LIMIT_MS = 150_000;
 
 it('each query of the dashboard returns data from Prometheus', { timeout: 2 * LIMIT_MS }, async (context) => {
   const missing = prometheusMissing();
