@@ -148,12 +148,7 @@ describe('an attempt store that processes share', () => {
 
     const connections = 'SELECT count(*)::integer FROM pg_stat_activity WHERE application_name = $1';
     await expect
-      .poll(
-        async () => (await postgres.pool.query<{ count: number }>(connections, [one.process.name])).rows[0]?.count,
-        {
-          timeout: 5_000,
-        },
-      )
+      .poll(async () => (await postgres.pool.query<{ count: number }>(connections, [one.process.name])).rows[0]?.count)
       .toBe(1);
     await one.store.begin(A, { attempt: 1, alone: false });
     expect(await one.store.find(A)).toMatchObject({ attempts: 0 });

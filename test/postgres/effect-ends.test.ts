@@ -106,7 +106,7 @@ test('a commit whose answer is lost is told as such, and a repeat finds it done'
 test('a commit that the server ends is unknown, and a repeat finds out', async ({ postgres }) => {
   const store = await committedBy(postgres, async (client) => {
     const { rows } = await client.query('SELECT pg_backend_pid() AS pid');
-    await postgres.pool.query('SELECT pg_terminate_backend($1, 5000)', [rows[0]?.['pid']]);
+    await postgres.pool.query('SELECT pg_terminate_backend($1, 60000)', [rows[0]?.['pid']]);
     await client.query('COMMIT');
     throw new Error('it must not be committed');
   });

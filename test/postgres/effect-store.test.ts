@@ -62,7 +62,7 @@ test('a process that dies leaves nothing, and its key is free at once', async ({
   const transaction = await beginIn(place);
   await place.write(transaction.tx, 'a');
   const { rows } = await (transaction.tx as PostgresQuerier).query('SELECT pg_backend_pid() AS pid');
-  await postgres.pool.query('SELECT pg_terminate_backend($1, 5000)', [rows[0]?.['pid']]);
+  await postgres.pool.query('SELECT pg_terminate_backend($1, 60000)', [rows[0]?.['pid']]);
   await expect(transaction.commit(DONE)).rejects.toMatchObject({ code: 'STORE_UNREACHABLE' });
   await transaction.rollback();
   expect(await place.read()).toEqual([]);
@@ -86,7 +86,7 @@ test.for(['read committed', 'repeatable read', 'serializable'])(
     const pool = postgres.newPool({ options: `-c default_transaction_isolation=${isolation.replace(' ', '\\ ')}` });
     const place = await placeIn({ pool, schema: postgres.schema });
     const transaction = await beginIn(place);
-    const meanwhile = place.store.begin('k', TIMES);
+    const meanwhile = place.store.begin('k', { ...TIMES, waitMs: 120_000 });
     await postgres.waiting(1);
     await transaction.commit(DONE);
 

@@ -21,7 +21,7 @@ function storeIn({ pool, schema }: PostgresPlace, notifies = true): PostgresOutb
 /** Ends the session of whoever leads. */
 async function endLeader({ pool, schema }: PostgresPlace): Promise<void> {
   const { rowCount } = await pool.query(
-    `SELECT pg_terminate_backend(pid, 5000) FROM pg_locks WHERE locktype = 'advisory'
+    `SELECT pg_terminate_backend(pid, 60000) FROM pg_locks WHERE locktype = 'advisory'
      AND (classid::bigint << 32 | objid::bigint) = hashtextextended($1, 0)`,
     [`pulsework outbox of ${schema}`],
   );

@@ -95,8 +95,7 @@ test('one whose process dies while it makes it leaves nothing, and the next one 
   await dying.query(`CREATE SCHEMA ${schema}; CREATE TABLE ${schema}.format (version integer)`);
   const pid = (await dying.query<{ pid: number }>('SELECT pg_backend_pid() AS pid')).rows[0]?.pid;
   const next = database(postgres).ready();
-  const waits = `SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND NOT granted`;
-  await expect.poll(async () => (await pool.query(waits)).rowCount).toBe(1);
+  await postgres.waiting(1);
   await pool.query('SELECT pg_terminate_backend($1)', [pid]);
   await next;
   dying.release(true);

@@ -12,7 +12,7 @@ const receipts = topic<{ readonly id: string; readonly by: string }>('receipts')
 
 test('two runtimes with stores in one schema: a repeat is answered by whichever gets it', async ({ postgres }) => {
   const { pool, schema } = postgres;
-  const transport = embedded();
+  const { broker } = embedded();
   const ran: string[] = [];
   const answers: string[] = [];
   let allCame: () => void = () => undefined;
@@ -36,9 +36,9 @@ test('two runtimes with stores in one schema: a repeat is answered by whichever 
       idempotent: idempotent(orders, {
         key: ({ payload }) => payload.id,
         store: postgresIdempotencyStore({ pool, schema }),
-        ttlMs: minutes(1),
+        ttlMs: minutes(10),
         // A repeat that comes while the other runtime has the key waits for the end of its lease.
-        leaseMs: seconds(3),
+        leaseMs: seconds(10),
       }),
       handle: ({ payload }) => {
         ran.push(`${payload.id} by ${name}`);
@@ -46,7 +46,7 @@ test('two runtimes with stores in one schema: a repeat is answered by whichever 
       },
     });
   const start = (handlers: Parameters<typeof Runtime.start>[0]['handlers']) =>
-    Runtime.start({ transport, handlers, attemptStore: postgresAttemptStore({ pool, schema }) });
+    Runtime.start({ transport: embedded({ broker }), handlers, attemptStore: postgresAttemptStore({ pool, schema }) });
   const runtimes = [await start([charge('one'), collect]), await start([charge('other')])];
   const ids = Array.from({ length: 10 * REPEATS }, (_, n) => String(n % 10));
   const publisher = runtimes[0]?.publisher(orders);

@@ -32,6 +32,8 @@ interface Sent {
 const movements = topic<Sent>('movements');
 const KEYS = 10;
 const WRITERS = 4;
+/** Keeps a run meaningful on a slow machine. */
+const MIN_TRANSACTIONS = 80;
 /** Long enough for a process to take over and to be in the middle of its work. */
 const BETWEEN_KILLS_MS = { least: 100, more: 500 };
 const EMPTY_LIMIT_MS = 30_000;
@@ -58,6 +60,7 @@ export async function runOutboxKills(
       relays[which] = await RelayProcess.start(transport, place.url, place.schema);
       totals.kills += 1;
     }
+    while (writing.transactions < MIN_TRANSACTIONS) await Promise.race([written, sleep(20)]);
     writing.end();
     await written;
     if (!(await writing.isRelayed())) return ['the outbox was not empty 30 s after the last kill'];
@@ -97,7 +100,7 @@ class Writing {
   readonly #outbox;
   readonly #random: () => number;
   #ended = false;
-  #transactions = 0;
+  transactions = 0;
   rolledBack = 0;
 
   private constructor(place: OutboxKillsPlace, random: () => number) {
@@ -136,7 +139,7 @@ class Writing {
   async #write(client: pg.PoolClient): Promise<void> {
     const { schema } = this.#place;
     const random = this.#random;
-    const tx = ++this.#transactions;
+    const tx = ++this.transactions;
     const key = `k${1 + Math.floor(random() * KEYS)}`;
     const parts = 1 + Math.floor(random() * 3);
     await client.query('BEGIN');

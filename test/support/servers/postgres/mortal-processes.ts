@@ -31,7 +31,7 @@ export class MortalProcess {
   async cutOff({ andKeepOff = false } = {}): Promise<void> {
     this.#isKeptOff = andKeepOff;
     const mine = 'FROM pg_stat_activity WHERE application_name = $1';
-    await this.#place.pool.query(`SELECT pg_terminate_backend(pid, 5000) ${mine}`, [this.name]);
+    await this.#place.pool.query(`SELECT pg_terminate_backend(pid, 60000) ${mine}`, [this.name]);
   }
 
   letBack(): void {

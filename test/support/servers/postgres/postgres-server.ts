@@ -26,7 +26,7 @@ const SETTINGS = {
   fsync: 'off',
   full_page_writes: 'off',
   shared_buffers: '32MB',
-  max_connections: 100,
+  max_connections: 300,
 };
 
 /**

@@ -51,13 +51,16 @@ export class PostgresPlace {
   }
 
   async end(): Promise<void> {
+    // Not from a pool, which could hand out one of the connections that are terminated here.
+    const cleaner = new pg.Client({ connectionString: this.url });
+    await cleaner.connect();
     // A test that failed may have left a transaction open.
-    const others = 'pid <> pg_backend_pid() AND application_name LIKE $1';
-    await this.pool.query(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE ${others}`, [
+    await cleaner.query('SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name LIKE $1', [
       `${this.schema}%`,
     ]);
-    await this.pool.query(`DROP SCHEMA IF EXISTS ${this.schema} CASCADE`);
-    for (const role of this.#roles) await this.pool.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`);
+    await cleaner.query(`DROP SCHEMA IF EXISTS ${this.schema} CASCADE`);
+    for (const role of this.#roles) await cleaner.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`);
+    await cleaner.end();
     // A pool waits for each connection that a test which failed has not given back: nobody waits for it.
     for (const pool of this.#pools) if (!pool.ended) void pool.end();
   }
