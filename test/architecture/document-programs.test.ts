@@ -52,40 +52,36 @@ it('some programs in the documents say what they print', () => {
   expect(printing).not.toEqual([]);
 });
 
-it.each(printing)('$name prints what the document says', { timeout: 60_000 }, async ({ name, prints }) => {
+it.each(printing)('$name prints what the document says', async ({ name, prints }) => {
   const tsconfig = join(folder, 'tsconfig.json');
 
   expect(await runProgram(join(folder, name), { tsconfig })).toEqual({ stdout: prints, stderr: '', exit: 0 });
 });
 
-it(
-  'the observability sample shuts down cleanly on SIGTERM when the collector is unreachable',
-  { timeout: 60_000 },
-  async () => {
-    const service = programs.find(({ text }) => text.includes('OTLPTraceExporter'))?.name ?? '';
-    const env = {
-      HEALTH_PORT: '0',
-      OTEL_EXPORTER_OTLP_ENDPOINT: 'http://127.0.0.1:1',
-      OTEL_EXPORTER_OTLP_TIMEOUT: '500',
-    };
-    const signal = { name: 'SIGTERM', after: 'charging' } as const;
-    const { stdout, exit } = await runProgram(join(folder, service), {
-      tsconfig: join(folder, 'tsconfig.json'),
-      env,
-      signal,
-    });
-    const lines = stdout
-      .split('\n')
-      .flatMap((line) => (line === '' ? [] : [JSON.parse(line) as Record<string, unknown>]));
+it('the observability sample shuts down cleanly on SIGTERM when the collector is unreachable', async () => {
+  const service = programs.find(({ text }) => text.includes('OTLPTraceExporter'))?.name ?? '';
+  const env = {
+    HEALTH_PORT: '0',
+    OTEL_EXPORTER_OTLP_ENDPOINT: 'http://127.0.0.1:1',
+    OTEL_EXPORTER_OTLP_TIMEOUT: '500',
+  };
+  const signal = { name: 'SIGTERM', after: 'charging' } as const;
+  const { stdout, exit } = await runProgram(join(folder, service), {
+    tsconfig: join(folder, 'tsconfig.json'),
+    env,
+    signal,
+  });
+  const lines = stdout
+    .split('\n')
+    .flatMap((line) => (line === '' ? [] : [JSON.parse(line) as Record<string, unknown>]));
 
-    expect(exit).toBe(0);
-    expect(lines.find(({ msg }) => msg === 'charging')).toMatchObject({
-      order: 'A-1',
-      trace_id: expect.any(String) as string,
-    });
-    expect(lines.map(({ msg }) => msg)).toContain('runtime closed');
-  },
-);
+  expect(exit).toBe(0);
+  expect(lines.find(({ msg }) => msg === 'charging')).toMatchObject({
+    order: 'A-1',
+    trace_id: expect.any(String) as string,
+  });
+  expect(lines.map(({ msg }) => msg)).toContain('runtime closed');
+});
 
 function compile(): string {
   const tsc = join(ROOT, 'node_modules/typescript/bin/tsc');

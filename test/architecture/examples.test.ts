@@ -25,17 +25,13 @@ it('each example has a number of its own', () => {
 /** test/postgres/examples.test.ts runs these. */
 const needsPostgres = (name: string): boolean => name.endsWith('-postgres');
 
-it.each(names.filter((name) => !needsPostgres(name)))(
-  '%s writes what it says it writes',
-  { timeout: 60_000 },
-  async (name) => {
-    const run = await runEmbedded(`examples/${name}/main.ts`);
+it.each(names.filter((name) => !needsPostgres(name)))('%s writes what it says it writes', async (name) => {
+  const run = await runEmbedded(`examples/${name}/main.ts`);
 
-    expect(run).toEqual({ stdout: textOf(`examples/${name}/expected-output.txt`), stderr: '', exit: 0 });
-  },
-);
+  expect(run).toEqual({ stdout: textOf(`examples/${name}/expected-output.txt`), stderr: '', exit: 0 });
+});
 
-it.each(names.filter(needsPostgres))('%s says in one line what it needs', { timeout: 60_000 }, async (name) => {
+it.each(names.filter(needsPostgres))('%s says in one line what it needs', async (name) => {
   const run = await runProgram(`examples/${name}/main.ts`, { env: { PULSAR_URL: '', POSTGRES_URL: '' } });
 
   const stderr = expect.stringMatching(/^this example needs a PostgreSQL: set POSTGRES_URL, .*\n$/) as string;
@@ -61,7 +57,7 @@ it('the first example ships at least 200 orders, ASCII and not', () => {
   expect(orders.filter((line) => !isAscii(line)).length).toBeGreaterThan(50);
 });
 
-it('the first example takes standard input', { timeout: 60_000 }, async () => {
+it('the first example takes standard input', async () => {
   const run = await runEmbedded(FIRST, { args: ['-'], input: `${orders.slice(0, 20).join('\n')}\n\nnot json` });
 
   expect(run.stdout).toContain('orders from standard input\n21 lines\n');
@@ -73,23 +69,19 @@ it('the first example takes standard input', { timeout: 60_000 }, async () => {
 it.each([
   ['SIGINT', 130],
   ['SIGTERM', 143],
-] as const)(
-  'the first example drains on %s, also while it waits for input',
-  { timeout: 60_000 },
-  async (name, exit) => {
-    const run = await runEmbedded(FIRST, {
-      args: ['-'],
-      inputStaysOpen: true,
-      signal: { name, after: 'orders from standard input' },
-    });
+] as const)('the first example drains on %s, also while it waits for input', async (name, exit) => {
+  const run = await runEmbedded(FIRST, {
+    args: ['-'],
+    inputStaysOpen: true,
+    signal: { name, after: 'orders from standard input' },
+  });
 
-    expect(run.stdout).toMatch(/^interrupted$/m);
-    expect(run.stdout).toMatch(/^orders handled /m);
-    expect(run).toMatchObject({ stderr: '', exit });
-  },
-);
+  expect(run.stdout).toMatch(/^interrupted$/m);
+  expect(run.stdout).toMatch(/^orders handled /m);
+  expect(run).toMatchObject({ stderr: '', exit });
+});
 
-it('examples say in one line that the broker cannot be used, and which', { timeout: 60_000 }, async () => {
+it('examples say in one line that the broker cannot be used, and which', async () => {
   const PULSAR_URL = 'pulsar://127.0.0.1:1';
   const folder = mkdtempSync(join(tmpdir(), 'pulsework-broker-'));
   const program = join(folder, 'main.mts');
@@ -122,7 +114,7 @@ it.each([
     says: /^cannot read no-such-file\.ndjson: ENOENT.*\n$/,
   },
   { what: 'a folder', path: 'examples', says: /^cannot read examples: it is not a file\n$/ },
-])('the first example refuses $what in one line', { timeout: 60_000 }, async ({ path, says }) => {
+])('the first example refuses $what in one line', async ({ path, says }) => {
   const run = await runEmbedded(FIRST, { args: [path] });
 
   expect(run.stderr).toMatch(says);

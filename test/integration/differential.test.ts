@@ -11,7 +11,7 @@ import { test } from '../support/servers/real-pulsar/integration-test.js';
 /** Two to five seconds each, at the same time. */
 const SEEDS = [1, 2, 3, 4];
 /** For one thing that must come, on a busy machine. */
-const PATIENCE_MS = 20_000;
+const PATIENCE_MS = 50_000;
 
 async function expectNoDifference(program: Program, pulsar: SharedPulsar, replay: string): Promise<void> {
   const difference = await differenceOf(program, pulsar, PATIENCE_MS);

@@ -68,7 +68,7 @@ test('Key_Shared keeps the order of each key over consumers of this client, Java
   const expected = Array.from({ length: 3 * TURNS }, (_, turn) => String(turn));
   expect(Object.fromEntries(arrivals.valuesByKey())).toEqual(Object.fromEntries(KEYS.map((key) => [key, expected])));
   expect([...arrivals.consumers()].sort()).toEqual(['here', 'here, later', 'java', 'java, later', 'python']);
-}, 120_000);
+});
 
 /** What the producer of number `producer` sends: for each key in turn, values that go on where the one before ended. */
 function turns(producer: number): { readonly key: string; readonly value: string }[] {

@@ -63,7 +63,7 @@ for (const { client, test } of CLIENTS) {
       await startTraced(pulsar, [handler]);
       await peer.produce(pulsar.serviceUrl, name, [{ value: 'hello', properties: { ...CARRIED, tenant: 'acme' } }]);
       const [answer] = await consumer.receive(1);
-      await expect.poll(() => sdk.spans.length, { timeout: 20_000 }).toBe(2);
+      await expect.poll(() => sdk.spans.length).toBe(2);
 
       const run = sdk.span(`process ${name}`);
       const send = sdk.span(`send ${answers}`);

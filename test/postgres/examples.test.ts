@@ -8,7 +8,7 @@ import { runProgram } from '../support/process/run-node.js';
 
 const names = readdirSync(join(ROOT, 'examples')).filter((name) => name.endsWith('-postgres'));
 
-test.for(names)('%s writes what it says it writes', { timeout: 60_000 }, async (name, { postgres }) => {
+test.for(names)('%s writes what it says it writes', async (name, { postgres }) => {
   const env = { PULSAR_URL: '', POSTGRES_URL: postgres.url };
   const run = await runProgram(`examples/${name}/main.ts`, { env });
 

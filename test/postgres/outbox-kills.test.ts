@@ -7,13 +7,11 @@ for (const [seed, broker] of [
   [2, 'a broker that deduplicates'],
   [3, 'one that does not'],
 ] as const)
-  test(
-    `two relays are killed in turn, to ${broker}: nothing is lost, keys keep the order of commits`,
-    { timeout: 60_000 },
-    async ({ postgres }) => {
-      const totals = { committed: 0, rolledBack: 0, kills: 0, repeats: 0 };
-      expect(await runOutboxKills(seed, 2, postgres, totals)).toEqual([]);
-      expect(totals.kills).toBe(2);
-      expect(totals.committed).toBeGreaterThan(50);
-    },
-  );
+  test(`two relays are killed in turn, to ${broker}: nothing is lost, keys keep the order of commits`, async ({
+    postgres,
+  }) => {
+    const totals = { committed: 0, rolledBack: 0, kills: 0, repeats: 0 };
+    expect(await runOutboxKills(seed, 2, postgres, totals)).toEqual([]);
+    expect(totals.kills).toBe(2);
+    expect(totals.committed).toBeGreaterThan(50);
+  });

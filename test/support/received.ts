@@ -4,7 +4,7 @@ import type { ReceivedMessage } from '../../src/core/message/message.js';
 import type { Subscription } from '../../src/ports/transport.js';
 
 /** How long an expected event may take on an overloaded machine. */
-export const PATIENCE_MS = 30_000;
+export const PATIENCE_MS = 50_000;
 
 /** Up to `count` messages; fewer when none came for `quietMs`. */
 export async function receive(

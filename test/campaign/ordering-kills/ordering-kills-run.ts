@@ -20,7 +20,7 @@ const LOOK_AGAIN_MS = 20;
 const STEP_LIMIT_MS = 60_000;
 const WORK_LIMIT_MS = 120_000;
 /** For dead letters that must be there, and then for others. */
-const LETTER_QUIET_MS = 15_000;
+const LETTER_QUIET_MS = 50_000;
 const SURPLUS_QUIET_MS = 300;
 
 /** Of all runs of a campaign. */

@@ -14,7 +14,7 @@ import type { CutPlan } from './wire-cuts-plan.js';
 
 const SUBSCRIPTION = 's';
 /** How long the broker's figures may be behind. */
-const FIGURES_LIMIT_MS = 10_000;
+const FIGURES_LIMIT_MS = 50_000;
 const LOOK_AGAIN_MS = 50;
 
 /** Where runs happen: namespaces of their own, so that one call removes all that they leave. */

@@ -62,25 +62,21 @@ function firstOf(seen: readonly Seen[], key: string): readonly number[] {
 }
 
 describe.each([true, false])('with deduplication %s at the broker', (deduplication) => {
-  it.each(FAULTS)(
-    'loses nothing and keeps the order of each key when a call goes wrong: %s',
-    async (fault) => {
-      const { calls } = await relayed(fault, 0, deduplication);
-      const hits = new Set<string>();
-      for (let at = 1; at <= calls; at++) {
-        const { world, store, seen } = await relayed(fault, at, deduplication);
-        // Its first call opens the store: a start that failed is not repeated here.
-        if (at === 1 && !world.crashed) continue;
-        if (world.hit !== undefined) hits.add(world.hit);
-        const where = `${fault} at call ${at} (${String(world.hit)})`;
-        for (const key of KEYS) expect([where, firstOf(seen, key)]).toEqual([where, [0, 1, 2]]);
-        expect([where, firstOf(seen, 'late')]).toEqual([where, [0]]);
-        if (deduplication) expect([where, seen.length]).toEqual([where, KEYS.length * PER_KEY + 1]);
-        const left = await store.lead().then((lead) => lead?.summary());
-        if (left !== undefined) expect([where, left]).toEqual([where, { waiting: 0, oldestMs: undefined, refused: 0 }]);
-      }
-      expect([...hits].sort()).toEqual(['publish', 'publisher', 'store']);
-    },
-    60_000,
-  );
+  it.each(FAULTS)('loses nothing and keeps the order of each key when a call goes wrong: %s', async (fault) => {
+    const { calls } = await relayed(fault, 0, deduplication);
+    const hits = new Set<string>();
+    for (let at = 1; at <= calls; at++) {
+      const { world, store, seen } = await relayed(fault, at, deduplication);
+      // Its first call opens the store: a start that failed is not repeated here.
+      if (at === 1 && !world.crashed) continue;
+      if (world.hit !== undefined) hits.add(world.hit);
+      const where = `${fault} at call ${at} (${String(world.hit)})`;
+      for (const key of KEYS) expect([where, firstOf(seen, key)]).toEqual([where, [0, 1, 2]]);
+      expect([where, firstOf(seen, 'late')]).toEqual([where, [0]]);
+      if (deduplication) expect([where, seen.length]).toEqual([where, KEYS.length * PER_KEY + 1]);
+      const left = await store.lead().then((lead) => lead?.summary());
+      if (left !== undefined) expect([where, left]).toEqual([where, { waiting: 0, oldestMs: undefined, refused: 0 }]);
+    }
+    expect([...hits].sort()).toEqual(['publish', 'publisher', 'store']);
+  });
 });

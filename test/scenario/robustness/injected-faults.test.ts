@@ -6,7 +6,6 @@ import { FAULT_SHAPES, runFaultProgram } from '../../campaign/faults/fault-progr
 
 it.each(FAULT_SHAPES.map((shape, at) => ({ ...shape, seed: at + 1 })))(
   'an unkind broker loses nothing: $type, ordering $ordering, retry topic $retryTopic',
-  { timeout: 60_000 },
   async ({ seed, ...shape }) => {
     // One seed may never draw a rare fault.
     const first = await runFaultProgram(seed, shape);

@@ -76,7 +76,6 @@ describe('load', () => {
       await world.drain(runtime);
       expect(world.clock.pendingTimers).toEqual([]);
     },
-    60_000,
   );
 
   it('of 500 handlers in one runtime starts, handles one message each, and ends', async () => {
@@ -119,5 +118,5 @@ describe('load', () => {
     failing = false;
     await world.clock.advanceBy(seconds(61));
     expect(world.backlog('orders', 's')).toBe(0);
-  }, 60_000);
+  });
 });

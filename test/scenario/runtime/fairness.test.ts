@@ -75,7 +75,7 @@ describe('one tenant with 10,000 messages before 9 others with 10 each, 16 slots
     return others.map((name) => [name, endedAt.get(name)]);
   }
 
-  it('the others end at the same times as without it; it goes on with its share', { timeout: 60_000 }, async () => {
+  it('the others end at the same times as without it; it goes on with its share', async () => {
     const fairness = { by: tenantOf, maxConcurrent: 1 };
     const alone = await othersEnd(0, { fairness });
     expect(alone.map(([, ms]) => ms)).toContain(100);
@@ -87,7 +87,7 @@ describe('one tenant with 10,000 messages before 9 others with 10 each, 16 slots
     expect(world.backlog('letters', 's')).toBe(10_000 - 21);
   });
 
-  it('without fairness they have not even begun', { timeout: 60_000 }, async () => {
+  it('without fairness they have not even begun', async () => {
     const ends = await othersEnd(10_000, {});
     expect(ends.every(([, ms]) => ms === undefined)).toBe(true);
   });

@@ -79,7 +79,7 @@ describe.each(SHAPES)('$title', ({ shape, options }) => {
     expect(sorted(end)).toEqual(sorted(WHOLE));
   });
 
-  it.each<Fault>(FAULTS)('all or nothing at any call: %s', { timeout: 60_000 }, async (fault) => {
+  it.each<Fault>(FAULTS)('all or nothing at any call: %s', async (fault) => {
     const { counted } = await run(shape, options, { at: 0, fault });
     expect(counted).toBeGreaterThan(20);
     // The first two are the question at start whether there are transactions: that fails the start, as it must.

@@ -47,7 +47,7 @@ const SAYS: Readonly<Record<Mistake, RegExp>> = {
   'renames-messages': /the messages of receipts are/,
 };
 
-it.each(MISTAKES)('a service or a store that %s is found out', { timeout: 60_000 }, async (mistake) => {
+it.each(MISTAKES)('a service or a store that %s is found out', async (mistake) => {
   const found: string[] = [];
   for (let seed = 1; seed < 200 && !SAYS[mistake].test(found.join('\n')); seed++) {
     const { violations } = await runCrash(programOf(seed, bases), mistake);

@@ -32,7 +32,7 @@ it.each<[string, () => Plugin]>([
   ['healthEndpoint', () => healthEndpoint({ port: 0 })],
   ['HandlerTiming of the example', () => new HandlerTiming()],
   ['OutcomeCounter of the example', () => new OutcomeCounter(() => undefined)],
-])('a plugin that is right has no problems: %s', { timeout: 60_000 }, async (_, newPlugin) => {
+])('a plugin that is right has no problems: %s', async (_, newPlugin) => {
   expect(await checkPlugin(newPlugin)).toEqual([]);
 });
 
@@ -121,7 +121,7 @@ it.each<[string, Hooks, string]>([
   ['throws in onDrain', { onDrain: throwing }, 'onDrain throws Error: of the plugin'],
   ['throws in onClose', { onClose: throwing }, 'onClose throws Error: of the plugin'],
   ['never ends its onDrain', { onDrain: never }, 'onDrain had not ended when the runtime had closed'],
-])('a plugin is found out that %s', { timeout: 60_000 }, async (_, plugin, problem) => {
+])('a plugin is found out that %s', async (_, plugin, problem) => {
   const found: (readonly string[])[] = [];
 
   const unhandled = await unhandledDuring(async () => void found.push(await problemsOf(plugin)));
@@ -145,13 +145,13 @@ function hangingOnceAborted({ signal }: Delivery): (error: unknown) => Promise<n
   return (thrown) => (signal.aborted ? never() : Promise.reject(toError(thrown)));
 }
 
-it('a plugin is found out that leaves a timer of the clock', { timeout: 60_000 }, async () => {
+it('a plugin is found out that leaves a timer of the clock', async () => {
   const plugin: Partial<Plugin> = { onStart: ({ clock }) => void clock.setTimer(3_600_000, () => undefined) };
 
   expect(await problemsOf(plugin)).toEqual(["after onClose, timers are left on the runtime's clock: 1"]);
 });
 
-it('a plugin is found out that leaves timers and listeners of the process', { timeout: 60_000 }, async () => {
+it('a plugin is found out that leaves timers and listeners of the process', async () => {
   const timers: NodeJS.Timeout[] = [];
   const limit = process.getMaxListeners();
   process.setMaxListeners(100);
@@ -181,14 +181,14 @@ it(
   },
 );
 
-it('what a plugin does on purpose is no problem where it is said', { timeout: 60_000 }, async () => {
+it('what a plugin does on purpose is no problem where it is said', async () => {
   const replacing: Partial<Plugin> = { aroundHandler: () => skip('switched off') };
 
   expect(await problemsOf(replacing, { replaces: true })).toEqual([]);
   expect(await problemsOf(oneByOne, { holdsBack: true })).toEqual([]);
 });
 
-it('the title of a problem says what was going on', { timeout: 60_000 }, async () => {
+it('the title of a problem says what was going on', async () => {
   const swallowing: Partial<Plugin> = {
     aroundHandler: async (_, next) =>
       Promise.resolve()

@@ -204,7 +204,7 @@ describe('a request', () => {
     expect(await raw(`GET /livez HTTP/1.1\r\nHost: x\r\nX: ${'a'.repeat(9_000)}\r\n\r\n`)).toMatch(/^HTTP\/1.1 431 /);
   });
 
-  it('that is never completed is ended', { timeout: 15_000 }, async () => {
+  it('that is never completed is ended', async () => {
     await start();
     expect(await raw('GET /livez HTTP/1.1\r\nHost: x\r\n')).toMatch(/^HTTP\/1.1 408 /);
   });

@@ -131,32 +131,28 @@ function toldOf(file: string): ReadonlyMap<string, number | 'gone' | 'going'> {
   return told;
 }
 
-it(
-  'whatever was confirmed is there after each of five kills, and nothing that was deleted',
-  { timeout: 60_000 },
-  async () => {
-    const told = join(folder, 'told');
-    for (const [run, after] of [40, 300, 1, 800, 130].entries()) {
-      await kill(await started('churn', path, told, String(run), String(after)));
+it('whatever was confirmed is there after each of five kills, and nothing that was deleted', async () => {
+  const told = join(folder, 'told');
+  for (const [run, after] of [40, 300, 1, 800, 130].entries()) {
+    await kill(await started('churn', path, told, String(run), String(after)));
 
-      const store = await opened({ exclusive: true });
-      const found = new Map((await store.scan({})).map((entry) => [entry.path, entry.version]));
-      const indexed = await store.scanIndex({ index: 'all' });
-      await store.close();
-      const expected = toldOf(told);
-      const wrong = [...expected].filter(([at, is]) => {
-        if (is === 'going') return false;
-        return is === 'gone' ? found.has(at) : found.get(at) !== is;
-      });
-      expect(wrong).toEqual([]);
-      expect(expected.size).toBeGreaterThanOrEqual(after / 2);
-      // The index and the entries tell of the same.
-      const lanes = [...found.keys()].filter((at) => at.startsWith('/run-')).sort();
-      expect(indexed.map(({ key }) => key).sort()).toEqual(lanes);
-      expect(new Set(found.values()).size).toBe(found.size);
-    }
-  },
-);
+    const store = await opened({ exclusive: true });
+    const found = new Map((await store.scan({})).map((entry) => [entry.path, entry.version]));
+    const indexed = await store.scanIndex({ index: 'all' });
+    await store.close();
+    const expected = toldOf(told);
+    const wrong = [...expected].filter(([at, is]) => {
+      if (is === 'going') return false;
+      return is === 'gone' ? found.has(at) : found.get(at) !== is;
+    });
+    expect(wrong).toEqual([]);
+    expect(expected.size).toBeGreaterThanOrEqual(after / 2);
+    // The index and the entries tell of the same.
+    const lanes = [...found.keys()].filter((at) => at.startsWith('/run-')).sort();
+    expect(indexed.map(({ key }) => key).sort()).toEqual(lanes);
+    expect(new Set(found.values()).size).toBe(found.size);
+  }
+});
 
 describe('where writing ends', () => {
   /** Runs the program under another user or in a world of its own; gives what it wrote. */

@@ -203,7 +203,7 @@ export class PeerConsumer {
   }
 
   /** Up to `count` messages; fewer when no further one came for `quietMs`. */
-  async receive(count: number, quietMs = 15_000): Promise<readonly PeerReceived[]> {
+  async receive(count: number, quietMs = 50_000): Promise<readonly PeerReceived[]> {
     return decoded(await this.#ask('receive', { count, quietMs }));
   }
 

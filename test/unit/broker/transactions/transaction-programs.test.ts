@@ -205,7 +205,7 @@ it('T-30, T-35, T-36, T-37: any program of two coordinators is one of the plain 
     ),
     { numRuns: 150, seed: 10 },
   );
-}, 60_000);
+});
 
 /** Everybody is there, time passes, and one coordinator looks after the rest. */
 async function finish(world: World, coordinators: readonly TransactionCoordinator[], program: Program): Promise<void> {

@@ -50,4 +50,4 @@ it("reports the broker's default limit of unacknowledged messages", async () => 
   await subscription.acknowledge([first!.id]);
   await clock.advanceBy(DETECTION_MS);
   expect(stalls('unacked-limit')).toBe('');
-}, 90_000);
+});

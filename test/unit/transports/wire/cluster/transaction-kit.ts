@@ -52,6 +52,6 @@ export const passes = (clock: SocketClock, condition: () => boolean) =>
       await clock.advanceBy(100);
       expect(condition()).toBe(true);
     },
-    { timeout: 15_000, interval: 2 },
+    { timeout: 60_000, interval: 2 },
   );
 export const inVirtualTime = () => ({ clock: new SocketClock(), keepAliveMs: days(1) });

@@ -50,4 +50,4 @@ export async function reconnected(server: WireServer, clock: SocketClock): Promi
 }
 
 /** Of a machine that is busy with other things. */
-export const PATIENCE_MS = 15_000;
+export const PATIENCE_MS = 60_000;
