@@ -166,6 +166,8 @@ test('a delayed message is at most one tick early', async ({ pulsar, java }) => 
 
 test('messages survive the unloading of their topic', async ({ pulsar, java }) => {
   const topic = pulsar.newTopic();
+  // Without a subscription, the broker trims the ledger that an unload closes.
+  await pulsar.admin.createSubscription(topic, 'keep');
   await java.produce(pulsar.serviceUrl, topic, [{ value: 'before' }]);
 
   await pulsar.admin.unload(topic);

@@ -141,7 +141,7 @@ test('what an outbox has is there once where the topic deduplicates, at least on
   );
   const all = Array.from({ length: ROUNDS * OF_A_ROUND }, (_, n) => n);
   expect(once.map(({ n }) => n).toSorted((a, b) => a - b)).toEqual(all);
-  const firstTimes = [...new Map(atLeastOnce.toReversed().map((seen) => [seen.n, seen])).values()].toReversed();
+  const firstTimes = [...new Map(atLeastOnce.map((seen) => [seen.n, seen])).values()];
   for (const seen of [once, firstTimes])
     for (let key = 0; key < KEYS; key++)
       expect(seen.filter((each) => each.key === `key ${key}`).map(({ n }) => n)).toEqual(

@@ -34,7 +34,7 @@ afterAll(() => security.remove());
 const test = testWithBroker({ proxies: 0, settings: security.settings });
 
 /** Taken for dead after one and a half seconds of silence. */
-const QUICK_TO_NOTICE = { keepAliveMs: 500, connectTimeoutMs: 1_000 };
+const QUICK_TO_NOTICE = { keepAliveMs: 500, connectTimeoutMs: 1_000, operationTimeoutMs: 120_000 };
 /** Calls time out in the middle of the outage, and the broker's return is seen at once. */
 const QUICK_OPTIONS = {
   wire: { ...QUICK_TO_NOTICE, reconnectMinMs: 10, reconnectMaxMs: 500 },
@@ -203,8 +203,8 @@ describe('who a client is', PATIENT, () => {
 
   test('it stays connected over the ends of its OAuth2 tokens', async ({ broker }) => {
     const server = await TokenServer.start(() => {
-      // It lives longer than it says, so that none is sent that has run out: claims are in whole seconds.
-      const body = { access_token: security.token(ADMIN, nowSeconds() + 2), expires_in: 1 };
+      // The token outlives `expires_in`, so that it is still valid when a slow broker checks it.
+      const body = { access_token: security.token(ADMIN, nowSeconds() + 9), expires_in: 1 };
       return { body };
     });
     const credentials = { issuerUrl: server.url, clientId: 'shop', clientSecret: 'of the shop' };

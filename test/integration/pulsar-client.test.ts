@@ -76,9 +76,9 @@ describe.concurrent('the adapter on the real addon', () => {
     const subscription = await transport.subscribe(specOf(topic));
     await publishAll(
       await transport.publisher(topic),
-      numbers(250).map((text) => message(text)),
+      numbers(1_200).map((text) => message(text)),
     );
-    const messages = await take(subscription, 250);
+    const messages = await take(subscription, 1_200);
     // Starved ones would come back only once the stream has ended.
     const first = take(subscription, 1);
     const back = { first: false };

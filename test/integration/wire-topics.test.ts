@@ -4,11 +4,11 @@ import { expect } from 'vitest';
 import { WireClient } from '../../src/wire.js';
 import { eventually, receive, texts } from '../support/received.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { SharedPulsar } from '../support/servers/real-pulsar/shared-pulsar.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 
 function clientOf({ serviceUrl }: SharedPulsar): WireClient {
-  return closedAfterTest(new WireClient({ serviceUrl }));
+  return closedAfterTest(new WireClient({ serviceUrl, requestTimeoutMs: 120_000, operationTimeoutMs: 240_000 }));
 }
 
 async function newNamespace({ admin }: SharedPulsar): Promise<string> {
@@ -38,7 +38,9 @@ async function publishToEach(client: WireClient, topics: readonly string[], text
   await Promise.all(Array.from({ length: 40 }, work));
 }
 
-test('a pattern reads 1,000 topics, and 50 that are made while it does', async ({ pulsar }) => {
+test('a pattern reads 1,000 topics, and 50 that are made while it does', async ({ startBroker }) => {
+  // On the shared broker, this load would delay the requests of other tests by many seconds.
+  const pulsar = new SharedPulsar(await startBroker({ proxies: 0, memoryMb: 512 }));
   const namespace = await newNamespace(pulsar);
   const topics = (name: string, count: number): string[] =>
     Array.from({ length: count }, (_, index) => `persistent://${namespace}/${name}-${index}`);
@@ -63,9 +65,8 @@ test('a pattern reads 1,000 topics, and 50 that are made while it does', async (
   expect(left).toHaveLength(1_049);
   expect(left).not.toContain(late[7]);
   await consumer.close();
-  // A thousand topics take seconds to delete, and nobody waits for it.
-  void pulsar.admin.deleteNamespace(namespace).catch(() => undefined);
-}, 180_000);
+  await publishing.close();
+}, 600_000);
 
 test('a pattern that is longer than the broker takes finds new topics all the same', async ({ pulsar }) => {
   const namespace = await newNamespace(pulsar);

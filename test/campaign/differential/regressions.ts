@@ -91,6 +91,7 @@ export const REGRESSIONS: readonly Regression[] = [
         { do: 'publish', messages: [{ key: 'A' }, { key: 'A' }] },
         { do: 'ack-all', sub: 0 },
         { do: 'unload' },
+        { do: 'trim' },
         { do: 'seek', sub: 0, slot: 0, pick: 0, to: 'earliest' },
         { do: 'publish', messages: [{ key: 'B' }] },
         { do: 'seek', sub: 0, slot: 0, pick: 0, to: 'earliest' },

@@ -98,6 +98,8 @@ class KillRun {
     const service = await this.#start();
     const giveUpAt = Date.now() + WORK_LIMIT_MS;
     while (!service.hasEnded && Date.now() < giveUpAt && (await this.#place.backlog()) > 0) await sleep(LOOK_AGAIN_MS);
+    // The backlog can be empty before the process listens for SIGTERM.
+    await service.untilTold('ready');
     const { told, exit, errors } = await service.terminate();
     this.#told.push(...told);
     return exit === 0 ? [] : [`the last one ended with ${exit ?? '?'}: ${errors}`];

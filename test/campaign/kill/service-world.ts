@@ -56,6 +56,8 @@ export class ServiceWorld {
     this.#living = service;
     while (!service.hasEnded && (await this.place.backlog()) > 0)
       await Promise.race([service.ended, sleep(LOOK_AGAIN_MS)]);
+    // The backlog can be empty before the process listens for SIGTERM.
+    await service.untilTold('ready');
     const life = await service.terminate();
     this.lives.push(life);
     return life;

@@ -162,8 +162,9 @@ export const traceScenarios: readonly TraceScenario[] = [
             return id === 'o-2' && attempt === 1 ? retry('again') : success(receipts.message({ id }));
           }),
       });
-      const runtime = await place.start({ handlers: [charge] });
-      await request(runtime, orders, { id: 'o-1' }, { id: 'o-2' }, { id: 'o-3' });
+      // Published first, so that a slow publish cannot split the batch.
+      await request(await place.start({ handlers: [] }), orders, { id: 'o-1' }, { id: 'o-2' }, { id: 'o-3' });
+      await place.start({ handlers: [charge] });
       await place.until(() => settled.includes('o-2#2'));
     },
   },

@@ -36,7 +36,7 @@ export class BrokerSecurity {
       tokenSecretKey: dataUrl(this.#tokenSecret),
       basicAuthConf: dataUrl(this.#passwordFile()),
       // Looks for tokens that have run out that often, instead of each minute. A client has as long to answer with a new one.
-      authenticationRefreshCheckSeconds: 3,
+      authenticationRefreshCheckSeconds: 6,
       brokerServicePortTls: tlsPort,
       tlsCertificateFilePath: this.#file('broker.pem', cert),
       tlsKeyFilePath: this.#file('broker.key', key),

@@ -144,9 +144,9 @@ export class PulsarAdmin {
     return `persistent://${namespace}/topic`;
   }
 
-  /** With all that is in it. */
-  deleteNamespace(namespace: string): Promise<unknown> {
-    return this.call('DELETE', `/namespaces/${namespace}?force=true`);
+  /** Cleanup only. Ignores errors, because a forced deletion races with the broker's own system topics. */
+  async deleteNamespace(namespace: string): Promise<void> {
+    await this.call('DELETE', `/namespaces/${namespace}?force=true`).catch(() => undefined);
   }
 
   /** Any other call below `/admin/v2`. Gives the answer parsed, as text where it is not JSON, undefined where it is empty. */
