@@ -1,6 +1,6 @@
 // Installs the package outside the checkout, as a tarball and from a git URL, and runs released programs on it.
 import { execFile } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -59,12 +59,30 @@ async function compile(project: string, ...dependencies: string[]): Promise<void
   await run(project, 'node', TSC);
 }
 
+/**
+ * An install from git first installs all dev dependencies, and most of them serve only the tests. This keeps the
+ * packages that the build or the sources name, including the addons with install scripts.
+ */
+function removeTestDependencies(repository: string): void {
+  const path = join(repository, 'package.json');
+  const manifest = JSON.parse(readFileSync(path, 'utf8')) as { devDependencies: Record<string, string> };
+  const sources = repositoryFiles.filter((file) => /^(src\/|decorators\/|scripts\/build.*\.mjs$)/.test(file));
+  const text = sources.map((file) => readFileSync(join(repository, file), 'utf8')).join();
+  const isNeeded = (name: string): boolean =>
+    /^(typescript$|@types\/)/.test(name) || new RegExp(`'${name}['/]`).test(text);
+  manifest.devDependencies = Object.fromEntries(
+    Object.entries(manifest.devDependencies).filter(([name]) => isNeeded(name)),
+  );
+  writeFileSync(path, JSON.stringify(manifest));
+}
+
 beforeAll(async () => {
   lab = mkdtempSync(join(tmpdir(), 'pulsework-install-'));
   const repository = join(lab, 'repository');
   const git = (...args: string[]) =>
     run(repository, 'git', '-c', 'user.name=test', '-c', 'user.email=test@example.com', ...args);
   for (const file of repositoryFiles) cpSync(join(ROOT, file), join(repository, file));
+  removeTestDependencies(repository);
   await git('init', '-q');
   await git('add', '.');
   await git('commit', '-q', '--no-gpg-sign', '-m', 'Working tree');
