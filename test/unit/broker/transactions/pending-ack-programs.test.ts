@@ -300,6 +300,6 @@ it.each<[string, () => Promise<Home>]>([
     fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 40, size: 'max' }), async (steps) =>
       new Program(await home()).run(steps),
     ),
-    { numRuns: 60 },
+    { seed: 1, numRuns: 60 },
   );
 });

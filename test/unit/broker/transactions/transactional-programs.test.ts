@@ -197,7 +197,7 @@ it.each<SubscriptionType>(['shared', 'key-shared', 'failover'])(
     });
     await fc.assert(
       fc.asyncProperty(steps, async (program) => new Program(await SegmentWorld.with(), type).run(program)),
-      { numRuns: 40 },
+      { seed: 1, numRuns: 40 },
     );
   },
 );

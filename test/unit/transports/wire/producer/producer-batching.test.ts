@@ -164,6 +164,7 @@ describe('batches by key', () => {
 
         expect(stored.sort((a, b) => a - b)).toEqual(keys.map((_, id) => id));
       }),
+      { seed: 1 },
     );
   });
 });

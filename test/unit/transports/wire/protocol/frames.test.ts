@@ -43,6 +43,7 @@ describe('frames', () => {
         const from = Math.min(start, bytes.length);
         expect(crc32c(bytes, from)).toBe(bitByBit(bytes.subarray(from)));
       }),
+      { seed: 1 },
     );
     const many = Buffer.from(Array.from({ length: 2_000 }, (_, index) => (index * 7) & 0xff));
     for (let start = 0; start < 20; start++) expect(crc32c(many, start)).toBe(bitByBit(many.subarray(start)));
@@ -127,6 +128,7 @@ describe('frame reader', () => {
         }
         expect(found).toEqual(frames.map((frame) => frame.subarray(4).toString('hex')));
       }),
+      { seed: 1 },
     );
   });
 
@@ -152,6 +154,7 @@ describe('hostile bytes', () => {
   it('random frames are read or refused by name', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => survives(() => decodeFrame(Buffer.from(bytes)))),
+      { seed: 1 },
     );
   });
 
@@ -164,6 +167,7 @@ describe('hostile bytes', () => {
         for (const [at, value] of changes) changed[at] = value;
         survives(() => decodeEntry(received(changed).payload));
       }),
+      { seed: 1 },
     );
   });
 
@@ -172,6 +176,7 @@ describe('hostile bytes', () => {
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.integer(), (bytes, count) =>
         survives(() => decodeBatch(Buffer.from(bytes), count)),
       ),
+      { seed: 1 },
     );
   });
 

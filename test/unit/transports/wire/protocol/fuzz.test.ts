@@ -67,7 +67,7 @@ describe('a stream of frames', () => {
       fc.property(frames, sizes, (stream, split) => {
         expect(readStream(stream, split)).toEqual(readStream(stream, [stream.length]));
       }),
-      { numRuns: 300 },
+      { seed: 1, numRuns: 300 },
     );
   });
 
@@ -79,7 +79,7 @@ describe('a stream of frames', () => {
         expect(whole.slice(0, part.length)).toEqual(part);
         expect(part.length).toBeLessThan(whole.length);
       }),
-      { numRuns: 300 },
+      { seed: 1, numRuns: 300 },
     );
   });
 
@@ -93,7 +93,7 @@ describe('a stream of frames', () => {
         // Names the frame, or the command and where it has one the field.
         if (error !== undefined) expect(error.message).toMatch(/^a (frame|command)\b|^\w+(\.[\w ]+)*: | has no /);
       }),
-      { numRuns: 1_000 },
+      { seed: 1, numRuns: 1_000 },
     );
   });
 
@@ -104,7 +104,7 @@ describe('a stream of frames', () => {
         refusal(() => readStream(Buffer.from(bytes), split));
         expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(20 * MAX_FRAME);
       }),
-      { numRuns: 500 },
+      { seed: 1, numRuns: 500 },
     );
   });
 
@@ -155,7 +155,7 @@ describe('an entry', () => {
         if (decoded.kind === 'unreadable') expect(decoded.reason).not.toBe('');
         expect(decoded.charged).toBeGreaterThanOrEqual(0);
       }),
-      { numRuns: 2_000 },
+      { seed: 1, numRuns: 2_000 },
     );
   });
 
@@ -171,7 +171,7 @@ describe('an entry', () => {
         if (isUnchanged) expect(decoded.kind).toBe('messages');
         else if (at > 5) expect(decoded.kind).toBe('corrupt');
       }),
-      { numRuns: 1_000 },
+      { seed: 1, numRuns: 1_000 },
     );
   });
 
@@ -180,7 +180,7 @@ describe('an entry', () => {
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(100_000), (payload, uncompressedSize) => {
         expect(['messages', 'unreadable']).toContain(decode(entryOf(payload, { compression, uncompressedSize })).kind);
       }),
-      { numRuns: 300 },
+      { seed: 1, numRuns: 300 },
     );
   });
 
