@@ -30,6 +30,13 @@ async function expectWaiting(world: ConformanceWorld, opening: Promise<Publisher
   expectTrue(!(await world.comes(opening, QUIET_MS)), `${who} must wait for exclusive access`);
 }
 
+/** Like `expectWaiting`, but first completes a later request, so that a slow broker has queued `opening` too. */
+async function expectQueued(world: ConformanceWorld, topic: string, opening: Promise<Publisher>, who: string): Promise<void> {
+opening.catch(() => undefined);
+await expectRefused(open(world, topic, 'exclusive'), 'PRODUCER_FENCED', 'opening a publisher while others wait for exclusive access');
+await expectWaiting(world, opening, who);
+}
+
 async function expectStored(world: ConformanceWorld, topic: string, texts: readonly string[]): Promise<void> {
   const subscription = await world.subscribe(topic);
   expectEqual(textsOf(await subscription.take(texts.length)), texts, 'the stored messages');
@@ -123,14 +130,9 @@ const lines: readonly ConformanceCase[] = [
       const topic = await world.newTopic();
       const shared = await open(world, topic, 'shared');
       const first = world.publisherAs(topic, 'wait-for-exclusive');
-      await expectWaiting(world, first, 'the first publisher');
+      await expectQueued(world, topic, first, 'the first publisher');
       const second = world.publisherAs(topic, 'wait-for-exclusive');
-      await expectWaiting(world, second, 'the second publisher');
-      await expectRefused(
-        open(world, topic, 'exclusive'),
-        'PRODUCER_FENCED',
-        'opening a publisher while others wait for exclusive access',
-      );
+      await expectQueued(world, topic, second, 'the second publisher');
       await shared.close();
       const owner = await world.until(first, 'exclusive access for the first publisher');
       await world.until(publish(owner, 'a'), 'the receipt of the first publisher');
@@ -150,9 +152,9 @@ const lines: readonly ConformanceCase[] = [
       const owner = await open(world, topic, 'exclusive');
       const transport = await world.newTransport();
       const leaving = world.publisherAs(topic, 'wait-for-exclusive', transport);
-      await expectWaiting(world, leaving, 'the first publisher');
+      await expectQueued(world, topic, leaving, 'the first publisher');
       const second = world.publisherAs(topic, 'wait-for-exclusive');
-      await expectWaiting(world, second, 'the second publisher');
+      await expectQueued(world, topic, second, 'the second publisher');
       await world.until(transport.close(), 'closing a transport with a waiting publisher');
       await expectRefused(
         world.until(leaving, 'the end of the wait for exclusive access'),
@@ -179,7 +181,7 @@ const lines: readonly ConformanceCase[] = [
       const topic = await world.newTopic();
       const owner = await open(world, topic, 'exclusive');
       const waiting = world.publisherAs(topic, 'wait-for-exclusive');
-      await expectWaiting(world, waiting, 'another');
+      await expectQueued(world, topic, waiting, 'another');
       await world.unload(topic);
       await world.until(publish(owner, 'a'), 'the receipt after the unload');
       await expectWaiting(world, waiting, 'another publisher, after the unload,');
@@ -203,7 +205,7 @@ const fencing: readonly ConformanceCase[] = [
       const owner = await open(world, topic, 'exclusive');
       await world.until(publish(owner, 'a'), 'the receipt of the exclusive publisher');
       const waiting = world.publisherAs(topic, 'wait-for-exclusive');
-      await expectWaiting(world, waiting, 'another');
+      await expectQueued(world, topic, waiting, 'another');
       const newer = await open(world, topic, 'exclusive-with-fencing');
       await expectRefused(
         world.until(publish(owner, 'lost'), 'the publish to be rejected'),

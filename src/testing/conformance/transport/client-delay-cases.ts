@@ -88,7 +88,7 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       const first = await WatchedHandler.start(world, topic, options(type));
       await world.publish(topic, json('ready'));
       await first.until('ready1');
-      const deliverAtMs = world.clock.now() + 5_000;
+      const deliverAtMs = world.clock.now() + 15_000;
       await world.publish(topic, delayed('late', deliverAtMs));
       await world.eventually(() => first.waiting === 1, 'the message is waiting for its delay');
       await first.drain();

@@ -15,8 +15,7 @@ import type {
 import { ConformanceFailure, expectTrue } from './expectations.js';
 import { TestSubscription } from './test-subscription.js';
 
-/** The timeout for an expected event: three times the duration measured on an overloaded machine. */
-const WAIT_TIMEOUT_MS = 20_000;
+const DEFAULT_TIMEOUT_MS = 20_000;
 /** The timeout for a broker restart. */
 const RESTART_TIMEOUT_MS = 120_000;
 /** Polling intervals. The first polls are more frequent because most events happen immediately. */
@@ -50,7 +49,12 @@ export class ConformanceWorld {
     return this.#harness.clock;
   }
 
-  /** Returns the default transport. */
+  /** How long to wait for an expected event. */
+get timeoutMs(): number {
+return this.#harness.timeoutMs ?? DEFAULT_TIMEOUT_MS;
+}
+
+/** Returns the default transport. */
   transport(): Promise<Transport> {
     return (this.#defaultTransport ??= this.newTransport());
   }
@@ -224,7 +228,7 @@ export class ConformanceWorld {
   }
 
   /** Awaits `promise`. @throws ConformanceFailure naming `what` on timeout. */
-  async until<T>(promise: Promise<T>, what: string, withinMs = WAIT_TIMEOUT_MS): Promise<T> {
+  async until<T>(promise: Promise<T>, what: string, withinMs = this.timeoutMs): Promise<T> {
     if (await this.comes(promise, withinMs)) return promise;
     throw new ConformanceFailure(`${what}: timed out after ${withinMs} ms`);
   }
@@ -248,8 +252,8 @@ export class ConformanceWorld {
   async eventually(look: () => boolean | Promise<boolean>, what: string): Promise<void> {
     const begunMs = this.clock.now();
     while (!(await look())) {
-      if (this.clock.now() - begunMs > WAIT_TIMEOUT_MS)
-        throw new ConformanceFailure(`${what}: condition not met within ${WAIT_TIMEOUT_MS} ms`);
+      if (this.clock.now() - begunMs > this.timeoutMs)
+        throw new ConformanceFailure(`${what}: condition not met within ${this.timeoutMs} ms`);
       await this.elapse(STEP_MS);
     }
   }

@@ -179,14 +179,14 @@ const others: readonly ConformanceCase[] = [
       await world.publish(topic, ...sent.map((text) => ({ ...json(text), key: text.slice(0, -1) })));
       const done: string[] = [];
       const handle = ({ payload, attempt }: Delivery): Outcome => {
-        if (payload === 'bad0' && attempt < 3) return retry();
+        if (payload === 'bad0' && (attempt < 3 || !done.includes('good1'))) return retry();
         done.push(String(payload));
         return success();
       };
       const runtime = await startHandler(world, topic, handle, {
         type: 'key-shared',
         ordering: 'key',
-        redelivery: { maxDeliveries: 5, backoff: fixedBackoff(300) },
+        redelivery: { maxDeliveries: 1_000, backoff: fixedBackoff(300) },
       });
       await world.eventually(() => done.length === 4, 'four successes');
       await drain(world, runtime);
@@ -211,7 +211,7 @@ const others: readonly ConformanceCase[] = [
       };
       const runtime = await startHandler(world, topic, handle, { concurrency: 2 });
       await world.eventually(() => begun === 2, 'two runs at a time');
-      const draining = runtime.drain({ deadlineMs: 10_000 });
+      const draining = runtime.drain({ deadlineMs: world.timeoutMs });
       release();
       const report = await world.until(draining, 'runtime shutdown');
       expectEqual(

@@ -7,13 +7,13 @@ import { ConformanceFailure, expectEqual, textOf, textsOf } from './expectations
 
 /** Waits in real or virtual time, whichever the harness uses. */
 interface Waiter {
+readonly timeoutMs: number;
   until<T>(promise: Promise<T>, what: string): Promise<T>;
   comes(promise: Promise<unknown>, withinMs: number): Promise<boolean>;
 }
 
 /** How long to wait before concluding that no message will arrive. */
 const QUIET_MS = 250;
-const WAIT_TIMEOUT_MS = 20_000;
 
 export class TestSubscription {
   /** The underlying subscription. */
@@ -133,14 +133,14 @@ export async function takeFromAny(
   let came = false;
   for (let before = -1; !came && total() > before;) {
     before = total();
-    came = await waiter.comes(taking, WAIT_TIMEOUT_MS);
+    came = await waiter.comes(taking, waiter.timeoutMs);
   }
   end.abort();
   await taking;
   if (came && total() === count) return taken;
   const got = taken.map((messages) => `[${textsOf(messages).slice(0, 20).join(', ')}]`).join(' and ');
   throw new ConformanceFailure(
-    `expected ${count} messages, got ${total()} and then none for ${WAIT_TIMEOUT_MS} ms: ${got}`,
+    `expected ${count} messages, got ${total()} and then none for ${waiter.timeoutMs} ms: ${got}`,
   );
 }
 

@@ -44,7 +44,7 @@ export async function startHandler(
 }
 
 export async function drain(world: ConformanceWorld, runtime: Runtime): Promise<void> {
-  await world.until(runtime.drain({ deadlineMs: 15_000 }), 'runtime shutdown');
+  await world.until(runtime.drain({ deadlineMs: Math.floor(world.timeoutMs * 0.75) }), 'runtime shutdown');
 }
 
 /** Asserts that the subscription has no unacknowledged messages. */
