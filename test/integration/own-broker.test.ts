@@ -38,9 +38,10 @@ const QUICK_TO_NOTICE = { keepAliveMs: 500, connectTimeoutMs: 1_000, operationTi
 /** Calls time out in the middle of the outage, and the broker's return is seen at once. */
 const QUICK_OPTIONS = {
   wire: { ...QUICK_TO_NOTICE, reconnectMinMs: 10, reconnectMaxMs: 500 },
-  callTimeoutMs: 2_000,
+  // Also limits the first subscribe.
+  callTimeoutMs: 10_000,
 };
-const OUTAGE_MS = 5_000;
+const OUTAGE_MS = 12_000;
 
 /** A publisher and a consumer that go on through whatever happens to the broker. */
 async function flow(serviceUrl: string, topic: string) {

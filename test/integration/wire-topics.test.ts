@@ -40,7 +40,7 @@ async function publishToEach(client: WireClient, topics: readonly string[], text
 
 test('a pattern reads 1,000 topics, and 50 that are made while it does', async ({ startBroker }) => {
   // On the shared broker, this load would delay the requests of other tests by many seconds.
-  const pulsar = new SharedPulsar(await startBroker({ proxies: 0, memoryMb: 512 }));
+  const pulsar = new SharedPulsar(await startBroker({ proxies: 0 }));
   const namespace = await newNamespace(pulsar);
   const topics = (name: string, count: number): string[] =>
     Array.from({ length: count }, (_, index) => `persistent://${namespace}/${name}-${index}`);
