@@ -31,10 +31,19 @@ async function expectWaiting(world: ConformanceWorld, opening: Promise<Publisher
 }
 
 /** Like `expectWaiting`, but first completes a later request, so that a slow broker has queued `opening` too. */
-async function expectQueued(world: ConformanceWorld, topic: string, opening: Promise<Publisher>, who: string): Promise<void> {
-opening.catch(() => undefined);
-await expectRefused(open(world, topic, 'exclusive'), 'PRODUCER_FENCED', 'opening a publisher while others wait for exclusive access');
-await expectWaiting(world, opening, who);
+async function expectQueued(
+  world: ConformanceWorld,
+  topic: string,
+  opening: Promise<Publisher>,
+  who: string,
+): Promise<void> {
+  opening.catch(() => undefined);
+  await expectRefused(
+    open(world, topic, 'exclusive'),
+    'PRODUCER_FENCED',
+    'opening a publisher while others wait for exclusive access',
+  );
+  await expectWaiting(world, opening, who);
 }
 
 async function expectStored(world: ConformanceWorld, topic: string, texts: readonly string[]): Promise<void> {

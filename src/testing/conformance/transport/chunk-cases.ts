@@ -203,7 +203,13 @@ const shared: readonly ConformanceCase[] = [
     async run(world) {
       const topic = await world.newTopic();
       const first = await withTwoChunks(world, topic, 'shared');
-      const second = await world.subscribe(topic);
+      const second = await world.subscribe(topic, { consumerName: 'second' });
+      // The new permits make the broker read the last chunk. A message in the same read would not wait behind it.
+      await world.eventually(
+        async () => ((await world.figures(topic)).permits['second'] ?? 0) > 0,
+        'the second consumer has permits',
+      );
+      await second.expectQuiet(1_000);
       await world.publish(topic, 'next');
       await second.expectQuiet();
       first.port.resume();

@@ -21,8 +21,8 @@ export interface ConformanceHarness {
   newTransport(): Promise<Transport>;
   /** The clock of the transports: virtual or the system's. */
   readonly clock: Clock;
-/** How long a case waits for an expected event. @default 20000 */
-readonly timeoutMs?: number | undefined;
+  /** How long a case waits for an expected event. @default 20000 */
+  readonly timeoutMs?: number | undefined;
   /** Describes the broker. Called once, before the case runs. */
   readonly brokerBehaviour?: (() => Promise<Partial<BrokerBehaviour>>) | undefined;
   /** Creates an unused topic and returns its full name. @param partitions 0 for a non-partitioned topic. */

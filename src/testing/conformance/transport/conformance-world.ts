@@ -50,11 +50,11 @@ export class ConformanceWorld {
   }
 
   /** How long to wait for an expected event. */
-get timeoutMs(): number {
-return this.#harness.timeoutMs ?? DEFAULT_TIMEOUT_MS;
-}
+  get timeoutMs(): number {
+    return this.#harness.timeoutMs ?? DEFAULT_TIMEOUT_MS;
+  }
 
-/** Returns the default transport. */
+  /** Returns the default transport. */
   transport(): Promise<Transport> {
     return (this.#defaultTransport ??= this.newTransport());
   }

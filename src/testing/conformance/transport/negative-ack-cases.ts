@@ -9,7 +9,8 @@ import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-han
 
 /** Longer than any timeout in these cases. */
 const FOREVER_MS = 600_000;
-const MANY = 2_500;
+/** Just above the limit of one request. A larger replay can delay a real broker's other topics for many seconds. */
+const MANY = 1_050;
 
 const forEachType: readonly ConformanceCase[] = forTypes(
   SUBSCRIPTION_TYPES,

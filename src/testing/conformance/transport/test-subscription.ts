@@ -7,7 +7,7 @@ import { ConformanceFailure, expectEqual, textOf, textsOf } from './expectations
 
 /** Waits in real or virtual time, whichever the harness uses. */
 interface Waiter {
-readonly timeoutMs: number;
+  readonly timeoutMs: number;
   until<T>(promise: Promise<T>, what: string): Promise<T>;
   comes(promise: Promise<unknown>, withinMs: number): Promise<boolean>;
 }

@@ -53,6 +53,8 @@ const BASE = {
   dbStorage_writeCacheMaxSizeMb: 64,
   dbStorage_readAheadCacheMaxSizeMb: 32,
   managedLedgerCacheSizeMB: 64,
+  // Each eviction visits every loaded topic. At the default of 10 ms, that is the broker's largest cost in a test run.
+  managedLedgerCacheEvictionIntervalMs: 500,
   systemTopicEnabled: true,
   topicLevelPoliciesEnabled: true,
   forceDeleteNamespaceAllowed: true,
