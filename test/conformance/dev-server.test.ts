@@ -19,7 +19,7 @@ function harnessOf({ broker, serviceUrl }: DevBroker): ConformanceHarness {
   return {
     ...brokerControls(broker),
     clock: systemClock,
-timeoutMs: 50_000,
+    timeoutMs: 50_000,
     brokerBehaviour: async () => ({ rewindsOnAbort: true }),
     newTransport: async () => wire({ serviceUrl }),
     elapse: (ms) => sleep(ms),

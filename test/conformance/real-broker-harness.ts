@@ -26,7 +26,7 @@ export function realBrokerHarness(
 ): ConformanceHarness {
   return {
     clock: systemClock,
-timeoutMs: 50_000,
+    timeoutMs: 50_000,
     newTransport,
     brokerBehaviour: () => brokerBehaviour(pulsar.admin),
     newTopic: async (partitions) => {
