@@ -2,6 +2,7 @@
 // coordinator. When a timer or a broker event gives them new work, they call `wake`.
 import type { MessageKey } from '../core/message/message.js';
 import type { BatchDrain } from './batch-drain.js';
+import type { RunMeter } from './hooks/run-meter.js';
 import type { Attempt, AttemptRecorder } from './invoke/attempt-recorder.js';
 import type { Invoke } from './invoke/handler-invoker.js';
 import type { Receiver } from './receive/receiver.js';
@@ -16,6 +17,7 @@ export interface ConsumerLoopOptions {
   readonly scheduler: Scheduler;
   readonly invoke: Invoke;
   readonly settler: Settler;
+  readonly meter: RunMeter;
   /** Undefined without an AttemptStore. */
   readonly attempts: AttemptRecorder | undefined;
   readonly drainBatches: (deadlineMs: number) => BatchDrain;
@@ -75,15 +77,18 @@ export class ConsumerLoop {
 
   /** Invokes the handler and settles its outcome. A step is awaited only if it is asynchronous. Never rejects. */
   async #deliver(record: DeliveryRecord): Promise<void> {
-    const { scheduler, invoke, settler, attempts } = this.#options;
+    const { scheduler, invoke, settler, attempts, meter } = this.#options;
     let attempt: Attempt | undefined;
     let disposition: Disposition | undefined;
     try {
       if (attempts !== undefined) attempt = await attempts.begin(record);
       disposition = attempt?.postponed;
       if (disposition === undefined) {
+        const { listener } = meter;
+        const startedMs = listener === undefined ? 0 : listener.started();
         const invoked = attempt?.outcome ?? invoke(record);
         const result = scheduler.invoked(record, invoked instanceof Promise ? await invoked : invoked);
+        listener?.ended(startedMs);
         const settled = settler.settle(record, result);
         disposition = settled instanceof Promise ? await settled : settled;
       }

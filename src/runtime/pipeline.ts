@@ -10,6 +10,7 @@ import { BatchDrain } from './batch-drain.js';
 import { ConsumerLoop } from './consumer-loop.js';
 import { HandlerLog } from './hooks/handler-log.js';
 import type { PluginHost } from './hooks/plugin-host.js';
+import { RunMeter } from './hooks/run-meter.js';
 import type { TelemetryHost } from './hooks/telemetry-host.js';
 import { AckTimeouts } from './invoke/ack-timeouts.js';
 import { AttemptRecorder } from './invoke/attempt-recorder.js';
@@ -60,6 +61,7 @@ interface Services extends Omit<RunnerContext, 'stalls'> {
   readonly random: () => number;
   readonly logger: HandlerLog;
   readonly stalls: SubscriptionStalls;
+  readonly meter: RunMeter;
   readonly wake: () => void;
 }
 
@@ -95,6 +97,7 @@ export function createPipeline(plan: HandlerPlan, subscription: Subscription, co
     random: environment.random,
     logger: new HandlerLog({ logger, handler: plan.name, redact: plan.redact, maxRepeats, clock }),
     stalls: new SubscriptionStalls(plan, context.stalls, clock),
+    meter: new RunMeter(),
     wake: () => loop.wake(),
   });
   const source = withWriterSchemas(subscription, plan, context.publishers.registry);
@@ -107,6 +110,7 @@ export function createPipeline(plan: HandlerPlan, subscription: Subscription, co
     scheduler,
     invoke: invoker.invoke,
     settler,
+    meter: shared.meter,
     attempts: store && new AttemptRecorder({ ...shared, store, stalls: shared.stalls.attemptStore }),
     drainBatches: (deadlineMs) => new BatchDrain({ ...shared, receiver, scheduler }, deadlineMs),
     onFatal: context.onFatal,

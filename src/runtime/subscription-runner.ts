@@ -3,9 +3,12 @@ import { toError } from '../core/base/errors.js';
 import type { MessageKey } from '../core/message/message.js';
 import type { BlockedKey, SubscriptionHealth } from '../ports/runtime-view.js';
 import type { Subscription } from '../ports/transport.js';
+import type { RunMeter } from './hooks/run-meter.js';
 import type { Pipeline, RunnerContext } from './pipeline.js';
 import { createPipeline } from './pipeline.js';
 import type { HandlerPlan } from './plan/handler-plan.js';
+import { JoinedSubscription } from './receive/joined-subscription.js';
+import type { WaitingRetry } from './state/delivery-registry.js';
 
 export class SubscriptionRunner {
   readonly plan: HandlerPlan;
@@ -46,6 +49,20 @@ export class SubscriptionRunner {
 
   skip(key: MessageKey): boolean {
     return this.#pipeline.loop.skip(key);
+  }
+
+  waitingRetries(): Iterable<WaitingRetry> {
+    return this.#pipeline.registry.waitingRetries();
+  }
+
+  get meter(): RunMeter {
+    return this.#pipeline.meter;
+  }
+
+  /** The transport's subscription to the source, followed by that to the retry topic, if any. */
+  get subscriptions(): readonly Subscription[] {
+    const { subscription } = this.#pipeline;
+    return subscription instanceof JoinedSubscription ? subscription.parts : [subscription];
   }
 
   /** Number of deliveries whose handler or settlement is in progress. */

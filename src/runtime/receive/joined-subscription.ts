@@ -85,6 +85,10 @@ export class JoinedSubscription implements Subscription {
     this.#letterTopics = new Set(letterTopics);
   }
 
+  get parts(): readonly Subscription[] {
+    return [this.#own.subscription, this.#letters.subscription];
+  }
+
   /** Keeps receiving from one subscription while the other fails. Ends when either ends. */
   async receive(signal: AbortSignal): Promise<ArrivedMessage | undefined> {
     for (;;) {

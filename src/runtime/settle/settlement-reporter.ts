@@ -12,6 +12,7 @@ import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { PendingSettlement } from '../state/pending-settlement.js';
 import type { PluginHost } from '../hooks/plugin-host.js';
+import type { RunMeter } from '../hooks/run-meter.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import { hasErrorClass } from '../../core/base/error-class.js';
 
@@ -19,6 +20,7 @@ export interface SettlementReporterOptions {
   readonly plan: HandlerPlan;
   readonly plugins: PluginHost;
   readonly telemetry: TelemetryHost;
+  readonly meter: RunMeter;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly deliveryPause: { settled(settlement: Settlement): void } | undefined;
@@ -32,17 +34,19 @@ export class SettlementReporter {
   }
 
   /**
-   * Tells the circuit breaker, once. A success must count before its acknowledgement is confirmed. Otherwise failures,
-   * which need no receipt, would appear to be consecutive.
+   * Tells the circuit breaker and the meter, once. A success must count before its acknowledgement is confirmed.
+   * Otherwise failures, which need no receipt, would appear to be consecutive.
    */
-  countResult(pending: PendingSettlement): void {
-    if (!pending.isCounted) this.#options.deliveryPause?.settled(pending.settlement);
+  countResult(record: DeliveryRecord, pending: PendingSettlement): void {
+    if (pending.isCounted) return;
+    this.#options.deliveryPause?.settled(pending.settlement);
+    this.#options.meter.settled(record, pending);
     pending.isCounted = true;
   }
 
   settled(record: DeliveryRecord, pending: PendingSettlement): void {
     const { plugins, telemetry, logger } = this.#options;
-    this.countResult(pending);
+    this.countResult(record, pending);
     const level = levelOf(pending);
     const logged = logger.isEnabled?.(level) ?? true;
     const { observer } = pending;

@@ -256,7 +256,7 @@ export class Settler {
     const slots = record.hasSlot ? this.#options.slots : undefined;
     const bytes = retainedBytes(record, pending);
     const { id } = record.message;
-    reporter.countResult(pending);
+    reporter.countResult(record, pending);
     orderedNegativeAcks?.acknowledging(id);
     const observed = telemetry.startAcknowledge(pending.observer);
     const receipt = this.#acks.add(id);

@@ -23,6 +23,14 @@ export type Arrival =
   | { readonly copyOf: 'acknowledged' | 'held' }
   | { readonly copyOf: 'alive'; readonly record: DeliveryRecord };
 
+/** A message that waits in this worker to run again. */
+export interface WaitingRetry {
+  readonly id: MessageId;
+  /** Epoch milliseconds. */
+  readonly dueMs: number;
+  readonly failures: number;
+}
+
 const COPY_OF_ACKNOWLEDGED = { copyOf: 'acknowledged' } as const;
 const COPY_OF_HELD = { copyOf: 'held' } as const;
 
@@ -118,9 +126,16 @@ export class DeliveryRegistry {
     let oldestMs = Infinity;
     for (const { history, pending } of this.#records())
       oldestMs = Math.min(oldestMs, history.firstFailureMs ?? pending?.startedMs ?? Infinity);
-    for (const id of this.#heldMessages())
+    for (const { id } of this.#heldMessages())
       oldestMs = Math.min(oldestMs, this.histories.get(id).firstFailureMs ?? Infinity);
     return oldestMs === Infinity ? undefined : oldestMs;
+  }
+
+  /** In-memory retries and delayed nacks, in no particular order. */
+  *waitingRetries(): Generator<WaitingRetry> {
+    for (const { state, message, dueMs, history } of this.#records())
+      if (state === 'kept' && dueMs < Infinity) yield { id: message.id, dueMs, failures: history.failures };
+    for (const { id, dueMs } of this.#heldMessages()) yield { id, dueMs, failures: this.histories.get(id).failures };
   }
 
   /** The producer batches that are not known to be fully acknowledged. */
@@ -267,11 +282,11 @@ export class DeliveryRegistry {
   }
 
   /** Excludes nacks that were already sent, because another worker may own those messages. */
-  *#heldMessages(): Generator<MessageId> {
-    for (const { id } of this.#tracker.pending()) {
-      const known = this.#live.get(id);
-      if (known instanceof BatchEntry) for (const batchIndex of known.holds.keys()) yield { ...known.id, batchIndex };
-      else yield id;
+  *#heldMessages(): Generator<Pick<WaitingRetry, 'id' | 'dueMs'>> {
+    for (const held of this.#tracker.pending()) {
+      const known = this.#live.get(held.id);
+      if (known instanceof BatchEntry) for (const [batchIndex, dueMs] of known.holds) yield { id: { ...known.id, batchIndex }, dueMs };
+      else yield held;
     }
   }
 

@@ -1,0 +1,190 @@
+// Asks the broker for the backlog, rates and consumers of every handler's subscription.
+import { toError } from '../../core/base/errors.js';
+import { minutes } from '../../core/base/options.js';
+import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import { takesFrom, topicPattern } from '../../core/message/topic-pattern.js';
+import type { BrowsingSubscription, BrowsingTransport } from '../../ports/backlog-browsing.js';
+import type { Clock } from '../../ports/clock.js';
+import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import type { StartPlan } from '../../runtime/plan/start-checks.js';
+import { nonPersistentTopics } from '../../runtime/state/non-persistent-messages.js';
+import type { SubscriptionRunner } from '../../runtime/subscription-runner.js';
+import { TopicDirectory, findQueues } from '../dead-letters/queues.js';
+import type { PartitionStats, ReadStats, SubscriptionStats } from './topic-stats.js';
+import type { ConsumerFigures, DeadLetterCount, SubscriptionFigures } from './types.js';
+
+const CONCURRENT_HANDLERS = 6;
+/** An average over a longer time is not a current rate. */
+const MAX_RATE_WINDOW_MS = minutes(1);
+
+interface Counter {
+  readonly value: number;
+  readonly elapsedMs: number;
+}
+
+interface TopicReading {
+  readonly topic: string;
+  readonly parts: readonly PartitionStats[];
+  readonly elapsedMs: number;
+}
+
+/** One round of requests. Rates come from counters, because Pulsar updates its own rates only once a minute. */
+export class BrokerSurvey {
+  /** By handler name. */
+  readonly subscriptions: Map<string, SubscriptionFigures> = new Map();
+  /** By handler name. */
+  readonly errors: Map<string, string> = new Map();
+  /** By topic. */
+  readonly publishedPerSecond: Map<string, number | undefined> = new Map();
+  /** The number of topics and partitions that were read. */
+  size = 0;
+  readonly #start: StartPlan;
+  readonly #clock: Clock;
+  readonly #directory: TopicDirectory;
+  readonly #topics: Map<string, Promise<TopicReading>> = new Map();
+  readonly #counters: Map<string, Counter> = new Map();
+  readonly #previous: ReadonlyMap<string, Counter> | undefined;
+
+  constructor(start: StartPlan, previous: BrokerSurvey | undefined) {
+    this.#start = start;
+    this.#clock = start.options.clock;
+    this.#directory = new TopicDirectory(start.options.transport as BrowsingTransport);
+    this.#previous = previous && previous.#counters;
+  }
+
+  /** Without statistics, the worker's own consumers can still report the backlog. Never rejects. */
+  async run(read: ReadStats | undefined, runners: readonly SubscriptionRunner[]): Promise<void> {
+    const queue = this.#start.plans.values();
+    const work = async (): Promise<void> => {
+      for (const plan of queue) {
+        const failed = (error: unknown): undefined => {
+          if (!this.errors.has(plan.name)) this.errors.set(plan.name, toError(error).message);
+        };
+        const runner = runners.find((each) => each.plan.name === plan.name);
+        const figures =
+          (read && (await this.#fromStats(plan, read).catch(failed))) ??
+          (runner && (await this.#fromConsumers(runner).catch(failed)));
+        if (figures !== undefined) this.subscriptions.set(plan.name, figures);
+      }
+    };
+    await Promise.all(Array.from({ length: CONCURRENT_HANDLERS }, work));
+    this.#topics.clear();
+  }
+
+  async #fromStats({ spec, retry }: HandlerPlan, read: ReadStats): Promise<SubscriptionFigures> {
+    const name = spec.subscription;
+    const sources = await this.#readAll(spec, read);
+    const retries = retry && (await this.#readAll(retry.spec, read));
+    const own = sources.flatMap(({ parts }) => subscriptionsOf(parts, name));
+    const delivered = sources.map(({ topic, parts, elapsedMs }) => {
+      const value = sum(subscriptionsOf(parts, name).map(({ msgOutCounter }) => msgOutCounter));
+      return this.#rate(`${topic} ${name}`, { value, elapsedMs });
+    });
+    return {
+      atMs: this.#clock.now(),
+      backlog: sum(own.map(({ msgBacklog }) => msgBacklog)),
+      retryBacklog: retries && sum(retries.map(({ parts }) => backlogOf(parts, retry.spec.subscription))),
+      publishedPerSecond: sumIfKnown(sources.map(({ topic }) => this.publishedPerSecond.get(topic))),
+      deliveredPerSecond: sumIfKnown(delivered),
+      // A pattern without topics has no consumers, even if a worker runs.
+      consumers: sources.length === 0 ? undefined : consumersOf(own),
+      isMissing:
+        spec.pattern === undefined && sources.some(({ parts }) => subscriptionsOf(parts, name).length === 0),
+      isBlocked: own.some((each) => each.blockedSubscriptionOnUnackedMsgs),
+    };
+  }
+
+  async #fromConsumers({ plan, subscriptions }: SubscriptionRunner): Promise<SubscriptionFigures> {
+ // The broker rejects the request for a non-persistent topic.
+ const isPersistent = nonPersistentTopics(plan.spec) === 'none';
+    const backlogs = subscriptions.map(async (subscription: Partial<BrowsingSubscription>) => {
+      const extents = isPersistent ? await subscription.backlogExtents?.() : undefined;
+      if (extents === undefined) return subscription.backlog?.();
+      this.size += extents.size;
+      return sumIfKnown([...extents.values()].map(({ entries }) => entries));
+    });
+    const [backlog, retryBacklog] = await Promise.all(backlogs);
+    return { atMs: this.#clock.now(), backlog, retryBacklog };
+  }
+
+  async #readAll(spec: SubscriptionSpec, read: ReadStats): Promise<TopicReading[]> {
+    const pattern = spec.pattern && topicPattern(spec.pattern, spec.subscription, undefined);
+    const topics =
+      typeof pattern === 'object'
+        ? [...(await this.#directory.list(pattern.namespace))].filter((topic) => takesFrom(spec, topic))
+        : spec.topics;
+    const readings: TopicReading[] = [];
+    for (const topic of topics) {
+      const reading = this.#topics.get(topic) ?? this.#readTopic(topic, read);
+      this.#topics.set(topic, reading);
+      readings.push(await reading);
+    }
+    return readings;
+  }
+
+  async #readTopic(topic: string, read: ReadStats): Promise<TopicReading> {
+    const parts = await read(topic);
+    const elapsedMs = this.#clock.elapsedMs();
+    const value = sum(parts.map(({ msgInCounter }) => msgInCounter));
+    this.size += Math.max(1, parts.length);
+    this.publishedPerSecond.set(topic, this.#rate(topic, { value, elapsedMs }));
+    return { topic, parts, elapsedMs };
+  }
+
+  /** Undefined at the first reading and after the counter restarted. */
+  #rate(key: string, now: Counter): number | undefined {
+    this.#counters.set(key, now);
+    const before = this.#previous?.get(key);
+    if (before === undefined || now.value < before.value) return undefined;
+    const passedMs = now.elapsedMs - before.elapsedMs;
+    return passedMs > MAX_RATE_WINDOW_MS ? undefined : ((now.value - before.value) * 1_000) / passedMs;
+  }
+}
+
+/** Counts the letters on each existing dead letter topic. */
+export async function countDeadLetters(start: StartPlan, read: ReadStats): Promise<DeadLetterCount[]> {
+  const counts: DeadLetterCount[] = [];
+  const directory = new TopicDirectory(start.options.transport as BrowsingTransport);
+  for (const { topic, subscription, plans, holds } of await findQueues(start, {}, directory)) {
+    const parts = await read(topic);
+    const count = subscriptionsOf(parts, subscription).length === 0 ? undefined : backlogOf(parts, subscription);
+    counts.push({ topic, subscription, handlers: plans.filter(holds).map(({ name }) => name), count });
+  }
+  return counts;
+}
+
+function subscriptionsOf(parts: readonly PartitionStats[], name: string): SubscriptionStats[] {
+  return parts.flatMap(({ subscriptions }) => subscriptions[name] ?? []);
+}
+
+function backlogOf(parts: readonly PartitionStats[], name: string): number {
+  return sum(subscriptionsOf(parts, name).map(({ msgBacklog }) => msgBacklog));
+}
+
+/** A worker has a consumer on each partition. Equal names on one partition are different workers. */
+function consumersOf(subscriptions: readonly SubscriptionStats[]): ConsumerFigures[] {
+  const merged = new Map<string, ConsumerFigures>();
+  for (const { consumers } of subscriptions) {
+    const occurrences = new Map<string, number>();
+    for (const { consumerName: name, unackedMessages, blockedConsumerOnUnackedMsgs } of consumers) {
+      occurrences.set(name, (occurrences.get(name) ?? 0) + 1);
+      const key = `${occurrences.get(name)} ${name}`;
+      const known = merged.get(key) ?? { unacked: 0, partitions: 0, isBlocked: false };
+      merged.set(key, {
+        name,
+        unacked: known.unacked + unackedMessages,
+        partitions: known.partitions + 1,
+        isBlocked: known.isBlocked || blockedConsumerOnUnackedMsgs,
+      });
+    }
+  }
+  return [...merged.values()].sort((a, b) => a.name.localeCompare(b.name));
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0);
+}
+
+export function sumIfKnown(values: readonly (number | undefined)[]): number | undefined {
+  return values.every((value) => value !== undefined) ? sum(values) : undefined;
+}

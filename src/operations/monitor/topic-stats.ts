@@ -1,0 +1,101 @@
+// Reads topic statistics from Pulsar's admin API or the embedded broker, without subscribing.
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import { partitionName } from '../../core/message/topic-name.js';
+import type { Transport } from '../../ports/transport.js';
+import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
+import { HttpStatusError, topicPath } from '../../transports/wire/network/broker-http.js';
+import type { Coverage } from './types.js';
+
+/** The fields of Pulsar's statistics that the monitor uses. The counters restart when a topic is unloaded. */
+export interface PartitionStats {
+  readonly msgInCounter: number;
+  readonly subscriptions: Readonly<Record<string, SubscriptionStats>>;
+}
+
+export interface SubscriptionStats {
+  readonly msgBacklog: number;
+  readonly msgOutCounter: number;
+  readonly blockedSubscriptionOnUnackedMsgs: boolean;
+  readonly consumers: readonly {
+    readonly consumerName: string;
+    readonly unackedMessages: number;
+    readonly blockedConsumerOnUnackedMsgs: boolean;
+  }[];
+}
+
+/** Returns one element per partition, one for a non-partitioned topic, and none for a topic that does not exist. */
+export type ReadStats = (topic: string) => Promise<readonly PartitionStats[]>;
+
+/** A subset of `EmbeddedBroker`, which operations must not load. */
+interface LocalBroker {
+  stats(topic: string): {
+    readonly partitions: number;
+    readonly messagesIn: number;
+    readonly subscriptions: ReadonlyMap<string, LocalSubscription>;
+  };
+}
+
+interface LocalSubscription {
+  readonly backlog: number;
+  readonly blocked: boolean;
+  readonly consumers: readonly { name: string; unacked: number; blocked: boolean; delivered: number }[];
+}
+
+const QUERY = 'subscriptionBacklogSize=false&excludePublishers=true';
+
+/** Returns the reader, or the reason why there is none. */
+export function statsReader(transport: Transport): ReadStats | Exclude<Coverage['brokerStats'], 'available'> {
+  const { broker, client } = transport as { broker?: Partial<LocalBroker>; client?: { inspector?: ClusterInspector } };
+  if (broker?.stats !== undefined) return async (topic) => localStats(broker as LocalBroker, topic);
+  if (client?.inspector === undefined) return 'unsupported';
+  return client.inspector.adminUrl === undefined ? 'no-admin-url' : adminReader(client.inspector);
+}
+
+function adminReader(inspector: ClusterInspector): ReadStats {
+  const partitioned = new Set<string>();
+  const get = (topic: string, resource: string): Promise<unknown> =>
+    inspector.admin(`${topicPath(topic)}/${resource}?${QUERY}`).catch((error: unknown) => {
+      const status = error instanceof HttpStatusError ? error.status : undefined;
+      if (status === 404) return undefined;
+      const remedy =
+        status === 401 || status === 403
+          ? `allow the role to read the statistics of ${topic}`
+          : 'check the broker and PULSAR_ADMIN_URL ("adminUrl")';
+      throw new Error(`${toError(error).message}; ${remedy}`, { cause: error });
+    });
+  return async (topic) => {
+    const single = partitioned.has(topic) ? undefined : await get(topic, 'stats');
+    if (single !== undefined) return [single as PartitionStats];
+    // The broker's own totals merge consumers by position, so use the figures of each partition.
+    const all = (await get(topic, 'partitioned-stats')) as { partitions: Record<string, PartitionStats> } | undefined;
+    if (all === undefined) partitioned.delete(topic);
+    else partitioned.add(topic);
+    return Object.values(all?.partitions ?? {});
+  };
+}
+
+function localStats(broker: LocalBroker, topic: string): PartitionStats[] {
+  try {
+    const { partitions, messagesIn, subscriptions } = broker.stats(topic);
+    if (partitions > 0)
+      return Array.from({ length: partitions }, (_, i) => localStats(broker, partitionName(topic, i))).flat();
+    const converted = [...subscriptions].map(([name, each]) => [name, localSubscription(each)] as const);
+    return [{ msgInCounter: messagesIn, subscriptions: Object.fromEntries(converted) }];
+  } catch (error) {
+    if (error instanceof PulseworkError && error.code === 'TOPIC_NOT_FOUND') return [];
+    throw error;
+  }
+}
+
+function localSubscription({ backlog, blocked, consumers }: LocalSubscription): SubscriptionStats {
+  return {
+    msgBacklog: backlog,
+    msgOutCounter: consumers.reduce((total, { delivered }) => total + delivered, 0),
+    blockedSubscriptionOnUnackedMsgs: blocked,
+    consumers: consumers.map((consumer) => ({
+      consumerName: consumer.name,
+      unackedMessages: consumer.unacked,
+      blockedConsumerOnUnackedMsgs: consumer.blocked,
+    })),
+  };
+}
