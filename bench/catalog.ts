@@ -15,6 +15,7 @@ import type { Benchmark } from './harness/variant.js';
 import { wireConsumeBenchmark } from './wire/wire-consume-benchmark.js';
 import { wireProduceBenchmark } from './wire/wire-produce-benchmark.js';
 import { avroBenchmark } from './worker/avro-benchmark.js';
+import { dashboardBenchmarks } from './worker/dashboard-benchmark.js';
 import { latencyBenchmark } from './worker/latency-benchmark.js';
 import { memoryBenchmark } from './worker/memory-benchmark.js';
 import { publishBenchmark } from './worker/publish-benchmark.js';
@@ -27,6 +28,7 @@ import { workflowSleepersBenchmark } from './workflow/workflow-sleepers-benchmar
 export const BENCHMARKS: readonly Benchmark[] = [
   ...throughputBenchmarks,
   avroBenchmark,
+  ...dashboardBenchmarks,
   shareBenchmark,
   publishBenchmark,
   latencyBenchmark,

@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { createRequire } from 'node:module';
 import type * as Official from 'pulsar-client';
 import { Runtime, defineHandler, jsonCodec, success, topic } from '../../src/index.js';
-import type { HandlerOptions } from '../../src/index.js';
+import type { HandlerOptions, Plugin } from '../../src/index.js';
 import { WireClient, wire } from '../../src/wire.js';
 import type { Round } from './round.js';
 import { Order, QUIET } from './setup.js';
@@ -71,7 +71,7 @@ export const officialLoop: Consume = async (serviceUrl, topicName, round) => {
 
 export function handler(
   options: Pick<HandlerOptions, 'type' | 'ordering'>,
-  { publishes = false, codec = jsonCodec } = {},
+  { publishes = false, codec = jsonCodec, plugins = [] as Plugin[] } = {},
 ): Consume {
   return async (serviceUrl, topicName, round) => {
     const output = topic(`${topicName}-output`, { payload: Order });
@@ -85,7 +85,12 @@ export function handler(
         return publishes ? success(output.message(payload)) : success();
       },
     });
-    const runtime = await Runtime.start({ transport: wire({ serviceUrl }), handlers: [definition], logger: QUIET });
+    const runtime = await Runtime.start({
+      transport: wire({ serviceUrl }),
+      handlers: [definition],
+      plugins,
+      logger: QUIET,
+    });
     await round.result;
     await runtime.drain();
   };

@@ -10,15 +10,21 @@ const MESSAGES_PER_TIME_CHECK = 50;
 
 export class Round {
   readonly result: Promise<Measurement>;
+  /** Resolves when timing starts. */
+  readonly started: Promise<void>;
   readonly #backlog: number;
+  readonly #durationMs: number;
   readonly #stopwatch = new Stopwatch();
   #finish!: (measurement: Measurement) => void;
+  #start!: () => void;
   #seen = 0;
   #endMs = Infinity;
   #isOver = false;
 
-  constructor(backlog: number) {
+  constructor(backlog: number, durationMs = ROUND_MS) {
     this.#backlog = backlog;
+    this.#durationMs = durationMs;
+    this.started = new Promise((resolve) => (this.#start = resolve));
     this.result = new Promise((resolve) => (this.#finish = resolve));
   }
 
@@ -32,7 +38,8 @@ export class Round {
     if (this.#isOver || this.#seen % MESSAGES_PER_TIME_CHECK !== 0) return;
     if (this.#seen === LEAD_IN_MESSAGES) {
       this.#stopwatch.restart();
-      this.#endMs = performance.now() + ROUND_MS;
+      this.#endMs = performance.now() + this.#durationMs;
+      this.#start();
     } else if (this.#seen >= this.#backlog || performance.now() >= this.#endMs) {
       this.#isOver = true;
       this.#finish(this.#stopwatch.perMessage(this.#seen - LEAD_IN_MESSAGES));

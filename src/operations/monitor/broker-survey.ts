@@ -88,15 +88,14 @@ export class BrokerSurvey {
       deliveredPerSecond: sumIfKnown(delivered),
       // A pattern without topics has no consumers, even if a worker runs.
       consumers: sources.length === 0 ? undefined : consumersOf(own),
-      isMissing:
-        spec.pattern === undefined && sources.some(({ parts }) => subscriptionsOf(parts, name).length === 0),
+      isMissing: spec.pattern === undefined && sources.some(({ parts }) => subscriptionsOf(parts, name).length === 0),
       isBlocked: own.some((each) => each.blockedSubscriptionOnUnackedMsgs),
     };
   }
 
   async #fromConsumers({ plan, subscriptions }: SubscriptionRunner): Promise<SubscriptionFigures> {
- // The broker rejects the request for a non-persistent topic.
- const isPersistent = nonPersistentTopics(plan.spec) === 'none';
+    // The broker rejects the request for a non-persistent topic.
+    const isPersistent = nonPersistentTopics(plan.spec) === 'none';
     const backlogs = subscriptions.map(async (subscription: Partial<BrowsingSubscription>) => {
       const extents = isPersistent ? await subscription.backlogExtents?.() : undefined;
       if (extents === undefined) return subscription.backlog?.();

@@ -60,13 +60,13 @@ export class HandlerActivity implements RunListener {
   settled(record: DeliveryRecord, outcome: Outcome, counted: CountedOutcome): void {
     if (outcome.kind === 'success') {
       for (const { topic, replyTo } of outcome.messages)
- if (replyTo === undefined && this.#outputs.size < MAX_OUTPUTS) this.#outputs.add(topic.name);
+        if (replyTo === undefined && this.#outputs.size < MAX_OUTPUTS) this.#outputs.add(topic.name);
     } else if (outcome.kind !== 'skip' && outcome.kind !== 'defer') {
       const { id, key } = record.message;
       const { reason } = outcome.failure;
       this.#failures.push({ atMs: this.#clock.now(), id, key, attempt: record.attempt, outcome: counted, reason });
       if (this.#failures.length > MAX_FAILURES) this.#failures.shift();
- if (counted === 'failed') this.#finalReason = reason;
+      if (counted === 'failed') this.#finalReason = reason;
     }
   }
 

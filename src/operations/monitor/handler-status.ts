@@ -23,7 +23,8 @@ export function handlerStatus(facts: StatusFacts): HandlerStatus {
   const { worker, subscription, history } = facts;
   const local = worker && (stopped(worker, facts) ?? struggling(worker, facts));
   const shared = subscription && (undelivered(subscription, worker !== undefined) ?? fallingBehind(history));
-  if (local !== undefined && (local.level === 'error' || shared?.level !== 'error')) return { ...local, scope: 'worker' };
+  if (local !== undefined && (local.level === 'error' || shared?.level !== 'error'))
+    return { ...local, scope: 'worker' };
   if (shared !== undefined) return { ...shared, scope: 'subscription' };
   if (worker !== undefined) return { level: 'ok', label: 'Running', cause: worker.health.reason, scope: 'worker' };
   return subscription?.consumers === undefined

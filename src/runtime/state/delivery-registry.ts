@@ -285,7 +285,8 @@ export class DeliveryRegistry {
   *#heldMessages(): Generator<Pick<WaitingRetry, 'id' | 'dueMs'>> {
     for (const held of this.#tracker.pending()) {
       const known = this.#live.get(held.id);
-      if (known instanceof BatchEntry) for (const [batchIndex, dueMs] of known.holds) yield { id: { ...known.id, batchIndex }, dueMs };
+      if (known instanceof BatchEntry)
+        for (const [batchIndex, dueMs] of known.holds) yield { id: { ...known.id, batchIndex }, dueMs };
       else yield held;
     }
   }

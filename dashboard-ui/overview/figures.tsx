@@ -1,0 +1,47 @@
+// Figures and labels that the overview and the handler view share.
+import type { JSX } from 'preact';
+import type { Coverage, HandlerStatus, WorkerFigures } from '../../src/operations/monitor/types.js';
+import { Badge, Notice } from '../frame/layout.js';
+
+export const SCOPES = { worker: 'This worker', subscription: 'Whole subscription', application: 'Whole application' };
+export const TONES = { error: 'bad', warning: 'warn', ok: 'good', unknown: 'neutral' } as const;
+
+export function runRate(worker: WorkerFigures | undefined): number | undefined {
+  return worker && Object.values(worker.perSecond).reduce((total, each) => total + each, 0);
+}
+
+export function failureRate(worker: WorkerFigures | undefined): number | undefined {
+  return worker && worker.perSecond.retried + worker.perSecond.failed;
+}
+
+export function StatusBadge({ status }: { readonly status: HandlerStatus }): JSX.Element {
+  return <Badge tone={TONES[status.level]}>{status.label}</Badge>;
+}
+
+/** Says which figures are missing, and how to get them. */
+export function CoverageNote({ hasWorker, brokerStats }: Coverage): JSX.Element | null {
+  if (hasWorker && brokerStats === 'available') return null;
+  return (
+    <Notice tone="neutral">
+      {brokerStats === 'no-admin-url' && (
+        <p>
+          The {!hasWorker && 'backlog, '}rates and consumers of a whole subscription come from Pulsar's admin API. To
+          see them on a cluster, set <code>PULSAR_ADMIN_URL</code> or the transport's <code>adminUrl</code>. The broker
+          of <code>pulsework dev</code> has no admin API.
+        </p>
+      )}
+      {brokerStats === 'unsupported' && (
+        <p>
+          This transport cannot read the statistics of a whole subscription. To see them, run{' '}
+          <code>pulsework dashboard</code> with <code>PULSAR_ADMIN_URL</code>.
+        </p>
+      )}
+      {!hasWorker && (
+        <p>
+          No worker runs in this process. For outcomes, latency, blocked keys, and pause and resume, add the{' '}
+          <code>dashboard()</code> plugin to a worker.
+        </p>
+      )}
+    </Notice>
+  );
+}

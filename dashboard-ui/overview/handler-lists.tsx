@@ -1,0 +1,187 @@
+// The tables of the handler view.
+import type { JSX } from 'preact';
+import type { BlockedKeyRow, Excerpt, HandlerDetail, MessageReference } from '../../src/operations/monitor/types.js';
+import { Action } from '../frame/actions.js';
+import { post } from '../frame/api.js';
+import { formatCount, formatDuration, plural } from '../frame/format.js';
+import { Badge, Card, Empty, Time } from '../frame/layout.js';
+import { useSession } from '../frame/session.js';
+import { Table } from '../frame/table.js';
+import { SCOPES } from './figures.js';
+
+const MESSAGE = {
+  header: 'Message',
+  cell: ({ topic, messageId }: MessageReference) => (
+    <span class="mono nowrap" title={topic}>
+      {messageId}
+    </span>
+  ),
+};
+const ERROR = {
+  header: 'Error',
+  cell: ({ reason }: { readonly reason: string }) => <div class="failure-reason">{reason}</div>,
+};
+const KEY = {
+  header: 'Key',
+  cell: ({ key }: { readonly key: string | undefined }) => <div class="mono message-key">{key ?? '–'}</div>,
+};
+
+function idOf({ topic, messageId }: MessageReference): string {
+  return `${topic} ${messageId}`;
+}
+
+function noteOf({ total, rows }: Excerpt<unknown>): string {
+  return total > rows.length ? `This worker, first ${rows.length} of ${formatCount(total)}` : SCOPES.worker;
+}
+
+export function BlockedKeys(detail: HandlerDetail): JSX.Element | null {
+  const { blockedKeys, policy, hasWorker } = detail;
+  const { readOnly } = useSession();
+  if (blockedKeys.total === 0 && !(hasWorker && policy.onDeadLetter === 'block-key')) return null;
+  const actions = { header: 'Actions', cell: (row: BlockedKeyRow) => <KeyActions row={row} detail={detail} /> };
+  return (
+    <Card title="Blocked keys" note={noteOf(blockedKeys)} flush>
+      <Table<BlockedKeyRow>
+        label="Blocked keys"
+        rows={blockedKeys.rows}
+        rowKey={idOf}
+        columns={[
+          KEY,
+          ERROR,
+          MESSAGE,
+          { header: 'Waiting behind', cell: ({ waiting }) => formatCount(waiting), numeric: true },
+          ...(readOnly ? [] : [actions]),
+        ]}
+        empty={<Empty title="No blocked keys">A message that fails permanently blocks its key.</Empty>}
+      />
+    </Card>
+  );
+}
+
+function KeyActions({ row, detail }: { readonly row: BlockedKeyRow; readonly detail: HandlerDetail }): JSX.Element {
+  const body = { handler: detail.name, topic: row.topic, messageId: row.messageId };
+  const { deadLetter } = detail.policy;
+  return (
+    <div class="key-actions">
+      <Action
+        label="Release"
+        run={() => post('handler/release', body)}
+        done="Released the key."
+        confirm={{ title: 'Release this key?' }}
+      >
+        {KEY.cell(row)}
+        <p>
+          {row.stillRunning
+            ? 'The key continues although a timed-out run is still in progress. That run may finish after later messages.'
+            : 'The failed message runs again with its attempts reset. If it fails permanently, the key is blocked again.'}
+        </p>
+      </Action>
+      {!row.stillRunning && deadLetter !== 'block' && (
+        <Action
+          label="Skip"
+          kind="danger"
+          run={() => post('handler/skip', body)}
+          done="Skipped the message."
+          confirm={{ title: 'Skip the failed message?' }}
+        >
+          {KEY.cell(row)}
+          <p>
+            {deadLetter === 'publish'
+              ? 'The message moves to the dead letter topic.'
+              : 'The message is discarded and cannot be recovered.'}{' '}
+            Later messages of the key run without it.
+          </p>
+        </Action>
+      )}
+    </div>
+  );
+}
+
+export function RecentFailures({ recentFailures }: HandlerDetail): JSX.Element {
+  return (
+    <Card title="Recent failures" note={SCOPES.worker} flush>
+      <Table
+        label="Recent failures"
+        rows={recentFailures}
+        rowKey={(row) => `${idOf(row)} ${row.atMs} ${row.attempt}`}
+        columns={[
+          { header: 'Time', cell: ({ atMs }) => <Time ms={atMs} /> },
+          {
+            header: 'Outcome',
+            cell: ({ outcome }) => <Badge tone={outcome === 'failed' ? 'bad' : 'warn'}>{outcome}</Badge>,
+          },
+          ERROR,
+          KEY,
+          MESSAGE,
+          { header: 'Attempt', cell: ({ attempt }) => attempt, numeric: true },
+        ]}
+        empty={<Empty title="No failures">No run has failed since this worker started.</Empty>}
+      />
+    </Card>
+  );
+}
+
+export function WaitingRetries({ waitingRetries, subscription, hasWorker, retryTopics }: HandlerDetail): JSX.Element {
+  const onTopic = subscription?.retryBacklog;
+  if (waitingRetries.total === 0 && retryTopics.length > 0)
+    return (
+      <Card title="Waiting retries" note={SCOPES.subscription}>
+        <Empty
+          title={onTopic === undefined ? 'Count not available' : `${plural(onTopic, 'message')} on the retry topic`}
+        >
+          The broker delivers each retry when its delay ends.
+        </Empty>
+      </Card>
+    );
+  const due = (ms: number): string => (ms === 0 ? 'now' : `in ${formatDuration(Math.ceil(ms / 1_000) * 1_000)}`);
+  const shared =
+    onTopic === undefined ? '' : `. The retry topic holds ${formatCount(onTopic)} for the whole subscription.`;
+  return (
+    <Card title="Waiting retries" note={hasWorker ? noteOf(waitingRetries) + shared : undefined} flush>
+      <Table
+        label="Waiting retries"
+        rows={waitingRetries.rows}
+        rowKey={idOf}
+        columns={[
+          MESSAGE,
+          { header: 'Failed attempts', cell: ({ failures }) => failures, numeric: true },
+          { header: 'Due', cell: ({ dueInMs }) => due(dueInMs), numeric: true },
+        ]}
+        empty={
+          hasWorker ? (
+            <Empty title="No waiting retries">A failed message waits here until its next attempt.</Empty>
+          ) : (
+            <Empty title="Not available here">Retries wait in the workers, and count as unacknowledged.</Empty>
+          )
+        }
+      />
+    </Card>
+  );
+}
+
+export function Consumers({ subscription }: HandlerDetail): JSX.Element | null {
+  const consumers = subscription?.consumers;
+  if (consumers === undefined) return null;
+  return (
+    <Card title="Consumers" note={SCOPES.subscription} flush>
+      <Table
+        label="Consumers"
+        rows={consumers}
+        rowKey={(row) => String(consumers.indexOf(row))}
+        columns={[
+          {
+            header: 'Name',
+            cell: ({ name, isBlocked }) => (
+              <>
+                {name} {isBlocked && <Badge tone="bad">Blocked</Badge>}
+              </>
+            ),
+          },
+          { header: 'Partitions', cell: ({ partitions }) => formatCount(partitions), numeric: true },
+          { header: 'Unacknowledged', cell: ({ unacked }) => formatCount(unacked), numeric: true },
+        ]}
+        empty={<Empty title="No consumers">Start a worker that runs this handler.</Empty>}
+      />
+    </Card>
+  );
+}

@@ -1,0 +1,83 @@
+// The figures of all handlers, with the columns grouped by scope.
+import type { ComponentChildren, JSX } from 'preact';
+import type { HandlerSummary, Overview } from '../../src/operations/monitor/types.js';
+import { formatCount, formatDuration, formatRate } from '../frame/format.js';
+import { Card } from '../frame/layout.js';
+import { href } from '../frame/router.js';
+import { SCOPES, StatusBadge, failureRate, runRate } from './figures.js';
+
+type Columns = Readonly<Record<string, (handler: HandlerSummary) => ComponentChildren>>;
+
+const BACKLOGS: Columns = {
+  Backlog: ({ subscription }) => formatCount(subscription?.backlog),
+  'Dead letters': ({ name, deadLetters }) =>
+    deadLetters ? (
+      <a href={href(['dead-letters'], { handler: name })}>{formatCount(deadLetters)}</a>
+    ) : (
+      formatCount(deadLetters)
+    ),
+};
+const BROKER_STATS: Columns = {
+  Published: ({ subscription }) => formatRate(subscription?.publishedPerSecond),
+  Delivered: ({ subscription }) => formatRate(subscription?.deliveredPerSecond),
+  Consumers: ({ subscription }) => formatCount(subscription?.consumers?.length),
+};
+const WORKER: Columns = {
+  Runs: ({ worker }) => formatRate(runRate(worker)),
+  Failures: ({ worker }) => formatRate(failureRate(worker)),
+  'p99 latency': ({ worker }) => formatDuration(worker?.latency?.p99Ms),
+};
+
+export function HandlerTable({ overview }: { readonly overview: Overview }): JSX.Element {
+  const shared = Object.entries({ ...BACKLOGS, ...(overview.brokerStats === 'available' && BROKER_STATS) });
+  const local = overview.hasWorker ? Object.entries(WORKER) : [];
+  const columns = [shared, local].flatMap((group) =>
+    group.map(([header, cell], i) => ({ header, cell, style: i === 0 ? 'numeric group-start' : 'numeric' })),
+  );
+  return (
+    <Card title="Handlers" flush>
+      <div class="table-scroll handler-table">
+        <table class="table" aria-label="Handlers">
+          <thead>
+            <tr>
+              <th rowSpan={2}>Handler</th>
+              <th rowSpan={2}>Status</th>
+              <th colSpan={shared.length} class="group-start">
+                {SCOPES.subscription}
+              </th>
+              {local.length > 0 && (
+                <th colSpan={local.length} class="group-start">
+                  {SCOPES.worker}
+                </th>
+              )}
+            </tr>
+            <tr>
+              {columns.map(({ header, style }) => (
+                <th key={header} class={style}>
+                  {header}
+                </th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {overview.handlers.map((handler) => (
+              <tr key={handler.name}>
+                <td>
+                  <a href={href(['handlers', handler.name])}>{handler.name}</a>
+                </td>
+                <td>
+                  <StatusBadge status={handler.status} />
+                </td>
+                {columns.map(({ header, cell, style }) => (
+                  <td key={header} class={style}>
+                    {cell(handler)}
+                  </td>
+                ))}
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+    </Card>
+  );
+}

@@ -1,0 +1,79 @@
+// The overview: problems first, then the graph and the table of handlers.
+import type { JSX } from 'preact';
+import type { Overview } from '../../src/operations/monitor/types.js';
+import { plural } from '../frame/format.js';
+import { Card, Empty, Loaded, PageHeader } from '../frame/layout.js';
+import { href, navigate } from '../frame/router.js';
+import type { PageProps } from '../frame/router.js';
+import { usePoll } from '../frame/use-poll.js';
+import { Attention } from './attention.js';
+import { CoverageNote } from './figures.js';
+import { HandlerTable } from './handler-table.js';
+import { Topology } from './topology.js';
+
+export function OverviewPage({ query }: PageProps): JSX.Element {
+  const poll = usePoll<Overview>('overview');
+  return (
+    <>
+      <PageHeader title="Overview" />
+      <Loaded poll={poll}>
+        {(overview) => (
+          <div class="stack">
+            <Attention overview={overview} />
+            <CoverageNote {...overview} />
+            {overview.handlers.length > 0 ? (
+              <Handlers overview={overview} query={query} />
+            ) : (
+              <Card>
+                <Empty title="No handlers">Add handlers to the runtime or to pulsework.config.ts.</Empty>
+              </Card>
+            )}
+          </div>
+        )}
+      </Loaded>
+    </>
+  );
+}
+
+function Handlers({ overview, query }: { readonly overview: Overview; readonly query: URLSearchParams }): JSX.Element {
+  const filter = query.get('filter') ?? '';
+  const own = overview.handlers.filter(({ workflow }) => workflow?.role !== 'events');
+  const internal = overview.handlers.length - own.length;
+  const showsAll = query.has('internal') || own.length === 0;
+  const handlers = (showsAll ? overview.handlers : own).filter(({ name, subscriptionName, sources, outputs }) =>
+    [name, subscriptionName, ...[...sources, ...outputs].map((topic) => topic.split('/').at(-1) ?? '')].some((text) =>
+      text.toLowerCase().includes(filter.trim().toLowerCase()),
+    ),
+  );
+  const show = (text: string, all: boolean): void =>
+    navigate(href([], { filter: text || undefined, internal: all ? '1' : undefined }), { replace: true });
+  return (
+    <>
+      <div class="row handler-filter">
+        <input
+          type="search"
+          aria-label="Filter by handler or topic"
+          placeholder="Filter by handler or topic"
+          value={filter}
+          onInput={(event) => show(event.currentTarget.value, query.has('internal'))}
+        />
+        {internal > 0 && own.length > 0 && (
+          <label class="row">
+            <input type="checkbox" checked={showsAll} onChange={(event) => show(filter, event.currentTarget.checked)} />
+            Show {plural(internal, 'workflow event handler')}
+          </label>
+        )}
+      </div>
+      {handlers.length === 0 ? (
+        <Card>
+          <Empty title="No handler matches">Change or clear the filter.</Empty>
+        </Card>
+      ) : (
+        <>
+          <Topology overview={{ ...overview, handlers }} />
+          <HandlerTable overview={{ ...overview, handlers }} />
+        </>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,105 @@
+// Positions topics and handlers. Each connected group has its own layout, so that groups can wrap on the page.
+import { Graph, graphlib, layout } from '@dagrejs/dagre';
+import type { EdgeLabel, GraphLabel, NodeLabel, Point } from '@dagrejs/dagre';
+import type { HandlerSummary } from '../../src/operations/monitor/types.js';
+
+export type Wiring = Pick<HandlerSummary, 'name' | 'sources' | 'outputs' | 'retryTopics' | 'deadLetterTopics'>;
+export type EdgeKind = 'message' | 'retry' | 'dead';
+
+export interface GraphNode {
+  readonly id: string;
+  readonly kind: keyof typeof SIZES;
+  /** The topic's name for a topic, and the handler's name for the other kinds. */
+  readonly name: string;
+}
+
+interface GraphEdge {
+  readonly from: string;
+  readonly to: string;
+  readonly kind: EdgeKind;
+}
+
+interface Size {
+  readonly width: number;
+  readonly height: number;
+}
+
+export interface Group extends Size {
+  readonly nodes: readonly (GraphNode & { readonly box: Size & { readonly left: number; readonly top: number } })[];
+  readonly edges: readonly { readonly kind: EdgeKind; readonly path: string }[];
+}
+
+const SIZES = {
+  topic: { width: 140, height: 42 },
+  handler: { width: 196, height: 50 },
+  retry: { width: 140, height: 24 },
+  dead: { width: 140, height: 24 },
+} as const;
+
+export function layOut(handlers: readonly Wiring[]): Group[] {
+  const nodes = new Map<string, GraphNode>();
+  const edges: GraphEdge[] = [];
+  const node = (kind: GraphNode['kind'], name: string): string => {
+    const id = `${kind} ${name}`;
+    if (!nodes.has(id)) nodes.set(id, { id, kind, name });
+    return id;
+  };
+  const consumed = new Set(handlers.flatMap(({ sources }) => sources));
+  for (const { name, sources, outputs, retryTopics, deadLetterTopics } of handlers) {
+    const from = node('handler', name);
+    for (const topic of sources) edges.push({ from: node('topic', topic), to: from, kind: 'message' });
+    for (const topic of outputs) edges.push({ from, to: node('topic', topic), kind: 'message' });
+    if (retryTopics.length > 0) edges.push({ from, to: node('retry', name), kind: 'retry' });
+    for (const to of new Set(
+      deadLetterTopics.map((each) => (consumed.has(each) ? node('topic', each) : node('dead', name))),
+    ))
+      edges.push({ from, to, kind: 'dead' });
+  }
+  const whole = new Graph();
+  for (const { from, to } of edges) whole.setEdge(from, to);
+  return graphlib.alg
+    .components(whole)
+    .sort((a, b) => b.length - a.length)
+    .map((ids) =>
+      layOutGroup(
+        [...nodes.values()].filter(({ id }) => ids.includes(id)),
+        edges.filter(({ from }) => ids.includes(from)),
+      ),
+    );
+}
+
+function layOutGroup(nodes: readonly GraphNode[], edges: readonly GraphEdge[]): Group {
+  const graph = new Graph<GraphLabel, NodeLabel, EdgeLabel>();
+  graph.setGraph({ rankdir: 'LR', nodesep: 10, edgesep: 8, ranksep: 38 });
+  for (const { id, kind } of nodes) graph.setNode(id, { ...SIZES[kind] });
+  for (const { from, to } of edges) graph.setEdge(from, to, {});
+  layout(graph);
+  const { width = 0, height = 0 } = graph.graph();
+  return {
+    width,
+    height,
+    nodes: nodes.map((node) => {
+      const { x = 0, y = 0 } = graph.node(node.id);
+      const size = SIZES[node.kind];
+      return { ...node, box: { ...size, left: x - size.width / 2, top: y - size.height / 2 } };
+    }),
+    edges: edges.map(({ from, to, kind }) => ({
+      kind,
+      path: pathOf(graph.node(from), graph.node(to), graph.edge(from, to).points ?? []),
+    })),
+  };
+}
+
+/** Connects the facing sides of two nodes. A long edge follows the layout's points around the nodes between them. */
+function pathOf(from: NodeLabel, to: NodeLabel, points: readonly Point[]): string {
+  const direction = Math.sign((to.x ?? 0) - (from.x ?? 0));
+  const side = ({ x = 0, y = 0, width }: NodeLabel, sign: number): Point => ({ x: x + (sign * width) / 2, y });
+  let last = side(from, direction);
+  let path = `M${last.x},${last.y}`;
+  for (const next of [...(points.length > 3 ? points.slice(1, -1) : []), side(to, -direction)]) {
+    const middle = (last.x + next.x) / 2;
+    path += ` C${middle},${last.y} ${middle},${next.y} ${next.x},${next.y}`;
+    last = next;
+  }
+  return path;
+}

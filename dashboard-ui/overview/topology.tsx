@@ -1,0 +1,134 @@
+// The graph of topics and handlers. Nodes are ordinary links on top of an SVG with the edges.
+import type { JSX } from 'preact';
+import { useMemo } from 'preact/hooks';
+import type { HandlerSummary, Overview } from '../../src/operations/monitor/types.js';
+import { formatCount, formatRate, plural, shortTopic } from '../frame/format.js';
+import { Card } from '../frame/layout.js';
+import { href } from '../frame/router.js';
+import { runRate } from './figures.js';
+import { layOut } from './topology-layout.js';
+import type { EdgeKind, Group } from './topology-layout.js';
+
+const EDGES: Readonly<Record<EdgeKind, string>> = { message: 'Messages', retry: 'Retries', dead: 'Dead letters' };
+
+export function Topology({ overview }: { readonly overview: Overview }): JSX.Element {
+  const { handlers } = overview;
+  const wiring = JSON.stringify(
+    handlers.map((each) => [each.name, each.sources, each.outputs, each.retryTopics, each.deadLetterTopics]),
+  );
+  const groups = useMemo(() => layOut(handlers), [wiring]);
+  const note = usesWorkerRates(overview)
+    ? 'Counts cover the whole subscription. Rates and health cover this worker.'
+    : `Figures cover the whole subscription.${overview.hasWorker ? ' Health covers this worker.' : ''}`;
+  return (
+    <Card title="Topology" note={note} actions={<Legend />} flush>
+      <div class="topology" role="group" aria-label="Graph of topics and handlers">
+        {groups.map(({ width, height, nodes, edges }) => (
+          <div key={nodes[0]?.id} class="topology-group" style={{ width: `${width}px`, height: `${height}px` }}>
+            <svg width={width} height={height} aria-hidden="true">
+              {edges.map(({ kind, path }, i) => (
+                <Edge key={i} kind={kind} path={path} />
+              ))}
+            </svg>
+            {nodes.map((node) => (
+              <Node key={node.id} node={node} overview={overview} />
+            ))}
+          </div>
+        ))}
+      </div>
+    </Card>
+  );
+}
+
+function usesWorkerRates({ hasWorker, brokerStats }: Overview): boolean {
+  return hasWorker && brokerStats !== 'available';
+}
+
+/** Also defines the arrowheads. */
+function Legend(): JSX.Element {
+  return (
+    <div class="topology-legend" aria-hidden="true">
+      {Object.entries(EDGES).map(([kind, label]) => (
+        <span key={kind}>
+          <svg width="28" height="10">
+            <marker
+              id={`arrow-${kind}`}
+              class={`edge-${kind}`}
+              viewBox="0 0 6 6"
+              refX="6"
+              refY="3"
+              markerWidth="4.5"
+              markerHeight="4.5"
+              orient="auto-start-reverse"
+            >
+              <path d="M0,0 L6,3 L0,6 Z" fill="currentColor" />
+            </marker>
+            <Edge kind={kind} path="M0,5 H28" />
+          </svg>
+          {label}
+        </span>
+      ))}
+    </div>
+  );
+}
+
+function Edge({ kind, path }: { readonly kind: string; readonly path: string }): JSX.Element {
+  const arrow = `url(#arrow-${kind})`;
+  return (
+    <path class={`edge edge-${kind}`} d={path} marker-end={arrow} marker-start={kind === 'retry' ? arrow : undefined} />
+  );
+}
+
+function Node({ node, overview }: { readonly node: Group['nodes'][number]; readonly overview: Overview }): JSX.Element {
+  const { kind, name, box } = node;
+  const style = Object.fromEntries(Object.entries(box).map(([property, value]) => [property, `${value}px`]));
+  const handler = overview.handlers.find((each) => each.name === name);
+  if (kind === 'topic' || handler === undefined) {
+    const published = overview.publishedPerSecond[name];
+    return (
+      <div class="node node-topic" style={style} title={name}>
+        <span>{shortTopic(name)}</span>
+        {published !== undefined && <small>{formatRate(published)}</small>}
+      </div>
+    );
+  }
+  const { subscription, deadLetters, status } = handler;
+  if (kind === 'retry')
+    return (
+      <div class="node node-retry" style={style} title={handler.retryTopics.join('\n')}>
+        <small>
+          {subscription?.retryBacklog === undefined
+            ? 'Retry topic'
+            : `${formatCount(subscription.retryBacklog)} on retry topic`}
+        </small>
+      </div>
+    );
+  if (kind === 'dead')
+    return (
+      <a
+        class={`node node-dead ${deadLetters ? 'node-error' : ''}`}
+        style={style}
+        title={handler.deadLetterTopics.join('\n')}
+        href={href(['dead-letters'], { handler: name })}
+      >
+        <small>{deadLetters === undefined ? 'Dead letters' : plural(deadLetters, 'dead letter')}</small>
+      </a>
+    );
+  return (
+    <a
+      class={`node node-handler node-${status.level}`}
+      style={style}
+      title={`${name}: ${status.label}`}
+      href={href(['handlers', name])}
+    >
+      <strong>{handler.workflow === undefined ? name : `${handler.workflow.name} workflow`}</strong>
+      <small>{captionOf(handler, overview)}</small>
+    </a>
+  );
+}
+
+function captionOf({ status, worker, subscription }: HandlerSummary, overview: Overview): string {
+  const perSecond = usesWorkerRates(overview) ? runRate(worker) : subscription?.deliveredPerSecond;
+  const activity = status.level === 'ok' && perSecond !== undefined ? formatRate(perSecond) : status.label;
+  return subscription?.backlog === undefined ? activity : `${activity} · backlog ${formatCount(subscription.backlog)}`;
+}

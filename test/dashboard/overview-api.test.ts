@@ -1,0 +1,190 @@
+// The figures and controls behind the overview and the handler view, in virtual time.
+import { expect, it, onTestFinished } from 'vitest';
+import { dashboard } from '../../src/dashboard.js';
+import {
+  defer,
+  defineHandler,
+  dependencyDown,
+  fixedBackoff,
+  poison,
+  retry,
+  skip,
+  success,
+  topic,
+} from '../../src/index.js';
+import type { HandlerDefinition, Outcome } from '../../src/index.js';
+import { CachedRead } from '../../src/operations/monitor/cached-read.js';
+import type { HandlerDetail, Overview } from '../../src/operations/monitor/types.js';
+import { FakeClock } from '../../src/testing.js';
+import { callApi } from '../support/dashboard-api.js';
+import { World } from '../support/fixtures/runtime-world.js';
+
+const base = { name: 'charge', source: 'orders', subscription: 'billing', handle: (): Outcome => success() };
+const ordered = { type: 'key-shared', ordering: 'key' } as const;
+const redelivery = { backoff: fixedBackoff(60_000) };
+
+async function start(handler: HandlerDefinition, world = new World()) {
+  const plugin = dashboard({ port: 0 });
+  await world.start({ handlers: [handler], plugins: [plugin] });
+  onTestFinished(() => world.end());
+  return {
+    world,
+    detail: async () => (await callApi(plugin, 'handler?handler=charge')).body as HandlerDetail,
+    attention: async () => ((await callApi(plugin, 'overview')).body as Overview).attention,
+    act: async (action: string, body = {}) =>
+      (await callApi(plugin, `handler/${action}`, { handler: 'charge', ...body })).status,
+  };
+}
+
+it('counts each outcome, and keeps 30 minutes of history', async () => {
+  const outcomes = [
+    success(topic('receipts').message(1)),
+    skip('old'),
+    defer(60_000),
+    retry('busy'),
+    poison('invalid'),
+  ];
+  const { world, detail, attention } = await start(
+    defineHandler({ ...base, redelivery, handle: ({ payload }) => outcomes[payload as number] ?? success() }),
+  );
+  for (const n of [0, 0, 0, 0, 0, 1, 2, 3, 3, 4]) await world.publish('orders', n);
+  await world.clock.advanceBy(5_000);
+
+  expect(await detail()).toMatchObject({
+    worker: { totals: { succeeded: 5, skipped: 1, deferred: 1, retried: 2, failed: 1 } },
+    activity: [{ perSecond: { succeeded: 1, retried: 0.4 } }],
+    outputs: ['persistent://public/default/receipts'],
+    subscription: { backlog: 3 },
+    deadLetters: 1,
+  });
+  expect(await attention()).toMatchObject([
+    { title: 'charge: failing', cause: '3 of 10 runs failed in the last minute. Error: invalid', scope: 'worker' },
+    { title: 'charge: 1 dead letter', cause: 'Latest in this worker: invalid', scope: 'subscription' },
+  ]);
+
+  outcomes.length = 0;
+  await world.clock.advanceBy(31 * 60_000);
+  expect(await detail()).toMatchObject({ status: { level: 'ok' }, activity: { length: 360 } });
+});
+
+it('measures latency percentiles to within 5%', async () => {
+  const world = new World();
+  const handler = defineHandler({
+    ...base,
+    handle: ({ payload }) =>
+      new Promise<Outcome>((resolve) => world.clock.setTimer(payload as number, () => resolve(success()))),
+  });
+  const { detail } = await start(handler, world);
+  for (let n = 1; n <= 100; n++) await world.publish('orders', n === 100 ? 900 : n);
+  await world.clock.advanceBy(9_000);
+
+  const { p50Ms = 0, p99Ms = 0, maxMs } = (await detail()).worker?.latency ?? {};
+  expect([p50Ms / 50, p99Ms / 99, maxMs]).toEqual([expect.closeTo(1, 1), expect.closeTo(1, 1), 900]);
+});
+
+it('separates the figures of one worker from those of a partitioned subscription', async () => {
+  const world = new World();
+  world.broker.createPartitionedTopic('orders-eu', 3);
+  const handler = defineHandler({ ...base, source: { pattern: /orders-.*/ } });
+  const [first, second] = [await start(handler, world), await start(handler, world)];
+  expect((await first.detail()).subscription?.publishedPerSecond).toBeUndefined();
+  for (let n = 0; n < 300; n++) await world.publish('orders-eu', n);
+  await world.clock.advanceBy(5_000);
+
+  const [a, b] = [await first.detail(), await second.detail()];
+  expect(a.subscription).toMatchObject({
+    backlog: 0,
+    publishedPerSecond: 60,
+    deliveredPerSecond: 60,
+    consumers: [{ partitions: 3 }, { partitions: 3 }],
+  });
+  expect(a.worker?.totals.succeeded).toBeLessThan(300);
+  expect(Number(a.worker?.totals.succeeded) + Number(b.worker?.totals.succeeded)).toBe(300);
+});
+
+it.each([
+  ['delayed nacks', {}],
+  ['in-memory retries', { type: 'failover' }],
+] as const)('lists the earliest %s', async (_, options) => {
+  const { world, detail } = await start(
+    defineHandler({ ...base, ...options, redelivery, handle: () => retry('busy') }),
+  );
+  for (let n = 0; n < 12; n++) {
+    await world.publish('orders', n);
+    await world.clock.advanceBy(1_000);
+  }
+
+  const { total, rows } = (await detail()).waitingRetries;
+  expect(total).toBe(12);
+  expect(rows.map(({ dueInMs, failures }) => [Math.round(dueInMs / 1_000), failures])).toEqual(
+    Array.from({ length: 10 }, (_, n) => [48 + n, 1]),
+  );
+});
+
+it('skips only the displayed message of a blocked key, and redacts keys and errors', async () => {
+  const { world, detail, attention, act } = await start(
+    defineHandler({
+      ...base,
+      ...ordered,
+      onDeadLetter: 'block-key',
+      redact: [/secret/],
+      handle: () => poison('a secret'),
+    }),
+  );
+  for (const n of [1, 2]) await world.publish('orders', n, { key: Buffer.from('\u0001secret') });
+  await world.clock.advanceBy(1_000);
+  const [row] = (await detail()).blockedKeys.rows;
+  expect(row).toMatchObject({ key: '\u0001[redacted]', reason: 'a [redacted]', waiting: 1 });
+  expect(JSON.stringify([await detail(), await attention()])).not.toContain('secret');
+
+  expect(await act('skip', row)).toBe(200);
+  await world.clock.advanceBy(5_000);
+  expect(await act('skip', row)).toBe(409);
+  expect(await act('pause', { handler: 'other' })).toBe(404);
+  expect(await detail()).toMatchObject({
+    deadLetters: 1,
+    blockedKeys: { total: 1 },
+    worker: { totals: { failed: 2 } },
+  });
+});
+
+it('names the dependency that is down', async () => {
+  const { world, attention } = await start(
+    defineHandler({ ...base, handle: () => dependencyDown('bank', { reason: 'HTTP 503' }) }),
+  );
+  await world.publish('orders', 1);
+  await world.clock.advanceBy(10_000);
+
+  expect(await attention()).toMatchObject([{ level: 'error', cause: 'Waiting for bank to recover. Error: HTTP 503' }]);
+});
+
+it('reports a backlog that keeps growing, but not a single burst', async () => {
+  const { world, detail } = await start(defineHandler({ ...base, handle: () => defer(120_000) }));
+  const labels: string[] = [];
+  for (const messages of [0, 0, 200, 60, 0]) {
+    for (let n = 0; n < messages; n++) await world.publish('orders', n);
+    await world.clock.advanceBy(15_000);
+    labels.push((await detail()).status.label);
+  }
+
+  expect(labels).toEqual(['Running', 'Running', 'Running', 'Falling behind', 'Running']);
+});
+
+it('shares a remote read, and reports an error instead of an old value when the server is silent', async () => {
+  const clock = new FakeClock();
+  let reads = 0;
+  const cached = new CachedRead(
+    clock,
+    async () => (++reads === 1 ? 'first' : new Promise<string>(() => undefined)),
+    () => 3_000,
+  );
+  expect(await Promise.all([cached.get(), cached.get()])).toEqual([{ value: 'first' }, { value: 'first' }]);
+
+  await clock.advanceBy(3_000);
+  const slow = cached.get();
+  await clock.advanceBy(500);
+  expect(await slow).toEqual({ value: 'first' });
+
+  await clock.advanceBy(10_000);
+  expect([await cached.get(), reads]).toEqual([{ error: 'no answer within 10 s' }, 2]);
+});

@@ -1,0 +1,212 @@
+// The overview and the handler view in a browser.
+import type { Page } from 'playwright-core';
+import { expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import { dashboard } from '../../src/dashboard.js';
+import { serveBroker } from '../../src/dev-server/broker-server.js';
+import { embedded } from '../../src/embedded.js';
+import { Runtime, consoleLogger, defineHandler, fixedBackoff, poison, retry, success, topic } from '../../src/index.js';
+import type { HandlerDefinition, Outcome } from '../../src/index.js';
+import { wire } from '../../src/wire.js';
+import { Workflows, defineWorkflow, memoryWorkflowStore } from '../../src/workflow.js';
+import { MARKUP, expectAccessible, screenshots, useBrowser } from '../support/browser.js';
+import { callApi } from '../support/dashboard-api.js';
+import { World } from '../support/fixtures/runtime-world.js';
+
+const browser = useBrowser();
+const WAIT = { timeout: 60_000 };
+const logger = consoleLogger({ level: 'silent' });
+const base = { name: 'charge', source: 'orders', subscription: 'billing', handle: (): Outcome => success() };
+const blocking = { type: 'key-shared', ordering: 'key', onDeadLetter: 'block-key' } as const;
+
+async function start(handlers: HandlerDefinition[], readOnly = false) {
+  const plugin = dashboard({ port: 0, readOnly });
+  const runtime = await Runtime.start({ transport: embedded(), handlers, plugins: [plugin], logger });
+  onTestFinished(async () => void (await runtime.close()));
+  return { plugin, runtime, orders: runtime.publisher(topic('orders')) };
+}
+
+async function confirm(page: Page, key: string, name: string): Promise<void> {
+  await page.getByRole('row', { name: key }).getByRole('button', { name }).press('Enter');
+  await screenshots(page, `handler-${name.toLowerCase()}`);
+  await page.getByRole('dialog').getByRole('button', { name }).press('Enter');
+  await page.getByRole('dialog').waitFor({ state: 'hidden' });
+}
+
+it('finds blocked keys, then releases, skips, pauses and resumes by keyboard', async (context) => {
+  const handled: unknown[] = [];
+  let isBroken = true;
+  const handler = defineHandler({
+    ...base,
+    ...blocking,
+    handle({ payload }) {
+      if (isBroken) return poison('card declined');
+      handled.push(payload);
+      return success();
+    },
+  });
+  const { plugin, runtime, orders } = await start([handler]);
+  const page = await browser.open(context, plugin, '/');
+  await page.getByText('Nothing needs attention').waitFor();
+  for (const id of ['alice-1', 'bob-1', 'bob-2']) await orders.publish(id, { key: id.slice(0, -2) });
+  await page.getByText('2 messages need manual intervention. Error: card declined').waitFor();
+  await page.getByRole('link', { name: 'charge: blocked' }).press('Enter');
+
+  isBroken = false;
+  await confirm(page, 'alice', 'Release');
+  await confirm(page, 'bob', 'Skip');
+  await page.getByText('No blocked keys').waitFor();
+  await expect.poll(() => handled, WAIT).toEqual(['alice-1', 'bob-2']);
+
+  await page.getByRole('button', { name: 'Pause in this worker' }).press('Enter');
+  await page.getByRole('button', { name: 'Resume in this worker', disabled: false }).waitFor();
+  expect(runtime.health()[0]?.pausedBy).toEqual(['operator']);
+  await page.keyboard.press('Enter');
+  await expect.poll(() => runtime.health()[0]?.pausedBy, WAIT).toEqual([]);
+});
+
+it('charts outcomes and latency, and shows the retry policy', async (context) => {
+  const world = new World();
+  const plugin = dashboard({ port: 0 });
+  const handler = defineHandler({
+    ...base,
+    redelivery: { maxDeliveries: 3, backoff: fixedBackoff(120_000) },
+    async handle({ payload }) {
+      await new Promise<void>((resolve) => world.clock.setTimer(10 * (payload as number), resolve));
+      return payload === 8 ? retry('the payment service answered HTTP 503') : success();
+    },
+  });
+  await world.start({ handlers: [handler], plugins: [plugin] });
+  onTestFinished(() => world.end());
+  for (const messages of [4, 6, 5, 9, 12, 7, 6, 0, 5, 7, 13, 11]) {
+    await callApi(plugin, 'overview');
+    for (let n = 1; n <= messages; n++) await world.publish('orders', n);
+    await world.clock.advanceBy(5_000);
+  }
+  const page = await browser.open(context, plugin, '/handlers/charge');
+
+  expect(await page.getByRole('list', { name: 'Outcomes values' }).innerText()).toMatch(
+    /Succeeded 2\/s\s+Retried 0.2\/s/,
+  );
+  expect(await page.getByRole('list', { name: 'Latency values' }).innerText()).toContain('p99 110 ms');
+  await page.getByRole('img', { name: 'Latency over time' }).locator('canvas').waitFor();
+  await page.getByText('2 min, 2 min').waitFor();
+  expect(await page.getByRole('table', { name: 'Waiting retries' }).locator('tbody tr').count()).toBe(4);
+  await expectAccessible(page);
+  await screenshots(page, 'handler');
+});
+
+it('draws 30 handlers without overlap, hides workflow event handlers, and filters', async (context) => {
+  const areas = ['orders', 'payments', 'shipments', 'returns', 'accounts', 'reviews'];
+  const handlers = areas.flatMap((area) =>
+    ['validate', 'audit', 'store', 'notify', 'index'].map((verb, i) =>
+      defineHandler({
+        name: `${verb}-${area}`,
+        source: i < 2 ? area : `valid-${area}`,
+        subscription: verb,
+        retryTopic: verb === 'notify',
+        publishes: i === 0 ? [topic(`valid-${area}`)] : [],
+        handle: () => (i === 0 ? poison('unknown currency') : success()),
+      }),
+    ),
+  );
+  const { plugin, runtime, orders } = await start(handlers);
+  const fulfil = defineWorkflow({ name: 'fulfil', version: 1, input: z.number(), run: (flow) => flow.step('ship', () => poison(MARKUP)) });
+  const workflows = await Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: [fulfil] });
+  await workflows.start(fulfil, { id: 'A-1', input: 1 });
+  await orders.publish(1);
+  const page = await browser.open(context, plugin, '/');
+  await page.getByRole('listitem').filter({ hasText: 'fulfil: 1 failed workflow' }).getByText(MARKUP).waitFor();
+  await page.getByRole('link', { name: 'validate-orders: 1 dead letter' }).waitFor();
+
+  const nodes = page.locator('.node-handler');
+  const edges = (kind: string): Promise<number> => page.locator(`.topology .edge-${kind}`).count();
+  expect([await nodes.count(), await edges('retry'), await edges('dead')]).toEqual([30, 6, 30]);
+  const boxes = await page.evaluate<Record<'left' | 'right' | 'top' | 'bottom', number>[]>(
+    `[...document.querySelectorAll('.node')].map((node) => node.getBoundingClientRect().toJSON())`,
+  );
+  expect(
+    boxes.filter((a) =>
+      boxes.some((b) => a !== b && a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom),
+    ),
+  ).toEqual([]);
+  await screenshots(page, 'overview-30');
+
+  await page.getByLabel('Show 1 workflow event handler').press('Space');
+  await expect.poll(() => nodes.count(), WAIT).toBe(31);
+  await page.getByRole('searchbox').pressSequentially('ord');
+  await page.waitForResponse(/api\/overview/);
+  await page.keyboard.type('ers');
+  await page.waitForURL(/filter=orders/);
+  await expect.poll(() => nodes.count(), WAIT).toBe(5);
+  await expectAccessible(page);
+  await screenshots(page, 'overview');
+});
+
+it('shows markup as text, and offers no controls when read-only', async (context) => {
+  const handler = defineHandler({
+    ...blocking,
+    name: MARKUP,
+    source: MARKUP,
+    subscription: MARKUP,
+    publishes: [topic(`${MARKUP}-out`)],
+    outage: [{ dependency: MARKUP }],
+    handle: () => poison(MARKUP),
+  });
+  const { plugin, runtime } = await start([handler], true);
+  await runtime.publisher(topic(MARKUP)).publish(1, { key: MARKUP });
+  const page = await browser.open(context, plugin, '/');
+  await page.getByText(`Error: ${MARKUP}`).waitFor();
+  await page.getByText(`${MARKUP}-out`).waitFor();
+  await page.locator('.node-handler').press('Enter');
+
+  await page.getByRole('heading', { name: MARKUP }).waitFor();
+  for (const [name, cells] of [
+    ['Blocked keys', 2],
+    ['Recent failures', 2],
+    ['Consumers', 1],
+  ] as const)
+    await expect.poll(() => page.getByRole('table', { name }).getByText(MARKUP).count(), WAIT).toBe(cells);
+  expect(await page.locator('main img, main button').count()).toBe(0);
+  expect((await callApi(plugin, 'handler/pause', { handler: MARKUP })).status).toBe(403);
+  await screenshots(page, 'handler-markup');
+});
+
+it('has empty, loading and error states', async (context) => {
+  const { plugin } = await start([]);
+  const page = await browser.open(context, plugin, '/handlers/missing');
+  await page.getByText('There is no handler "missing"').waitFor();
+
+  let answer!: () => void;
+  const answered = new Promise<void>((resolve) => (answer = resolve));
+  await page.route(/api\/overview/, (route) => answered.then(() => route.fallback()), { times: 1 });
+  await page.getByRole('main').getByRole('link', { name: 'Overview' }).click();
+  await page.getByText('Loading').waitFor();
+  answer();
+  expect(await page.getByText('Add handlers').innerText()).toContain('pulsework.config.ts');
+});
+
+it('shows the backlog on the development broker, and reports when the broker goes away', async (context) => {
+  const local = embedded();
+  const server = await serveBroker(local.broker);
+  onTestFinished(() => server.close().then(() => local.close()));
+  const plugin = dashboard({ port: 0 });
+  const handler = defineHandler({
+    ...base,
+    redelivery: { backoff: fixedBackoff(600_000) },
+    handle: ({ payload }) => (payload === 0 ? poison('invalid') : retry('busy')),
+  });
+  const transport = wire({ serviceUrl: server.serviceUrl });
+  const runtime = await Runtime.start({ transport, handlers: [handler], plugins: [plugin], logger });
+  onTestFinished(async () => void (await runtime.close()));
+  for (const n of [0, 1, 2]) await runtime.publisher(topic('orders')).publish(n);
+  const page = await browser.open(context, plugin, '/');
+  await page.getByText('backlog 2').waitFor();
+  await page.getByRole('link', { name: 'charge: 1 dead letter' }).waitFor();
+  await page.getByText('PULSAR_ADMIN_URL').waitFor();
+
+  await server.close();
+  await page.getByText('The broker connection is down').waitFor();
+  await expect.poll(() => page.locator('.node-handler small').innerText(), WAIT).toBe('Stalled');
+  await screenshots(page, 'overview-broker-down');
+});
