@@ -49,7 +49,7 @@ export function BlockedKeys(detail: HandlerDetail): JSX.Element | null {
           KEY,
           ERROR,
           MESSAGE,
-          { header: 'Waiting behind', cell: ({ waiting }) => formatCount(waiting), numeric: true },
+          { header: 'Queued in worker', cell: ({ waiting }) => formatCount(waiting), numeric: true },
           ...(readOnly ? [] : [actions]),
         ]}
         empty={<Empty title="No blocked keys">A message that fails permanently blocks its key.</Empty>}

@@ -20,7 +20,7 @@ import { callApi } from '../support/dashboard-api.js';
 import { World } from '../support/fixtures/runtime-world.js';
 
 const base = { name: 'charge', source: 'orders', subscription: 'billing', handle: (): Outcome => success() };
-const ordered = { type: 'key-shared', ordering: 'key' } as const;
+const ordered = { type: 'key-shared', ordering: 'key', orderedNegativeAck: 'disabled' } as const;
 const redelivery = { backoff: fixedBackoff(60_000) };
 
 async function start(handler: HandlerDefinition, world = new World()) {
@@ -104,7 +104,7 @@ it('separates the figures of one worker from those of a partitioned subscription
 
 it.each([
   ['delayed nacks', {}],
-  ['in-memory retries', { type: 'failover' }],
+  ['in-memory retries', { type: 'exclusive' }],
 ] as const)('lists the earliest %s', async (_, options) => {
   const { world, detail } = await start(
     defineHandler({ ...base, ...options, redelivery, handle: () => retry('busy') }),

@@ -10,7 +10,7 @@ export function overviewRoutes(context: DashboardContext): Route[] {
     application: () => ({ ...context.startPlan(), plans: context.plans() }),
     runners: context.runners,
     worker: context.config === undefined ? context.runtime : undefined,
-    countDeadLetters: async () => undefined,
+    countDeadLetters: async () => [],
     workflowProblems: async () => [],
   });
   context.onClose(() => monitor.close());

@@ -16,6 +16,7 @@ import type { ConsumerFigures, DeadLetterCount, SubscriptionFigures } from './ty
 const CONCURRENT_HANDLERS = 6;
 /** An average over a longer time is not a current rate. */
 const MAX_RATE_WINDOW_MS = minutes(1);
+const WRONG_CLUSTER = `the admin API does not list this worker's subscription; check PULSAR_ADMIN_URL ("adminUrl")`;
 
 interface Counter {
   readonly value: number;
@@ -57,14 +58,14 @@ export class BrokerSurvey {
     const queue = this.#start.plans.values();
     const work = async (): Promise<void> => {
       for (const plan of queue) {
-        const failed = (error: unknown): undefined => {
-          if (!this.errors.has(plan.name)) this.errors.set(plan.name, toError(error).message);
-        };
         const runner = runners.find((each) => each.plan.name === plan.name);
-        const figures =
-          (read && (await this.#fromStats(plan, read).catch(failed))) ??
-          (runner && (await this.#fromConsumers(runner).catch(failed)));
-        if (figures !== undefined) this.subscriptions.set(plan.name, figures);
+        try {
+          const figures = await (read ? this.#fromStats(plan, read) : runner && this.#fromConsumers(runner));
+          if (runner !== undefined && figures?.isMissing === true) this.errors.set(plan.name, WRONG_CLUSTER);
+          else if (figures !== undefined) this.subscriptions.set(plan.name, figures);
+        } catch (error) {
+          this.errors.set(plan.name, toError(error).message);
+        }
       }
     };
     await Promise.all(Array.from({ length: CONCURRENT_HANDLERS }, work));
@@ -82,7 +83,7 @@ export class BrokerSurvey {
     });
     return {
       atMs: this.#clock.now(),
-      backlog: sum(own.map(({ msgBacklog }) => msgBacklog)),
+      backlog: own.length === 0 ? undefined : sum(own.map(({ msgBacklog }) => msgBacklog)),
       retryBacklog: retries && sum(retries.map(({ parts }) => backlogOf(parts, retry.spec.subscription))),
       publishedPerSecond: sumIfKnown(sources.map(({ topic }) => this.publishedPerSecond.get(topic))),
       deliveredPerSecond: sumIfKnown(delivered),
@@ -93,6 +94,7 @@ export class BrokerSurvey {
     };
   }
 
+  /** The last resort: Pulsar 4.0 drops the connection if this request coincides with a topic unload. */
   async #fromConsumers({ plan, subscriptions }: SubscriptionRunner): Promise<SubscriptionFigures> {
     // The broker rejects the request for a non-persistent topic.
     const isPersistent = nonPersistentTopics(plan.spec) === 'none';
@@ -140,14 +142,18 @@ export class BrokerSurvey {
   }
 }
 
-/** Counts the letters on each existing dead letter topic. */
-export async function countDeadLetters(start: StartPlan, read: ReadStats): Promise<DeadLetterCount[]> {
+/** Counts the letters on each existing dead letter topic. @param source statistics, or counts from elsewhere. */
+export async function countDeadLetters(start: StartPlan, source: ReadStats | readonly Omit<DeadLetterCount, 'handlers'>[]): Promise<DeadLetterCount[]> {
+  const countOf = async (topic: string, subscription: string): Promise<number | undefined> => {
+    if (typeof source !== 'function') return source.find((each) => each.topic === topic && each.subscription === subscription)?.count;
+    const parts = await source(topic);
+    return subscriptionsOf(parts, subscription).length === 0 ? undefined : backlogOf(parts, subscription);
+  };
   const counts: DeadLetterCount[] = [];
   const directory = new TopicDirectory(start.options.transport as BrowsingTransport);
   for (const { topic, subscription, plans, holds } of await findQueues(start, {}, directory)) {
-    const parts = await read(topic);
-    const count = subscriptionsOf(parts, subscription).length === 0 ? undefined : backlogOf(parts, subscription);
-    counts.push({ topic, subscription, handlers: plans.filter(holds).map(({ name }) => name), count });
+    const handlers = plans.filter(holds).map(({ name }) => name);
+    counts.push({ topic, subscription, handlers, count: await countOf(topic, subscription) });
   }
   return counts;
 }

@@ -40,7 +40,7 @@ export interface MonitorOptions {
   /** Undefined if this process is not a worker. */
   readonly worker: Pick<RuntimeView, 'stalls' | 'outboxHealth'> | undefined;
   /** Used if the broker's statistics are not available. */
-  readonly countDeadLetters: () => Promise<readonly DeadLetterCount[] | undefined>;
+  readonly countDeadLetters: () => Promise<readonly Omit<DeadLetterCount, 'handlers'>[]>;
   readonly workflowProblems: () => Promise<readonly WorkflowProblem[]>;
 }
 
@@ -190,8 +190,7 @@ export class Monitor {
     const application = this.#options.application();
     if (application.plans.length === 0) return [];
     if (!('listTopics' in application.options.transport)) return undefined;
-    const counts = read && (await countDeadLetters(application, read).catch(() => undefined));
-    return counts ?? this.#options.countDeadLetters();
+    return countDeadLetters(application, read ?? (await this.#options.countDeadLetters()));
   }
 }
 
