@@ -5,11 +5,15 @@ import process from 'node:process';
 
 export const DEV_FOLDER = '.pulsework';
 
+export function createDevFolder(cwd: string): void {
+  mkdirSync(join(cwd, DEV_FOLDER), { recursive: true });
+  writeFileSync(join(cwd, DEV_FOLDER, '.gitignore'), '*\n');
+}
+
 /** @returns a function that removes the file. */
 export function announceDevUrl(cwd: string, url: string): () => void {
   const path = join(cwd, DEV_FOLDER, 'dev.json');
-  mkdirSync(join(cwd, DEV_FOLDER), { recursive: true });
-  writeFileSync(join(cwd, DEV_FOLDER, '.gitignore'), '*\n');
+  createDevFolder(cwd);
   writeFileSync(path, JSON.stringify({ url, pid: process.pid }));
   return () => rmSync(path, { force: true });
 }

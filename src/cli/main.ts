@@ -3,6 +3,7 @@ import { Command, CommanderError } from 'commander';
 import { toError } from '../core/base/errors.js';
 import { VERSION } from '../core/base/version.js';
 import { Cli } from './cli.js';
+import { addDashboardCommand } from './commands/dashboard.js';
 import { addDeadLettersCommand } from './commands/dead-letters.js';
 import { addDevCommand } from './commands/dev.js';
 import { addDoctorCommand } from './commands/doctor.js';
@@ -23,6 +24,7 @@ const COMMANDS: readonly AddCommand[] = [
   addInitCommand,
   addDevCommand,
   addRunCommand,
+  addDashboardCommand,
   addPublishCommand,
   addTailCommand,
   addExplainCommand,

@@ -6,7 +6,7 @@ import type { Host } from './host.js';
 
 /** Control characters, line separators and the marks that reorder text. */
 const UNSAFE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu;
-const SECRET_VARIABLE = /^(PULSAR_\w*(TOKEN|SECRET|PASSPHRASE)|PGPASSWORD)$/;
+const SECRET_VARIABLE = /^(PULSAR_\w*(TOKEN|SECRET|PASSPHRASE)|PULSEWORK_DASHBOARD_TOKEN|PGPASSWORD)$/;
 const URL_PASSWORD = /(:\/\/[^\s/:@"\\]{0,256}):[^\s/"\\]{1,1024}@/g;
 /** Masking a shorter value would garble unrelated text. */
 const MIN_SECRET_LENGTH = 10;

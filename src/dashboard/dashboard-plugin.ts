@@ -23,6 +23,18 @@ export interface Dashboard extends Plugin {
   readonly signInUrl: string | undefined;
 }
 
+/** Settings that only the `pulsework` command uses. */
+interface CommandSettings {
+  /** The application to show, if the runtime does not run it. */
+  readonly config?: PulseworkConfig | undefined;
+  /** Tried instead of the default port. */
+  readonly preferredPort?: number | undefined;
+  /** Used instead of a new random token. */
+  readonly generatedToken?: string | undefined;
+  /** Replaces the log line with the link. */
+  readonly announce?: ((link: string) => void) | undefined;
+}
+
 /**
  * Creates a plugin that serves a web dashboard for the runtime's handlers, dead letters and workflows. It logs its
  * address at startup.
@@ -37,20 +49,19 @@ export function dashboard(options: DashboardOptions = {}): Dashboard {
 export class DashboardPlugin implements Dashboard {
   readonly name: string = 'dashboard';
   readonly options: DashboardOptions;
-  readonly #config: PulseworkConfig | undefined;
+  readonly #settings: CommandSettings;
   readonly #token: string | false;
   readonly #isTokenGenerated: boolean;
   #server: DashboardServer | undefined;
   #closeContext: (() => Promise<unknown>) | undefined;
 
-  /** @param config the application to show, if the runtime does not run it. */
-  constructor(options: DashboardOptions, config?: PulseworkConfig) {
+  constructor(options: DashboardOptions, settings: CommandSettings = {}) {
     const variable = systemEnvironment.variable(TOKEN_VARIABLE)?.trim();
     checkDashboardOptions(options, variable);
     this.options = options;
-    this.#config = config;
+    this.#settings = settings;
     this.#isTokenGenerated = (options.token ?? variable) === undefined;
-    this.#token = options.token ?? variable ?? randomToken();
+    this.#token = options.token ?? variable ?? settings.generatedToken ?? randomToken();
   }
 
   get url(): string | undefined {
@@ -60,11 +71,6 @@ export class DashboardPlugin implements Dashboard {
   get signInUrl(): string | undefined {
     const url = this.#browserUrl;
     return url === undefined || this.#token === false ? url : `${url}#token=${encodeURIComponent(this.#token)}`;
-  }
-
-  /** The link for logs. It includes a generated token, which nobody could learn otherwise. */
-  get announcedUrl(): string | undefined {
-    return this.#isTokenGenerated ? this.signInUrl : this.#browserUrl;
   }
 
   get #browserUrl(): string | undefined {
@@ -77,7 +83,7 @@ export class DashboardPlugin implements Dashboard {
       throw new PulseworkError('START_FAILED', 'import the dashboard and the runtime from the same copy of pulsework');
     if (this.#closeContext !== undefined)
       throw new PulseworkError('START_FAILED', 'this dashboard is used by another runtime; create one per runtime');
-    const { context, close } = openContext(internals, this.options, this.#config);
+    const { context, close } = openContext(internals, this.options, this.#settings.config);
     this.#closeContext = close;
     try {
       const routes = [sessionRoutes, overviewRoutes, deadLetterRoutes, workflowRoutes].flatMap((of) => of(context));
@@ -86,12 +92,15 @@ export class DashboardPlugin implements Dashboard {
         new Access(this.#token, this.options),
         context.logger,
       );
-      await this.#server.listen(this.options);
+      await this.#server.listen(this.options, this.#settings.preferredPort);
     } catch (error) {
       await this.onClose();
       throw error;
     }
-    context.logger.info('dashboard listening', { url: this.announcedUrl, readOnly: context.readOnly });
+    // A configured token stays out of the log. Nobody could learn a generated one otherwise.
+    const url = (this.#isTokenGenerated ? this.signInUrl : this.#browserUrl) ?? '';
+    if (this.#settings.announce) this.#settings.announce(url);
+    else context.logger.info('dashboard listening', { url, readOnly: context.readOnly });
     if (this.#token === false) context.logger.warn('the dashboard has no token; anyone who can connect can use it');
   }
 

@@ -20,7 +20,7 @@ export interface PresentedValue {
 export type RenderedValue = Pick<PresentedValue, 'text' | 'format' | 'redacted'>;
 
 const MAX_DEPTH = 64;
-const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\}|\[\]|[{}[\],:]/g;
+const JSON_TOKEN = /\\.|\{\}|\[\]|["{}[\],:]/g;
 
 /** For short strings such as keys. Redacts first, because a pattern may not match half of a secret. */
 export function presentText(text: string, redact?: Redact, maxLength = 1_024): string {
@@ -51,7 +51,7 @@ export function renderValue(value: unknown, redact: Redact | undefined): Rendere
   const original = plain(value, []);
   const rules = typeof redact === 'function' ? [redact] : (redact ?? []).map((pattern) => [pattern]);
   let shown = original;
-  for (const rule of rules) shown = redactField(undefined, shown, rule);
+  for (const rule of rules) shown = redactField(undefined, shown, rule).value;
   return { text: indent(stringifyLossless(shown)), format: 'json', redacted: shown !== original };
 }
 
@@ -102,39 +102,53 @@ function fieldsOf(value: object): [string, unknown][] | undefined {
   return Symbol.iterator in value ? undefined : Object.entries(value);
 }
 
-/**
- * A rule may match inside a string, as /Bearer \S+/ does, or match JSON text, as /"pin":\d+/ does. The second kind hides
- * the smallest field that contains the match. Returns `value` itself if nothing matches.
- */
-function redactField(name: string | undefined, value: unknown, rule: Redact): unknown {
-  if (value === undefined) return value;
-  const redacted = redactContents(value, rule);
-  if (redacted !== value) return redacted;
-  const json = stringifyLossless(value);
-  const texts = name === undefined ? [json] : [':', ': '].map((colon) => JSON.stringify(name) + colon + json);
-  return texts.some((text) => redactText(text, rule) !== text) ? '[redacted]' : value;
+interface Redacted {
+  /** The original value itself if nothing matched. */
+  readonly value: unknown;
+  /** Its JSON without the parts that matched, so that one match does not hide the enclosing objects too. */
+  readonly rest: string;
 }
 
-function redactContents(value: unknown, rule: Redact): unknown {
-  if (typeof value === 'string') return redactText(value, rule);
-  if (typeof value !== 'object' || value === null) return value;
-  if (value instanceof Bytes) return value.redact(rule);
-  if (Array.isArray(value)) {
-    const items = value.map((item) => redactField(undefined, item, rule));
-    return items.every((item, at) => item === value[at]) ? value : items;
+/**
+ * A rule may match inside a string, as /Bearer \S+/ does, or match JSON text, as /"pin":\d+/ does. The second kind hides
+ * the smallest field that contains the match.
+ */
+function redactField(name: string | undefined, original: unknown, rule: Redact): Redacted {
+  if (original === undefined) return { value: original, rest: '' };
+  const { value, rest } = redactContents(original, rule);
+  const label = name === undefined ? '' : `${JSON.stringify(name)}:`;
+  const texts = name === undefined ? [rest] : [rest, label + rest, `${label} ${rest}`];
+  const matches = texts.some((text) => redactText(text, rule) !== text);
+  return matches ? { value: '[redacted]', rest: '' } : { value, rest: label + rest };
+}
+
+function redactContents(original: unknown, rule: Redact): Redacted {
+  if (original instanceof Bytes) return { value: original.redact(rule), rest: '"…"' };
+  if (typeof original !== 'object' || original === null) {
+    const value = typeof original === 'string' ? redactText(original, rule) : original;
+    return { value, rest: stringifyLossless(value === original ? value : '…') };
   }
-  const before = Object.entries(value);
-  const after = before.map(([name, field]) => [redactText(name, rule), redactField(name, field, rule)] as const);
-  const isSame = after.every(([name, field], at) => name === before[at]?.[0] && field === before[at][1]);
-  return isSame ? value : Object.fromEntries(after);
+  const isArray = Array.isArray(original);
+  const fields = Object.entries(original).map(([name, field]) => {
+    const { value, rest } = redactField(isArray ? undefined : name, field, rule);
+    const shownName = isArray ? name : redactText(name, rule);
+    return { name: shownName, value, rest, isSame: shownName === name && value === field };
+  });
+  const inner = fields.flatMap(({ rest }) => rest || []).join(',');
+  const rest = isArray ? `[${inner}]` : `{${inner}}`;
+  if (fields.every(({ isSame }) => isSame)) return { value: original, rest };
+  if (isArray) return { value: fields.map(({ value }) => value), rest };
+  return { value: Object.fromEntries(fields.map(({ name, value }) => [name, value])), rest };
 }
 
 /** Works on the text, so that large integers keep their digits. */
 function indent(json: string): string {
   let depth = 0;
+  let inString = false;
   const newLine = (): string => `\n${'  '.repeat(depth)}`;
   return json.replace(JSON_TOKEN, (token) => {
-    if (token.length > 1) return token;
+    if (token === '"') inString = !inString;
+    if (inString || token === '"' || token.length > 1) return token;
     if (token === ':') return ': ';
     const closes = token === '}' || token === ']';
     if (token !== ',') depth += closes ? -1 : 1;

@@ -94,6 +94,7 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
     tailTopic: ['TailOptions'],
   },
   '../guides/client-options': { 'Consumer options': ['ConsumerOptions'], 'Producer options': ['ProducerOptions'] },
+  '../guides/dashboard': { Options: ['DashboardOptions', 'Dashboard'] },
   '../guides/nestjs': { NestJS: ['PulseworkModuleOptions'] },
   '../guides/schemas': {
     'Choose a codec': ['KeyValueOptions'],

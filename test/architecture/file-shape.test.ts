@@ -3,12 +3,12 @@ import { basename } from 'node:path';
 import { expect, it } from 'vitest';
 import { filesUnder, textOf } from './source-files.js';
 
-const code = filesUnder('src', 'decorators', 'test', 'bench', 'scripts', 'examples').filter((path) =>
-  /\.(ts|mjs)$/.test(path),
+const code = filesUnder('src', 'decorators', 'dashboard-ui', 'test', 'bench', 'scripts', 'examples').filter((path) =>
+  /\.(tsx?|mjs)$/.test(path),
 );
 
 it('file names are kebab-case', () => {
-  const odd = code.filter((path) => !/^[a-z0-9]+(-[a-z0-9]+)*(\.(test|config|d))?\.(ts|mjs)$/.test(basename(path)));
+  const odd = code.filter((path) => !/^[a-z0-9]+(-[a-z0-9]+)*(\.(test|config|d))?\.(tsx?|mjs)$/.test(basename(path)));
 
   expect(odd).toEqual([]);
 });

@@ -7,7 +7,15 @@ import { fileURLToPath } from 'node:url';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const PROJECTS = ['commonjs', 'esm'] as const;
-const BUILD_INPUTS = ['src', 'decorators', 'scripts', 'package.json', 'tsconfig.json', 'tsconfig.build.json'];
+const BUILD_INPUTS = [
+  'src',
+  'decorators',
+  'dashboard-ui',
+  'scripts',
+  'package.json',
+  'tsconfig.json',
+  'tsconfig.build.json',
+];
 export const TIMEOUT_MS = 900_000;
 
 export interface Setup {
@@ -62,7 +70,7 @@ export class ConsumerLab {
     }
   }
 
-  run({ project, args }: Setup, node: string = process.execPath): Promise<string> {
+  run({ project, args }: Pick<Setup, 'project' | 'args'>, node: string = process.execPath): Promise<string> {
     return run(join(this.#folder, project), node, ...args);
   }
 

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, vi } from 'vitest';
 import { SOURCE_FILES } from '../../src/cli/project-template.js';
 import { TIMEOUT_MS, env, pack, run } from '../consumer/consumer-lab.js';
+import { callApi } from '../support/dashboard-api.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 
 const LONG = { timeout: TIMEOUT_MS };
@@ -28,11 +29,12 @@ function start(...args: string[]) {
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (output += String(chunk)));
   const stop = async (signal: NodeJS.Signals): Promise<unknown> => (child.kill(signal), (await closed)[0]);
   onTestFinished(() => stop('SIGKILL').then(() => undefined), TIMEOUT_MS);
-  const prints = async (text: RegExp): Promise<void> => {
+  const prints = async (text: RegExp): Promise<string> => {
     await vi.waitFor(() => {
       if (child.exitCode === null) expect(output).toMatch(text);
     }, 180_000);
     expect(output).toMatch(text);
+    return text.exec(output)![0];
   };
   return { stop, prints };
 }
@@ -65,6 +67,9 @@ test('dev: a dead letter survives a restart and succeeds after the fix', LONG, a
   expect(await pulsework('publish', 'orders', 'orders.ndjson')).toContain('Published 2 messages');
   await first.prints(/charged A-1/);
   await first.prints(/ERROR .*unsupported currency EUR/);
+  const signInUrl = await first.prints(/(?<=Dashboard at )\S+(?=\n)/);
+  expect(await (await fetch(signInUrl)).text()).toContain('<title>Pulsework</title>');
+  expect(await callApi({ signInUrl }, 'session')).toMatchObject({ status: 200, body: { standalone: false } });
   await first.stop('SIGKILL');
 
   saveHandler('export const = ;');

@@ -20,12 +20,14 @@ interface DevOptions {
   readonly port: number;
   readonly memory?: boolean;
   readonly healthPort?: number;
+  readonly dashboard: boolean;
+  readonly dashboardPort?: number;
 }
 
 export function addDevCommand(program: Command, cli: Cli): void {
   cli
     .command(program, 'dev', {
-      description: 'Start a local broker and a worker that restarts on change. For development only.',
+      description: 'Start a local broker, the dashboard and a worker that restarts on change. For development only.',
       examples: ['pulsework dev', 'pulsework dev src/billing.ts --port 6651 --memory'],
       connects: false,
       json: false,
@@ -35,6 +37,8 @@ export function addDevCommand(program: Command, cli: Cli): void {
     .option('--memory', `keep messages in memory instead of ${DEV_FOLDER}/`)
     .addOption(new Option('--url <url>', 'use this broker instead of starting one').conflicts(['port', 'memory']))
     .option('--health-port <port>', 'serve /livez and /readyz on this port', portNumber)
+    .option('--dashboard-port <port>', "the dashboard's port (default: the previous one, or 8090)", portNumber)
+    .option('--no-dashboard', 'do not add the dashboard to the worker')
     .action(async (modules: string[], options: DevOptions) => {
       const stopped = once(cli.signal, 'abort');
       const url = options.url ?? (await startBroker(cli, options));
@@ -75,8 +79,9 @@ async function startBroker(cli: Cli, { port, memory = false }: DevOptions): Prom
   }
 }
 
-function runArguments({ config, namespace, healthPort }: DevOptions): string[] {
+function runArguments({ config, namespace, healthPort, dashboard, dashboardPort }: DevOptions): string[] {
   return [
+    ...(dashboard ? [`--dev-dashboard${dashboardPort === undefined ? '' : `=${dashboardPort}`}`] : []),
     ...(config === undefined ? [] : ['--config', config]),
     ...(namespace === undefined ? [] : ['--namespace', namespace]),
     ...(healthPort === undefined ? ['--no-health'] : ['--health-port', String(healthPort)]),

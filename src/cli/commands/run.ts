@@ -1,4 +1,5 @@
 // `pulsework run`: a production worker.
+import { Option } from 'commander';
 import type { Command } from 'commander';
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import type { PulseworkConfig } from '../../operations/config.js';
@@ -8,6 +9,7 @@ import { healthEndpoint } from '../../plugins/health-endpoint.js';
 import type { Plugin } from '../../ports/plugin.js';
 import { portNumber } from '../arguments.js';
 import type { Cli } from '../cli.js';
+import { withDevDashboard } from '../dev-dashboard.js';
 import { CliError, EXIT } from '../exit-codes.js';
 import { jsonLogger, readableLogger } from '../logs.js';
 
@@ -16,6 +18,8 @@ interface RunOptions {
   readonly healthPort?: number;
   readonly healthHost?: string;
   readonly pretty?: boolean;
+  /** Passed by `pulsework dev`: a port, or true for the default. */
+  readonly devDashboard?: number | true;
 }
 
 const DEFAULT_HEALTH_PORT = 8081;
@@ -35,14 +39,17 @@ export function addRunCommand(program: Command, cli: Cli): void {
     .option('--health-host <address>', 'the address of the health endpoint (default: 127.0.0.1)')
     .option('--no-health', 'serve no health endpoint')
     .option('--pretty', 'log readable lines instead of JSON, including successes')
+    .addOption(new Option('--dev-dashboard [port]').argParser(portNumber).hideHelp())
     .action((modules: string[], options: RunOptions) => run(cli, modules, options));
 }
 
 async function run(cli: Cli, modules: readonly string[], options: RunOptions): Promise<void> {
   const config = await cli.application(modules);
-  const { handlers = [], plugins: own = [] } = config;
+  const { handlers = [], plugins: configured = [] } = config;
   if (handlers.length === 0 && config.workflows === undefined && config.outbox === undefined)
     throw new CliError('the config has nothing to run; add "handlers", "workflows" or "outbox"', EXIT.usage);
+  const { devDashboard } = options;
+  const own = devDashboard === undefined ? configured : await withDevDashboard(cli, configured, devDashboard);
   const added = [drainOnSignals({}, cli.host.signals), ...healthPlugins(config, options)];
   const plugins = [...own, ...added.filter(({ name }) => !own.some((plugin) => plugin.name === name))];
   const logger = options.pretty === true ? readableLogger(cli, 'debug') : (config.logger ?? jsonLogger(cli));

@@ -67,9 +67,9 @@ export class DashboardServer {
     return `http://${address.includes(':') ? `[${address}]` : address}:${bound.port}/`;
   }
 
-  async listen({ host = DEFAULT_HOST, port }: DashboardOptions): Promise<void> {
+  async listen({ host = DEFAULT_HOST, port }: DashboardOptions, preferredPort: number = DEFAULT_PORT): Promise<void> {
     try {
-      await once(this.#server.listen({ host, port: port ?? DEFAULT_PORT }), 'listening');
+      await once(this.#server.listen({ host, port: port ?? preferredPort }), 'listening');
       this.#server.on('error', (error) => this.#logger.warn('dashboard server error', { error }));
     } catch (error) {
       // Several workers on one machine must start with default options.

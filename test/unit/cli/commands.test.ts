@@ -24,7 +24,7 @@ function emptyFolder(): string {
   return folder;
 }
 
-it.each(['init', 'dev', 'run', 'publish', 'tail', 'explain', 'doctor'])(
+it.each(['init', 'dev', 'run', 'dashboard', 'publish', 'tail', 'explain', 'doctor'])(
   '%s has help and documented options',
   async (name) => {
     const { code, stdout } = await runCli([name, '--help']);

@@ -1,0 +1,88 @@
+// `pulsework dashboard`: the web dashboard for a cluster, without a worker.
+import { once } from 'node:events';
+import type { Command } from 'commander';
+import { ConfigurationError, toError } from '../../core/base/errors.js';
+import { seconds } from '../../core/base/options.js';
+import type { DashboardOptions } from '../../dashboard/dashboard-options.js';
+import { planApplication } from '../../operations/application-plan.js';
+import type { PulseworkConfig } from '../../operations/config.js';
+import { Runtime } from '../../runtime/runtime.js';
+import { limitHeapGrowth } from '../../system/heap-growth.js';
+import { systemClock } from '../../system/system-clock.js';
+import { WorkflowClient } from '../../workflow/workflow-client.js';
+import { portNumber } from '../arguments.js';
+import type { Cli } from '../cli.js';
+import { jsonLogger, readableLogger } from '../logs.js';
+
+interface Flags extends Omit<DashboardOptions, 'token'> {
+  readonly token: boolean;
+}
+
+export function addDashboardCommand(program: Command, cli: Cli): void {
+  cli
+    .command(program, 'dashboard', {
+      description: 'Serve the web dashboard for a cluster, without starting a worker.',
+      examples: [
+        'PULSAR_URL=pulsar://broker:6650 pulsework dashboard --read-only',
+        'pulsework dashboard --host 0.0.0.0 --public-url https://ops.example.com/pulsework/',
+      ],
+      json: false,
+    })
+    .argument('[modules...]', 'files whose exported handlers replace those of the config')
+    .option('--port <port>', 'the port, or 0 for any free port (default: 8090)', portNumber)
+    .option('--host <address>', 'the address to listen on (default: 127.0.0.1)')
+    .option('--read-only', 'reject every change')
+    .option('--public-url <url>', 'the address in the browser, if it has a host name or a proxy is in between')
+    .option('--trace-url <url>', 'a link to a trace, containing {traceId}')
+    .option('--no-token', 'require no token; only for use behind a proxy that authenticates users')
+    .action((modules: string[], flags: Flags) => serve(cli, modules, flags));
+}
+
+async function serve(cli: Cli, modules: readonly string[], flags: Flags): Promise<void> {
+  limitHeapGrowth();
+  // Loaded here, so that `pulsework run` does not load the dashboard.
+  const { DashboardPlugin } = await import('../../dashboard/dashboard-plugin.js');
+  const { TOKEN_VARIABLE } = await import('../../dashboard/dashboard-options.js');
+  const application = await cli.application(modules);
+  // Reports an invalid config as a usage error, before anything starts.
+  planApplication(application);
+  const logger = application.logger ?? (cli.host.stdout.isTTY ? readableLogger(cli, 'info') : jsonLogger(cli));
+  const config = { ...application, logger };
+  const inWorkers = config.plugins?.find((plugin) => plugin instanceof DashboardPlugin);
+  const { port, host, readOnly, publicUrl, traceUrl = inWorkers?.options.traceUrl } = flags;
+  const token = flags.token && (cli.host.env[TOKEN_VARIABLE]?.trim() || undefined);
+  const announce = (link: string): void => cli.out.line(`Dashboard at ${link}`);
+  const plugins = [new DashboardPlugin({ port, host, readOnly, publicUrl, traceUrl, token }, { config, announce })];
+  const stopped = once(cli.signal, 'abort');
+  const { namespace, topics } = config;
+  const transport = await cli.transport();
+  const runtime = await Runtime.start({ transport, handlers: [], plugins, logger, namespace, topics });
+  cli.defer(() => runtime.drain());
+  await Promise.race([connectWorkflows(cli, runtime, config), stopped]);
+  await stopped;
+}
+
+/** Retries until the store opens. The other views work meanwhile. */
+async function connectWorkflows(cli: Cli, runtime: Runtime, { workflows, logger }: PulseworkConfig): Promise<void> {
+  if (workflows === undefined) return;
+  const { store, definitions: contracts } = workflows;
+  if (store.name === 'memory') {
+    logger?.warn('the workflow store is in memory; add the dashboard() plugin to the worker to see its workflows');
+    return;
+  }
+  let cancelWait = (): void => undefined;
+  cli.defer(() => cancelWait());
+  for (let delayMs = seconds(1); ; delayMs = Math.min(2 * delayMs, seconds(30))) {
+    try {
+      await WorkflowClient.connect({ runtime, store, contracts });
+      return;
+    } catch (error) {
+      if (error instanceof ConfigurationError || cli.signal.aborted) throw error;
+      logger?.warn('cannot open the workflow store; retrying', { error: toError(error).message });
+      await new Promise<void>((resolve) => {
+        const timer = systemClock.setTimer(delayMs, resolve);
+        cancelWait = () => timer.cancel();
+      });
+    }
+  }
+}

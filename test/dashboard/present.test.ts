@@ -1,0 +1,88 @@
+// How values, numbers and times become text.
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { formatAge, formatBytes, formatDuration } from '../../dashboard-ui/frame/format.js';
+import { presentText, renderValue } from '../../src/dashboard/present.js';
+
+it('prints plain JSON as JSON.stringify does', () => {
+  fc.assert(
+    fc.property(fc.array(fc.jsonValue({ maxDepth: 4 })), (value) => {
+      expect(renderValue(value, [/never matches/])).toEqual({
+        text: JSON.stringify(value, null, 2),
+        format: 'json',
+        redacted: false,
+      });
+    }),
+    { seed: 1 },
+  );
+});
+
+const circular: unknown[] = [];
+circular.push(circular);
+
+it.each([
+  ['a bigint', { id: 2n ** 64n }, '{"id":18446744073709551616}'],
+  ['a Date', new Date(0), '"1970-01-01T00:00:00.000Z"'],
+  ['a Map with string keys', new Map([['a', new Set([1])]]), '{"a":[1]}'],
+  ['another Map', new Map([[1, NaN]]), '[[1,"NaN"]]'],
+  ['nested bytes', [Buffer.from([0, 255])], '[{"base64":"AP8="}]'],
+  ['binary bytes', Uint8Array.of(0, 255), 'AP8='],
+  ['readable bytes', Buffer.from('héllo'), 'héllo'],
+  ['a cycle', circular, '["[circular]"]'],
+  ['undefined', undefined, 'undefined'],
+])('renders %s', (_, value, text) => {
+  expect(renderValue(value, undefined).text.replace(/\s/g, '')).toBe(text);
+});
+
+it.each([
+  [/Bearer \S+/, { note: 'sent Bearer abc', id: 1 }, { note: 'sent [redacted]', id: 1 }],
+  [/^a\nb$/, ['a\nb', 'c'], ['[redacted]', 'c']],
+  [/\d{16}/, { card: 4111111111111111, id: 1 }, { card: '[redacted]', id: 1 }],
+  [/^\d{16}$/, { card: 4111111111111111, id: 1 }, { card: '[redacted]', id: 1 }],
+  [/"pin":\d+/, { user: { pin: 1234, id: 1 } }, { user: { pin: '[redacted]', id: 1 } }],
+  [/"card": \{.*?\}/, { card: { cvc: 1 }, id: 1 }, { card: '[redacted]', id: 1 }],
+  [/Bearer \w+|"card":\{.*?\}/, { card: { cvc: 1, by: 'Bearer a' }, id: 1 }, { card: '[redacted]', id: 1 }],
+  [/\w+@\w+/, { 'ann@example': 1 }, { '[redacted]': '[redacted]' }],
+  [/secret/, [Buffer.from('\0secret')], [{ base64: btoa('\0[redacted]') }]],
+])('redacts %s and keeps the JSON valid', (pattern, value, expected) => {
+  for (const redact of [[pattern], (text: string) => text.replace(new RegExp(pattern, 'g'), '[redacted]')]) {
+    const { text, redacted } = renderValue(value, redact);
+
+    expect(JSON.parse(text)).toEqual(expected);
+    expect(redacted).toBe(true);
+  }
+});
+
+it('keeps the other fields if a rule matches its own replacement', () => {
+  const redact = (text: string): string => text.replace(/token=\S+/, 'token=***');
+
+  expect(JSON.parse(renderValue({ call: { url: '/?token=abc', id: 1 } }, redact).text)).toEqual({
+    call: { url: '/?token=***', id: 1 },
+  });
+});
+
+it('hides everything if the redact function throws', () => {
+  expect(renderValue({ secret: 4111 }, () => JSON.parse('') as string).text).not.toMatch(/secret|4111/);
+});
+
+it('renders a 5 MB string of escaped characters', () => {
+  const value = ['"'.repeat(2_500_000)];
+
+  expect(renderValue(value, undefined).text).toHaveLength(JSON.stringify(value, null, 2).length);
+});
+
+it('does not cut a character in half', () => {
+  expect(presentText('a😀b', undefined, 2)).toBe('a…');
+});
+
+it('formats durations, ages and sizes at the boundaries of their units', () => {
+  expect([0.25, 999.7, 59_900, 90_000, 86_400_000].map(formatDuration)).toEqual([
+    '0.25 ms',
+    '1 s',
+    '1 min',
+    '1 min 30 s',
+    '1 d',
+  ]);
+  expect([0, 90_000, -7_200_000].map(formatAge)).toEqual(['now', '1 min ago', 'in 2 h']);
+  expect([0, 1_023, 1_536].map(formatBytes)).toEqual(['0 B', '1,023 B', '1.5 KiB']);
+});

@@ -1,0 +1,202 @@
+// The checks that every request passes, and the plugin's lifecycle.
+import { once } from 'node:events';
+import { request } from 'node:http';
+import type { IncomingMessage } from 'node:http';
+import { connect } from 'node:net';
+import { build } from 'esbuild';
+import { dashboard } from 'pulsework/dashboard';
+import type { DashboardOptions } from 'pulsework/dashboard';
+import { expect, it } from 'vitest';
+import { Access } from '../../src/dashboard/http/access.js';
+import { Api } from '../../src/dashboard/http/api.js';
+import { DashboardServer } from '../../src/dashboard/http/dashboard-server.js';
+import type { PresentedValue } from '../../src/dashboard/present.js';
+import { change, read } from '../../src/dashboard/route.js';
+import { ROOT, filesUnder } from '../architecture/source-files.js';
+import { closedAfterTest } from '../support/closed-after-test.js';
+import { callApi } from '../support/dashboard-api.js';
+import { TOKEN, recordedLog, startWorker } from './server-kit.js';
+
+const LONG = `${'x'.repeat(16_380)} secret-12345 end`;
+const publicUrl = 'https://ops.example.test/pulsework';
+
+async function startServer(options: DashboardOptions = {}) {
+  const { logger, lines } = recordedLog();
+  const removed: string[] = [];
+  const routes = [
+    read('item', ({ present, text }) => present('payload', LONG + text('id'), [/secret-\d+/])),
+    change('remove', 'remove an item', ({ text, log }) => {
+      log({ id: text('id') });
+      removed.push(text('id'));
+    }),
+  ];
+  const api = new Api(routes, { logger, readOnly: options.readOnly ?? false });
+  const server = closedAfterTest(new DashboardServer(api, new Access(TOKEN, options), logger));
+  await server.listen({ port: 0 });
+  /** Unlike fetch, this can set the Host header. It always connects to the test's server. */
+  const status = async (path: string, added: Record<string, string> = {}, body?: string) => {
+    const headers = { 'x-pulsework-token': TOKEN, 'content-type': 'application/json', ...added };
+    const sent = request(server.url!, { path, headers, method: body === undefined ? 'GET' : 'POST' }).end(body);
+    return ((await once(sent, 'response'))[0] as IncomingMessage).resume().statusCode;
+  };
+  return { status, removed, lines, signInUrl: `${server.url!}#token=${encodeURIComponent(TOKEN)}` };
+}
+
+it.each<[Record<string, string>, DashboardOptions, number]>([
+  [{}, {}, 200],
+  [{ 'x-pulsework-token': '' }, {}, 401],
+  [{ 'x-pulsework-token': `${TOKEN}x` }, {}, 401],
+  [{ host: 'localhost:9999', origin: 'http://localhost:9999' }, {}, 200],
+  [{ host: '[::1]:9999' }, {}, 200],
+  [{ host: 'ops.example.test' }, {}, 403],
+  [{ host: 'localhost.example.test' }, {}, 403],
+  [{ host: '127.0.0.1.example.test' }, { publicUrl }, 403],
+  [{ host: 'ops.example.test', origin: 'https://ops.example.test' }, { publicUrl }, 200],
+  [{ origin: 'https://ops.example.test' }, { publicUrl }, 200],
+  [{ origin: 'https://other.example.test' }, { publicUrl }, 403],
+  [{ host: 'localhost:9999', origin: 'http://localhost:3000' }, {}, 403],
+  [{ origin: 'null' }, {}, 403],
+  [{ 'sec-fetch-site': 'cross-site' }, {}, 403],
+])('answers headers %j under options %j with %d', async (headers, options, expected) => {
+  const { status, removed } = await startServer(options);
+
+  expect(await status('/api/item?id=1&download=payload', headers)).toBe(expected);
+  expect(await status('/api/remove', headers, '{"id":"1"}')).toBe(expected);
+  expect(removed).toEqual(expected === 200 ? ['1'] : []);
+});
+
+it('serves its files with or without the path prefix, and no other files', async () => {
+  const { status } = await startServer({ publicUrl });
+
+  for (const path of ['/', '/pulsework/', '/pulsework/app.js', '/pulsework/api/item?id=1'])
+    expect(await status(path), path).toBe(200);
+  for (const path of ['/../package.json', '/constructor', '//', '/%']) expect(await status(path), path).toBe(404);
+  expect(await status('/pulsework')).toBe(307);
+});
+
+it('changes nothing for a GET or an invalid body', async () => {
+  const { status, removed, lines } = await startServer();
+
+  expect(await status('/api/remove?id=1')).toBe(404);
+  expect(await status('/api/remove', { 'content-type': 'text/plain' }, '{"id":"1"}')).toBe(415);
+  for (const body of ['', 'private', 'null', '[]', '{}', '{"id":1}'])
+    expect(await status('/api/remove', {}, body)).toBe(400);
+  expect(await status('/api/remove', {}, JSON.stringify({ id: 'x'.repeat(2 ** 20) }))).toBe(413);
+  expect(removed).toEqual([]);
+  expect(JSON.stringify(lines)).not.toContain('private');
+});
+
+it('logs a change without the token or the body', async () => {
+  const server = await startServer();
+
+  await callApi(server, 'remove', { id: '7', payload: 'private' });
+
+  expect(server.lines).toEqual([
+    {
+      timestamp: expect.any(String),
+      level: 'info',
+      message: 'dashboard change',
+      action: 'remove an item',
+      id: '7',
+      client: '127.0.0.1',
+    },
+  ]);
+});
+
+it('rejects and logs a change in read-only mode', async () => {
+  const server = await startServer({ readOnly: true });
+
+  expect(await callApi(server, 'remove', { id: '7' })).toEqual({
+    status: 403,
+    body: { error: 'the dashboard is read-only' },
+  });
+  expect(server.removed).toEqual([]);
+  expect(server.lines).toMatchObject([{ message: 'dashboard change failed', action: 'remove an item' }]);
+  expect(await server.status('/api/item?id=1')).toBe(200);
+});
+
+it('redacts a value before truncating it, and redacts its download', async () => {
+  const server = await startServer();
+
+  const { body } = await callApi<PresentedValue>(server, 'item?id=%26');
+
+  expect(body).toMatchObject({ text: `${'x'.repeat(16_380)} [re`, truncated: true, redacted: true });
+  expect((await callApi(server, body.download)).body).toBe(`${'x'.repeat(16_380)} [redacted] end&`);
+});
+
+it('starts several workers on loopback with default options, each with its own token', async () => {
+  const first = await startWorker({ port: undefined });
+  const second = await startWorker({ port: undefined });
+  const { url, signInUrl } = second.plugin;
+
+  expect(url).toMatch(/^http:\/\/127\.0\.0\.1:\d+\/$/);
+  expect(url).not.toBe(first.plugin.url);
+  expect(second.lines).toContainEqual(expect.objectContaining({ message: 'dashboard listening', url: signInUrl }));
+  expect((await callApi(second.plugin, 'session')).status).toBe(200);
+  expect((await fetch(`${url!}api/session`)).status).toBe(401);
+  expect((await callApi({ signInUrl: signInUrl!.replace(url!, first.plugin.url!) }, 'session')).status).toBe(401);
+});
+
+it('keeps a configured token out of the log, and sets a strict content security policy', async () => {
+  const { plugin, lines } = await startWorker({ token: 'configured-secret-token' });
+
+  const { headers } = await fetch(plugin.url!);
+
+  expect(JSON.stringify(lines)).not.toContain('configured-secret');
+  expect(headers.get('content-security-policy')).toMatch(
+    /^default-src 'none'; script-src 'self';.*frame-ancestors 'none'/,
+  );
+  expect(headers.get('content-security-policy')).not.toContain('unsafe');
+  expect(headers.get('referrer-policy')).toBe('no-referrer');
+});
+
+it('fails to start if a chosen port is in use', async () => {
+  const port = Number(new URL((await startWorker()).plugin.url!).port);
+
+  await expect(startWorker({ port })).rejects.toThrow('the port is in use');
+});
+
+it('reports all invalid options together', () => {
+  const options = { port: -1, token: '', publicUrl: 'ops', traceUrl: 'javascript:{traceId}', readonly: true };
+
+  expect(() => dashboard(options)).toThrow(/readonly.*"port".*"token".*"publicUrl".*"traceUrl"/s);
+});
+
+it('drains without waiting for an unfinished request', async () => {
+  const { plugin, runtime } = await startWorker();
+  const socket = connect(Number(new URL(plugin.url!).port), '127.0.0.1').on('error', () => undefined);
+  const closed = new Promise((resolve) => socket.on('close', resolve));
+  socket.write('POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n\r\n');
+  await once(socket, 'data');
+
+  expect(await runtime.drain()).toEqual({ complete: true, stillRunning: [] });
+  await closed;
+  expect(plugin.url).toBeUndefined();
+});
+
+it('is not loaded by any other entry point or by the command', async () => {
+  const entryPoints = filesUnder('src', 'decorators').filter((path) => /^\w+\/(cli\/bin|[\w-]+)\.ts$/.test(path));
+  const { metafile } = await build({
+    absWorkingDir: ROOT,
+    entryPoints,
+    bundle: true,
+    splitting: true,
+    format: 'esm',
+    platform: 'node',
+    packages: 'external',
+    outdir: 'unused',
+    write: false,
+    metafile: true,
+    logLevel: 'silent',
+  });
+  const loadsDashboard = (entry: string): boolean => {
+    const loaded = new Set([entry]);
+    for (const file of loaded)
+      for (const { path, kind } of metafile.inputs[file]?.imports ?? [])
+        if (kind !== 'dynamic-import') loaded.add(path);
+    return [...loaded].some((path) => path.startsWith('src/dashboard/'));
+  };
+
+  expect(entryPoints).toContain('src/cli/bin.ts');
+  expect(entryPoints.filter(loadsDashboard)).toEqual(['src/dashboard.ts']);
+});
