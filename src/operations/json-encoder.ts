@@ -15,7 +15,7 @@ export interface JsonEncoder {
 
 /** The application's codec takes precedence over the topic's registered schema. */
 export async function jsonEncoder(
-  declared: Topic<never> | undefined,
+  declared: Partial<Pick<Topic<never>, 'codec' | 'tombstones'>> | undefined,
   registered: SchemaInfo | undefined,
 ): Promise<JsonEncoder> {
   const codec = await codecOf(declared?.codec ?? jsonCodec, registered);

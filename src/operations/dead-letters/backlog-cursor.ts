@@ -8,13 +8,14 @@ import { comparePositions } from '../../core/message/entry-order.js';
 import { formatMessageId, parseMessageId, sameEntry } from '../../core/message/message-id.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
-import type { BrowsingSubscription, BrowsingTransport } from '../../ports/backlog-browsing.js';
+import type { BacklogExtent, BrowsingSubscription, BrowsingTransport } from '../../ports/backlog-browsing.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Queue } from './queues.js';
 import type { DeadLetterSnapshot } from './types.js';
 import { retrying } from './waiting.js';
 
-const BUSY_LIMIT_MS = seconds(10);
+/** Outlasts the scans of several dashboards. */
+const BUSY_LIMIT_MS = seconds(60);
 const TICK_MS = seconds(1);
 /** The backlog count can include entries that never arrive, for example because they expire during the scan. */
 const MAX_QUIET_TICKS = 15;
@@ -26,10 +27,14 @@ export interface CursorServices {
   readonly clock: Clock;
   readonly signal: AbortSignal;
   readonly consumerName: string;
+  /** How long to wait for another operation to release the queue. @default 60 s */
+  readonly busyLimitMs?: number;
 }
 
 /** The messages of one entry: a single message, or a producer batch. */
 export type Entry = [ReceivedMessage, ...ReceivedMessage[]];
+
+export type Extents = ReadonlyMap<string, BacklogExtent>;
 
 interface Remainder {
   readonly last: MessageId;
@@ -43,6 +48,8 @@ export class BacklogCursor {
   readonly snapshot: Record<string, string> = {};
   /** The size of the backlog at the start, in entries. */
   total = 0;
+  /** The state of each partition at the start. */
+  extents: Extents = new Map();
   readonly #services: CursorServices;
   /** The partitions that are not finished. */
   readonly #remainders: Map<string, Remainder> = new Map();
@@ -60,7 +67,7 @@ export class BacklogCursor {
   }
 
   static async open(queue: Queue, services: CursorServices, snapshot?: DeadLetterSnapshot): Promise<BacklogCursor> {
-    const cursor = new BacklogCursor(queue, await subscribe(queue, services), services);
+    const cursor = new BacklogCursor(queue, await subscribe(queue, services, MIN_PREFETCH), services);
     try {
       await cursor.#findEnd(snapshot);
       return cursor;
@@ -87,8 +94,8 @@ export class BacklogCursor {
   }
 
   async #findEnd(snapshot: DeadLetterSnapshot | undefined): Promise<void> {
-    const extents = await retrying(() => this.subscription.backlogExtents(), this.#services);
-    for (const [topic, { last, entries }] of extents) {
+    this.extents = await retrying(() => this.subscription.backlogExtents(), this.#services);
+    for (const [topic, { last, entries }] of this.extents) {
       const end = snapshot === undefined ? last && formatMessageId(last) : snapshot[topic];
       if (end === undefined || entries === 0) continue;
       this.snapshot[topic] = end;
@@ -116,16 +123,9 @@ export class BacklogCursor {
     if (remainder.position !== undefined && comparePositions(id, remainder.position) <= 0) return false;
     remainder.position = id;
     const order = comparePositions(id, remainder.last);
-    remainder.entries -= this.#entriesOf(message);
+    remainder.entries -= entriesOf(message, this.#services.transport);
     if (remainder.entries === 0 || order >= 0) this.#remainders.delete(id.topic);
     return order <= 0;
-  }
-
-  /** A lower bound, because counting too many would end the scan early. Only other clients compress dead letters. */
-  #entriesOf({ id, payload, properties }: ReceivedMessage): number {
-    if (id.firstChunk === undefined || sameEntry(id.firstChunk, id)) return 1;
-    const bytes = properties['pulsework-cause'] === undefined ? 0 : (payload?.length ?? 0);
-    return Math.max(2, Math.ceil(bytes / this.#services.transport.maxMessageBytes));
   }
 
   /** A broker with batch index acknowledgement may omit the last messages of a batch. */
@@ -154,20 +154,33 @@ export class BacklogCursor {
   }
 }
 
-async function subscribe({ topic, subscription }: Queue, services: CursorServices): Promise<BrowsingSubscription> {
+/** A lower bound, because counting too many would end a scan early. Only other clients compress dead letters. */
+export function entriesOf({ id, payload, properties }: ReceivedMessage, transport: BrowsingTransport): number {
+  if (id.firstChunk === undefined || sameEntry(id.firstChunk, id)) return 1;
+  const bytes = properties['pulsework-cause'] === undefined ? 0 : (payload?.length ?? 0);
+  return Math.max(2, Math.ceil(bytes / transport.maxMessageBytes));
+}
+
+/** Holds the queue for a few round trips, and receives no letter. */
+export async function measureBacklog(queue: Queue, services: CursorServices): Promise<Extents> {
+  const subscription = await subscribe(queue, services, 0);
+  return subscription.backlogExtents().finally(() => subscription.close());
+}
+
+async function subscribe({ topic, subscription }: Queue, services: CursorServices, prefetch: number): Promise<BrowsingSubscription> {
   const open = (): Promise<BrowsingSubscription> =>
     services.transport.subscribe({
       topics: [topic],
       subscription,
       type: 'exclusive',
       initialPosition: 'earliest',
-      prefetch: MIN_PREFETCH,
-      adaptivePrefetch: true,
+      prefetch,
+      adaptivePrefetch: prefetch > 0,
       deliverUnreadable: true,
       consumerName: services.consumerName,
     });
   try {
-    return await retrying(open, services, BUSY_LIMIT_MS);
+    return await retrying(open, services, services.busyLimitMs ?? BUSY_LIMIT_MS);
   } catch (cause) {
     if (!(cause instanceof PulseworkError && cause.code === 'CONSUMER_BUSY')) throw cause;
     const message = `subscription "${subscription}" on ${topic} is in use; wait for the other dead letter operation to finish, or stop the consumer that is connected`;

@@ -31,7 +31,7 @@ const NOT_A_LETTER = 'the message is not a dead letter; set "topic" to a dead le
 
 /**
  * The dead letters of an application. Each call streams the letters that exist when it begins, in bounded memory. Only one
- * call at a time can use a dead letter topic. Another waits for 10 s and then fails with CONSUMER_BUSY.
+ * call at a time can use a dead letter topic. Another waits for 60 s and then fails with CONSUMER_BUSY.
  * @example
  * const letters = new DeadLetters({ transport, handlers: [chargeOrder] });
  * await letters.redrive({ cause: 'redeliveries-exhausted', ratePerSecond: 50 });

@@ -8,7 +8,8 @@ export class Grouping {
   readonly #groups: Map<string, { -readonly [K in keyof DeadLetterGroup]: DeadLetterGroup[K] }> = new Map();
   #ungrouped = 0;
 
-  add(letter: StoredLetter): void {
+  /** Returns the letter's group, which later calls update, or undefined if there are too many groups. */
+  add(letter: StoredLetter): DeadLetterGroup | undefined {
     const { handler, cause, fingerprint, failedAtMs } = letter;
     const { topic } = letter.queue;
     const key = `${topic}\n${handler}\n${cause}\n${fingerprint}`;
@@ -22,6 +23,7 @@ export class Grouping {
       const times = { firstFailedAtMs: failedAtMs, lastFailedAtMs: failedAtMs };
       this.#groups.set(key, { topic, handler, cause, fingerprint, count: 1, ...times, reason, exampleId });
     } else this.#ungrouped += 1;
+    return group ?? this.#groups.get(key);
   }
 
   result(): DeadLetterGroups {

@@ -21,7 +21,8 @@ export function checkQuery(call: 'list' | 'groups' | 'purge' | 'redrive', query:
   const check = new OptionChecker(call);
   check.options(query, NAMES[call]);
   check.throwIfAny();
-  for (const name of ['topic', 'subscription', 'handler', 'cause'] as const) check.nonEmptyString(name, query[name]);
+  for (const name of ['topic', 'subscription', 'cause'] as const) check.nonEmptyString(name, query[name]);
+  check.nonEmptyString('handler', query.handler ?? undefined);
   for (const name of ['since', 'until'] as const) {
     const time: unknown = query[name];
     if (time !== undefined && !(time instanceof Date && time.getTime() >= 0))
@@ -53,7 +54,7 @@ export function matcher(query: DeadLetterQuery): (letter: StoredLetter) => boole
   const { since, until } = query;
   const fields = EXACT.filter((field) => query[field] !== undefined);
   return (letter) =>
-    fields.every((field) => letter[field] === query[field]) &&
+    fields.every((field) => (letter[field] ?? null) === query[field]) &&
     (since === undefined || letter.failedAtMs >= since.getTime()) &&
     (until === undefined || letter.failedAtMs < until.getTime());
 }

@@ -57,7 +57,7 @@ export async function findQueues(
     if (writers.has(topic)) return [];
     throw new PulseworkError('TOPIC_NOT_FOUND', `topic ${topic} does not exist; check its name and namespace`);
   }
-  const wanted = wantedPlans(start.plans, query.handler);
+  const wanted = wantedPlans(start.plans, query.handler ?? undefined);
   const queues: Queue[] = [];
   for (const [topic, plans] of [...writers].sort(([a], [b]) => (a < b ? -1 : 1)))
     if (plans.some((plan) => wanted.includes(plan)) && (await directory.has(topic)))

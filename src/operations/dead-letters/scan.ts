@@ -1,6 +1,6 @@
 // One pass over the queues of a query: selection, progress and cancellation.
 import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
-import type { Clock } from '../../ports/clock.js';
+import type { Clock, Timer } from '../../ports/clock.js';
 import type { StartPlan } from '../../runtime/plan/start-checks.js';
 import { BacklogCursor } from './backlog-cursor.js';
 import type { Entry } from './backlog-cursor.js';
@@ -11,7 +11,7 @@ import type { DeadLetterProgress, DeadLetterQuery, DeadLetterSnapshot } from './
 
 const PROGRESS_INTERVAL_MS = 100;
 /** An embedded broker answers in microtasks, which would starve timers and I/O. */
-const ENTRIES_PER_TURN = 1_000;
+export const ENTRIES_PER_TURN = 1_000;
 
 type Counts = Record<keyof DeadLetterProgress, number>;
 
@@ -29,6 +29,7 @@ export class Scan {
   readonly #matches: (letter: StoredLetter) => boolean;
   readonly #missingIds: Set<string> | undefined;
   #reportedMs: number = -Infinity;
+  #lateReport: Timer | undefined;
   #entries = 0;
 
   constructor(start: StartPlan, transport: BrowsingTransport, query: DeadLetterQuery) {
@@ -80,7 +81,12 @@ export class Scan {
 
   report(): void {
     const { onProgress } = this.#query;
-    if (onProgress === undefined || this.clock.elapsedMs() - this.#reportedMs < PROGRESS_INTERVAL_MS) return;
+    if (onProgress === undefined) return;
+    if (this.clock.elapsedMs() - this.#reportedMs < PROGRESS_INTERVAL_MS) {
+      // With a slow handler or a low rate, the next call may be minutes away.
+      this.#lateReport ??= this.clock.setTimer(PROGRESS_INTERVAL_MS, () => this.#reportLate());
+      return;
+    }
     this.#reportedMs = this.clock.elapsedMs();
     onProgress({ ...this.counts });
   }
@@ -91,9 +97,19 @@ export class Scan {
   }
 
   async close(): Promise<void> {
+    this.#lateReport?.cancel();
     await Promise.all(this.cursors.map((cursor) => cursor.close()));
     this.#query.onProgress?.({ ...this.counts });
     this.#failure.signal.throwIfAborted();
+  }
+
+  #reportLate(): void {
+    this.#lateReport = undefined;
+    try {
+      this.report();
+    } catch (error) {
+      this.fail(error);
+    }
   }
 
   get #isSatisfied(): boolean {

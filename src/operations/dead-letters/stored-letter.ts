@@ -9,6 +9,7 @@ import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
 import { deadLetterTopicName, withoutPartition } from '../../core/message/topic-name.js';
 import { takesFrom } from '../../core/message/topic-pattern.js';
 import { DEAD_LETTER_PROPERTIES } from '../../core/outcome/dead-letter.js';
+import { redactText } from '../../core/outcome/redaction.js';
 import { REDRIVES_PROPERTY, redrivesOf } from '../../core/outcome/redrive-count.js';
 import { readRetryLetter } from '../../core/outcome/retry-letter.js';
 import type { PayloadReader } from '../../runtime/base/payload.js';
@@ -105,6 +106,12 @@ export class StoredLetter {
     if (unreadable !== undefined) return `the letter cannot be read: ${unreadable}`;
     if (properties[ENTRY_PROPERTY] === undefined) return undefined;
     return 'the letter holds a raw entry that the worker could not read; export it to recover the message';
+  }
+
+  /** Applies the handler's `redact`. If the handler is unknown, applies that of every handler of the topic. */
+  redact(text: string): string {
+    const plans = this.plan === undefined ? this.queue.plans : [this.plan];
+    return plans.reduce((result, { redact }) => redactText(result, redact), text);
   }
 
   describe(): Omit<DeadLetter, 'payload' | 'payloadError' | 'schema'> {

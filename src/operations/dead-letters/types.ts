@@ -19,7 +19,8 @@ export interface DeadLetterQuery {
   /** The subscription that retains the letters of `topic`. @default the handler's `deadLetterSubscription` */
   readonly subscription?: string | undefined;
   readonly ids?: readonly string[] | undefined;
-  readonly handler?: string | undefined;
+  /** `null` selects the letters that have no handler. */
+  readonly handler?: string | null | undefined;
   readonly cause?: string | undefined;
   readonly fingerprint?: string | undefined;
   /** A binary key is written in base64. */

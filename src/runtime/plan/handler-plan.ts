@@ -38,6 +38,8 @@ export type PlannedOutage = OutageRule & { readonly errors: NonNullable<OutageRu
 
 export interface HandlerPlan {
   readonly name: string;
+  /** For a method, it is bound to the runtime's instance of the class. */
+  readonly definition: HandlerDefinition;
   readonly spec: SubscriptionSpec;
   /** By full topic name. Empty for a pattern source. */
   readonly readers: ReadonlyMap<string, PayloadReader>;
@@ -166,6 +168,7 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
   const spec = specOf(definition, { ...options, prefetch }, [...readers.keys()], context);
   return {
     name,
+    definition,
     spec,
     readers,
     topicTemplate: spec.pattern?.source.replaceAll('\\/', '/'),

@@ -22,6 +22,8 @@ export interface WireReaderOptions {
   readonly startInclusive?: boolean | undefined;
   /** How many messages to buffer ahead of the application. @default 1000, as in the Java client */
   readonly prefetch?: number | undefined;
+  /** Returns an entry that cannot be read as a message with `unreadable` set, instead of skipping it. @default false */
+  readonly deliverUnreadable?: boolean | undefined;
   /** The name shown in the topic's statistics. @default pulsework-reader-<random> */
   readonly readerName?: string | undefined;
   /** Metadata shown in the topic's statistics, such as your service version. @default none */
@@ -46,6 +48,7 @@ const KNOWN: readonly (keyof WireReaderOptions)[] = [
   'start',
   'startInclusive',
   'prefetch',
+  'deliverUnreadable',
   'readerName',
   'properties',
   'partitionsUpdateMs',
@@ -63,6 +66,7 @@ export function resolveReaderOptions(options: WireReaderOptions, random: () => n
   checkStart(options.start, check);
   check.boolean('startInclusive', options.startInclusive);
   check.positiveInteger('prefetch', options.prefetch);
+  check.boolean('deliverUnreadable', options.deliverUnreadable);
   check.nonEmptyString('readerName', options.readerName);
   checkShownProperties(options.properties, check);
   checkUpdateMs('partitionsUpdateMs', options.partitionsUpdateMs, check);
@@ -75,6 +79,7 @@ export function resolveReaderOptions(options: WireReaderOptions, random: () => n
     type: 'exclusive',
     initialPosition: 'earliest',
     prefetch: options.prefetch ?? DEFAULT_PREFETCH,
+    deliverUnreadable: options.deliverUnreadable,
     consumerName: options.readerName ?? name,
   };
   return {

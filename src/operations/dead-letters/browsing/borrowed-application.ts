@@ -1,0 +1,48 @@
+// Lets a redrive use parts of an application that is already running, without starting or closing them.
+import type { Logger } from '../../../ports/logger.js';
+import type { StartPlan } from '../../../runtime/plan/start-checks.js';
+import type { DeadLettersOptions } from '../types.js';
+
+const LIFECYCLE = { onStart: undefined, onDrain: undefined, onClose: undefined };
+
+/** The handlers keep the worker's class instances, workflow engine, plugins and telemetry. */
+export function borrowWorker({ options, plans }: Pick<StartPlan, 'options' | 'plans'>): DeadLettersOptions {
+  const { environment, plugins, telemetry, logger, ...others } = options;
+  return {
+    ...others,
+    random: environment.random,
+    logger: withoutLifecycleLines(logger),
+    plugins: plugins.map((plugin) => override(plugin, LIFECYCLE)),
+    // Telemetry must have at least one hook.
+    telemetry: telemetry && override(telemetry, { ...LIFECYCLE, onStart: () => undefined }),
+    handlers: plans.map(({ definition, plugins: own }) => ({
+      ...definition,
+      options: { ...definition.options, plugins: own?.map((plugin) => override(plugin, LIFECYCLE)) },
+    })),
+  };
+}
+
+/** Keeps a redrive from closing a workflow store that the caller also uses. */
+export function borrowStore(options: DeadLettersOptions): DeadLettersOptions {
+  const { workflows } = options;
+  return { ...options, workflows: workflows && { ...workflows, store: override(workflows.store, { close: async () => undefined }) } };
+}
+
+/** A "runtime closed" line would suggest that the worker has stopped. */
+function withoutLifecycleLines(logger: Logger): Logger {
+  const info: Logger['info'] = (message, fields) => {
+    if (!/^(runtime (started|draining|closed)|handler started)$/.test(message)) logger.info(message, fields);
+  };
+  return override(logger, { info });
+}
+
+/** The other methods stay bound to `original`, which may be frozen or have private fields. */
+function override<T extends object>(original: T, members: Partial<Record<keyof T, unknown>>): T {
+  return new Proxy({ ...members } as T, {
+    has: (own, name) => name in own || name in original,
+    get: (own, name) => {
+      const value: unknown = Reflect.get(Object.hasOwn(own, name) ? own : original, name);
+      return typeof value === 'function' ? (value.bind(original) as unknown) : value;
+    },
+  });
+}

@@ -1,0 +1,184 @@
+// Answers repeated questions about dead letters from shared indexes. It contacts the broker only while it is being asked.
+import { endsWithin } from '../../../core/base/ends-within.js';
+import { toError } from '../../../core/base/errors.js';
+import { compareMessageIds } from '../../../core/message/message-id.js';
+import type { BrowsingTransport } from '../../../ports/backlog-browsing.js';
+import type { StartPlan } from '../../../runtime/plan/start-checks.js';
+import type { CursorServices } from '../backlog-cursor.js';
+import { TopicDirectory, findQueues } from '../queues.js';
+import { StoredLetter } from '../stored-letter.js';
+import type { DeadLetterQuery } from '../types.js';
+import { readFrom } from './letter-reader.js';
+import { OpenedLetter } from './opened-letter.js';
+import type { GroupPage, IndexStatus, LetterFilter, LetterGroup, LetterRow, Page, QueueCount } from './types.js';
+import { WatchedQueue } from './watched-queue.js';
+
+const REFRESH_INTERVAL_MS = 1_000;
+/** A call waits this long for a refresh, and then answers with the letters read so far. */
+const ANSWER_WITHIN_MS = 250;
+const SILENCE_NOTICE_MS = 5_000;
+const BUSY_LIMIT_MS = 300;
+
+export class LetterBrowser {
+  readonly #plan: () => StartPlan;
+  readonly #services: CursorServices;
+  readonly #closing: AbortController = new AbortController();
+  /** The topics that this process is changing, with the number of running changes. */
+  readonly #reserved: Map<string, number> = new Map();
+  #queues: readonly WatchedQueue[] | undefined;
+  #problem: string | undefined;
+  #refreshing: Promise<void> | undefined;
+  #refreshStartMs = 0;
+  #nextRefreshMs: number = -Infinity;
+
+  /** @param plan returns the current plan, because workflows add handlers after the start. Its transport must support browsing. */
+  constructor(plan: () => StartPlan) {
+    const { options, context } = plan();
+    this.#plan = plan;
+    this.#services = {
+      transport: options.transport as BrowsingTransport,
+      clock: options.clock,
+      signal: this.#closing.signal,
+      consumerName: context.consumerName('dashboard'),
+      busyLimitMs: BUSY_LIMIT_MS,
+    };
+  }
+
+  /** Reads no letters and creates no subscription. A queue that is in use keeps its previous count. */
+  async counts(): Promise<QueueCount[]> {
+    return Promise.all(
+      (await this.#discover()).map(async (watched) => {
+        const { topic, subscription, plans } = watched.queue;
+        const exists = plans.some(({ deadLetterSubscription }) => deadLetterSubscription === subscription);
+        if (exists && watched.scan === undefined && !this.#reserved.has(topic)) await watched.measure();
+        return { topic, subscription, count: watched.count };
+      }),
+    );
+  }
+
+  /** Largest first. */
+  async groups(handler: string | undefined, offset: number, limit: number): Promise<GroupPage> {
+    const all = (await this.#refresh()).flatMap(({ index }) => index.groups());
+    const groups = all.filter((group) => handler === undefined || group.handler === handler);
+    return {
+      items: groups.sort((a, b) => b.count - a.count).slice(offset, offset + limit),
+      total: groups.length,
+      letters: groups.reduce((sum, { count }) => sum + count, 0),
+      handlers: [...new Set(all.flatMap((group) => group.handler ?? []))].sort(),
+      status: this.#status(),
+    };
+  }
+
+  group(id: string): { readonly group: LetterGroup; readonly query: DeadLetterQuery } | undefined {
+    for (const { index } of this.#queues ?? []) {
+      const query = index.queryOf(id);
+      if (query !== undefined) return { query, group: index.groups().find((group) => group.id === id) as LetterGroup };
+    }
+    return undefined;
+  }
+
+  /** In the order of their topics, so that new letters do not shift a page. */
+  async letters(filter: LetterFilter, offset: number, limit: number): Promise<Page<LetterRow>> {
+    const indexes = (await this.#refresh()).map(({ index }) => index);
+    const status = this.#status();
+    const items: LetterRow[] = [];
+    let total = 0;
+    for (const { rows } of indexes) {
+      const found = await rows.find(filter, offset - total, offset + limit - total, this.#services.clock);
+      items.push(...found.rows.map(({ position, ...row }) => row));
+      total += found.total;
+    }
+    return { items, total, status };
+  }
+
+  /** Fetches an indexed letter by its position, even while another operation holds the queue. */
+  async open(id: string): Promise<OpenedLetter | undefined> {
+    const { clock, transport } = this.#services;
+    for (const { index, queue } of this.#queues ?? []) {
+      const start = (await index.rows.find({ id }, 0, 1, clock)).rows[0]?.position;
+      if (start === undefined) continue;
+      for await (const message of readFrom({ topic: start.topic, start, prefetch: 1 }, this.#services)) {
+        const order = compareMessageIds({ ...message.id, partition: start.partition }, start);
+        if (order === 0) return OpenedLetter.open(new StoredLetter({ ...message, id: start }, queue), transport);
+        if (order > 0) break;
+      }
+    }
+    return undefined;
+  }
+
+  /** Leaves a topic to `work`. If `removesLetters`, the next call scans the topic again. */
+  async reserve<T>(topic: string, removesLetters: boolean, work: () => Promise<T>): Promise<T> {
+    this.#reserved.set(topic, (this.#reserved.get(topic) ?? 0) + 1);
+    try {
+      return await work();
+    } finally {
+      const others = (this.#reserved.get(topic) ?? 1) - 1;
+      if (others > 0) this.#reserved.set(topic, others);
+      else this.#reserved.delete(topic);
+      for (const watched of this.#queues ?? []) if (removesLetters && watched.queue.topic === topic) watched.invalidate();
+      this.#nextRefreshMs = -Infinity;
+    }
+  }
+
+  /** Stops scanning. Closing the transport ends any pending call. */
+  close(): void {
+    this.#closing.abort();
+  }
+
+  async #refresh(): Promise<readonly WatchedQueue[]> {
+    const { clock, signal } = this.#services;
+    if (this.#refreshing === undefined && clock.elapsedMs() >= this.#nextRefreshMs && !signal.aborted) {
+      this.#refreshStartMs = clock.elapsedMs();
+      this.#nextRefreshMs = this.#refreshStartMs + REFRESH_INTERVAL_MS;
+      this.#refreshing = this.#update().finally(() => (this.#refreshing = undefined));
+    }
+    const waitMs = this.#refreshStartMs + ANSWER_WITHIN_MS - clock.elapsedMs();
+    if (this.#refreshing !== undefined && waitMs > 0) await endsWithin(clock, this.#refreshing, waitMs);
+    return this.#queues ?? [];
+  }
+
+  /** Reads one queue at a time to bound memory, and the small ones first. */
+  async #update(): Promise<void> {
+    try {
+      const free = (await this.#discover()).filter(({ queue }) => !this.#reserved.has(queue.topic));
+      this.#problem = undefined;
+      const measured = await Promise.all(free.map(async (watched) => ({ watched, extents: await watched.measure() })));
+      for (const { watched, extents } of measured.sort((a, b) => (a.watched.count ?? 0) - (b.watched.count ?? 0)))
+        if (extents !== undefined && !this.#closing.signal.aborted) await watched.update(extents);
+    } catch (error) {
+      this.#problem = `Cannot list the dead letter topics: ${toError(error).message}`;
+    }
+  }
+
+  async #discover(): Promise<readonly WatchedQueue[]> {
+    const plan = this.#plan();
+    const found = plan.plans.length === 0 ? [] : await findQueues(plan, {}, new TopicDirectory(this.#services.transport));
+    return (this.#queues = found.map(
+      (queue) =>
+        this.#queues?.find((known) => known.queue.topic === queue.topic && known.queue.subscription === queue.subscription) ??
+        new WatchedQueue(queue, plan.plans, this.#services),
+    ));
+  }
+
+  #status(): IndexStatus {
+    const queues = this.#queues ?? [];
+    const heardMs = Math.max(this.#refreshStartMs, ...queues.map(({ progressMs }) => progressMs));
+    const isSilent = this.#refreshing !== undefined && this.#services.clock.elapsedMs() - heardMs > SILENCE_NOTICE_MS;
+    const own = this.#problem ?? (isSilent ? 'The broker is not responding. Check that it is reachable.' : undefined);
+    const scan = queues.find((watched) => watched.scan !== undefined)?.scan;
+    return {
+      isComplete: this.#queues !== undefined && queues.every(({ isComplete }) => isComplete),
+      isStale: queues.some(({ isStale, isComplete }) => isStale && isComplete),
+      scan: scan && { ...scan },
+      problems: [own, ...queues.flatMap(problemsOf)].filter((problem) => problem !== undefined),
+    };
+  }
+}
+
+function problemsOf({ problem, queue: { topic }, index: { ungrouped, rows } }: WatchedQueue): (string | undefined)[] {
+  return [
+    problem,
+    ungrouped > 0 ? `${topic} has too many groups. Use the search to find its ${ungrouped} ungrouped letters.` : undefined,
+    rows.omitted > 0 ? `The newest ${rows.omitted} letters of ${topic} are counted but not listed. Use "pulsework dead-letters list".` : undefined,
+  ];
+}

@@ -1,0 +1,79 @@
+// A searchable list of letter summaries. Full blocks are compressed, so a long list takes little memory and no heap.
+import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import type { MessageId } from '../../../core/message/message-id.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { LetterFilter, LetterRow } from './types.js';
+
+const BLOCK_ROWS = 250;
+const MAX_ROWS = 1_000_000;
+const MAX_CACHED_FILTERS = 16;
+
+export interface IndexedRow extends LetterRow {
+  /** Differs from `id` if the letter was moved. */
+  readonly position: MessageId;
+}
+
+export class LetterRows {
+  /** The number of letters beyond the limit. */
+  omitted = 0;
+  readonly #blocks: Uint8Array[] = [];
+  #tail: IndexedRow[] = [];
+  /** For each recent filter, the number of matches in each block. */
+  readonly #matchCounts: Map<string, number[]> = new Map();
+
+  add(row: IndexedRow): void {
+    if (this.#blocks.length * BLOCK_ROWS >= MAX_ROWS) this.omitted += 1;
+    else if (this.#tail.push(row) === BLOCK_ROWS) {
+      // zlib returns a view of a larger buffer.
+      this.#blocks.push(new Uint8Array(deflateRawSync(JSON.stringify(this.#tail), { level: 1 })));
+      this.#tail = [];
+    }
+  }
+
+  /** Returns the matches with an index in `[from, to)`, and the number of all matches. */
+  async find(filter: LetterFilter, from: number, to: number, clock: Clock): Promise<{ rows: IndexedRow[]; total: number }> {
+    const matches = matcher(filter);
+    const counts = this.#countsFor(filter);
+    const [blocks, tail] = [[...this.#blocks], this.#tail.filter(matches)];
+    const rows: IndexedRow[] = [];
+    let total = 0;
+    const take = (found: readonly IndexedRow[]): number => {
+      rows.push(...found.slice(Math.max(0, from - total), Math.max(0, to - total)));
+      return found.length;
+    };
+    for (const [index, block] of blocks.entries()) {
+      let count = counts[index];
+      if (count === undefined || (count > 0 && total < to && total + count > from)) {
+        count = counts[index] = take(unpack(block, filter).filter(matches));
+        if (index % 16 === 15) await new Promise<void>((resolve) => clock.nextTurn(resolve));
+      }
+      total += count;
+    }
+    return { total: total + take(tail), rows };
+  }
+
+  #countsFor({ id, group, handler, search }: LetterFilter): number[] {
+    const key = JSON.stringify([id, group, handler, search]);
+    const counts = this.#matchCounts.get(key) ?? [];
+    this.#matchCounts.delete(key);
+    this.#matchCounts.set(key, counts);
+    const [oldest = key] = this.#matchCounts.keys();
+    if (this.#matchCounts.size > MAX_CACHED_FILTERS) this.#matchCounts.delete(oldest);
+    return counts;
+  }
+}
+
+/** Skips parsing if the block cannot contain a match. */
+function unpack(block: Uint8Array, { id, group }: LetterFilter): IndexedRow[] {
+  const json = inflateRawSync(block);
+  const needed = id ?? group;
+  return needed === undefined || json.includes(JSON.stringify(needed)) ? (JSON.parse(json.toString()) as IndexedRow[]) : [];
+}
+
+function matcher(filter: LetterFilter): (row: LetterRow) => boolean {
+  const exact = (['id', 'group', 'handler'] as const).filter((field) => filter[field] !== undefined);
+  const search = filter.search?.toLowerCase();
+  return (row) =>
+    exact.every((field) => row[field] === filter[field]) &&
+    (search === undefined || [row.id, row.key, row.reason].some((text) => text?.toLowerCase().includes(search)));
+}

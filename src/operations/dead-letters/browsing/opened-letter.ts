@@ -1,0 +1,142 @@
+// Presents one letter as redacted text, and converts an edited text back to a payload.
+import { isUtf8 } from 'node:buffer';
+import { isDeepStrictEqual } from 'node:util';
+import { ConfigurationError, toError } from '../../../core/base/errors.js';
+import { decodeMessage } from '../../../core/message/codec.js';
+import { DEAD_LETTER_PROPERTIES } from '../../../core/outcome/dead-letter.js';
+import type { Transport } from '../../../ports/transport.js';
+import { installedAutoCodec } from '../../installed-codec.js';
+import { jsonEncoder } from '../../json-encoder.js';
+import { Payloads } from '../payloads.js';
+import type { StoredLetter } from '../stored-letter.js';
+import type { DeadLetter } from '../types.js';
+import { indentJson, isJson, jsonOf, redactJson } from './json-text.js';
+import { summary } from './letter-index.js';
+import type { LetterDetail } from './types.js';
+
+const MAX_EDITED_LENGTH = 64 * 1024;
+const MAX_FIELD_LENGTH = 16 * 1024;
+/** A text area would alter or hide these characters. */
+const CONTROL = /[^\P{Cc}\n\t]/u;
+
+type Decoded = Pick<DeadLetter, 'payload' | 'payloadError' | 'schema'>;
+
+interface Source {
+  readonly text: string;
+  readonly format: 'json' | 'text' | 'base64';
+  /** Whether the text was rendered from the decoded value. Otherwise it is the stored bytes. */
+  readonly isRendered: boolean;
+}
+
+export class OpenedLetter {
+  readonly stored: StoredLetter;
+  readonly #payloads: Payloads;
+  readonly #decoded: Decoded;
+  readonly #bytes: Buffer;
+  readonly #source: Source;
+  readonly #redacted: string;
+
+  private constructor(stored: StoredLetter, payloads: Payloads, decoded: Decoded) {
+    this.#payloads = payloads;
+    this.stored = stored;
+    this.#decoded = decoded;
+    this.#bytes = Buffer.from(stored.message.payload ?? []);
+    this.#source = this.#findSource();
+    this.#redacted = this.#redact();
+  }
+
+  static async open(stored: StoredLetter, transport: Transport): Promise<OpenedLetter> {
+    const payloads = new Payloads(transport, await installedAutoCodec());
+    return new OpenedLetter(stored, payloads, await payloads.decode(stored));
+  }
+
+  async detail(): Promise<LetterDetail> {
+    const { bytes, orderingKey, properties, ...facts } = this.stored.describe();
+    const shown = (text: string): string => summary(this.stored, text, MAX_FIELD_LENGTH);
+    const optional = (text: string | undefined): string | undefined => text && shown(text);
+    const lockedBecause = await this.#lockedBecause();
+    return {
+      ...facts,
+      fingerprint: shown(facts.fingerprint),
+      key: optional(facts.key),
+      reason: optional(facts.reason),
+      stack: optional(facts.stack),
+      causeChain: optional(properties['pulsework-cause-chain']),
+      schemaType: this.#decoded.schema?.type,
+      properties: Object.entries(properties)
+        .filter(([name]) => !DEAD_LETTER_PROPERTIES.includes(name))
+        .map(([name, value]) => [shown(name), shown(value)]),
+      payloadError: optional(this.#decoded.payloadError),
+      payloadBytes: this.#bytes.length,
+      isJson: this.#source.format === 'json',
+      isRedacted: this.#redacted !== this.#source.text,
+      editing: lockedBecause === undefined ? { text: this.content() as string } : { lockedBecause },
+    };
+  }
+
+  /** The whole payload, redacted. */
+  content(): string | Uint8Array {
+    const { format, text } = this.#source;
+    if (format === 'base64' && this.#redacted === text) return this.#bytes;
+    return format === 'json' && text.length <= MAX_EDITED_LENGTH ? indentJson(this.#redacted) : this.#redacted;
+  }
+
+  /** Encodes an edited text with the letter's own schema, and validates it for the handler. @throws ConfigurationError */
+  async encode(text: string): Promise<Uint8Array> {
+    const locked = await this.#lockedBecause();
+    if (locked !== undefined) throw new ConfigurationError([`the payload cannot be edited because ${locked}`]);
+    let payload: Uint8Array;
+    try {
+      payload = this.#source.isRendered ? await this.#encodeRendered(text) : Buffer.from(text);
+    } catch (error) {
+      throw new ConfigurationError([`the new payload is invalid: ${toError(error).message}`]);
+    }
+    await this.#payloads.edit(this.stored, { payload, key: this.stored.message.key, schema: this.#decoded.schema }, payload);
+    return payload;
+  }
+
+  /** Prefers the stored text, because decoding can round numbers and drop fields. */
+  #findSource(): Source {
+    const { payload, payloadError, schema } = this.#decoded;
+    const text = isUtf8(this.#bytes) ? this.#bytes.toString() : undefined;
+    const isValue = payloadError === undefined && !(payload instanceof Uint8Array) && payload !== text;
+    const mayBeJson = schema === undefined || schema.type === 'json';
+    if (text !== undefined && mayBeJson && isJson(text)) return { text, format: isValue ? 'json' : 'text', isRendered: false };
+    if (isValue) return { text: jsonOf(payload), format: 'json', isRendered: true };
+    return { text: text ?? this.#bytes.toString('base64'), format: text === undefined ? 'base64' : 'text', isRendered: false };
+  }
+
+  #redact(): string {
+    const { text, format, isRendered } = this.#source;
+    const redact = (part: string): string => this.stored.redact(part);
+    const hasSecret = (bytes: Buffer): boolean => redact(bytes.toString()) !== bytes.toString();
+    if (format === 'base64') return hasSecret(this.#bytes) ? '[redacted]' : text;
+    return redactJson(isRendered ? jsonOf(this.#decoded.payload, hasSecret) : text, redact);
+  }
+
+  async #lockedBecause(): Promise<string | undefined> {
+    const { text, format, isRendered } = this.#source;
+    if (this.stored.unreadable !== undefined) return 'it cannot be read';
+    if (this.#redacted !== text) return 'parts of it are redacted';
+    if (text.length > MAX_EDITED_LENGTH) return 'it is larger than 64 KB';
+    if (format === 'base64' || (format === 'text' && CONTROL.test(text))) return 'it contains binary data';
+    return !isRendered || (await this.#survivesEditing().catch(() => false)) ? undefined : 'JSON cannot represent it exactly';
+  }
+
+  async #survivesEditing(): Promise<boolean> {
+    const { payload: value, schema } = this.#decoded;
+    const payload = await this.#encodeRendered(this.#source.text);
+    if (this.#bytes.equals(payload)) return true;
+    // Avro has several encodings of the same array or map.
+    return schema?.type === 'avro' && isDeepStrictEqual(decodeMessage(await installedAutoCodec(), { payload, schema }), value);
+  }
+
+  async #encodeRendered(text: string): Promise<Uint8Array> {
+    const { schema } = this.#decoded;
+    const { reader, message } = this.stored;
+    const encoder = await jsonEncoder(schema === undefined ? reader : undefined, schema);
+    const { payload, key = message.key } = encoder.encode(text);
+    if (!isDeepStrictEqual(key, message.key)) throw new Error('the key cannot be changed');
+    return payload ?? new Uint8Array();
+  }
+}
