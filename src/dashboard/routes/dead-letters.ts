@@ -1,7 +1,126 @@
-// The routes of the dead-letters view.
+// The routes of the Dead letters view.
+import { PulseworkError } from '../../core/base/errors.js';
+import type {
+  LetterChange,
+  LetterDetail,
+  LetterGroup,
+  LetterRow,
+  Page,
+} from '../../operations/dead-letters/browsing/types.js';
 import type { DashboardContext } from '../context.js';
-import type { Route } from '../route.js';
+import { deadLettersOf } from '../dead-letter-service.js';
+import type { DeadLetterService } from '../dead-letter-service.js';
+import type { PresentedValue } from '../present.js';
+import { HttpError, change, read } from '../route.js';
+import type { Route, RouteRequest } from '../route.js';
 
-export function deadLetterRoutes(_context: DashboardContext): Route[] {
-  return [];
+const MAX_PAGE_SIZE = 50;
+
+export interface LettersResponse extends Page<LetterRow> {
+  readonly group: LetterGroup | undefined;
+}
+
+export interface LetterResponse extends Omit<LetterDetail, 'stack'> {
+  readonly stack: PresentedValue | undefined;
+  readonly payload: PresentedValue;
+  readonly traceUrl: string | undefined;
+}
+
+export function deadLetterRoutes(context: DashboardContext): Route[] {
+  return [...readRoutes(context), ...changeRoutes(context)];
+}
+
+function readRoutes(context: DashboardContext): Route[] {
+  return [
+    read('dead-letters/groups', (request) =>
+      serviceOf(context).browser.groups(request.optionalText('handler'), ...rangeOf(request)),
+    ),
+    read('dead-letters/letters', async (request): Promise<LettersResponse> => {
+      const { browser } = serviceOf(context);
+      const [id, group, handler, search] = ['id', 'group', 'handler', 'search'].map((name) =>
+        request.optionalText(name),
+      );
+      const page = await browser.letters({ id, group, handler, search }, ...rangeOf(request));
+      return { ...page, group: group === undefined ? undefined : browser.group(group)?.group };
+    }),
+    read('dead-letters/letter', async (request): Promise<LetterResponse> => {
+      const opened = await serviceOf(context).browser.open(request.text('id'));
+      if (opened === undefined)
+        throw new HttpError(404, 'the letter was not found; it may have been redriven or purged');
+      const detail = await opened.detail();
+      return {
+        ...detail,
+        payload: {
+          ...request.present('payload', opened.content()),
+          redacted: detail.isRedacted,
+          ...(detail.isJson && { format: 'json' }),
+        },
+        stack: detail.stack === undefined ? undefined : request.present('stack', detail.stack),
+        traceUrl: detail.traceId && context.traceUrl?.replaceAll('{traceId}', detail.traceId),
+      };
+    }),
+    read('dead-letters/changes', () => deadLettersOf(context)?.changes.list() ?? []),
+    read('dead-letters/change', (request) =>
+      withConflicts(() => serviceOf(context).changes.get(request.text('change'))),
+    ),
+  ];
+}
+
+function changeRoutes(context: DashboardContext): Route[] {
+  type Step = (changes: DeadLetterService['changes'], request: RouteRequest) => LetterChange | Promise<LetterChange>;
+  const step = (path: string, name: string, run: Step): Route =>
+    change(`dead-letters/${path}`, name, async (request) => {
+      const result = await withConflicts(() => run(serviceOf(context).changes, request));
+      const { id, action, topic, handler, group, letter, isEdited, counted } = result;
+      request.log({
+        change: id,
+        operation: action,
+        topic,
+        handler,
+        group,
+        letter,
+        isEdited,
+        letters: counted?.selected,
+      });
+      return result;
+    });
+  return [
+    step('prepare', 'count dead letters', (changes, request) => {
+      const { action, payload } = request.params;
+      if (action !== 'redrive' && action !== 'purge') throw new HttpError(400, '"action" must be "redrive" or "purge"');
+      if (payload !== undefined && typeof payload !== 'string') throw new HttpError(400, '"payload" must be a string');
+      return changes.prepare({ action, payload, group: request.optionalText('group'), id: request.optionalText('id') });
+    }),
+    step('confirm', 'redrive or purge dead letters', (changes, request) =>
+      changes.confirm(request.text('change'), {
+        ratePerSecond: request.optionalNumber('ratePerSecond'),
+        maxDeliveries: request.optionalNumber('maxDeliveries'),
+      }),
+    ),
+    step('cancel', 'cancel a redrive or purge', (changes, request) => changes.cancel(request.text('change'))),
+  ];
+}
+
+function serviceOf(context: DashboardContext): DeadLetterService {
+  const service = deadLettersOf(context);
+  if (service !== undefined) return service;
+  throw new HttpError(
+    501,
+    `the ${context.transport.name} transport cannot browse dead letters; run "pulsework dashboard" against the cluster, or use wire() from pulsework/wire in this worker`,
+  );
+}
+
+function rangeOf(request: RouteRequest): [offset: number, limit: number] {
+  const [offset = 0, limit = MAX_PAGE_SIZE] = [request.optionalNumber('offset'), request.optionalNumber('limit')];
+  if ([offset, limit].every((value) => Number.isSafeInteger(value) && value >= 0))
+    return [offset, Math.min(limit, MAX_PAGE_SIZE)];
+  throw new HttpError(400, '"offset" and "limit" must be non-negative integers');
+}
+
+async function withConflicts<T>(call: () => T | Promise<T>): Promise<T> {
+  try {
+    return await call();
+  } catch (error) {
+    throw error instanceof PulseworkError && error.code === 'ILLEGAL_STATE' ? new HttpError(409, error.message) : error;
+  }
 }

@@ -164,10 +164,18 @@ export function entriesOf({ id, payload, properties }: ReceivedMessage, transpor
 /** Holds the queue for a few round trips, and receives no letter. */
 export async function measureBacklog(queue: Queue, services: CursorServices): Promise<Extents> {
   const subscription = await subscribe(queue, services, 0);
-  return subscription.backlogExtents().finally(() => subscription.close());
+  try {
+    return await subscription.backlogExtents();
+  } finally {
+    await subscription.close();
+  }
 }
 
-async function subscribe({ topic, subscription }: Queue, services: CursorServices, prefetch: number): Promise<BrowsingSubscription> {
+async function subscribe(
+  { topic, subscription }: Queue,
+  services: CursorServices,
+  prefetch: number,
+): Promise<BrowsingSubscription> {
   const open = (): Promise<BrowsingSubscription> =>
     services.transport.subscribe({
       topics: [topic],

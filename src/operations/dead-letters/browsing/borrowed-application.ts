@@ -25,7 +25,10 @@ export function borrowWorker({ options, plans }: Pick<StartPlan, 'options' | 'pl
 /** Keeps a redrive from closing a workflow store that the caller also uses. */
 export function borrowStore(options: DeadLettersOptions): DeadLettersOptions {
   const { workflows } = options;
-  return { ...options, workflows: workflows && { ...workflows, store: override(workflows.store, { close: async () => undefined }) } };
+  return {
+    ...options,
+    workflows: workflows && { ...workflows, store: override(workflows.store, { close: async () => undefined }) },
+  };
 }
 
 /** A "runtime closed" line would suggest that the worker has stopped. */
@@ -37,7 +40,7 @@ function withoutLifecycleLines(logger: Logger): Logger {
 }
 
 /** The other methods stay bound to `original`, which may be frozen or have private fields. */
-function override<T extends object>(original: T, members: Partial<Record<keyof T, unknown>>): T {
+function override<T extends object>(original: T, members: object): T {
   return new Proxy({ ...members } as T, {
     has: (own, name) => name in own || name in original,
     get: (own, name) => {

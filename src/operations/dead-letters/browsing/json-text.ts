@@ -23,7 +23,8 @@ export function jsonOf(value: unknown, hides: (bytes: Buffer) => boolean = () =>
 function plain(value: unknown, hides: (bytes: Buffer) => boolean): unknown {
   if (typeof value === 'number' && !Number.isFinite(value)) return String(value);
   if (typeof value !== 'object' || value === null) return value;
-  if (value instanceof Uint8Array) return hides(Buffer.from(value)) ? '[redacted]' : Buffer.from(value).toString('base64');
+  if (value instanceof Uint8Array)
+    return hides(Buffer.from(value)) ? '[redacted]' : Buffer.from(value).toString('base64');
   if (Symbol.iterator in value) return Array.from(value as Iterable<unknown>, (item) => plain(item, hides));
   if (typeof (value as { toJSON?: unknown }).toJSON === 'function') return value;
   return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, plain(field, hides)]));

@@ -115,7 +115,8 @@ export class LetterBrowser {
       const others = (this.#reserved.get(topic) ?? 1) - 1;
       if (others > 0) this.#reserved.set(topic, others);
       else this.#reserved.delete(topic);
-      for (const watched of this.#queues ?? []) if (removesLetters && watched.queue.topic === topic) watched.invalidate();
+      for (const watched of this.#queues ?? [])
+        if (removesLetters && watched.queue.topic === topic) watched.invalidate();
       this.#nextRefreshMs = -Infinity;
     }
   }
@@ -152,11 +153,13 @@ export class LetterBrowser {
 
   async #discover(): Promise<readonly WatchedQueue[]> {
     const plan = this.#plan();
-    const found = plan.plans.length === 0 ? [] : await findQueues(plan, {}, new TopicDirectory(this.#services.transport));
+    const found =
+      plan.plans.length === 0 ? [] : await findQueues(plan, {}, new TopicDirectory(this.#services.transport));
     return (this.#queues = found.map(
       (queue) =>
-        this.#queues?.find((known) => known.queue.topic === queue.topic && known.queue.subscription === queue.subscription) ??
-        new WatchedQueue(queue, plan.plans, this.#services),
+        this.#queues?.find(
+          (known) => known.queue.topic === queue.topic && known.queue.subscription === queue.subscription,
+        ) ?? new WatchedQueue(queue, plan.plans, this.#services),
     ));
   }
 
@@ -178,7 +181,11 @@ export class LetterBrowser {
 function problemsOf({ problem, queue: { topic }, index: { ungrouped, rows } }: WatchedQueue): (string | undefined)[] {
   return [
     problem,
-    ungrouped > 0 ? `${topic} has too many groups. Use the search to find its ${ungrouped} ungrouped letters.` : undefined,
-    rows.omitted > 0 ? `The newest ${rows.omitted} letters of ${topic} are counted but not listed. Use "pulsework dead-letters list".` : undefined,
+    ungrouped > 0
+      ? `${topic} has too many groups. Use the search to find its ${ungrouped} ungrouped letters.`
+      : undefined,
+    rows.omitted > 0
+      ? `The newest ${rows.omitted} letters of ${topic} are counted but not listed. Use "pulsework dead-letters list".`
+      : undefined,
   ];
 }

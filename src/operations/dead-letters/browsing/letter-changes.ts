@@ -42,7 +42,9 @@ export class LetterChanges {
 
   /** The confirmed changes, newest first. */
   list(): LetterChange[] {
-    return [...this.#jobs.values()].flatMap(({ change }) => (change.confirmedAtMs === undefined ? [] : change)).reverse();
+    return [...this.#jobs.values()]
+      .flatMap(({ change }) => (change.confirmedAtMs === undefined ? [] : change))
+      .reverse();
   }
 
   get(id: string): LetterChange {
@@ -54,7 +56,15 @@ export class LetterChanges {
     const { action, group, id: letter, payload } = request;
     const { options, ...target } = await this.#targetOf(request);
     checkQuery(action, options);
-    const change: LetterChange = { id: randomUUID(), action, group, letter, ...target, isEdited: payload !== undefined, state: 'counting' };
+    const change: LetterChange = {
+      id: randomUUID(),
+      action,
+      group,
+      letter,
+      ...target,
+      isEdited: payload !== undefined,
+      state: 'counting',
+    };
     this.#requireFree(change);
     this.#makeRoom();
     const job: Job = { change, options, abort: new AbortController() };
@@ -71,7 +81,8 @@ export class LetterChanges {
     const job = this.#job(id);
     const { change } = job;
     if (change.confirmedAtMs !== undefined) return change;
-    if (change.state !== 'counted' || change.counted?.selected === 0) throw conflict(`no letters were counted for this ${change.action}`);
+    if (change.state !== 'counted' || change.counted?.selected === 0)
+      throw conflict(`no letters were counted for this ${change.action}`);
     const options = change.action === 'redrive' ? { ...job.options, ...settings } : job.options;
     checkQuery(change.action, options);
     this.#requireFree(change);
@@ -90,27 +101,42 @@ export class LetterChanges {
     return job.change;
   }
 
-  /** Cancels every change and waits for it. */
+  /** Cancels every change, and waits for those that have begun to process letters. */
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const id of this.#jobs.keys()) this.cancel(id);
-    await Promise.all([...this.#jobs.values()].flatMap(({ running }) => running ?? []));
+    await Promise.all(this.list().map(async ({ id, progress }) => progress && this.#job(id).running));
   }
 
   async #run(job: Job, dryRun: boolean, finish: (result: DeadLetterResult) => Partial<LetterChange>): Promise<void> {
     const { browser, letters, logger } = this.#services;
     const { id, action, topic } = job.change;
     const update = (fields: Partial<LetterChange>): void => void (job.change = { ...job.change, ...fields });
-    const options: RedriveOptions = { ...job.options, dryRun, signal: job.abort.signal, onProgress: (progress) => update({ progress }) };
+    const options: RedriveOptions = {
+      ...job.options,
+      dryRun,
+      signal: job.abort.signal,
+      onProgress: (progress) => update({ progress }),
+    };
     try {
       const result = await browser.reserve(topic, !dryRun, () => letters()[action](options));
       update(result.interrupted ? { state: 'cancelled' } : finish(result));
     } catch (error) {
-      update({ state: 'failed', error: error instanceof ConfigurationError ? error.problems.join('; ') : toError(error).message });
+      update({
+        state: 'failed',
+        error: error instanceof ConfigurationError ? error.problems.join('; ') : toError(error).message,
+      });
     }
     job.running = undefined;
     const { state, progress, error } = job.change;
-    if (!dryRun) logger[state === 'failed' ? 'error' : 'info'](`dead letter ${action} ended`, { change: id, topic, state, ...progress, error });
+    if (!dryRun)
+      logger[state === 'failed' ? 'error' : 'info'](`dead letter ${action} ended`, {
+        change: id,
+        topic,
+        state,
+        ...progress,
+        error,
+      });
   }
 
   async #targetOf({ group, id, payload }: ChangeRequest): Promise<Target> {
@@ -121,17 +147,23 @@ export class LetterChanges {
       const { topic, handler, reason } = found.group;
       return { topic, handler, reason, options: found.query };
     }
-    if (id === undefined || group !== undefined) throw new ConfigurationError(['set either "group", or "id" with an optional "payload"']);
+    if (id === undefined || group !== undefined)
+      throw new ConfigurationError(['set either "group", or "id" with an optional "payload"']);
     const opened = await browser.open(id);
     if (opened === undefined) throw conflict(GONE);
     const { queue, handler, reason } = opened.stored;
-    const options = { topic: queue.topic, ids: [id], ...(payload !== undefined && { payload: await opened.encode(payload) }) };
+    const options = {
+      topic: queue.topic,
+      ids: [id],
+      ...(payload !== undefined && { payload: await opened.encode(payload) }),
+    };
     return { topic: queue.topic, handler, reason: reason && summary(opened.stored, reason), options };
   }
 
   #requireFree(change: LetterChange): void {
     if (this.#isClosed) throw conflict('the dashboard is shutting down');
-    const startsPlugins = ({ counted }: LetterChange): boolean => this.#services.startsPlugins && counted?.routes.handler !== undefined;
+    const startsPlugins = ({ counted }: LetterChange): boolean =>
+      this.#services.startsPlugins && counted?.routes.handler !== undefined;
     for (const { change: other, running } of this.#jobs.values()) {
       if (running === undefined || other.confirmedAtMs === undefined) continue;
       if (other.topic === change.topic || (startsPlugins(other) && startsPlugins(change)))
@@ -148,7 +180,8 @@ export class LetterChanges {
 
   #job(id: string): Job {
     const job = this.#jobs.get(id);
-    if (job === undefined) throw conflict('this redrive or purge has expired, or the server has restarted; start it again');
+    if (job === undefined)
+      throw conflict('this redrive or purge has expired, or the server has restarted; start it again');
     return job;
   }
 }

@@ -48,7 +48,10 @@ export class LetterIndex {
     if (known !== undefined) return known;
     const { topic, handler, cause, fingerprint, reason } = group;
     const label = {
-      id: createHash('sha256').update(JSON.stringify([topic, handler, cause, fingerprint])).digest('hex').slice(0, 16),
+      id: createHash('sha256')
+        .update(JSON.stringify([topic, handler, cause, fingerprint]))
+        .digest('hex')
+        .slice(0, 16),
       handler: handler?.slice(0, MAX_SUMMARY_LENGTH),
       cause: summary(letter, cause),
       fingerprint: summary(letter, fingerprint),

@@ -31,7 +31,12 @@ export class LetterRows {
   }
 
   /** Returns the matches with an index in `[from, to)`, and the number of all matches. */
-  async find(filter: LetterFilter, from: number, to: number, clock: Clock): Promise<{ rows: IndexedRow[]; total: number }> {
+  async find(
+    filter: LetterFilter,
+    from: number,
+    to: number,
+    clock: Clock,
+  ): Promise<{ rows: IndexedRow[]; total: number }> {
     const matches = matcher(filter);
     const counts = this.#countsFor(filter);
     const [blocks, tail] = [[...this.#blocks], this.#tail.filter(matches)];
@@ -67,7 +72,9 @@ export class LetterRows {
 function unpack(block: Uint8Array, { id, group }: LetterFilter): IndexedRow[] {
   const json = inflateRawSync(block);
   const needed = id ?? group;
-  return needed === undefined || json.includes(JSON.stringify(needed)) ? (JSON.parse(json.toString()) as IndexedRow[]) : [];
+  return needed === undefined || json.includes(JSON.stringify(needed))
+    ? (JSON.parse(json.toString()) as IndexedRow[])
+    : [];
 }
 
 function matcher(filter: LetterFilter): (row: LetterRow) => boolean {

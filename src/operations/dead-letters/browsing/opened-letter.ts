@@ -91,7 +91,11 @@ export class OpenedLetter {
     } catch (error) {
       throw new ConfigurationError([`the new payload is invalid: ${toError(error).message}`]);
     }
-    await this.#payloads.edit(this.stored, { payload, key: this.stored.message.key, schema: this.#decoded.schema }, payload);
+    await this.#payloads.edit(
+      this.stored,
+      { payload, key: this.stored.message.key, schema: this.#decoded.schema },
+      payload,
+    );
     return payload;
   }
 
@@ -101,9 +105,14 @@ export class OpenedLetter {
     const text = isUtf8(this.#bytes) ? this.#bytes.toString() : undefined;
     const isValue = payloadError === undefined && !(payload instanceof Uint8Array) && payload !== text;
     const mayBeJson = schema === undefined || schema.type === 'json';
-    if (text !== undefined && mayBeJson && isJson(text)) return { text, format: isValue ? 'json' : 'text', isRendered: false };
+    if (text !== undefined && mayBeJson && isJson(text))
+      return { text, format: isValue ? 'json' : 'text', isRendered: false };
     if (isValue) return { text: jsonOf(payload), format: 'json', isRendered: true };
-    return { text: text ?? this.#bytes.toString('base64'), format: text === undefined ? 'base64' : 'text', isRendered: false };
+    return {
+      text: text ?? this.#bytes.toString('base64'),
+      format: text === undefined ? 'base64' : 'text',
+      isRendered: false,
+    };
   }
 
   #redact(): string {
@@ -120,7 +129,9 @@ export class OpenedLetter {
     if (this.#redacted !== text) return 'parts of it are redacted';
     if (text.length > MAX_EDITED_LENGTH) return 'it is larger than 64 KB';
     if (format === 'base64' || (format === 'text' && CONTROL.test(text))) return 'it contains binary data';
-    return !isRendered || (await this.#survivesEditing().catch(() => false)) ? undefined : 'JSON cannot represent it exactly';
+    return !isRendered || (await this.#survivesEditing().catch(() => false))
+      ? undefined
+      : 'JSON cannot represent it exactly';
   }
 
   async #survivesEditing(): Promise<boolean> {
@@ -128,7 +139,10 @@ export class OpenedLetter {
     const payload = await this.#encodeRendered(this.#source.text);
     if (this.#bytes.equals(payload)) return true;
     // Avro has several encodings of the same array or map.
-    return schema?.type === 'avro' && isDeepStrictEqual(decodeMessage(await installedAutoCodec(), { payload, schema }), value);
+    return (
+      schema?.type === 'avro' &&
+      isDeepStrictEqual(decodeMessage(await installedAutoCodec(), { payload, schema }), value)
+    );
   }
 
   async #encodeRendered(text: string): Promise<Uint8Array> {

@@ -62,7 +62,9 @@ export class WatchedQueue {
   async measure(): Promise<Extents | undefined> {
     try {
       if (this.#consumer !== undefined)
-        throw new Error(`handler "${this.#consumer}" consumes its subscription; set "deadLetterSubscription" to another name`);
+        throw new Error(
+          `handler "${this.#consumer}" consumes its subscription; set "deadLetterSubscription" to another name`,
+        );
       const extents = await measureBacklog(this.queue, this.#services);
       const count = [...extents.values()].reduce((sum, { entries = NaN }) => sum + entries, 0);
       this.count = Number.isNaN(count) ? undefined : count;
@@ -101,7 +103,8 @@ export class WatchedQueue {
     const startMs = clock.elapsedMs();
     const index = new LetterIndex();
     const partitions = new Map<string, Indexed>();
-    for (const [topic, { last, entries }] of cursor.extents) partitions.set(topic, { last, entries: 0, reported: entries });
+    for (const [topic, { last, entries }] of cursor.extents)
+      partitions.set(topic, { last, entries: 0, reported: entries });
     if (!this.isComplete) this.index = index;
     this.problem = undefined;
     this.scan = { scanned: 0, total: cursor.total };
@@ -134,7 +137,8 @@ export class WatchedQueue {
     const order = indexed.last === undefined ? 1 : comparePositions(last, indexed.last);
     // Nothing has arrived since the previous count, so that count was exact.
     if (order === 0) indexed.entries = indexed.reported ?? indexed.entries;
-    else if (order < 0 || entries <= indexed.entries || !(await this.#append(topic, indexed, last, entries))) return false;
+    else if (order < 0 || entries <= indexed.entries || !(await this.#append(topic, indexed, last, entries)))
+      return false;
     indexed.last = last;
     indexed.reported = reported;
     return entries >= indexed.entries;
@@ -144,7 +148,12 @@ export class WatchedQueue {
     const expectedBytes = this.#largestBytes || this.#services.transport.maxMessageBytes;
     const prefetch = Math.min(READ_AHEAD, Math.ceil(READ_AHEAD_BYTES / expectedBytes));
     // Starting at the previous entry could deliver the last chunk of a letter without the others.
-    const start = indexed.last && { ...indexed.last, entryId: indexed.last.entryId + 1, batchIndex: -1, firstChunk: undefined };
+    const start = indexed.last && {
+      ...indexed.last,
+      entryId: indexed.last.entryId + 1,
+      batchIndex: -1,
+      firstChunk: undefined,
+    };
     for await (const message of readFrom({ topic, start: start ?? 'earliest', prefetch }, this.#services)) {
       const { id } = message;
       if (indexed.last !== undefined && comparePositions(id, indexed.last) <= 0) continue;

@@ -1,0 +1,166 @@
+// Starts a redrive or purge: an optional edit, a count on the server, and a confirmation of that count.
+import type { VNode } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { ChangeRequest, LetterChange } from '../../src/operations/dead-letters/browsing/types.js';
+import { Action, Dialog } from '../frame/actions.js';
+import { post } from '../frame/api.js';
+import { plural, shortTopic } from '../frame/format.js';
+import { Facts, Field, Loaded, Notice } from '../frame/layout.js';
+import { useSession } from '../frame/session.js';
+import { usePoll } from '../frame/use-poll.js';
+
+interface ButtonProps {
+  readonly target: Pick<ChangeRequest, 'group' | 'id'>;
+  /** The text to edit, if the letter allows it. */
+  readonly payload?: string | undefined;
+}
+
+export function ChangeButtons({ target, payload }: ButtonProps): VNode {
+  const [prepared, setPrepared] = useState<LetterChange>();
+  const [draft, setDraft] = useState(payload);
+  const prepare = async (request: ChangeRequest): Promise<void> =>
+    setPrepared(await post<LetterChange>('dead-letters/prepare', { ...target, ...request }));
+  const noun = target.group === undefined ? '' : ' group';
+  return (
+    <>
+      <Action label={`Redrive${noun}`} kind="primary" run={() => prepare({ action: 'redrive' })} />
+      {payload !== undefined && (
+        <Action
+          label="Edit and redrive"
+          confirm={{ title: 'Edit the payload', label: 'Continue' }}
+          run={() => prepare({ action: 'redrive', payload: draft })}
+        >
+          <Field
+            label="New payload"
+            hint="The payload is validated for the handler. The key and the properties stay the same."
+          >
+            <textarea
+              class="mono"
+              rows={14}
+              spellcheck={false}
+              value={draft}
+              onInput={(event) => setDraft(event.currentTarget.value)}
+            />
+          </Field>
+        </Action>
+      )}
+      <Action label={`Purge${noun}`} kind="danger" run={() => prepare({ action: 'purge' })} />
+      {prepared && <Confirmation key={prepared.id} prepared={prepared} onClose={() => setPrepared(undefined)} />}
+    </>
+  );
+}
+
+function Confirmation({ prepared, onClose }: { prepared: LetterChange; onClose: () => void }): VNode {
+  const { id, action, group, letter, handler, reason, topic, isEdited } = prepared;
+  const poll = usePoll<LetterChange>('dead-letters/change', { change: id }, ({ state }) =>
+    state === 'counting' ? 200 : Infinity,
+  );
+  const count = poll.data?.counted?.selected ?? 0;
+  const isCounting = useRef(true);
+  isCounting.current = (poll.data ?? prepared).state === 'counting';
+  // An abandoned count would hold the topic until it ends.
+  useEffect(
+    () => () => {
+      if (isCounting.current) post('dead-letters/cancel', { change: id }).catch(() => undefined);
+    },
+    [id],
+  );
+  const confirm = (form: FormData): Promise<unknown> => {
+    const [ratePerSecond, maxDeliveries] = ['rate', 'attempts'].map((name) => Number(form.get(name)) || undefined);
+    return post('dead-letters/confirm', { change: id, ratePerSecond, maxDeliveries });
+  };
+  const verb = action === 'redrive' ? 'Redrive' : 'Purge';
+  return (
+    <Dialog
+      title={`${verb} ${group === undefined ? `the ${isEdited ? 'edited ' : ''}letter` : 'the whole group'}`}
+      confirmLabel={count === 0 ? verb : `${verb} ${plural(count, 'letter')}`}
+      kind={action === 'redrive' ? 'primary' : 'danger'}
+      disabled={count === 0}
+      onConfirm={confirm}
+      onClose={onClose}
+    >
+      <Facts
+        items={[
+          ['Letter', letter],
+          ['Failure', reason],
+          ['Handler', handler],
+          ['Topic', shortTopic(topic)],
+        ]}
+      />
+      <Loaded poll={poll}>{(change) => <Count change={change} />}</Loaded>
+    </Dialog>
+  );
+}
+
+function Count({ change }: { change: LetterChange }): VNode {
+  const { state, counted, progress, error } = change;
+  if (state === 'counting')
+    return (
+      <div class="letters-scan muted">
+        <progress aria-label="Letters counted" value={progress?.scanned} max={progress?.total || 1} />
+        {progress === undefined ? 'Waiting for the topic…' : 'Counting letters…'}
+      </div>
+    );
+  if (counted === undefined)
+    return (
+      <Notice tone="bad" title="Nothing was changed">
+        {error}
+      </Notice>
+    );
+  const { selected, skipped, problems } = counted;
+  return (
+    <>
+      {skipped > 0 && (
+        <Notice tone="warn" title={`${plural(skipped, 'letter')} will be skipped`}>
+          {problems.map(({ reason }) => (
+            <div key={reason}>{reason}</div>
+          ))}
+        </Notice>
+      )}
+      {selected + skipped === 0 && (
+        <Notice tone="info">No letters are left. They may have been redriven or purged.</Notice>
+      )}
+      {selected > 0 && <Consequences change={change} counted={counted} />}
+    </>
+  );
+}
+
+function Consequences({
+  change,
+  counted,
+}: {
+  change: LetterChange;
+  counted: NonNullable<LetterChange['counted']>;
+}): VNode {
+  const { standalone } = useSession();
+  const { handler, 'retry-topic': retried } = counted.routes;
+  const scope = change.group === undefined ? '' : 'Letters that arrive after this count are not affected.';
+  if (change.action === 'purge')
+    return (
+      <Notice tone="bad" title={`This permanently deletes ${plural(counted.selected, 'letter')}`}>
+        You cannot undo a purge. {scope}
+      </Notice>
+    );
+  return (
+    <>
+      <p>
+        {handler &&
+          `The handler runs in ${standalone ? "the dashboard's process" : 'this worker'} for ${plural(handler, 'letter')}. `}
+        {retried && `The workers receive ${plural(retried, 'letter')} through the retry topic. `}
+        Other subscriptions receive nothing. {scope}
+      </p>
+      <div class="letters-settings">
+        {counted.selected > 1 && (
+          <Field label="Letters per second">
+            <input name="rate" type="number" min="0.001" step="any" placeholder="No limit" />
+          </Field>
+        )}
+        {handler && (
+          <Field label="Attempts per letter">
+            <input name="attempts" type="number" min="1" defaultValue="1" placeholder="The handler's limit" />
+          </Field>
+        )}
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,93 @@
+// All dead letters, grouped by fingerprint.
+import type { VNode } from 'preact';
+import type { LettersResponse } from '../../src/dashboard/routes/dead-letters.js';
+import type { GroupPage, LetterGroup } from '../../src/operations/dead-letters/browsing/types.js';
+import { formatCount, plural, shortTopic } from '../frame/format.js';
+import { Badge, Card, Field, Loaded, PageHeader, Time } from '../frame/layout.js';
+import { href } from '../frame/router.js';
+import type { PageProps } from '../frame/router.js';
+import { Table } from '../frame/table.js';
+import { Activity } from './activity.js';
+import { LetterTable, NO_REASON, Nothing, Pager, Search, Status, changeQuery, usePage } from './listing.js';
+import type { Place } from './listing.js';
+
+export function GroupsPage({ query }: PageProps): VNode {
+  const place = { path: ['dead-letters'], query };
+  const [handler, search] = [query.get('handler') || undefined, query.get('search') || undefined];
+  const groups = usePage<GroupPage>('dead-letters/groups', { handler }, place);
+  const found = usePage<LettersResponse>(search && 'dead-letters/letters', { handler, search }, place);
+  const handlers = new Set([...(groups.data?.handlers ?? []), ...(handler === undefined ? [] : [handler])]);
+  return (
+    <>
+      <PageHeader title="Dead letters" subtitle="Messages that failed permanently, from all workers." />
+      <Activity />
+      <Search place={place}>
+        <Field label="Handler">
+          <select
+            value={handler ?? ''}
+            onChange={(event) => changeQuery(place, { handler: event.currentTarget.value })}
+          >
+            <option value="">All handlers</option>
+            {[...handlers].map((name) => (
+              <option key={name} value={name}>
+                {name}
+              </option>
+            ))}
+          </select>
+        </Field>
+      </Search>
+      {groups.data && <Status status={groups.data.status} />}
+      {search === undefined ? (
+        <Loaded poll={groups}>{(page) => <GroupTable place={place} page={page} />}</Loaded>
+      ) : (
+        <Loaded poll={found}>{(page) => <LetterTable place={place} page={page} />}</Loaded>
+      )}
+    </>
+  );
+}
+
+function GroupTable({ place, page }: { place: Place; page: GroupPage }): VNode {
+  return (
+    <Card
+      title="Failures"
+      note={page.total > 0 ? `${plural(page.letters, 'letter')} in ${plural(page.total, 'group')}` : undefined}
+      flush
+    >
+      <Table
+        label="Groups"
+        rows={page.items}
+        rowKey={({ id }) => id}
+        columns={[
+          { header: 'Letters', numeric: true, cell: ({ count }) => <strong>{formatCount(count)}</strong> },
+          { header: 'Failure', cell: failureCell },
+          {
+            header: 'Handler',
+            cell: ({ handler, topic }) => (
+              <>
+                {handler ?? '–'}
+                <div class="muted nowrap letters-detail">{shortTopic(topic)}</div>
+              </>
+            ),
+          },
+          { header: 'Cause', cell: ({ cause }) => <Badge tone="bad">{cause}</Badge> },
+          { header: 'Last failed', cell: ({ lastFailedAtMs }) => <Time ms={lastFailedAtMs} /> },
+        ]}
+        empty={
+          <Nothing status={page.status} title={page.total > 0 ? 'This page is empty' : 'No dead letters'}>
+            A message appears here when its handler rejects it or runs out of attempts.
+          </Nothing>
+        }
+      />
+      <Pager place={place} total={page.total} />
+    </Card>
+  );
+}
+
+function failureCell({ id, reason, fingerprint }: LetterGroup): VNode {
+  return (
+    <div class="letters-reason">
+      <a href={href(['dead-letters', 'groups', id])}>{reason || NO_REASON}</a>
+      <div class="muted mono letters-detail">{fingerprint}</div>
+    </div>
+  );
+}

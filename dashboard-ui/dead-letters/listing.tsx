@@ -1,0 +1,161 @@
+// The parts that the lists of groups and letters share. Their search and page number are in the URL.
+import type { ComponentChildren, VNode } from 'preact';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { IndexStatus, LetterRow, Page } from '../../src/operations/dead-letters/browsing/types.js';
+import { formatCount } from '../frame/format.js';
+import { Card, Empty, Field, Notice, Time } from '../frame/layout.js';
+import { href, navigate } from '../frame/router.js';
+import type { Query } from '../frame/router.js';
+import { usePoll } from '../frame/use-poll.js';
+import type { Poll } from '../frame/use-poll.js';
+import { Table } from '../frame/table.js';
+
+const PAGE_SIZE = 25;
+
+export const NO_REASON = 'No reason recorded';
+
+export interface Place {
+  readonly path: readonly string[];
+  readonly query: URLSearchParams;
+}
+
+/** Keeps the previous page until the next one arrives, so that the pager keeps the focus. */
+export function usePage<T extends Page<unknown>>(path: string | undefined, filter: Query, place: Place): Poll<T> {
+  const poll = usePoll<T>(path, { ...filter, ...rangeOf(place) }, pollInterval);
+  const previous = useRef<T | undefined>(undefined);
+  if (poll.data !== undefined || poll.error !== undefined || path === undefined) previous.current = poll.data;
+  return { ...poll, data: previous.current };
+}
+
+function rangeOf({ query }: Place): { offset: number; limit: number } {
+  const page = Number(query.get('page'));
+  return { offset: Number.isSafeInteger(page) && page > 0 ? (page - 1) * PAGE_SIZE : 0, limit: PAGE_SIZE };
+}
+
+/** Returns to the first page unless `changes` has one. An empty value removes its parameter. */
+export function changeQuery({ path, query }: Place, changes: Record<string, string>): void {
+  const entries = Object.entries({ ...Object.fromEntries(query), page: '', ...changes });
+  navigate(href(path, Object.fromEntries(entries.filter(([, value]) => value !== ''))));
+}
+
+export function pollInterval({ status }: Page<unknown>): number {
+  return (!status.isComplete || status.isStale) && status.problems.length === 0 ? 500 : 2_000;
+}
+
+export function Status({ status: { problems, scan, isStale } }: { status: IndexStatus }): VNode {
+  return (
+    <>
+      {problems.map((problem) => (
+        <Notice key={problem} tone="warn">
+          {problem}
+        </Notice>
+      ))}
+      {scan !== undefined && (
+        <div class="letters-scan muted">
+          <progress aria-label="Letters read" value={scan.scanned} max={Math.max(1, scan.total)} />
+          Read {formatCount(scan.scanned)} of {formatCount(scan.total)} letters. Counts are not final.
+        </div>
+      )}
+      {scan === undefined && isStale && (
+        <div class="muted">Some letters were removed. They stay listed until the next scan.</div>
+      )}
+    </>
+  );
+}
+
+/** Claims that nothing exists only once every topic has been read. */
+export function Nothing({
+  status,
+  title,
+  children,
+}: {
+  status: IndexStatus;
+  title: string;
+  children: ComponentChildren;
+}): VNode {
+  if (status.problems.length > 0) return <Empty title="No letters to show">The list may be incomplete.</Empty>;
+  if (!status.isComplete) return <Empty title="Reading dead letters…">Results appear as they are found.</Empty>;
+  return <Empty title={title}>{children}</Empty>;
+}
+
+export function Search({ place, children }: { place: Place; children?: ComponentChildren }): VNode {
+  const current = place.query.get('search') ?? '';
+  const [text, setText] = useState(current);
+  useLayoutEffect(() => setText(current), [current]);
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    changeQuery(place, { search: text.trim() });
+  };
+  return (
+    <form class="toolbar letters-search" role="search" onSubmit={submit}>
+      {children}
+      <Field label="Find letters">
+        <input
+          type="search"
+          placeholder="Key, id or reason"
+          value={text}
+          onInput={(event) => setText(event.currentTarget.value)}
+        />
+      </Field>
+      <button type="submit">Search</button>
+    </form>
+  );
+}
+
+export function Pager({ place, total }: { place: Place; total: number }): VNode | null {
+  const current = rangeOf(place).offset / PAGE_SIZE + 1;
+  const last = Math.max(1, Math.ceil(total / PAGE_SIZE));
+  if (current === 1 && last === 1) return null;
+  const button = (label: string, wanted: number): VNode => {
+    const page = Math.min(last, Math.max(1, wanted));
+    // A disabled button would lose the keyboard focus.
+    return (
+      <button type="button" aria-disabled={page === current} onClick={() => changeQuery(place, { page: String(page) })}>
+        {label}
+      </button>
+    );
+  };
+  return (
+    <nav class="row letters-pager" aria-label="Pages">
+      <span class="muted">
+        Page {formatCount(current)} of {formatCount(last)}
+      </span>
+      {button('First', 1)}
+      {button('Previous', current - 1)}
+      {button('Next', current + 1)}
+      {button('Last', last)}
+    </nav>
+  );
+}
+
+export function LetterTable({ place, page }: { place: Place; page: Page<LetterRow> }): VNode {
+  return (
+    <Card title="Letters" note={`${formatCount(page.total)} in topic order`} flush>
+      <Table
+        label="Letter list"
+        rows={page.items}
+        rowKey={({ id }) => id}
+        columns={[
+          {
+            header: 'Id',
+            cell: ({ id }) => (
+              <a class="mono nowrap" href={href(['dead-letters', 'letters', id])}>
+                {id}
+              </a>
+            ),
+          },
+          { header: 'Key', cell: ({ key }) => <span class="mono">{key ?? '–'}</span> },
+          { header: 'Reason', cell: ({ reason }) => <div class="letters-reason">{reason || NO_REASON}</div> },
+          { header: 'Handler', cell: ({ handler }) => handler ?? '–' },
+          { header: 'Failed', cell: ({ failedAtMs }) => <Time ms={failedAtMs} /> },
+        ]}
+        empty={
+          <Nothing status={page.status} title="No matching letters">
+            They may have been redriven or purged.
+          </Nothing>
+        }
+      />
+      <Pager place={place} total={page.total} />
+    </Card>
+  );
+}

@@ -1,0 +1,160 @@
+// The routes of the Dead letters view, on the embedded broker.
+import { bytesCodec, success, topic } from 'pulsework';
+import type { Outcome, Plugin } from 'pulsework';
+import { Handler, Subscribe } from 'pulsework/decorators';
+import { embedded } from 'pulsework/embedded';
+import type { EmbeddedBroker } from 'pulsework/embedded';
+import { rateLimit } from 'pulsework/plugins';
+import { beforeEach, expect, it, vi } from 'vitest';
+import type { GroupPage } from '../../src/operations/dead-letters/browsing/types.js';
+import { DeadLetterWorld, listAll, numbersOf, until } from '../support/fixtures/dead-letter-world.js';
+import { LETTER_DASHBOARD_CASES, scansWhileBrowsing } from '../support/fixtures/letter-dashboard-cases.js';
+import { LetterDashboard, storeLetter } from '../support/fixtures/letter-dashboard.js';
+
+let broker: EmbeddedBroker;
+let world: DeadLetterWorld;
+
+beforeEach(() => {
+  broker = embedded().broker;
+  world = new DeadLetterWorld(() => embedded({ broker }));
+});
+
+it.each(LETTER_DASHBOARD_CASES)('%s', (_, run) => run(world));
+
+it('scans once and leaves no subscription behind', async () => {
+  expect(await scansWhileBrowsing(world)).toBe(1);
+  expect([...broker.stats(world.queue).subscriptions.keys()]).toEqual(['billing']);
+});
+
+it('notices a removal although the backlog has grown', async () => {
+  const view = await LetterDashboard.start(world);
+  await world.store(2);
+  await view.groups(2);
+  await world.letters().purge({ key: 'k1' });
+  for (const key of ['a', 'b']) await storeLetter(world, key, '{}');
+
+  expect((await view.groups(3)).items.map(({ fingerprint }) => fingerprint)).toEqual(['unknown', 'even']);
+});
+
+it("redrives with the worker's instances and neither restarts nor closes them", async () => {
+  const hooks = () => ({ onStart: vi.fn(), onSettled: vi.fn(), onDrain: vi.fn(), onClose: vi.fn() });
+  const [shared, attached, telemetry] = [hooks(), hooks(), hooks()];
+  @Handler({ subscription: 'billing', plugins: [{ name: 'attached', ...attached }] })
+  class Billing {
+    @Subscribe('orders')
+    charge(): Outcome {
+      return success();
+    }
+  }
+  const resolve = { resolve: vi.fn(() => new Billing()), close: vi.fn() };
+  const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
+  const plugins: Plugin[] = [Object.freeze({ name: 'shared', ...shared }), rateLimit({ perSecond: 1_000 })];
+  const view = await LetterDashboard.start(world, { handlers: [Billing], plugins, telemetry, resolve, logger });
+  await world.store(1);
+
+  await view.run({ action: 'redrive', id: (await view.find('k0')).id });
+  await view.runtime.publisher(topic('orders')).publish({});
+
+  await until(() => shared.onSettled.mock.calls.length === 2);
+  const calls = [shared, attached, telemetry, resolve].map((each) =>
+    Object.values(each)
+      .map(({ mock }) => mock.calls.length)
+      .join(),
+  );
+  expect(calls).toEqual(['1,2,0,0', '1,2,0,0', '1,2,0,0', '1,0']);
+  expect(logger.info.mock.calls.map(([line]) => String(line))).not.toContain('runtime closed');
+  expect(logger.info).toHaveBeenCalledWith('dead letter redrive ended', expect.objectContaining({ completed: 1 }));
+});
+
+it('lets a running handler finish when the worker shuts down, and keeps the other letters', async () => {
+  const view = await LetterDashboard.start(world);
+  await world.store(3);
+  const group = (await view.groups(3)).items[0]?.id;
+  let finish: ((outcome: Outcome) => void) | undefined;
+  world.outcome = () => new Promise((resolve) => (finish = resolve));
+  await view.confirm(await view.count({ action: 'redrive', group }), { ratePerSecond: 0.001 });
+  await until(() => finish !== undefined);
+  await expect(view.count({ action: 'purge', group })).rejects.toThrow(/409.*wait for it or cancel it/);
+
+  const drained = view.runtime.drain();
+  broker.clock.setTimer(800, () => finish?.(success()));
+  await drained;
+
+  expect(numbersOf(await listAll(world.letters()))).toEqual([1, 2]);
+});
+
+it('keeps every digit of an edited JSON payload', async () => {
+  const reader = world.handler({
+    name: 'audit',
+    subscription: 'audit',
+    source: topic(`${world.source}-billing-RETRY`, { codec: bytesCodec }),
+  });
+  await LetterDashboard.start(world, { handlers: [reader] });
+  const view = await LetterDashboard.start(world, { handlers: [world.handler({ retryTopic: true })] });
+  await storeLetter(world, 'long', '{"n":1,"id":9223372036854775807,"price":0.12345678901234567890,"s":"a, {b}"}');
+  const { id, payload } = await view.find('long');
+
+  await view.run({ action: 'redrive', id, payload: payload.text.replace('"n": 1', '"n": 2') });
+
+  const copy = (): unknown => world.runs.find(({ handler }) => handler === 'audit')?.payload;
+  await until(() => copy() !== undefined);
+  expect(Buffer.from(copy() as Uint8Array).toString()).toBe(
+    '{\n  "n": 2,\n  "id": 9223372036854775807,\n  "price": 0.12345678901234567890,\n  "s": "a, {b}"\n}',
+  );
+});
+
+it.each([
+  ['redacted', '{"token":"secret-1"}'],
+  ['redacted', '{"token":"\\u0073ecret-1"}'],
+  ['redacted', '{"pin":1234}'],
+  ['redacted', Buffer.from('\xffsecret-1', 'latin1')],
+  ['larger than', JSON.stringify('x'.repeat(70_000))],
+  ['binary', Buffer.from([0xff, 0])],
+])('rejects an edit of a payload that is %s (%#)', async (reason, payload) => {
+  const view = await LetterDashboard.start(world, {
+    handlers: [world.handler({ redact: [/secret-\d/, /"pin":\d+/] })],
+  });
+  await storeLetter(world, 'key secret-2', payload, {
+    auth: 'secret-3',
+    'pulsework-reason': 'secret-4',
+    'pulsework-stack': 'secret-5',
+  });
+  const letter = await view.find('key');
+
+  expect(JSON.stringify([letter, await view.groups(1), await view.call('letters')])).not.toMatch(/ecret|pin\\/);
+  expect(await view.call('letters?search=secret')).toMatchObject({ total: 0 });
+  expect(letter.editing).toEqual({ lockedBecause: expect.stringContaining(reason) });
+  await expect(view.count({ action: 'redrive', id: letter.id, payload: '{}' })).rejects.toThrow(reason);
+});
+
+it('purges a group without a handler, and no other group', async () => {
+  const view = await LetterDashboard.start(world);
+  await storeLetter(world, 'ours', '{}');
+  await storeLetter(world, 'foreign', '{}', { REAL_SUBSCRIPTION: 'other' });
+  const group = (await view.groups(2)).items.find(({ handler }) => handler === undefined)?.id;
+
+  await view.run({ action: 'purge', group });
+
+  expect(await listAll(world.letters())).toMatchObject([{ key: 'ours' }]);
+});
+
+it('rejects a change without a target, and a confirmation after a cancel', async () => {
+  const view = await LetterDashboard.start(world);
+  await world.store(1);
+  const counted = await view.count({ action: 'redrive', id: (await view.find('k0')).id });
+
+  await expect(view.count({ action: 'purge' })).rejects.toThrow('400');
+  await expect(view.count({ action: 'purge', group: 'missing' })).rejects.toThrow('409');
+  await expect(view.confirm(counted, { ratePerSecond: -1 })).rejects.toThrow('400');
+  await view.call('cancel', { change: counted.id });
+  await expect(view.confirm(counted)).rejects.toThrow('409');
+});
+
+it('does not attach to a dead letter subscription that a handler consumes', async () => {
+  const handlers = [world.handler(), world.handler({ name: 'alert', source: world.queue })];
+  const view = await LetterDashboard.start(world, { handlers });
+
+  const { status } = await view.waitFor<GroupPage>('groups', (page) => page.status.problems.length > 0);
+
+  expect(status.problems).toEqual([expect.stringContaining('handler "alert" consumes its subscription')]);
+});

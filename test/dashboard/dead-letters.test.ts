@@ -1,0 +1,169 @@
+// The Dead letters view in a browser, on the embedded broker.
+import { text } from 'node:stream/consumers';
+import type { Page } from 'playwright-core';
+import { poison } from 'pulsework';
+import type { Transport } from 'pulsework';
+import { embedded } from 'pulsework/embedded';
+import { beforeEach, expect, it } from 'vitest';
+import { MARKUP, expectAccessible, screenshots, useBrowser } from '../support/browser.js';
+import { DeadLetterWorld, listAll, numbersOf } from '../support/fixtures/dead-letter-world.js';
+import { findAndRedrive } from '../support/fixtures/letter-dashboard-cases.js';
+import { LetterDashboard, storeLetter } from '../support/fixtures/letter-dashboard.js';
+
+const TRACE_ID = '4bf92f3577b34da6a3ce929d0e0e4736';
+const FAILURE = {
+  'pulsework-reason': 'card declined by the issuer',
+  'pulsework-stack': 'Error: card declined by the issuer\n    at charge (src/billing.ts:42:11)',
+  traceparent: `00-${TRACE_ID}-00f067aa0ba902b7-01`,
+};
+
+const browser = useBrowser();
+let world: DeadLetterWorld;
+
+beforeEach(() => {
+  const { broker } = embedded();
+  world = new DeadLetterWorld(() => embedded({ broker }));
+});
+
+function click(page: Page, name: string): Promise<void> {
+  return page.getByRole('button', { name, exact: true }).click();
+}
+
+async function inspect(page: Page, visible: string, name: string): Promise<void> {
+  await page.getByText(visible).first().waitFor();
+  await expectAccessible(page);
+  await screenshots(page, `letters-${name}`);
+}
+
+it('finds a letter, redrives it and sees it succeed', async (context) => {
+  const view = await LetterDashboard.start(world);
+  await findAndRedrive(world, view, await browser.open(context, view.plugin, '/dead-letters'));
+});
+
+it('shows a group redrive after a reload, cancels it and purges the rest', async (context) => {
+  await world.store(55, { properties: FAILURE });
+  const { plugin } = await LetterDashboard.start(world);
+  const page = await browser.open(context, plugin, '/dead-letters?handler=charge');
+  await inspect(page, '55 letters in 2 groups', 'groups');
+  await page.getByRole('link', { name: 'card declined' }).first().click();
+  await click(page, 'Next');
+  await page.getByText('k54').waitFor();
+  await click(page, 'Redrive group');
+  await page.getByLabel('Letters per second').fill('0.001');
+  await inspect(page, 'The handler runs in this worker', 'redrive');
+  await click(page, 'Redrive 28 letters');
+  await page.getByText('Running').waitFor();
+
+  await page.reload();
+  await inspect(page, 'Redrove 1 of 28 letters', 'group');
+  await click(page, 'Cancel redrive');
+  await page.getByText('Cancelled').waitFor();
+  await click(page, 'Purge group');
+  await page.getByText('This permanently deletes 27 letters').waitFor();
+  await screenshots(page, 'letters-purge');
+  await click(page, 'Purge 27 letters');
+
+  await page.getByText('No matching letters').waitFor();
+  expect(numbersOf(world.runs)).toEqual([0]);
+  expect((await world.letters().groups()).groups).toMatchObject([{ fingerprint: 'odd', count: 27 }]);
+});
+
+it('links the trace, keeps a rejected edit, and reports a letter that fails again', async (context) => {
+  await world.store(1, { properties: FAILURE });
+  const view = await LetterDashboard.start(world, {}, { traceUrl: 'http://localhost/trace/{traceId}' });
+  const page = await browser.open(context, view.plugin, `/dead-letters/letters/${(await view.find('k0')).id}`);
+  await inspect(page, '"n": 0', 'letter');
+  expect(await page.getByRole('link', { name: TRACE_ID }).getAttribute('href')).toBe(
+    `http://localhost/trace/${TRACE_ID}`,
+  );
+  await click(page, 'Edit and redrive');
+  await page.getByLabel('New payload').fill('{"n": 7');
+  await click(page, 'Continue');
+  await inspect(page, 'new payload is invalid', 'edit');
+  expect(await page.getByLabel('New payload').inputValue()).toBe('{"n": 7');
+  world.outcome = () => poison('still declined');
+
+  await page.getByLabel('New payload').fill('{"n": 7}');
+  await click(page, 'Continue');
+  await click(page, 'Redrive 1 letter');
+
+  await page.getByText('Failed again', { exact: true }).waitFor();
+  await screenshots(page, 'letters-failed');
+  expect(await listAll(world.letters())).toMatchObject([{ payload: { n: 7 }, reason: 'still declined' }]);
+});
+
+it('shows markup in every field as text', async (context) => {
+  const recorded = ['handler', 'subscription', 'cause', 'fingerprint', 'reason', 'stack', 'cause-chain'].map(
+    (name) => `pulsework-${name}`,
+  );
+  const names = [...recorded, 'ORIGIN_MESSAGE_ID', MARKUP];
+  const properties = Object.fromEntries(names.map((name) => [name, `${name} ${MARKUP}`]));
+  await storeLetter(world, `key ${MARKUP}`, `payload ${MARKUP}`, {
+    ...properties,
+    REAL_TOPIC: MARKUP,
+    traceparent: MARKUP,
+  });
+  const page = await browser.open(context, (await LetterDashboard.start(world)).plugin, '/dead-letters');
+
+  await page.getByRole('link', { name: `reason ${MARKUP}` }).click();
+  await page
+    .getByRole('row', { name: `key ${MARKUP}` })
+    .getByRole('link')
+    .click();
+  await page.getByLabel('Stack trace').waitFor();
+  const shown = await page.getByRole('main').textContent();
+  for (const name of [...names, 'key', 'payload']) expect(shown).toContain(`${name} ${MARKUP}`);
+  await screenshots(page, 'letters-markup');
+  await click(page, 'Purge');
+  await click(page, 'Purge 1 letter');
+  await page.getByRole('listitem').getByText(`reason ${MARKUP}`).waitFor();
+});
+
+it('offers a redacted download but no change in read-only mode', async (context) => {
+  const padding = 'x'.repeat(100_000);
+  await storeLetter(world, 'large', JSON.stringify([padding, 'secret']));
+  const view = await LetterDashboard.start(
+    world,
+    { handlers: [world.handler({ redact: [/secret/] })] },
+    { readOnly: true },
+  );
+  const { id } = await view.find('large');
+  const page = await browser.open(context, view.plugin, `/dead-letters/letters/${id}`);
+
+  const [download] = await Promise.all([page.waitForEvent('download'), page.getByText('Download').click()]);
+
+  expect(JSON.parse(await text(await download.createReadStream()))).toEqual([padding, '[redacted]']);
+  expect(await page.getByRole('button', { name: /redrive|purge/i }).count()).toBe(0);
+  await expect(view.count({ action: 'purge', id })).rejects.toThrow('403');
+});
+
+it('explains that the topic is in use, and recovers', async (context) => {
+  await world.store(2);
+  const listing = world.letters().list();
+  await listing.next();
+  const page = await browser.open(context, (await LetterDashboard.start(world)).plugin, '/dead-letters');
+  await page.getByRole('searchbox').fill('unsent');
+
+  await page.getByText('Another command, dashboard or consumer is using').waitFor();
+  expect(await page.getByText('No dead letters').count()).toBe(0);
+  await screenshots(page, 'letters-busy');
+  await listing.return();
+
+  await page.getByText('2 letters in 2 groups').waitFor();
+  expect(await page.locator(':focus').inputValue()).toBe('unsent');
+});
+
+it('shows the remedy if the transport cannot browse', async (context) => {
+  const inner = world.transport();
+  const transport: Transport = {
+    name: 'custom',
+    capabilities: inner.capabilities,
+    maxMessageBytes: inner.maxMessageBytes,
+    subscribe: (spec) => inner.subscribe(spec),
+    publisher: (name, options) => inner.publisher(name, options),
+    close: () => inner.close(),
+  };
+  const page = await browser.open(context, (await LetterDashboard.start(world, { transport })).plugin, '/dead-letters');
+
+  expect(await page.getByText('cannot browse dead letters').textContent()).toContain('run "pulsework dashboard"');
+});
