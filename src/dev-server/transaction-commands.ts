@@ -23,6 +23,9 @@ export function transactionCommands(session: Session): CommandHandlers {
     // Topics and subscriptions of the embedded broker join a transaction on first use.
     ADD_PARTITION_TO_TXN: (request) => session.send('ADD_PARTITION_TO_TXN_RESPONSE', request),
     ADD_SUBSCRIPTION_TO_TXN: (request) => session.send('ADD_SUBSCRIPTION_TO_TXN_RESPONSE', request),
+    // The embedded coordinator skips no topic, so a repeated outcome has nothing to add.
+    END_TXN_ON_PARTITION: (request) => session.send('END_TXN_ON_PARTITION_RESPONSE', request),
+    END_TXN_ON_SUBSCRIPTION: (request) => session.send('END_TXN_ON_SUBSCRIPTION_RESPONSE', request),
     END_TXN: async (request) => {
       const id = { mostBits: request.txnidMostBits ?? 0n, leastBits: request.txnidLeastBits ?? 0n };
       try {

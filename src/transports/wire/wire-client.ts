@@ -13,7 +13,7 @@ import { NamedTopics, PatternTopics } from './cluster/topic-source.js';
 import { fetchSchema } from './cluster/topic-schema.js';
 import type { TopicSchema } from './cluster/topic-schema.js';
 import { resolveTransactionOptions } from '../../transactions/transaction-options.js';
-import { TransactionCoordinators } from './cluster/transaction-coordinators.js';
+import { WireTransactions } from './cluster/wire-transactions.js';
 import { ConsumerDeadLetters } from './consumer/dead-letter-policy.js';
 import { WireConsumer } from './consumer/wire-consumer.js';
 import { ConsumerOrder } from './consumer/wire-consumer-order.js';
@@ -41,7 +41,7 @@ const DEFAULT_MAX_MESSAGE_BYTES = 5 * 1024 * 1024;
 export class WireClient {
   readonly #context: WireContext;
   readonly #open = new Set<{ close(): Promise<void> }>();
-  readonly #coordinators: TransactionCoordinators;
+  readonly #transactions: WireTransactions;
   #maxMessageBytes = DEFAULT_MAX_MESSAGE_BYTES;
   #closed = false;
 
@@ -56,7 +56,7 @@ export class WireClient {
    */
   constructor(options: WireOptions) {
     this.#context = createWireContext(resolveWireOptions(options));
-    this.#coordinators = new TransactionCoordinators(this.#context);
+    this.#transactions = new WireTransactions(this.#context);
   }
 
   /** The broker's message size limit in bytes, or Pulsar's default before the first connection. */
@@ -183,7 +183,7 @@ export class WireClient {
     this.#checkOpen();
     const { timeoutMs } = resolveTransactionOptions(options);
     this.#use('pulsar/system/transaction_coordinator_assign');
-    return this.#keep(await this.#coordinators.begin(timeoutMs, (ended) => void this.#open.delete(ended)));
+    return this.#keep(await this.#transactions.begin(timeoutMs, (ended) => void this.#open.delete(ended)));
   }
 
   /** Aborts open transactions and closes all consumers, publishers, readers and connections. Idempotent. */
@@ -191,6 +191,7 @@ export class WireClient {
     this.#closed = true;
     this.#context.reports.close();
     await Promise.all([...this.#open].map((opened) => opened.close()));
+    await this.#transactions.close();
     await this.#context.pool.close();
     this.#context.options.logger?.close();
   }

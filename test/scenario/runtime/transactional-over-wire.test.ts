@@ -5,7 +5,7 @@ import { wire } from '../../../src/wire.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { ScriptedTopic, TOPIC, section } from '../../support/fakes/scripted-consumer.js';
 import { WireServer } from '../../support/fakes/wire-server.js';
-import { NOT_FOUND, all, cluster, order } from '../../unit/transports/wire/cluster/transaction-kit.js';
+import { NOT_FOUND, UNGUARDED, all, cluster, order } from '../../unit/transports/wire/cluster/transaction-kit.js';
 
 const SILENT = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
 const COMMIT = 0;
@@ -44,7 +44,7 @@ it.each([
       return success(results.message('done'));
     },
   });
-  const transport = wire({ serviceUrl: server.url });
+  const transport = wire({ serviceUrl: server.url, ...UNGUARDED });
   const runtime = await Runtime.start({ transport, handlers: [handler], logger: SILENT });
   const { consumerId } = await server.command('SUBSCRIBE');
   const { deliver } = new ScriptedTopic(server, consumerId).face();

@@ -6,14 +6,14 @@ import type { Connection } from '../network/connection.js';
 import type { Command } from '../protocol/commands.js';
 import { retryTransient } from '../network/retry-transient.js';
 import { connectionLost } from '../network/server-errors.js';
-import { OpenTransaction } from '../../../transactions/open-transaction.js';
+import { TRANSACTION_ACTIONS, transactionBits } from '../protocol/transaction-commands.js';
+import type { TransactionAction } from '../protocol/transaction-commands.js';
 import type { CoordinatorCalls } from '../../../transactions/open-transaction.js';
 import { outcomeUnknown, transactionsUnavailable } from '../../../transactions/transaction-errors.js';
 import type { WireContext } from './wire-context.js';
 
 /** The broker that owns partition N of this topic runs coordinator N. */
 export const COORDINATOR_TOPIC = 'persistent://pulsar/system/transaction_coordinator_assign';
-const ACTIONS = { commit: 0, abort: 1 } as const;
 /** Part of the broker's InvalidTxnStatus message. COMMITTING and ABORTING are already irreversible. */
 const NAMED_STATUS = /but it is in (COMMIT|ABORT)\w+ status/;
 
@@ -28,13 +28,15 @@ export class TransactionCoordinators implements CoordinatorCalls {
     this.#context = context;
   }
 
-  /**
-   * @throws TransportError TRANSACTIONS_UNAVAILABLE; CALL_TIMED_OUT, also if the coordinator has too many transactions.
-   */
-  async begin(timeoutMs: number, forget: (ended: OpenTransaction) => void): Promise<OpenTransaction> {
-    const { clock } = this.#context.options;
+  /** Returns the coordinator for the next transaction. @throws TransportError TRANSACTIONS_UNAVAILABLE */
+  async choose(): Promise<number> {
     const count = await this.#coordinatorCount();
-    const tcId = this.#next++ % count;
+    return this.#next++ % count;
+  }
+
+  /** @throws TransportError CALL_TIMED_OUT, also if the coordinator has too many transactions. */
+  async open(tcId: number, timeoutMs: number): Promise<{ readonly id: TransactionId; readonly deadlineMs: number }> {
+    const { clock } = this.#context.options;
     let deadlineMs = 0;
     const answer = await this.#ask(tcId, (connection) => {
       // Starting before the request ensures that the local deadline expires before the broker's.
@@ -43,18 +45,17 @@ export class TransactionCoordinators implements CoordinatorCalls {
     });
     if (answer.name !== 'NEW_TXN_RESPONSE') throw unexpected('NEW_TXN', answer);
     const { txnidMostBits: mostBits = 0n, txnidLeastBits: leastBits = 0n } = answer.body;
-    const id = { mostBits, leastBits };
-    return new OpenTransaction({ id, coordinator: this, place: this.#context, clock, timeoutMs, deadlineMs, forget });
+    return { id: { mostBits, leastBits }, deadlineMs };
   }
 
   async addPartition(id: TransactionId, topic: string): Promise<void> {
-    const body = { ...bitsOf(id), partitions: [topic] };
+    const body = { ...transactionBits(id), partitions: [topic] };
     const about = `${topic} to transaction ${transactionText(id)}`;
     await this.#ask(coordinatorOf(id), (connection) => connection.request('ADD_PARTITION_TO_TXN', body, about));
   }
 
   async addSubscription(id: TransactionId, topic: string, subscription: string): Promise<void> {
-    const body = { ...bitsOf(id), subscription: [{ topic, subscription }] };
+    const body = { ...transactionBits(id), subscription: [{ topic, subscription }] };
     const about = `${subscription} on ${topic} to transaction ${transactionText(id)}`;
     await this.#ask(coordinatorOf(id), (connection) => connection.request('ADD_SUBSCRIPTION_TO_TXN', body, about));
   }
@@ -76,23 +77,30 @@ export class TransactionCoordinators implements CoordinatorCalls {
         return undefined;
       });
     } catch (error) {
-      const status = isEnded(error) ? NAMED_STATUS.exec(error.message)?.[1] : undefined;
-      if (status === 'COMMIT') return;
-      throw attempts.mayHaveCommitted && status !== 'ABORT' ? outcomeUnknown(id, error) : error;
+      const status = isEnded(error) ? namedOutcome(error) : undefined;
+      if (status === 'commit') return;
+      throw attempts.mayHaveCommitted && status !== 'abort' ? outcomeUnknown(id, error) : error;
     }
   }
 
   /** No commit was requested, so a transaction that the coordinator has forgotten counts as aborted. */
   async abort(id: TransactionId, once = false): Promise<void> {
-    const end = (connection: Connection): Promise<unknown> => this.#requestEnd(connection, id, 'abort');
-    const aborting = once ? this.#askOnce(coordinatorOf(id), end) : this.#ask(coordinatorOf(id), end);
-    await aborting.catch((error: unknown) => {
-      if (!isEnded(error)) throw error;
-    });
+    await (once ? this.tryAbort(id) : retryTransient(() => this.tryAbort(id), this.#context.options));
   }
 
-  #requestEnd(connection: Connection, id: TransactionId, action: keyof typeof ACTIONS): Promise<Command> {
-    const body = { ...bitsOf(id), txnAction: ACTIONS[action] };
+  /** Makes one attempt. Returns the transaction's outcome, or undefined if the coordinator has forgotten it. */
+  async tryAbort(id: TransactionId): Promise<TransactionAction | undefined> {
+    try {
+      await this.#askOnce(coordinatorOf(id), (connection) => this.#requestEnd(connection, id, 'abort'));
+      return 'abort';
+    } catch (error) {
+      if (!isEnded(error)) throw error;
+      return namedOutcome(error);
+    }
+  }
+
+  #requestEnd(connection: Connection, id: TransactionId, action: TransactionAction): Promise<Command> {
+    const body = { ...transactionBits(id), txnAction: TRANSACTION_ACTIONS[action] };
     return connection.request('END_TXN', body, `transaction ${transactionText(id)}, ${action}`);
   }
 
@@ -147,15 +155,15 @@ export class TransactionCoordinators implements CoordinatorCalls {
   }
 }
 
-function bitsOf({ mostBits, leastBits }: TransactionId) {
-  return { txnidMostBits: mostBits, txnidLeastBits: leastBits };
+function namedOutcome({ message }: TransportError): TransactionAction | undefined {
+  return NAMED_STATUS.exec(message)?.[1]?.toLowerCase() as TransactionAction | undefined;
 }
 
 function coordinatorOf({ mostBits }: TransactionId): number {
   return Number(BigInt.asUintN(64, mostBits));
 }
 
-function isEnded(error: unknown): error is TransportError {
+export function isEnded(error: unknown): error is TransportError {
   return error instanceof TransportError && error.code === 'TRANSACTION_ENDED';
 }
 

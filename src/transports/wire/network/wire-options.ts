@@ -66,6 +66,12 @@ export interface WireOptions {
    */
   readonly experimentalOrderedNegativeAck?: boolean | undefined;
   /**
+   * Repeats each commit and abort to the transaction's topics. Without this, Pulsar can lose or duplicate a result if a
+   * topic moves during a commit. Brokers with authorization accept the repeats only from super users.
+   * @default true
+   */
+  readonly repeatTransactionOutcomes?: boolean | undefined;
+  /**
    * Receives the client's logs. Beyond ten similar lines in 10 s, only a count is logged. Errors thrown by the logger
    * are ignored.
    * @default the runtime's logger; none for a standalone client
@@ -105,6 +111,7 @@ export interface ResolvedWireOptions {
   readonly adminUrl: string | undefined;
   readonly listenerName: string | undefined;
   readonly experimentalOrderedNegativeAck: boolean;
+  readonly repeatTransactionOutcomes: boolean;
   /** Suppresses repeated lines, see `LimitedLogger`. */
   readonly logger: LimitedLogger | undefined;
   readonly clock: Clock;
@@ -127,6 +134,7 @@ const KNOWN: readonly (keyof WireOptions)[] = [
   'adminUrl',
   'listenerName',
   'experimentalOrderedNegativeAck',
+  'repeatTransactionOutcomes',
   'logger',
   'clock',
   'random',
@@ -152,6 +160,7 @@ export function resolveWireOptions(options: WireOptions): ResolvedWireOptions {
   checkAdminUrl(options.adminUrl, check);
   check.nonEmptyString('listenerName', options.listenerName);
   check.boolean('experimentalOrderedNegativeAck', options.experimentalOrderedNegativeAck);
+  check.boolean('repeatTransactionOutcomes', options.repeatTransactionOutcomes);
   check.methods('logger', options.logger, ['debug', 'info', 'warn', 'error'], 'e.g. consoleLogger()');
   check.methods('clock', options.clock, CLOCK_METHODS, 'e.g. systemClock');
   check.function('random', options.random);
@@ -184,6 +193,7 @@ function resolved(options: WireOptions): Omit<ResolvedWireOptions, 'serviceUrl' 
     adminUrl: options.adminUrl,
     listenerName: options.listenerName,
     experimentalOrderedNegativeAck: options.experimentalOrderedNegativeAck ?? false,
+    repeatTransactionOutcomes: options.repeatTransactionOutcomes !== false,
     logger: options.logger === undefined ? undefined : limitedLog(options.logger, options.clock ?? systemClock),
     clock: options.clock ?? systemClock,
     random: options.random ?? systemEnvironment.random,

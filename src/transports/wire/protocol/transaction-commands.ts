@@ -1,4 +1,5 @@
-// Transaction coordinator commands.
+// Transaction commands.
+import type { TransactionId } from '../../../core/message/transaction-id.js';
 import { bits64, int32, long, messageType, optional, repeated, required, string } from './message-type.js';
 import { requestId } from './request-id.js';
 
@@ -10,6 +11,20 @@ const transactionFields = {
 } as const;
 
 const ANSWER_FIELDS = { ...transactionFields, error: optional(4, int32), message: optional(5, string) } as const;
+
+const SUBSCRIPTION = messageType('TransactionSubscription', {
+  topic: required(1, string),
+  subscription: required(2, string),
+});
+const OUTCOME_FIELDS = { txnAction: optional(5, int32), txnidLeastBitsOfLowWatermark: optional(6, bits64) } as const;
+
+/** The values of `txnAction`. */
+export const TRANSACTION_ACTIONS = { commit: 0, abort: 1 } as const;
+export type TransactionAction = keyof typeof TRANSACTION_ACTIONS;
+
+export function transactionBits(id: TransactionId): Record<'txnidMostBits' | 'txnidLeastBits', bigint> {
+  return { txnidMostBits: id.mostBits, txnidLeastBits: id.leastBits };
+}
 
 export const COMMANDS_ON_TRANSACTIONS = {
   TC_CLIENT_CONNECT_REQUEST: {
@@ -43,10 +58,7 @@ export const COMMANDS_ON_TRANSACTIONS = {
     number: 54,
     body: messageType('ADD_SUBSCRIPTION_TO_TXN', {
       ...transactionFields,
-      subscription: repeated(
-        4,
-        messageType('TransactionSubscription', { topic: required(1, string), subscription: required(2, string) }),
-      ),
+      subscription: repeated(4, SUBSCRIPTION),
     }),
   },
   ADD_SUBSCRIPTION_TO_TXN_RESPONSE: {
@@ -55,8 +67,24 @@ export const COMMANDS_ON_TRANSACTIONS = {
   },
   END_TXN: {
     number: 56,
-    /** `txnAction` 0 commits, 1 aborts. */
     body: messageType('END_TXN', { ...transactionFields, txnAction: optional(4, int32) }),
   },
   END_TXN_RESPONSE: { number: 57, body: messageType('END_TXN_RESPONSE', ANSWER_FIELDS) },
+  END_TXN_ON_PARTITION: {
+    number: 58,
+    body: messageType('END_TXN_ON_PARTITION', { ...transactionFields, topic: optional(4, string), ...OUTCOME_FIELDS }),
+  },
+  END_TXN_ON_PARTITION_RESPONSE: { number: 59, body: messageType('END_TXN_ON_PARTITION_RESPONSE', ANSWER_FIELDS) },
+  END_TXN_ON_SUBSCRIPTION: {
+    number: 60,
+    body: messageType('END_TXN_ON_SUBSCRIPTION', {
+      ...transactionFields,
+      subscription: optional(4, SUBSCRIPTION),
+      ...OUTCOME_FIELDS,
+    }),
+  },
+  END_TXN_ON_SUBSCRIPTION_RESPONSE: {
+    number: 61,
+    body: messageType('END_TXN_ON_SUBSCRIPTION_RESPONSE', ANSWER_FIELDS),
+  },
 } as const;
