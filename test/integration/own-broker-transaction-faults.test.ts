@@ -12,6 +12,8 @@ import { receive, textOf } from '../support/received.js';
 const test = testWithBroker({ proxies: 1, transactions: true });
 const LIMIT = { timeout: 400_000 };
 const WAIT = { timeout: 120_000, interval: 200 };
+/** On Pulsar 4.0.7, a write that arrives after its transaction has timed out can block the topic. */
+const transactional = { timeoutMs: 60_000 };
 const logger = consoleLogger({ level: 'silent' });
 const message = (text: string) => ({ payload: Buffer.from(text), properties: {} });
 
@@ -44,7 +46,7 @@ test('a lost receipt aborts the transaction, and the next one commits the output
     name: 'h',
     source: topic('orders'),
     subscription: 's',
-    transactional: true,
+    transactional,
     handle: ({ attempt }) => {
       attempts.add(attempt);
       return success(topic('receipts').message(1), topic('receipts').message(2));
@@ -54,10 +56,16 @@ test('a lost receipt aborts the transaction, and the next one commits the output
   const runtime = closedAfterTest(
     await Runtime.start({ transport, logger, handlers: [handler], plugins: [loseSecondReceipt] }),
   );
-  await runtime.publisher(topic('orders')).publish(0);
-  await expect.poll(async () => (await broker.admin.stats('orders')).subscriptions['s']?.msgBacklog, WAIT).toBe(0);
+  const expected: string[] = [];
+  // An unrelated response can trigger the cut before the message is sent. The next order then tries again.
+  for (let order = 0; order < 10 && publishes <= 2; order++) {
+    publishes = 0;
+    await runtime.publisher(topic('orders')).publish(order);
+    await expect.poll(async () => (await broker.admin.stats('orders')).subscriptions['s']?.msgBacklog, WAIT).toBe(0);
+    expected.push('1', '2');
+  }
 
-  expect(await committed(broker, 'receipts')).toEqual(['1', '2']);
+  expect(await committed(broker, 'receipts')).toEqual(expected);
   expect(publishes).toBeGreaterThan(2);
   expect([...attempts]).toEqual([1]);
 });
@@ -74,7 +82,7 @@ test.for([false, true])(
         name: 'h',
         source: topic(input),
         subscription: 's',
-        transactional: true,
+        transactional,
         handle: ({ payload }) =>
           payload === hangsOn ? new Promise<never>(() => undefined) : success(topic(output).message(payload)),
       });
