@@ -162,6 +162,7 @@ export class TopicConsumer implements ConsumerSide {
     const isUndisturbed = (): boolean =>
       this.#connection === connection && this.#dequeued === dequeued && this.#acks.isIdle && !this.#seeks.isAsked;
 
+    if (this.#seeks.isAsked) return false;
     const stats = await connection.request('CONSUMER_STATS', { consumerId: this.#id }, topic).catch(() => undefined);
     const holdsOnlyQueued = stats?.name === 'CONSUMER_STATS_RESPONSE' && stats.body.unackedMessages === queued;
     if (!holdsOnlyQueued || !isUndisturbed()) return false;
@@ -276,7 +277,7 @@ export class TopicConsumer implements ConsumerSide {
   /** @throws TransportError */
   async backlogExtent(): Promise<BacklogExtent> {
     const { last } = await this.lastMessage();
-    const stats = await this.checkConnected().request('CONSUMER_STATS', { consumerId: this.#id }, this.topic);
+    const stats = await this.checkSettles().request('CONSUMER_STATS', { consumerId: this.#id }, this.topic);
     return { last, entries: stats.name === 'CONSUMER_STATS_RESPONSE' ? stats.body.msgBacklog : undefined };
   }
 
@@ -435,6 +436,7 @@ export class TopicConsumer implements ConsumerSide {
     this.#unackedWatch = new UnackedWatch(this.#context, {
       ...{ topic: this.topic, partition: this.#partition, subscription, consumerId: this.#id, connection },
       isStarved: () => this.#permits.areLeft && this.#permits.queued === 0,
+      isSeeking: () => this.#seeks.isAsked,
       permitsLost: (atBroker) => {
         this.#permits.correct(atBroker);
         this.grantUpTo(this.#target);

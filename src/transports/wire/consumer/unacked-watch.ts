@@ -1,5 +1,8 @@
 // Detects that the broker stopped delivering because too many messages are unacknowledged. Brokers do not announce this, so
 // a consumer that has run out of messages asks. A busy consumer sends no requests.
+//
+// Requests are kept rare: Pulsar 4.0.7 closes the whole connection if CONSUMER_STATS names a consumer that it has just
+// removed, as in a seek or an unload.
 import { comparePositions } from '../../../core/message/entry-order.js';
 import { TransportError, toError } from '../../../core/base/errors.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
@@ -28,6 +31,7 @@ export interface UnackedWatchParts {
   readonly connection: Connection;
   /** Whether the consumer wants messages and has none queued. */
   readonly isStarved: () => boolean;
+  readonly isSeeking: () => boolean;
   /** The broker has no permits left although the consumer counts some, as after a batch with damaged metadata. */
   readonly permitsLost: (atBroker: number) => void;
 }
@@ -43,7 +47,7 @@ export class UnackedWatch {
   #newest: EntryPosition | undefined;
   #progressed = false;
   #arrivals = 0;
-  /** Whether the consumer may hold unacknowledged messages. */
+  /** Whether the consumer may hold enough unacknowledged messages for a check to find something. */
   #holds = false;
   #blocked = false;
   #suspicions = 0;
@@ -86,7 +90,9 @@ export class UnackedWatch {
   }
 
   async #check(): Promise<void> {
-    const isQuiet = !this.#progressed && (this.#blocked || this.#parts.isStarved());
+    // After a pause of this process, the broker's notice of a removal may still be unread.
+    await new Promise<void>((resolve) => this.#context.options.clock.nextTurn(resolve));
+    const isQuiet = !this.#progressed && this.#isRegistered() && (this.#blocked || this.#parts.isStarved());
     this.#progressed = false;
     if (!isQuiet) this.#suspicions = 0;
     // A failing connection is reported elsewhere.
@@ -96,6 +102,10 @@ export class UnackedWatch {
     if (cause === undefined) this.#stall.clear();
     else this.#stall.set(cause);
     this.#schedule();
+  }
+
+  #isRegistered(): boolean {
+    return !this.#closed && !this.#parts.isSeeking();
   }
 
   async #findCause(): Promise<Error | undefined> {
@@ -115,7 +125,8 @@ export class UnackedWatch {
 
   /** Uses the broker's counts. No entry arrived while they were requested. */
   #adopt(unacked: number, permits: number | undefined): void {
-    if (unacked <= 0) this.#holds = false;
+    // Only another arrival can take the consumer to its own limit.
+    if (unacked < SUSPECT.unacked) this.#holds = false;
     if (permits !== undefined && permits <= 0 && !this.#closed && this.#parts.isStarved())
       this.#parts.permitsLost(permits);
   }

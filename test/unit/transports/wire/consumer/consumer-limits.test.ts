@@ -11,6 +11,7 @@ import {
   startClient,
   startSubscription,
 } from '../../../../support/fakes/scripted-consumer.js';
+import type { Script } from '../../../../support/fakes/wire-server.js';
 import { sectionOf } from '../../../../support/fakes/wire-server.js';
 import { start } from './wire-consumer-kit.js';
 
@@ -96,4 +97,28 @@ it.each([
   for (let step = 0; step < 40; step++) await after(250);
 
   expect(lines.map(({ text }) => text)).toEqual(expected);
+});
+
+const ONE_UNACKED: Script = {
+  CONSUMER_STATS: ({ requestId }, peer) =>
+    peer.send('CONSUMER_STATS_RESPONSE', { requestId, unackedMessages: 1, msgBacklog: 1 }),
+};
+
+it('a consumer with few unacknowledged messages requests statistics once after each arrival', async () => {
+  const { next, after, all } = await start({}, ONE_UNACKED);
+  for (const count of [1, 2]) {
+    await next(count);
+    for (let step = 0; step < 20; step++) await after(500);
+
+    expect(all('CONSUMER_STATS')).toHaveLength(count);
+  }
+});
+
+it('requests no statistics during a seek, because the broker would close the connection', async () => {
+  const { next, after, all, subscription } = await start({}, { ...ONE_UNACKED, SEEK: () => undefined });
+  await next(0);
+  subscription.seek('earliest').catch(() => undefined);
+  for (let step = 0; step < 20; step++) await after(500);
+
+  expect([all('SEEK').length, all('CONSUMER_STATS').length]).toEqual([1, 0]);
 });
