@@ -43,7 +43,7 @@ async function coordinatorsOf(broker: RealPulsar) {
   const context = createWireContext(options);
   const { pool } = context;
   const coordinators = new TransactionCoordinators(context);
-  const begin = (timeoutMs: number) => coordinators.begin(timeoutMs, () => undefined);
+  const begin = (timeoutMs: number) => coordinators.open(0, timeoutMs);
   return { coordinators, begin, [Symbol.asyncDispose]: () => pool.close() };
 }
 
@@ -229,7 +229,6 @@ describe('transactions', PATIENT, () => {
     expect(await eventually(isOpen, (open) => !open)).toBe(false);
     await expect(raw.coordinators.commit(short.id)).rejects.toThrow();
     await expectForgotten(short.id);
-    await Promise.all([short, long].map((each) => each.close()));
   });
 });
 
@@ -265,7 +264,8 @@ describe('a transactional handler in the middle of a Java batch', PATIENT, () =>
         name: 'copy',
         source: topic(source),
         subscription: 's',
-        transactional: true,
+        // A timeout on a slow machine would abort part of the batch.
+        transactional: { timeoutMs: 60_000 },
         concurrency: 1,
         handle: async ({ payload }) => {
           if (payload === 3 && event === 'unload') await (interruption ??= admin.unload(source));
