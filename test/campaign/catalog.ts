@@ -3,6 +3,7 @@ import { batchedRetriesCampaign } from './batched-retries/batched-retries-campai
 import { deadLettersCampaign } from './dead-letters/dead-letters-campaign.js';
 import { brokerScaleCampaign } from './broker-scale/broker-scale-campaign.js';
 import type { Campaign } from './campaign.js';
+import { transactionUnloadsCampaign } from './transaction-unloads/transaction-unloads-campaign.js';
 import { clusterCampaign } from './cluster/cluster-campaign.js';
 import { conformanceCampaign } from './conformance/conformance-campaign.js';
 import { crashCampaign } from './crash/crash-campaign.js';
@@ -45,6 +46,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
   exactlyOnceCampaign,
   wireCutsCampaign,
   clusterCampaign,
+  transactionUnloadsCampaign,
   batchedRetriesCampaign,
   deadLettersCampaign,
   differentialCampaign,
