@@ -324,3 +324,34 @@ test('a batch leaves the backlog after two workers acknowledge parts of it', PAT
   await expect.poll(async () => (await admin.stats('handed-over')).subscriptions['s']?.msgBacklog, PATIENT).toBe(0);
   expect(succeeded.size).toBe(8);
 });
+
+test.for([
+  { name: 'mixed', subscription: 's', partitions: 0 },
+  { name: 'mixed-partitions', subscription: 'billing eu:1', partitions: 1 },
+])(
+  'a plain consumer keeps a batch with a message in an open transaction: $name',
+  PATIENT,
+  async (given, { broker }) => {
+    const { name, subscription, partitions } = given;
+    await using world = await connected(broker);
+    const { client, read } = world;
+    if (partitions > 0) await broker.admin.createPartitionedTopic(name, partitions);
+    const first = await read(name, { type: 'shared', subscription });
+    const publisher = await client.publisher(name);
+    await Promise.all(['aborted', 'plain'].map((text) => publisher.publish(message(text))));
+    const [aborted] = await receive(first, 2);
+    expect(aborted?.id.batchSize).toBe(2);
+    const transaction = await client.newTransaction({ timeoutMs: PATIENT.timeout });
+    await first.acknowledge([aborted!.id], { transaction });
+    await first.close();
+
+    const plain = await read(name, { type: 'shared', subscription, transactionalAcks: false });
+    const rest = await receive(plain, 1);
+    expect(texts(rest)).toEqual(['plain']);
+    await plain.acknowledge([rest[0]!.id]);
+    await nothing(plain);
+    await transaction.abort();
+
+    expect(texts(await receive(plain, 1))).toEqual(['aborted']);
+  },
+);

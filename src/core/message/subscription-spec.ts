@@ -57,8 +57,8 @@ export interface SubscriptionSpec extends ConsumerOptions {
    */
   readonly deliverUnreadable?: boolean | undefined;
   /**
-   * Set to false if no consumer of the subscription acknowledges in a transaction. Messages that the broker withholds
-   * from a batch then count as acknowledged, so that the batch can leave the backlog. A transport may ignore it.
+   * Set to false if this consumer never acknowledges in a transaction. If no other consumer has done so either, messages
+   * that the broker withholds from a batch count as acknowledged, so that it can leave the backlog. A transport may ignore it.
    * @default true
    */
   readonly transactionalAcks?: boolean | undefined;

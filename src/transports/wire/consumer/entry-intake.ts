@@ -13,6 +13,7 @@ import { ChunkJoiner } from '../../../chunks/chunk-joiner.js';
 import type { ChunkVerdict } from '../../../chunks/chunk-joiner.js';
 import { ChunkedMessage } from '../../../chunks/chunked-acks.js';
 import { UnreadableEntries } from '../../../chunks/unreadable-entries.js';
+import type { BatchEntry } from './batch-acks.js';
 import type { EntryAcks } from './entry-acks.js';
 import { decodeJoined, inexactReason, unreadableMessage, withStoredPayload } from './entry-decoder.js';
 import type { Arrival, DecodedEntry } from './entry-decoder.js';
@@ -40,6 +41,8 @@ export interface EntryIntakeParts {
   readonly logger: Logger | undefined;
   /** Whether the broker may send more now. */
   readonly mayArrive: () => boolean;
+  /** Reports a batch with messages that another consumer has acknowledged. */
+  readonly withheld: (batch: BatchEntry) => void;
   /** Applies a verdict that was not triggered by an arrival. */
   readonly judged: (verdict: Verdict) => void;
 }
@@ -104,10 +107,9 @@ export class EntryIntake {
 
   #handOn(position: EntryPosition, entry: Extract<DecodedEntry, { kind: 'messages' }>): Verdict {
     if (entry.left === undefined) return { kind: 'hand-on', messages: entry.messages };
-    const { left, own } = this.#parts.acks.batches.arrived(position, entry.left, entry.gone);
-    // A broker with transactions but without batch index acknowledgement withholds the messages that another consumer
-    // acknowledged, yet deletes the entry only when it is acknowledged as a whole.
-    if (this.#parts.spec.transactionalAcks === false) own.intersect(left.words());
+    const batch = this.#parts.acks.batches.arrived(position, entry.left, entry.gone);
+    const { left, own } = batch;
+    if (own.count > left.count && this.#parts.spec.transactionalAcks === false) this.#parts.withheld(batch);
     // Every message is already acknowledged or compacted. Acknowledge the entry, or it stays in the backlog.
     if (own.isEmpty || (left.isEmpty && entry.gone !== undefined)) return { kind: 'get-rid', entries: [position] };
     if (left.count === entry.messages.length) return { kind: 'hand-on', messages: entry.messages };

@@ -1,6 +1,6 @@
 // The consumer of one topic or partition: registration, reconnects, permits and acknowledgements. Each registration
 // starts a new generation and invalidates the previous one's state.
-import { TransportError, toError } from '../../../core/base/errors.js';
+import { TransportError, containRejection, toError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { EntryPosition, MessageId } from '../../../core/message/message-id.js';
 import { redeliversSingly } from '../../../core/message/subscription-spec.js';
@@ -34,6 +34,7 @@ import { TopicLocation } from '../cluster/topic-location.js';
 import type { OpenTransaction } from '../../../transactions/open-transaction.js';
 import { TransactionalAcks } from './transactional-acks.js';
 import { UnackedWatch } from './unacked-watch.js';
+import { WithheldMessages } from './withheld-messages.js';
 import type { WireContext } from '../cluster/wire-context.js';
 
 const ACK_NUMBERS: Readonly<Record<AckType, number>> = { individual: 0, cumulative: 1 };
@@ -72,6 +73,7 @@ export class TopicConsumer implements ConsumerSide {
   readonly #inTransactions: TransactionalAcks;
   #connection: Connection | undefined;
   #unackedWatch: UnackedWatch | undefined;
+  #withheld: WithheldMessages | undefined;
   #generation = 0;
   #state: SubscriptionState['state'] = 'lost';
   /** The Failover status that the broker reported for this registration. */
@@ -105,6 +107,7 @@ export class TopicConsumer implements ConsumerSide {
       chunkLimits: spec.chunkLimits ?? DEFAULT_CHUNK_LIMITS,
       isStale: ({ consumerEpoch = this.#epoch }) => consumerEpoch < this.#epoch || this.#active === false,
       mayArrive: () => this.#permits.areLeft && this.#unackedWatch?.isBlocked !== true,
+      withheld: (batch) => this.#withheld?.arrived(batch),
       judged: (verdict, charged) => this.#applyVerdict(verdict, charged),
     });
     this.#acks = new PendingAcks(
@@ -394,7 +397,12 @@ export class TopicConsumer implements ConsumerSide {
 
   #registered(connection: Connection): void {
     this.#connection = connection;
-    this.#generation += 1;
+    const generation = ++this.#generation;
+    this.#withheld = new WithheldMessages({
+      ...{ topic: this.topic, subscription: this.#spec.subscription, connection, logger: this.#context.options.logger },
+      isCurrent: () => this.#generation === generation && this.#connection !== undefined && !this.#seeks.isAsked,
+      acknowledge: (batch) => containRejection(this.#acks.add(batch)),
+    });
     this.#permits.reset();
     this.#entryAcks.registered();
     this.#watchUnacked(connection);
