@@ -7,6 +7,7 @@ import type { Runtime } from '../runtime/runtime.js';
 import type { DeclaredWorkflow } from './define/planned-workflow.js';
 import { EndWatchers } from './end-watchers.js';
 import { WAKE_ONLY } from './events/marker-event.js';
+import { randomSeed } from './events/workflow-ids.js';
 import { openStore } from './open-store.js';
 import type { ActivationParts } from './worker/activation-parts.js';
 import { DirectEvents } from './worker/direct-events.js';
@@ -115,7 +116,7 @@ export class ClientMachine implements ClientHost, RuntimeExtension {
   }
 
   newSeed(): string {
-    return [this.random(), this.random()].map((part) => Math.floor(part * 2 ** 32).toString(36)).join('');
+    return randomSeed(this.random);
   }
 
   wake(key: WorkflowKey): void {

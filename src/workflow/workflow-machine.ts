@@ -4,6 +4,7 @@ import type { WorkflowKey, WorkflowVersion, WorkflowRecord, WorkflowStore } from
 import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
 import { OperationStalls } from '../runtime/base/operation-stalls.js';
 import { PortCalls } from '../runtime/base/port-calls.js';
+import { hostedWorkflows } from '../runtime/settle/abandoned-step.js';
 import type { ActivationParts } from './worker/activation-parts.js';
 import { Activations } from './worker/activations.js';
 import type { Command } from './replay/command.js';
@@ -21,6 +22,7 @@ import { TriggerLag } from './worker/trigger-lag.js';
 import { ProgressFeed } from './worker/progress-feed.js';
 import { EndWatchers } from './end-watchers.js';
 import { WAKE_ONLY } from './events/marker-event.js';
+import { randomSeed } from './events/workflow-ids.js';
 import { DirectEvents } from './worker/direct-events.js';
 import type { IntakeParts } from './worker/event-intake.js';
 import { MarkerPublisher } from './worker/marker-publisher.js';
@@ -91,6 +93,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
     this.heartbeatMs = Math.min(leaseMs / BEATS_PER_LEASE, scanIntervalMs);
     this.owner = `${environment.host}:${environment.processId}-${this.newSeed()}`;
     this.names = [...new Set(bound.workflows.map(({ name }) => name))];
+    hostedWorkflows.set(context.publishers, [...(hostedWorkflows.get(context.publishers) ?? []), ...this.names]);
     this.registered = [
       ...bound.workflows.map(({ name, options: { version } }) => ({ name, version })),
       ...controllerVersions(this.names),
@@ -247,8 +250,7 @@ export class WorkflowMachine implements ActivationParts, IntakeParts, RuntimeExt
   }
 
   newSeed(): string {
-    const part = (): string => Math.floor(this.random() * 2 ** 32).toString(36);
-    return `${part()}${part()}`;
+    return randomSeed(this.random);
   }
 
   workFor(workflow: WorkflowKey, command: Command): ((context: RunningStep) => unknown) | undefined {

@@ -31,7 +31,10 @@ export interface StepDone {
   readonly error?: JournalError | undefined;
   /** `false` disables retries; a number is a delay in milliseconds. @default true, which uses the step's policy */
   readonly retry?: boolean | number | undefined;
-  /** If set, only the step with this key accepts the reply. A delayed reply may outlive its workflow id. */
+  /**
+   * Marks the failure of a handler that may not be the one that replies. A step with a timeout ignores it. So does a step
+   * with another idempotency key, because a delayed failure may outlive its workflow id.
+   */
   readonly onlyFor?: string | undefined;
 }
 

@@ -15,12 +15,18 @@ import type { PendingPublish } from '../state/pending-settlement.js';
 /** How long another subscription has to reply. It ends before the workflow repeats an unanswered request. */
 const GRACE_MS = minutes(30);
 
+/** The handlers that have replied to a remote step since they started. */
+export const replyingHandlers: WeakSet<HandlerPlan> = new WeakSet();
+
+/** The names of the workflows that each runtime runs, by the runtime's publishers. */
+export const hostedWorkflows: WeakMap<object, readonly string[]> = new WeakMap();
+
 /** Returns undefined if no workflow sent the message, or if the handler's `publishes` shows that it never replies. */
 export function abandonedStepReply(
   { message: { properties }, originTopic }: DeliveryRecord,
   { reason }: Failure,
   plan: HandlerPlan,
-  nowMs: number,
+  { publishers, nowMs }: { readonly publishers: object; readonly nowMs: number },
 ): PendingPublish | undefined {
   const address = validAddress(properties[STEP_PROPERTY]);
   if (address === undefined) return undefined;
@@ -31,9 +37,11 @@ export function abandonedStepReply(
     publishes === undefined || [...publishes].some(isEventTopic);
   if (!isEventTopic(topic) || !mayReply(plan)) return undefined;
   const source = withoutPartition(originTopic);
-  const mayBeBystander =
-    plan.publishes === undefined &&
-    (plan.peers ?? []).some((peer) => peer.name !== plan.name && takesFrom(peer.spec, source) && mayReply(peer));
+  // Another subscription, possibly in another process, may be the one that replies.
+  const mayBeBystander = plan.publishes === undefined && !replyingHandlers.has(plan);
+  const isOnlyLocalHandler =
+    hostedWorkflows.get(publishers)?.includes(name) === true &&
+    !(plan.peers ?? []).some((peer) => peer.name !== plan.name && takesFrom(peer.spec, source) && mayReply(peer));
   const message = `handler "${plan.name}" abandoned the request: ${cutText(redactText(reason, plan.redact))}`;
   const done: StepDone = { run, at, attempt, error: { name: 'Error', message }, retry: false };
   const event = mayBeBystander
@@ -41,7 +49,8 @@ export function abandonedStepReply(
     : { eventId: `abandoned/${run}/${at}/${attempt}`, payload: done };
   const payload = jsonCodec.encode({ v: 1, id, kind: 'step-done', ...event });
   // With the workflow's key, a delay in the worker would hold up the real reply.
-  const delivery = mayBeBystander ? { key: event.eventId, deliverAtMs: nowMs + GRACE_MS } : { key: id };
+  const delivery =
+    mayBeBystander && !isOnlyLocalHandler ? { key: event.eventId, deliverAtMs: nowMs + GRACE_MS } : { key: id };
   return { kind: 'message', topic, message: { payload, properties: {}, ...delivery }, receipt: undefined };
 }
 

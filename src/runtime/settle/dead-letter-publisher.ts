@@ -52,7 +52,7 @@ export class DeadLetterPublisher {
     { observer }: PendingSettlement,
   ): Promise<PublishFailure | undefined> {
     const { plan, publishers, logger, clock } = this.#options;
-    const reply = abandonedStepReply(record, settlement.failure, plan, clock.now());
+    const reply = abandonedStepReply(record, settlement.failure, plan, { publishers, nowMs: clock.now() });
     const failure = reply && (await publishers.publishAll([reply], observer));
     if (failure === undefined || failure.kind === 'passing') return failure;
     // The reply address comes from the message, so it may never become valid.

@@ -14,6 +14,7 @@ import type { PendingPublish, PendingSettlement } from '../state/pending-settlem
 import type { PortCalls } from '../base/port-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
 import type { Publishers } from '../publish/publishers.js';
+import { replyingHandlers } from './abandoned-step.js';
 
 export class FollowUps {
   readonly #plan: HandlerPlan;
@@ -113,6 +114,7 @@ export class FollowUps {
   /** @throws PulseworkError PUBLISH_REFUSED */
   #topicOf(outgoing: OutgoingMessage): string {
     const { topic, replyTo } = outgoing;
+    if (replyTo !== undefined) replyingHandlers.add(this.#plan);
     const declared = this.#fullName(topic.name);
     const to = replyTo === undefined ? declared : fullTopicName(replyTo);
     const { publishes, name } = this.#plan;

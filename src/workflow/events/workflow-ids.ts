@@ -30,3 +30,9 @@ export function idempotencyKeyOf({ record: { name, id, run }, idSeed }: Run, at:
 function suffixOf(idSeed: string | undefined): string {
   return idSeed === undefined ? '' : `@${idSeed}`;
 }
+
+/** 64 random bits in base 36. */
+export function randomSeed(random: () => number): string {
+  const part = (): string => Math.floor(random() * 2 ** 32).toString(36);
+  return `${part()}${part()}`;
+}

@@ -66,6 +66,7 @@ export async function answeredEntry(
   const command = execution.commands[at];
   const remote = command?.step?.remote;
   if (!isForRun(done, execution) || command?.state !== 'open' || remote === undefined) return undefined;
+  if (done.onlyFor !== undefined && command.dueMs !== undefined) return undefined;
   const isCurrent = command.isSent && attempt === command.attempts;
   const checked = done.error === undefined ? await checkedStored(remote.result, value) : undefined;
   if (checked !== undefined && 'value' in checked)

@@ -54,3 +54,51 @@ it('a handler that declares the reply topic fails the step at once', async () =>
 
   expect(await after(seconds(1))).toMatchObject({ error: { message: expect.stringContaining('declined') } });
 });
+
+type Handle = (delivery: Delivery) => Outcome;
+
+/** Runs the workflow beside the `local` handlers, and each `remote` handler in a runtime of its own. */
+async function deployed(options: { local?: Handle[]; remote: Handle[]; timeoutMs?: number }) {
+  const { local = [], remote, timeoutMs } = options;
+  const fleet = new VirtualFleet(memoryWorkflowStore);
+  onTestFinished(() => fleet.stopWorkers());
+  let count = 0;
+  const handlerOf = (handle: Handle) =>
+    defineHandler({ name: `h${++count}`, source, subscription: `s${count}`, handle });
+  for (const handle of remote) await fleet.runtime([handlerOf(handle)]);
+  const timed = define('charge', (flow) => flow.step('charge', { topic: source, input: {} }, { timeoutMs }));
+  const runtime = await fleet.runtime(local.map(handlerOf));
+  const workflows = await fleet.worker([timed], { runtime, scanIntervalMs: minutes(5) });
+  return async (id: string, ms: number) => {
+    const workflow = await workflows.start(timed, { id, input: 0 });
+    await fleet.advanceBy(ms);
+    return workflow.describe();
+  };
+}
+
+const failingAudit: Handle = () => poison('no');
+const replyAfter =
+  (ms: number): Handle =>
+  (delivery) =>
+    delivery.attempt === 1 ? retryAfter(ms) : stepResult(delivery, 'paid');
+
+it('an audit handler in another process does not overtake the reply', async () => {
+  const run = await deployed({ remote: [failingAudit, replyAfter(minutes(20))] });
+
+  expect(await run('a', minutes(21))).toMatchObject({ result: 'paid' });
+});
+
+it('no audit handler fails a step that has a timeout', async () => {
+  const remote = [failingAudit, replyAfter(minutes(40))];
+  const run = await deployed({ local: [failingAudit], remote, timeoutMs: minutes(50) });
+
+  expect(await run('a', minutes(41))).toMatchObject({ result: 'paid' });
+});
+
+it('a handler that has replied before fails the step at once', async () => {
+  const bank: Handle = (delivery) => (delivery.key === 'a' ? stepResult(delivery, 'paid') : poison('declined'));
+  const run = await deployed({ remote: [bank], timeoutMs: minutes(50) });
+
+  expect(await run('a', seconds(1))).toMatchObject({ result: 'paid' });
+  expect(await run('b', seconds(1))).toMatchObject({ status: 'failed' });
+});
