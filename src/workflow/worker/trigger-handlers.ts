@@ -35,8 +35,7 @@ export function triggerHandlers(
       ordering: 'key',
       async handle(message) {
         const outcome = await handle(name, group, message, parts());
-        const isSettled = outcome.kind !== 'retry' && outcome.kind !== 'dependency-down';
-        signalLag?.handled(message.id.topic, message.publishTimeMs, isSettled);
+        signalLag?.handled(message, outcome);
         return outcome;
       },
     });

@@ -1,6 +1,9 @@
 // Delays signal timeouts while this worker catches up on the topics of a workflow's triggers. No marker can be published
 // to those topics, so their progress is estimated from the publish times of the messages that arrive.
 import { minutes, seconds } from '../../core/base/options.js';
+import type { Delivery } from '../../core/handler/delivery.js';
+import type { Outcome } from '../../core/outcome/outcome.js';
+import { DEFAULT_REDELIVERY_POLICY } from '../../core/outcome/redelivery-policy.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 
 /** A backlog counts as read once no late message has arrived for this long. */
@@ -9,10 +12,18 @@ const LATE_MS = seconds(1);
 /** Longer than the pause of a subscription between two probes of a store that is down. */
 const RETRY_MS = minutes(2);
 
+/** Holds back the timeouts after `publishedMs`. It expires, because the messages may move to another worker. */
+interface Hold {
+  readonly publishedMs: number;
+  readonly untilMs: number;
+}
+
 export class TriggerLag {
   readonly #clock: Clock;
   /** The latest late message of each partition. */
-  readonly #late: Map<string, { readonly publishedMs: number; readonly untilMs: number }> = new Map();
+  readonly #late: Map<string, Hold> = new Map();
+  /** The messages that wait for a retry. */
+  readonly #retrying: Map<string, Hold> = new Map();
   readonly #timers: Set<Timer> = new Set();
   #startingUntilMs = Infinity;
 
@@ -25,15 +36,16 @@ export class TriggerLag {
     this.#startingUntilMs = this.#clock.now() + QUIET_MS;
   }
 
-  handled(partition: string, publishedMs: number, isSettled: boolean): void {
+  handled({ id, originId, publishTimeMs: publishedMs, attempt, maxDeliveries }: Delivery, { kind }: Outcome): void {
     const nowMs = this.#clock.now();
-    const known = this.#late.get(partition);
-    if (!isSettled) {
-      const oldestMs =
-        known !== undefined && known.untilMs > nowMs ? Math.min(known.publishedMs, publishedMs) : publishedMs;
-      this.#late.set(partition, { publishedMs: oldestMs, untilMs: nowMs + RETRY_MS });
-    } else if (nowMs - publishedMs >= LATE_MS || known?.publishedMs === publishedMs)
-      this.#late.set(partition, { publishedMs, untilMs: nowMs + QUIET_MS });
+    const key = `${id.topic} ${originId}`;
+    const wasRetrying = this.#retrying.delete(key);
+    // The default policy is the upper bound, so that one bad message cannot delay timeouts forever.
+    const { maxDeliveries: limit, backoff } = DEFAULT_REDELIVERY_POLICY;
+    if (kind === 'dependency-down' || (kind === 'retry' && attempt < Math.min(limit, maxDeliveries))) {
+      this.#retrying.set(key, { publishedMs, untilMs: nowMs + backoff(attempt - 1, () => 1) + RETRY_MS });
+    } else if (wasRetrying || nowMs - publishedMs >= LATE_MS)
+      this.#late.set(id.topic, { publishedMs, untilMs: nowMs + QUIET_MS });
   }
 
   /** Calls `send` with the time up to which the topics are read. If that is before `wantedMs`, it waits a little first. */
@@ -53,8 +65,12 @@ export class TriggerLag {
   #readUpToMs(): number {
     const nowMs = this.#clock.now();
     if (nowMs < this.#startingUntilMs) return 0;
-    return Math.min(
-      ...[...this.#late.values()].flatMap(({ publishedMs, untilMs }) => (untilMs > nowMs ? publishedMs : [])),
-    );
+    let oldestMs = Infinity;
+    for (const holds of [this.#late, this.#retrying])
+      for (const [key, { publishedMs, untilMs }] of holds) {
+        if (untilMs > nowMs) oldestMs = Math.min(oldestMs, publishedMs);
+        else holds.delete(key);
+      }
+    return oldestMs;
   }
 }
