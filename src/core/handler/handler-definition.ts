@@ -2,7 +2,7 @@
 import type { ConsumerOptions } from '../message/consumer-options.js';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Backoff } from '../outcome/backoff.js';
-import type { BatchHandlerFunction, BatchOptions } from './batch-handler.js';
+import type { BatchHandlerFunction, BatchOptions, BatchOutcome } from './batch-handler.js';
 import type { Codec } from '../message/codec.js';
 import type { DeadLetterCause } from '../outcome/failure-report.js';
 import type { Delivery } from './delivery.js';
@@ -314,6 +314,14 @@ export interface HandlerDefinition {
   readonly handle: HandlerFunction<never> | BatchHandlerFunction<never>;
 }
 
+/**
+ * The compiler infers the result of a function without parameters only once, against the first overload. A promise chain
+ * then has the result type of a batch handler, which the later overloads must accept.
+ */
+interface SingleHandlerOptions<S extends Source, P> extends Omit<HandlerDefinitionOptions<S, P>, 'handle'> {
+  readonly handle: HandlerFunction<P> | (() => Promise<BatchOutcome>);
+}
+
 /** Declares a batch handler whose source is a name or a pattern, with a schema. */
 export function defineHandler<Schema extends StandardSchemaV1>(
   options: BatchHandlerDefinitionOptions<string | { readonly pattern: RegExp }, StandardSchemaV1.InferOutput<Schema>> &
@@ -325,7 +333,7 @@ export function defineHandler<const S extends Source, T = unknown>(
 ): HandlerDefinition;
 /** Declares a handler whose source is a name or a pattern, with a schema. */
 export function defineHandler<Schema extends StandardSchemaV1>(
-  options: HandlerDefinitionOptions<string | { readonly pattern: RegExp }, StandardSchemaV1.InferOutput<Schema>> &
+  options: SingleHandlerOptions<string | { readonly pattern: RegExp }, StandardSchemaV1.InferOutput<Schema>> &
     SourcePayload<Schema> & { readonly payload: Schema },
 ): HandlerDefinition;
 // Keep the most common overload last: the compiler reports that one when none matches.
@@ -345,10 +353,10 @@ export function defineHandler<Schema extends StandardSchemaV1>(
  * });
  */
 export function defineHandler<const S extends Source, T = unknown>(
-  options: HandlerDefinitionOptions<S, PayloadOf<S, NoInfer<T>>> & SourceCodec<T>,
+  options: SingleHandlerOptions<S, PayloadOf<S, NoInfer<T>>> & SourceCodec<T>,
 ): HandlerDefinition;
 export function defineHandler(
-  options: (HandlerDefinitionOptions<Source, never> | BatchHandlerDefinitionOptions<Source, never>) & SourcePayload,
+  options: (SingleHandlerOptions<Source, never> | BatchHandlerDefinitionOptions<Source, never>) & SourcePayload,
 ): HandlerDefinition {
   const check = new OptionChecker('defineHandler');
   check.object('options', options, '{ name, source, subscription, handle }');

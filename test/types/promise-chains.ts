@@ -1,0 +1,17 @@
+// A handler may return a promise chain.
+import { defineHandler, retry, success } from 'pulsework';
+import { orders, zodOrder } from './topics.js';
+
+declare function charge(cents?: number): Promise<boolean>;
+const named = { name: 'billing', subscription: 'billing' };
+
+defineHandler({ ...named, source: orders, handle: () => charge().then(() => success()) });
+defineHandler({ ...named, source: 'orders', handle: () => charge().then((ok) => (ok ? success() : retry('no'))) });
+defineHandler({ ...named, source: 'orders', payload: zodOrder, handle: () => charge().then(() => success()) });
+defineHandler({ ...named, source: orders, handle: ({ payload }) => charge(payload.cents).then(() => success()) });
+defineHandler({ ...named, source: orders, handle: () => new Promise((resolve) => resolve(success())) });
+defineHandler({ ...named, source: orders, batch: {}, handle: () => charge().then(() => [success()]) });
+defineHandler({ ...named, source: orders, batch: {}, handle: () => new Promise((resolve) => resolve([success()])) });
+defineHandler({ ...named, source: orders, batch: {}, handle: (all) => charge().then(() => all.map(() => success())) });
+// @ts-expect-error Only a batch handler may return an array.
+defineHandler({ ...named, source: orders, handle: ({ payload }) => charge(payload.cents).then(() => [success()]) });
