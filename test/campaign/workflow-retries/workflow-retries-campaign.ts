@@ -9,6 +9,7 @@ import { z } from 'zod';
 import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
 import { scattered } from '../../support/seeded.js';
 import type { Campaign } from '../campaign.js';
+import type { WorkerPlace } from '../workflow-crashes/worker.js';
 import { Worker } from '../workflow-crashes/worker.js';
 
 const logger = consoleLogger({ level: 'silent' });
@@ -29,48 +30,57 @@ export const workflowRetriesCampaign: Campaign = {
   name: 'workflow-retries',
   says: 'updates, retries and forks generated workflows while workers crash; each step and update must take effect once',
   defaultRuns: 2_000,
-  async run(seed) {
-    const random = scattered(seed);
-    const below = (limit: number): number => Math.floor(random() * limit);
-    const some = <T>(create: (index: number) => T): T[] => Array.from({ length: 1 + below(3) }, (_, i) => create(i));
-    const lanes = some((lane) =>
-      some((at): Task => ({
-        label: `${lane}.${at}`,
-        isUndoable: below(2) === 0,
-        failsAt: below(4),
-        keys: [],
-        applied: new Set(),
-      })),
-    );
+  run(seed) {
     const clock = new FakeClock();
     const place = { clock, broker: new EmbeddedBroker({ clock }), store: memoryWorkflowStore() };
-    const definitions = [definitionOf(lanes)];
-    let faults = 4;
-    new Worker({
-      ...place,
-      restartMs: () => seconds(2),
-      faultsOfNext: () =>
-        faults-- > 0
-          ? [{ do: 'fault', process: 0, at: 1 + below(50), fault: FAULTS[below(FAULTS.length)] ?? 'throws' }]
-          : [],
-      async serve(transport, store) {
-        const runtime = await Runtime.start({ transport, handlers: [], logger, random });
-        await Workflows.start({ runtime, store, definitions, scanIntervalMs: minutes(1) });
-      },
-    }).start();
-    const state = { isDone: false };
-    const driven = Runtime.start({ transport: embedded({ broker: place.broker }), handlers: [], logger, random })
-      .then((runtime) => WorkflowClient.connect({ runtime, store: place.store, contracts: [contract] }))
-      .then((client) => drive(client, lanes, random))
-      .then(
-        () => [],
-        (error: unknown) => [String(error)],
-      )
-      .finally(() => (state.isDone = true));
-    while (!state.isDone) await clock.advanceBy(seconds(1));
-    return driven;
+    return runRetries(seed, place, (ms) => clock.advanceBy(ms));
   },
 };
+
+/** All workers and the client share `place.store`. @returns the violations */
+export async function runRetries(
+  seed: number,
+  place: Pick<WorkerPlace, 'clock' | 'broker' | 'store'>,
+  advanceBy: (ms: number) => Promise<void>,
+): Promise<string[]> {
+  const random = scattered(seed);
+  const below = (limit: number): number => Math.floor(random() * limit);
+  const some = <T>(create: (index: number) => T): T[] => Array.from({ length: 1 + below(3) }, (_, i) => create(i));
+  const lanes = some((lane) =>
+    some((at): Task => ({
+      label: `${lane}.${at}`,
+      isUndoable: below(2) === 0,
+      failsAt: below(4),
+      keys: [],
+      applied: new Set(),
+    })),
+  );
+  const definitions = [definitionOf(lanes)];
+  let faults = 4;
+  new Worker({
+    ...place,
+    restartMs: () => seconds(2),
+    faultsOfNext: () =>
+      faults-- > 0
+        ? [{ do: 'fault', process: 0, at: 1 + below(50), fault: FAULTS[below(FAULTS.length)] ?? 'throws' }]
+        : [],
+    async serve(transport, store) {
+      const runtime = await Runtime.start({ transport, handlers: [], logger, random });
+      await Workflows.start({ runtime, store, definitions, scanIntervalMs: minutes(1) });
+    },
+  }).start();
+  const state = { isDone: false };
+  const driven = Runtime.start({ transport: embedded({ broker: place.broker }), handlers: [], logger, random })
+    .then((runtime) => WorkflowClient.connect({ runtime, store: place.store, contracts: [contract] }))
+    .then((client) => drive(client, lanes, random))
+    .then(
+      () => [],
+      (error: unknown) => [String(error)],
+    )
+    .finally(() => (state.isDone = true));
+  while (!state.isDone) await advanceBy(seconds(1));
+  return driven;
+}
 
 /** All steps have the same name, so a result that reaches the wrong branch shows in the workflow's result. */
 function definitionOf(lanes: readonly Task[][]) {

@@ -13,8 +13,8 @@ const ignore = (): void => undefined;
 const SILENT = { debug: ignore, info: ignore, warn: ignore, error: ignore };
 
 export class VirtualFleet {
-  readonly #clock = new FakeClock();
-  readonly broker = new EmbeddedBroker({ clock: this.#clock });
+  readonly clock = new FakeClock();
+  readonly broker = new EmbeddedBroker({ clock: this.clock });
   readonly #createStore: () => WorkflowStore;
   readonly #calls: Promise<unknown>[] = [];
   readonly #runtimes: Runtime[] = [];
@@ -25,11 +25,11 @@ export class VirtualFleet {
 
   newStore(): WorkflowStore {
     const inner = this.#createStore();
-    const methods = [...WORKFLOW_STORE_METHODS, 'open', 'close'] as const;
+    const methods = [...WORKFLOW_STORE_METHODS, 'open', 'close', 'restore', 'delete'] as const;
     const tracked =
       (name: (typeof methods)[number]) =>
       (...args: unknown[]): unknown => {
-        const call = Reflect.apply(inner[name], inner, args) as Promise<unknown>;
+        const call = Reflect.apply(inner[name]!, inner, args) as Promise<unknown>;
         this.#calls.push(call.catch(ignore));
         return call;
       };
@@ -48,10 +48,10 @@ export class VirtualFleet {
   }
 
   async advanceBy(ms: number): Promise<void> {
-    const endMs = this.#clock.now() + ms;
+    const endMs = this.clock.now() + ms;
     await this.#settle();
-    while (this.#clock.now() < endMs) {
-      await this.#clock.advanceBy(Math.min(this.#clock.pendingTimers[0] ?? Infinity, endMs - this.#clock.now()));
+    while (this.clock.now() < endMs) {
+      await this.clock.advanceBy(Math.min(this.clock.pendingTimers[0] ?? Infinity, endMs - this.clock.now()));
       await this.#settle();
     }
   }
@@ -63,7 +63,7 @@ export class VirtualFleet {
   async #settle(): Promise<void> {
     do {
       await Promise.all(this.#calls.splice(0));
-      await this.#clock.advanceBy(0);
+      await this.clock.advanceBy(0);
     } while (this.#calls.length > 0);
   }
 }
