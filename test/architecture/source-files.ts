@@ -1,18 +1,29 @@
 // The files that the architecture tests look at, and what each imports. Read once, parsed by the compiler itself.
 import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { dirname, join, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript-6';
 
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 
+/** A source archive has no `.git`, so git gets an empty repository to apply the ignore rules with. */
+function listFiles(): string {
+  const git = (...args: string[]): string => execFileSync('git', args, { cwd: ROOT, encoding: 'utf8' });
+  const list = ['ls-files', '--cached', '--others', '--exclude-standard', '-z'];
+  if (existsSync(join(ROOT, '.git'))) return git(...list);
+  const empty = mkdtempSync(join(tmpdir(), 'pulsework-git-'));
+  try {
+    git('init', '--quiet', '--bare', empty);
+    return git('--git-dir', empty, '--work-tree', ROOT, ...list);
+  } finally {
+    rmSync(empty, { recursive: true, force: true });
+  }
+}
+
 /** Files of the repository, also those not committed yet; paths from its root with forward slashes. */
-export const repositoryFiles: readonly string[] = execFileSync(
-  'git',
-  ['ls-files', '--cached', '--others', '--exclude-standard', '-z'],
-  { cwd: ROOT, encoding: 'utf8' },
-)
+export const repositoryFiles: readonly string[] = listFiles()
   .split('\0')
   .filter((path) => path !== '' && existsSync(join(ROOT, path)))
   .sort();
