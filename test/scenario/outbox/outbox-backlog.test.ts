@@ -1,33 +1,21 @@
 // The relay's wake-ups and memory limits, in virtual time.
 import { bytesCodec, topic } from 'pulsework';
-import type { OutgoingMessage, Plugin } from 'pulsework';
+import type { Plugin } from 'pulsework';
 import { EmbeddedBroker } from 'pulsework/embedded';
-import { memoryOutbox } from 'pulsework/testing';
-import { expect, it, onTestFinished } from 'vitest';
-import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
+import { expect, it } from 'vitest';
+import { worldWithOutbox } from '../../support/fixtures/outbox-world.js';
+import { payloadOf } from '../../support/fixtures/runtime-world.js';
 
 const mails = topic('mails');
 
-function setUp() {
-  const world = new World();
-  onTestFinished(() => world.end());
-  const outbox = memoryOutbox({ clock: world.clock });
-  const add = (...messages: readonly OutgoingMessage[]): void => {
-    const tx = outbox.begin();
-    outbox.add(tx, ...messages);
-    tx.commit();
-  };
-  return { world, outbox, add };
-}
-
 it('rejects a message in place of the transaction', () => {
-  const { outbox } = setUp();
+  const { outbox } = worldWithOutbox();
   for (const first of [mails.message(1), [mails.message(1)]])
     expect(() => outbox.add(first as never)).toThrow('takes your open transaction first, then messages, got a message');
 });
 
 it('relays a commit that arrives during a claim without waiting for the poll', async () => {
-  const { world, outbox, add } = setUp();
+  const { world, outbox, add } = worldWithOutbox();
   const claim = outbox.store.claim.bind(outbox.store);
   outbox.store.claim = (options) => {
     outbox.store.claim = claim;
@@ -41,7 +29,7 @@ it('relays a commit that arrives during a claim without waiting for the poll', a
 });
 
 it('drains a backlog without waiting for the poll', async () => {
-  const { world, outbox, add } = setUp();
+  const { world, outbox, add } = worldWithOutbox();
   const latency: Plugin = {
     name: 'latency',
     aroundPublish: async (request, next) => {
@@ -59,7 +47,7 @@ it.each([
   { topics: 1, claimed: 16 },
   { topics: 6, claimed: 66 },
 ])('holds $claimed MiB for $topics stalled topics and still relays others', async ({ topics, claimed }) => {
-  const { world, outbox, add } = setUp();
+  const { world, outbox, add } = worldWithOutbox();
   const outage: Plugin = {
     name: 'outage',
     aroundPublish: (request, next) =>
@@ -75,7 +63,7 @@ it.each([
 });
 
 it('sends 64 late rows at once, and stores each once and in key order through failures and takeovers', async () => {
-  const { world, outbox, add } = setUp();
+  const { world, outbox, add } = worldWithOutbox();
   Object.assign(world, { broker: new EmbeddedBroker({ clock: world.clock, deduplication: true }) });
   const keys = Array.from({ length: 200 }, (_, n) => `key-${n}`);
   const addRound = (round: number): void => add(...keys.map((key) => mails.message(round, { key })));
@@ -106,4 +94,22 @@ it('sends 64 late rows at once, and stores each once and in key order through fa
   const stored = await world.read('mails');
   expect(stored).toHaveLength(64 + 3 * keys.length);
   for (const key of keys) expect(stored.filter((mail) => mail.key === key).map(payloadOf)).toEqual([0, 1, 2]);
+});
+
+it('reports a row that a plugin rejects, and relays it in order once the plugin accepts it', async () => {
+  const { world, outbox, add, numbers } = worldWithOutbox();
+  let isBroken = true;
+  const check: Plugin = {
+    name: 'check',
+    aroundPublish: (request, next) => (isBroken ? Promise.reject(new Error('no tenant')) : next(request)),
+  };
+  add(mails.message(1, { key: 'a' }), mails.message(2, { key: 'a' }));
+  const runtime = await world.start({ handlers: [], outbox, plugins: [check] });
+  await world.clock.advanceBy(10_000);
+  expect(runtime.stalls()).toMatchObject([{ kind: 'publish', reason: expect.stringContaining('no tenant') }]);
+  isBroken = false;
+  await world.clock.advanceBy(60_000);
+
+  expect(await numbers('mails')).toEqual([1, 2]);
+  expect(runtime.stalls()).toEqual([]);
 });

@@ -1,28 +1,15 @@
 // An outbox in virtual time: what is committed is relayed, in order per key, once where the broker knows repeats; what the
 // broker never takes waits for a person with its key and with nothing else.
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import type { MessageOptions, OutgoingMessage, Telemetry } from 'pulsework';
 import { bytesCodec, topic } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
-import { memoryOutbox } from 'pulsework/testing';
-import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
+import { worldWithOutbox } from '../../support/fixtures/outbox-world.js';
+import { payloadOf } from '../../support/fixtures/runtime-world.js';
 
 const receipts = topic('receipts');
 const NONE = { handlers: [] };
-
-function worldWithOutbox() {
-  const world = new World();
-  onTestFinished(() => world.end());
-  const outbox = memoryOutbox({ clock: world.clock });
-  const add = (...messages: readonly OutgoingMessage[]): void => {
-    const tx = outbox.begin();
-    outbox.add(tx, ...messages);
-    tx.commit();
-  };
-  const numbers = async (name = 'receipts') => (await world.read(name)).map(payloadOf);
-  return { world, outbox, add, numbers };
-}
 
 function receipt(value: unknown, options?: MessageOptions): OutgoingMessage {
   return receipts.message(value, options);
