@@ -62,3 +62,9 @@ export interface ReceivedMessage extends EncodedMessage {
   /** The generation of the connection that delivered the message. Increases on each reconnect. */
   readonly connection: number;
 }
+
+/** A copy of a received message to publish again, with other properties. */
+export function republishedMessage(message: ReceivedMessage, properties: MessageProperties): EncodedMessage {
+  const { payload, key, orderingKey, eventTimeMs, producer } = message;
+  return { payload, key, orderingKey, eventTimeMs, properties, ...(producer && { producer }) };
+}

@@ -10,6 +10,7 @@ import {
 } from './failure-report.js';
 import { bytesWithoutProperties, propertyBytes } from '../message/message-bytes.js';
 import type { EncodedMessage, ReceivedMessage } from '../message/message.js';
+import { republishedMessage } from '../message/message.js';
 import type { DeadLetterCause, Failure } from './failure-report.js';
 import { copyProperties } from '../message/properties.js';
 import type { Redact } from './redaction.js';
@@ -86,15 +87,7 @@ export function deadLetterMessage(message: ReceivedMessage, facts: DeadLetterFac
     reasonProperties(message.producer?.encryptWith === undefined ? facts : { ...facts, failure: WITHHELD }),
   );
   fitInto(properties, originals, roomForProperties(message, facts.maxMessageBytes));
-  const { payload, key, orderingKey, eventTimeMs } = message;
-  return {
-    payload,
-    key,
-    orderingKey,
-    eventTimeMs,
-    properties,
-    ...(message.producer && { producer: message.producer }),
-  };
+  return republishedMessage(message, properties);
 }
 
 /**

@@ -87,7 +87,8 @@ function withoutNumbers(text: string): string {
     .replace(/\d+/g, '#');
 }
 
-function causeOf(error: Error): unknown {
+/** A getter on a user's error may throw. */
+export function causeOf(error: Error): unknown {
   try {
     return error.cause;
   } catch {

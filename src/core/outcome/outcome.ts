@@ -5,7 +5,7 @@ import type { DeadLetterCause, Failure } from './failure-report.js';
 import { describeValue, isErrorClass, toError } from '../base/errors.js';
 import { errorMessage, errorName } from './failure-report.js';
 import type { OutgoingMessage } from '../message/topic.js';
-import { MAX_DURATION_MS, OptionChecker } from '../base/options.js';
+import { OptionChecker, isDurationMs } from '../base/options.js';
 import { backoffHint } from './redelivery-policy.js';
 import { isTopic } from '../message/topic.js';
 
@@ -223,7 +223,7 @@ function valueProblem(outcome: Outcome): string | undefined {
         ? undefined
         : 'success() expects messages created by topic.message(...) as separate arguments, not as an array';
     case 'retry-after':
-      return isDelay(outcome.delayMs)
+      return isDurationMs(outcome.delayMs)
         ? undefined
         : `retryAfter() expects a delay of 0 ms or more, such as seconds(30), got ${describeValue(outcome.delayMs)}`;
     case 'defer':
@@ -248,7 +248,7 @@ function valueProblem(outcome: Outcome): string | undefined {
 function dependencyDownProblem({ dependency, retryAfterMs = 0, scope }: DependencyDown): string | undefined {
   if (typeof (dependency as unknown) !== 'string' || dependency.trim() === '')
     return `dependencyDown() expects the name of the dependency, got ${describeValue(dependency)}`;
-  if (!isDelay(retryAfterMs))
+  if (!isDurationMs(retryAfterMs))
     return `dependencyDown() expects "retryAfterMs" to be 0 or more, got ${describeValue(retryAfterMs)}`;
   if (['subscription', 'key'].includes(scope)) return undefined;
   return `dependencyDown() expects "scope" to be "subscription" or "key", got ${describeValue(scope)}`;
@@ -263,11 +263,7 @@ function isMessage(value: unknown): boolean {
 }
 
 function isDue(until: number | Date): boolean {
-  return until instanceof Date ? !Number.isNaN(until.getTime()) : isDelay(until);
-}
-
-function isDelay(value: unknown): boolean {
-  return typeof value === 'number' && value >= 0 && value <= MAX_DURATION_MS;
+  return until instanceof Date ? !Number.isNaN(until.getTime()) : isDurationMs(until);
 }
 
 /** Converts a string or an error to a Failure. A missing or empty reason becomes "no reason given". */

@@ -1,6 +1,7 @@
 // Builds and reads retry letters: the original message, its attempt count and its due time. Property names match the
 // Java client (D-21), so each can read the other's letters.
 import type { EncodedMessage, ReceivedMessage } from '../message/message.js';
+import { republishedMessage } from '../message/message.js';
 import { formatMessageId } from '../message/message-id.js';
 import { copyProperties } from '../message/properties.js';
 import type { MessageProperties } from '../message/properties.js';
@@ -73,16 +74,7 @@ export function retryLetterMessage(
   properties['pulsework-not-before'] = String(dueMs);
   if (facts.firstFailureMs !== undefined)
     properties['pulsework-first-failure-time'] = new Date(facts.firstFailureMs).toISOString();
-  const { payload, key, orderingKey, eventTimeMs } = message;
-  return {
-    payload,
-    key,
-    orderingKey,
-    eventTimeMs,
-    properties,
-    deliverAtMs: dueMs,
-    ...(message.producer && { producer: message.producer }),
-  };
+  return { ...republishedMessage(message, properties), deliverAtMs: dueMs };
 }
 
 /** Reads retry metadata and restores the original properties. Tolerates missing and invalid values. */

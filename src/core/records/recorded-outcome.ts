@@ -3,7 +3,7 @@
 import { bytesCodec } from '../message/codec.js';
 import type { DeadLetterCause, Failure } from '../outcome/failure-report.js';
 import { PulseworkError, describeValue, isError } from '../base/errors.js';
-import { cutStack, errorMessage, errorName, errorStack } from '../outcome/failure-report.js';
+import { causeOf, cutStack, errorMessage, errorName, errorStack } from '../outcome/failure-report.js';
 import type { EncodedMessage, MessageKey, MessageOptions } from '../message/message.js';
 import type { OutgoingMessage, Topic } from '../message/topic.js';
 import type { Outcome, Poison, Skip, Success } from '../outcome/outcome.js';
@@ -169,14 +169,6 @@ function recordedError(error: Error, causesLeft: number): RecordedError {
   return isError(cause)
     ? { ...shown, cause: recordedError(cause, causesLeft - 1) }
     : { ...shown, cause: { name: 'Error', message: describeValue(cause) } };
-}
-
-function causeOf(error: Error): unknown {
-  try {
-    return error.cause;
-  } catch {
-    return undefined;
-  }
 }
 
 function restoredError({ name, message, stack, cause }: RecordedError): Error {

@@ -2,6 +2,7 @@
 import { PulseworkError, TransportError, isError, isRefusedForGood, toError } from '../../core/base/errors.js';
 import type { ErrorCode } from '../../core/base/errors.js';
 import type { EncodedMessage } from '../../core/message/message.js';
+import { causeOf } from '../../core/outcome/failure-report.js';
 
 export interface PublishFailure {
   /**
@@ -73,15 +74,6 @@ export function outageBehind(thrown: unknown): PublishFailure | undefined {
     error = causeOf(error);
   }
   return undefined;
-}
-
-/** A getter on a user's error may throw. */
-function causeOf(error: Error): unknown {
-  try {
-    return error.cause;
-  } catch {
-    return undefined;
-  }
 }
 
 /** NOT_ALLOWED covers two broker errors: AuthorizationError, and NotAllowedError for a delay above the topic's limit. */

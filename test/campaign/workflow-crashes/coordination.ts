@@ -12,7 +12,7 @@ import type { Transport } from '../../../src/ports/transport.js';
 import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
 import type { LimiterCommand } from '../../../src/workflow/limits/limit-protocol.js';
 import { scattered } from '../../support/seeded.js';
-import { storeWith } from './watched-store.js';
+import { storeWith } from '../../support/workflow/store-with.js';
 import type { FaultStep, WorkerPlace } from './worker.js';
 import { Worker } from './worker.js';
 

@@ -12,20 +12,8 @@ import type {
   WriteAnswer,
 } from '../../../src/ports/workflow-store.js';
 import { minutes } from '../../../src/index.js';
+import { storeWith } from '../../support/workflow/store-with.js';
 import type { Mistake } from './program.js';
-
-type Methods = Partial<{ [M in keyof WorkflowStore]: WorkflowStore[M] }>;
-
-/** `store` with some methods replaced. */
-export function storeWith(store: WorkflowStore, methods: Methods): WorkflowStore {
-  return new Proxy(store, {
-    get(target, name) {
-      const own = (methods as Readonly<Record<PropertyKey, unknown>>)[name];
-      const value: unknown = own ?? Reflect.get(target, name);
-      return typeof value === 'function' && own === undefined ? (value as () => unknown).bind(target) : value;
-    },
-  });
-}
 
 export class StoreWatch {
   readonly violations: string[] = [];

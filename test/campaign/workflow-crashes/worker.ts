@@ -8,7 +8,7 @@ import type { FakeClock } from '../../../src/testing/faults/fake-clock.js';
 import { embedded } from '../../../src/transports/embedded/embedded-transport.js';
 import { ProcessClock } from './process-clock.js';
 import type { Step } from './program.js';
-import { storeWith } from './watched-store.js';
+import { storeWith } from '../../support/workflow/store-with.js';
 
 export type FaultStep = Extract<Step, { readonly do: 'fault' }>;
 

@@ -1,8 +1,5 @@
 // What a run of `workflow-kills` is about: which workflows there are, what is done to each, and how each may end. Pure.
 
-export type StoreKind = 'sqlite' | 'postgres';
-export type BrokerKind = 'embedded' | 'pulsar';
-
 /** What goes wrong on purpose, to see that the checks find it. */
 export const MISTAKES = [
   'writes-late',

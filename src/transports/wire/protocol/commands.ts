@@ -1,15 +1,10 @@
 // The supported commands of Pulsar's binary protocol (4.0). A command's type is also the field number of its body.
 import { COMMANDS_ON_CONNECTION } from './connection-commands.js';
-import type { Decoded, MessageType } from './message-type.js';
+import type { Decoded } from './message-type.js';
 import { COMMANDS_ON_NAMESPACE } from './namespace-commands.js';
 import { COMMANDS_ON_SCHEMA } from './schema-commands.js';
 import { COMMANDS_ON_TOPIC } from './topic-commands.js';
 import { COMMANDS_ON_TRANSACTIONS } from './transaction-commands.js';
-
-export interface CommandType<T extends object> {
-  readonly number: number;
-  readonly body: MessageType<T>;
-}
 
 export const COMMANDS = {
   ...COMMANDS_ON_CONNECTION,
