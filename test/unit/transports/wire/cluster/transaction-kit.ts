@@ -17,7 +17,7 @@ export const NOT_FOUND = { coordinator: 20, status: 21, conflict: 23, transactio
 /** A cluster with two coordinators. What a test says of a command comes first. */
 export function cluster(more: Script = {}): Script {
   const answer =
-    <N extends 'ADD_PARTITION_TO_TXN_RESPONSE' | 'ADD_SUBSCRIPTION_TO_TXN_RESPONSE' | 'END_TXN_RESPONSE'>(name: N) =>
+    <N extends CommandName>(name: N) =>
     ({ requestId }: { readonly requestId: RequestId }, peer: Peer): void =>
       peer.send(name, { requestId } as CommandBody<N>);
   return {
@@ -31,13 +31,19 @@ export function cluster(more: Script = {}): Script {
     ADD_PARTITION_TO_TXN: answer('ADD_PARTITION_TO_TXN_RESPONSE'),
     ADD_SUBSCRIPTION_TO_TXN: answer('ADD_SUBSCRIPTION_TO_TXN_RESPONSE'),
     END_TXN: answer('END_TXN_RESPONSE'),
+    END_TXN_ON_PARTITION: answer('END_TXN_ON_PARTITION_RESPONSE'),
+    END_TXN_ON_SUBSCRIPTION: answer('END_TXN_ON_SUBSCRIPTION_RESPONSE'),
     ...more,
   };
 }
 
-export const start = (script: Script = {}, options: Partial<WireOptions> = {}) => startClient(cluster(script), options);
+/** For tests that count the coordinator's commands. repeated-outcomes.test.ts covers the guards and repeats. */
+export const UNGUARDED = { repeatTransactionOutcomes: false } as const;
+
+export const start = (script: Script = {}, options: Partial<WireOptions> = {}) =>
+  startClient(cluster(script), { ...UNGUARDED, ...options });
 export const subscribed = (options: Partial<WireConsumerOptions>, script: Script = {}) =>
-  startSubscription(options, cluster(script));
+  startSubscription(options, cluster(script), UNGUARDED);
 export const all = <N extends CommandName>(server: WireServer, name: N): CommandBody<N>[] =>
   server.received.filter((command) => command.name === name).map(({ body }) => body as CommandBody<N>);
 /** The order in which the commands of these names came. */
