@@ -124,6 +124,7 @@ export const MIGRATIONS: readonly string[] = [
 export const ADDITIONS: readonly string[] = [
   'CREATE INDEX outbox_topic ON outbox (topic, id) WHERE number IS NULL AND refused IS NULL',
   'CREATE INDEX workflow_unfinished ON workflow (name) WHERE ended_ms IS NULL',
+  'CREATE INDEX workflow_name ON workflow (name, status, created_ms)',
 ];
 
 /** How many migrations and additions a schema has. */

@@ -1,6 +1,7 @@
 // SQL for the workflow operations that are not grouped. `workflow-group-statements.ts` explains the locking.
 import type { DueQuestion, OutgoingRequest, WorkflowFilter, WorkflowKey } from '../../ports/workflow-store.js';
 import { storedText } from '../../core/records/stored-text.js';
+import { WORKFLOW_STATUSES } from '../../core/records/workflow-journal.js';
 import { keyColumn } from './key-column.js';
 import { quotedName } from './postgres-format.js';
 import { RECORD_COLUMNS, attributeText, inboxText, journalText, outgoingKey, workflowKey } from './workflow-rows.js';
@@ -136,28 +137,34 @@ export class WorkflowStatements {
   }
 
   list(filter: WorkflowFilter): Statement {
-    const { name, status, createdFromMs, createdBeforeMs, after, attributes = {}, limit } = filter;
-    const [beyond, direction] = filter.order === 'newest' ? ['<', 'DESC'] : ['>', 'ASC'];
+    const { name, status, attributes = {}, limit } = filter;
+    const direction = filter.order === 'newest' ? 'DESC' : 'ASC';
     const { list: values, put } = new Values();
-    const bounds: string[] = [];
-    if (name !== undefined) bounds.push(`name = ${put(storedText(name), 'text')}`);
-    if (status !== undefined) bounds.push(`status = ${put(status, 'text')}`);
-    if (createdFromMs !== undefined) bounds.push(`created_ms >= ${put(createdFromMs, 'double precision')}`);
-    if (createdBeforeMs !== undefined) bounds.push(`created_ms < ${put(createdBeforeMs, 'double precision')}`);
-    if (after !== undefined) {
-      const place = [
-        put(after.createdMs, 'double precision'),
-        ...[after.name, after.id].map((t) => put(storedText(t), 'text')),
-      ];
-      bounds.push(`(created_ms, name, id) ${beyond} (${place.join(', ')})`);
-    }
-    for (const [key, value] of Object.entries(attributes)) {
-      const attribute = put(attributeText(key, value), 'text');
-      bounds.push(`number IN (SELECT workflow FROM ${this.#attributes} WHERE attribute = ${attribute})`);
-    }
-    const where = bounds.length === 0 ? '' : `WHERE ${bounds.join(' AND ')}`;
-    const text = `SELECT ${RECORD_COLUMNS} FROM ${this.workflows} ${where}
-      ORDER BY created_ms ${direction}, name ${direction}, id ${direction} LIMIT ${put(limit, 'bigint')}`;
+    const checks = Object.entries(attributes).map(
+      (pair) =>
+        `number IN (SELECT workflow FROM ${this.#attributes} WHERE attribute = ${put(attributeText(...pair), 'text')})`,
+    );
+    const bounds = [...rangeOf(filter, put), ...checks];
+    const count = put(limit, 'bigint');
+    // For attributes, the planner chooses between their index and the others. Otherwise statistics would only mislead
+    // it, so it gets an order that just one index has, and a limit that it cannot see.
+    const isPinned = checks.length === 0;
+    const leading = name === undefined ? status && 'status' : 'name';
+    const order = `${isPinned && leading ? `${leading} ${direction}, ` : ''}created_ms ${direction}`;
+    // With plain equality, the planner would drop the leading column from the order.
+    const equals = (column: string, value: string | undefined): string => {
+      if (value === undefined) return 'true';
+      const given = put(storedText(value), 'text');
+      return isPinned && column === leading ? `${column} = ANY (ARRAY[${given}])` : `${column} = ${given}`;
+    };
+    // One index serves a name with or without a status, because every further index slows down writes.
+    const ranges = (isPinned && name !== undefined && status === undefined ? WORKFLOW_STATUSES : [status]).map(
+      (each) => `(SELECT * FROM ${this.workflows}
+        WHERE ${[equals('name', name), equals('status', each), ...bounds].join(' AND ')}
+        ORDER BY ${order} FETCH FIRST (${isPinned ? 'SELECT ' : ''}${count}) ROWS WITH TIES)`,
+    );
+    const text = `SELECT ${RECORD_COLUMNS} FROM (${ranges.join(' UNION ALL ')}) found
+      ORDER BY created_ms ${direction}, name ${direction}, id ${direction} LIMIT ${count}`;
     return { text, values };
   }
 
@@ -189,4 +196,15 @@ function versionFilter(versions: DueQuestion['versions'], put: Values['put']): s
   const wanted = versions.map(({ name, version }) => `${version}/${storedText(name)}`);
   // With `= ANY`, the planner would expect few matches and might sort all due rows instead of following the wake index.
   return `array_position(${put(wanted, 'text[]')}, version || '/' || name) IS NOT NULL`;
+}
+
+function rangeOf({ createdFromMs, createdBeforeMs, after, order }: WorkflowFilter, put: Values['put']): string[] {
+  const bounds: string[] = [];
+  if (createdFromMs !== undefined) bounds.push(`created_ms >= ${put(createdFromMs, 'double precision')}`);
+  if (createdBeforeMs !== undefined) bounds.push(`created_ms < ${put(createdBeforeMs, 'double precision')}`);
+  if (after === undefined) return bounds;
+  const beyond = order === 'newest' ? '<' : '>';
+  const time = put(after.createdMs, 'double precision');
+  const key = [after.name, after.id].map((text) => put(storedText(text), 'text')).join(', ');
+  return [...bounds, `created_ms ${beyond}= ${time}`, `(created_ms <> ${time} OR (name, id) ${beyond} (${key}))`];
 }

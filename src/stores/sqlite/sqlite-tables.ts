@@ -116,6 +116,9 @@ const TABLE_ADDITIONS: Additions = {
   // The highest epoch of any deleted workflow. New workflows start from it, so that a reused id never repeats an epoch.
   pulsework_workflow_epoch:
     'CREATE TABLE pulsework_workflow_epoch (epoch INTEGER NOT NULL); INSERT INTO pulsework_workflow_epoch VALUES (0)',
+  pulsework_workflow_name: 'CREATE INDEX pulsework_workflow_name ON pulsework_workflow (name, created_ms, id)',
+  pulsework_workflow_status_name:
+    'CREATE INDEX pulsework_workflow_status_name ON pulsework_workflow (status, name, created_ms, id)',
 };
 
 /** Leaves all other tables untouched. */

@@ -44,11 +44,13 @@ export class SqliteWorkflowStore implements WorkflowStore {
   readonly capabilities: WorkflowStore['capabilities'] = { updatesAttributes: true, listsNewestFirst: true };
   readonly changes: WorkflowChanges;
   readonly #file: SqliteFile;
+  readonly #clock: SqliteFileOptions['clock'];
   #opened: WorkflowStatements | undefined;
   #openings = 0;
 
   constructor(options: SqliteFileOptions) {
     this.name = options.name;
+    this.#clock = options.clock;
     this.#file = new SqliteFile(options);
     this.changes = new PolledWorkflowChanges(options.clock, (keys) =>
       this.#read((statements) => keys.map((key) => statements.news(key))),
@@ -171,8 +173,17 @@ export class SqliteWorkflowStore implements WorkflowStore {
     });
   }
 
-  list(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
-    return this.#read((statements) => statements.list(filter));
+  /** A long search for attributes lets other work run between its queries. */
+  async list(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
+    let found: readonly WorkflowRecord[] = [];
+    for (let { after } = filter; ;) {
+      const rest = { ...filter, after, limit: filter.limit - found.length };
+      const { rows, next } = await this.#read((statements) => statements.list(rest));
+      found = found.concat(rows);
+      if (next === undefined) return found;
+      after = next;
+      await new Promise<void>((resolve) => this.#clock.nextTurn(resolve));
+    }
   }
 
   count(names: readonly string[]): Promise<readonly WorkflowCount[]> {

@@ -17,7 +17,9 @@ import type {
 } from '../../ports/workflow-store.js';
 import type { WorkflowState } from '../../ports/workflow-state.js';
 import { preparedStatements } from './prepared-statements.js';
-import type { SqliteConnection, SqliteRow, SqliteStatement, SqliteValue } from './sqlite-driver.js';
+import type { SqliteConnection, SqliteRow, SqliteStatement } from './sqlite-driver.js';
+import { searchWindow } from './workflow-search.js';
+import type { SearchWindow } from './workflow-search.js';
 
 export interface WorkflowRow {
   readonly number: number;
@@ -236,31 +238,9 @@ export class WorkflowStatements {
       this.#sql('DELETE FROM pulsework_workflow_outgoing WHERE message_id = ?').run(storedText(id));
   }
 
-  list(filter: WorkflowFilter): readonly WorkflowRecord[] {
-    const { name, status, createdFromMs, createdBeforeMs, after, attributes = {}, limit } = filter;
-    const [beyond, direction] = filter.order === 'newest' ? ['<', 'DESC'] : ['>', 'ASC'];
-    const bounds: [sql: string, values: readonly SqliteValue[]][] = [];
-    if (name !== undefined) bounds.push(['name = ?', [storedText(name)]]);
-    if (status !== undefined) bounds.push(['status = ?', [status]]);
-    if (createdFromMs !== undefined) bounds.push(['created_ms >= ?', [createdFromMs]]);
-    if (createdBeforeMs !== undefined) bounds.push(['created_ms < ?', [createdBeforeMs]]);
-    if (after !== undefined)
-      bounds.push([
-        `(created_ms, name, id) ${beyond} (?, ?, ?)`,
-        [after.createdMs, storedText(after.name), storedText(after.id)],
-      ]);
-    for (const [key, value] of Object.entries(attributes))
-      bounds.push([
-        'number IN (SELECT workflow FROM pulsework_workflow_attribute WHERE key = ? AND value = ?)',
-        [storedText(key), storedText(value)],
-      ]);
-    const where = bounds.length === 0 ? '' : `WHERE ${bounds.map(([sql]) => sql).join(' AND ')}`;
-    const sql = `SELECT ${COLUMNS} FROM pulsework_workflow ${where}
-      ORDER BY created_ms ${direction}, name ${direction}, id ${direction} LIMIT ?`;
-    const values = bounds.flatMap(([, own]) => own);
-    return this.#sql(sql)
-      .all(...values, limit)
-      .map((row) => recordOf(workflowRow(row)));
+  list(filter: WorkflowFilter): SearchWindow<WorkflowRecord> {
+    const { rows, next } = searchWindow(this.#sql, filter);
+    return { rows: rows.map((row) => recordOf(workflowRow(row))), next };
   }
 
   /** Filters by status in SQL, so that the query can use the status index. */

@@ -15,7 +15,7 @@ import {
 export interface Workload {
   /** By table: the columns, and a SELECT of the values for row number `n`. */
   readonly fill: Readonly<Record<string, string>>;
-  /** @param key differs between calls */
+  /** @param key `stale` or `fresh`, after the state of the statistics */
   run(options: { readonly pool: PostgresPool; readonly schema: string }, key: string): Promise<void>;
 }
 
@@ -102,4 +102,29 @@ const workflows: Workload = {
   },
 };
 
-export const WORKLOADS: Readonly<Record<string, Workload>> = { idempotency, attempts, outbox, workflows };
+/** A busy workflow with many failures, one that mostly waits, and a rare one. */
+const searches: Workload = {
+  fill: {
+    workflow: `(key, name, id, beginning, created_ms, version, run, run_started_ms, seed, status, waits, ended_ms)
+      SELECT n, CASE WHEN n % 5000 = 0 THEN 'rare' WHEN n % 4 = 0 THEN 'waiting' ELSE 'busy' END, n, '{}', n, 1, 1, n, '""',
+        (ARRAY['running', 'failed', 'completed', 'completed'])[n % 4 + 1], '[]', CASE WHEN n % 4 > 0 THEN n END`,
+    workflow_attribute: `(attribute, workflow)
+      SELECT unnest(ARRAY['["customer","' || n || '"]', '["region","' || n % 3 || '"]']), n`,
+  },
+  async run(options, statistics) {
+    const store = postgresWorkflowStore(options);
+    const filters = [
+      {},
+      ...(['running', 'failed', 'completed', 'stuck'] as const).map((status) => ({ status })),
+      // The plan for attributes depends on statistics.
+      ...(statistics === 'fresh' ? [{ attributes: { customer: '77' } }, { attributes: { region: '1' } }] : []),
+    ];
+    await store.open();
+    for (const name of [undefined, 'busy', 'waiting', 'rare', 'unused'])
+      for (const after of [undefined, { createdMs: 10_000, name: 'busy', id: '' }])
+        for (const filter of filters) await store.list({ ...filter, name, after, order: 'newest', limit: 51 });
+    await store.close();
+  },
+};
+
+export const WORKLOADS: Readonly<Record<string, Workload>> = { idempotency, attempts, outbox, workflows, searches };

@@ -1,0 +1,73 @@
+// The query plans of SQLite's workflow list, and searches that span several windows.
+import Database from 'libsql';
+import { sqliteWorkflowStore } from 'pulsework/sqlite';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { WorkflowFilter } from '../../../src/ports/workflow-store.js';
+import { sqliteConnection } from '../../../src/stores/sqlite/sqlite-driver.js';
+import type { SqliteStatement } from '../../../src/stores/sqlite/sqlite-driver.js';
+import { searchWindow } from '../../../src/stores/sqlite/workflow-search.js';
+import { FIRST_MS, storedRecord } from '../../support/workflow/stored-workflows.js';
+
+const database = new Database(':memory:');
+const connection = sqliteConnection(database);
+const store = sqliteWorkflowStore({ database });
+const records = Array.from({ length: 2_300 }, (_, n) =>
+  storedRecord('order', 1_000 + n, {
+    createdMs: FIRST_MS + Math.floor(n / 7),
+    attributes: { even: `${n % 2 === 0}`, odd: `${n % 2 === 1}`, customer: `${n}` },
+  }),
+);
+
+beforeAll(async () => {
+  await store.open();
+  await Promise.all(records.map((record) => store.restore!({ record, journal: [] })));
+});
+afterAll(() => store.close().then(() => void database.close()));
+
+/** The plan of the last query, without the outer part that loads and sorts the page. */
+function planOf(filter: Partial<WorkflowFilter>): string {
+  let plan = '';
+  const explained = (sql: string): SqliteStatement => ({
+    ...connection.prepare(sql),
+    all: (...values) => {
+      const steps = connection.prepare(`EXPLAIN QUERY PLAN ${sql}`).all(...values);
+      expect(steps[0]?.['detail']).toContain('(rowid=?)');
+      plan = steps.flatMap(({ parent, detail }) => (parent === 0 ? [] : String(detail))).join('\n');
+      return connection.prepare(sql).all(...values);
+    },
+  });
+  searchWindow(explained, { ...filter, limit: 51 });
+  return plan;
+}
+
+describe.each([
+  ['newest', 'created_ms<?'],
+  ['oldest', 'created_ms>?'],
+] as const)('%s first', (order, beyond) => {
+  it.each([
+    [{}, 'created ('],
+    [{ name: 'order' }, 'name (name=? AND '],
+    [{ status: 'completed' }, 'status (status=? AND '],
+    [{ name: 'order', status: 'completed' }, 'status_name (status=? AND name=? AND '],
+  ] as const)('%o reads one index range in order', (filter, range) => {
+    const page = { ...filter, order, after: records[1_150] };
+    const plans = [planOf(page), planOf({ ...page, attributes: { even: 'true' } }), planOf({ ...filter, order })];
+    expect(plans[0]).toContain(`pulsework_workflow_${range}${beyond})`);
+    expect(plans[1]).toContain(`pulsework_workflow_${range}created_ms>? AND created_ms<?)`);
+    expect(plans.join()).not.toContain('TEMP B-TREE');
+    expect(planOf({ ...page, attributes: { even: 'true', customer: '8' } })).toContain('(rowid=?)');
+  });
+
+  it('finds a common attribute across windows', async () => {
+    const found = await store.list({ attributes: { odd: 'true' }, order, limit: 1_100 });
+    const odd = records.filter((_, n) => n % 2 === 1).map(({ id }) => id);
+    expect(found.map(({ id }) => id)).toEqual((order === 'newest' ? odd.toReversed() : odd).slice(0, 1_100));
+  });
+});
+
+it('lets other work run during a long search', async () => {
+  let hasYielded = false;
+  setImmediate(() => (hasYielded = true));
+  expect(await store.list({ attributes: { even: 'true', odd: 'true' }, limit: 1 })).toEqual([]);
+  expect(hasYielded).toBe(true);
+});
