@@ -3,6 +3,7 @@ import { describeValue } from '../core/base/errors.js';
 import { PulseworkError } from '../core/base/errors.js';
 import { WORKFLOW_STATUSES, hasEnded } from '../core/records/workflow-journal.js';
 import { OptionChecker } from '../core/base/options.js';
+import type { Redact } from '../core/outcome/redaction.js';
 import type { WorkflowFilter, WorkflowKey, WorkflowRecord, WorkflowStore } from '../ports/workflow-store.js';
 import { extenderOf } from '../runtime/extension.js';
 import type {
@@ -38,7 +39,7 @@ import { fork, readWorkflow, retry } from './rerun.js';
 import { Schedules } from './schedules/schedules.js';
 import type { UpdateOptions } from './update.js';
 import { update } from './update.js';
-import { WorkflowError, invalid, keyOf, storeLacks, wrongState } from './define/workflow-errors.js';
+import { invalid, keyOf, notRegistered, storeLacks, wrongState } from './define/workflow-errors.js';
 
 export interface StartOptions<In = unknown> {
   /** A business id, such as an order id. Only one workflow can exist for each name and id. */
@@ -71,6 +72,19 @@ export type ListOptions = Partial<WorkflowFilter>;
 
 /** Default page size of `list`. */
 const DEFAULT_LIMIT = 100;
+
+export interface AttachedClient {
+  readonly client: WorkflowClient;
+  /** Only a worker has redaction rules. */
+  readonly host: ClientHost & { readonly redact?: Redact | undefined };
+}
+
+const CLIENTS = new WeakMap<Runtime, readonly AttachedClient[]>();
+
+/** The workflow workers and clients that have started on a runtime so far. */
+export function clientsOf(runtime: Runtime): readonly AttachedClient[] {
+  return CLIENTS.get(runtime) ?? [];
+}
 
 /** Controls and inspects workflows without running them. Create an instance with `WorkflowClient.connect`. */
 export class WorkflowClient {
@@ -105,6 +119,7 @@ export class WorkflowClient {
     this.#sender = new EventSender(runtime, host);
     this.#host = host;
     this.#query = query;
+    CLIENTS.set(runtime, [...clientsOf(runtime), { client: this, host }]);
     this.schedules = new Schedules({
       store: (what, call) => host.storeOnce(what, call),
       now: () => host.clock.now(),
@@ -405,9 +420,5 @@ export function checkedKey(host: ClientHost, workflow: WorkflowReference, id: st
   if (name === undefined) check.problem('expected a workflow name, definition or class');
   check.throwIfAny();
   if (host.names.includes(name ?? '')) return { name: name ?? '', id };
-  const known = host.names.join(', ');
-  throw new WorkflowError(
-    'WORKFLOW_NOT_FOUND',
-    `no definition of workflow ${JSON.stringify(name)}; registered workflows: ${known}`,
-  );
+  throw notRegistered(name ?? '', host.names);
 }

@@ -1,7 +1,7 @@
 // `pulsework schedules`: manages workflow schedules. It needs only the store; workers notice changes with their next scan.
 import type { Command } from 'commander';
 import { InvalidArgumentError, Option } from 'commander';
-import { durationText } from '../../core/base/duration-text.js';
+import { timingText } from '../../operations/workflows/descriptions.js';
 import type { ScheduleOptions } from '../../workflow/schedules/schedule-options.js';
 import { CATCH_UP_POLICIES, OVERLAP_POLICIES } from '../../workflow/schedules/schedule-options.js';
 import type { ScheduleDescription, Schedules } from '../../workflow/schedules/schedules.js';
@@ -92,12 +92,12 @@ function print(cli: Cli, schedules: readonly ScheduleDescription[]): void {
   if (schedules.length === 0) return cli.out.note('No schedules.');
   cli.out.table(
     ['WORKFLOW', 'ID', 'WHEN', 'NEXT', 'LAST WORKFLOW'],
-    schedules.map(({ workflow, id, cron, timeZone = 'UTC', everyMs = 0, paused, nextMs, lastWorkflowId, error }) => [
-      workflow,
-      id,
-      cron === undefined ? `every ${durationText(everyMs)}` : `${cron} (${timeZone})`,
-      paused ? 'paused' : nextMs && new Date(nextMs).toISOString(),
-      error === undefined ? lastWorkflowId : `not started: ${error}`,
+    schedules.map((schedule) => [
+      schedule.workflow,
+      schedule.id,
+      timingText(schedule),
+      schedule.paused ? 'paused' : schedule.nextMs && new Date(schedule.nextMs).toISOString(),
+      schedule.error === undefined ? schedule.lastWorkflowId : `not started: ${schedule.error}`,
     ]),
   );
 }

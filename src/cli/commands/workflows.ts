@@ -3,20 +3,21 @@ import { text as readText } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { Option } from 'commander';
 import { toError } from '../../core/base/errors.js';
-import { WORKFLOW_STATUSES, hasEnded } from '../../core/records/workflow-journal.js';
+import { WORKFLOW_STATUSES } from '../../core/records/workflow-journal.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
+import { canRetry, parseValue, recordOf, retryOrResume, unfinished } from '../../operations/workflows/actions.js';
+import type { Handle } from '../../operations/workflows/actions.js';
+import { stateText } from '../../operations/workflows/descriptions.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import { revivedValue } from '../../workflow/define/plain-value.js';
-import { keyOf, notFound } from '../../workflow/define/workflow-errors.js';
+import { referencedName } from '../../workflow/define/definition.js';
+import { keyOf, notRegistered } from '../../workflow/define/workflow-errors.js';
 import { workflowTimeline } from '../../workflow/timeline.js';
-import type { HandleOf } from '../../workflow/workflow-handle.js';
+import type { WorkflowClient } from '../../workflow/workflow-client.js';
 import { durationMs, nameValue, pointInTime, positiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
 import { toJson } from '../output.js';
 import { workflowClient, workflowReader } from '../workflow-client.js';
-
-type Handle = HandleOf<string>;
 
 interface Flags {
   readonly status?: WorkflowStatus;
@@ -83,10 +84,10 @@ function addSendCommands(group: Command, cli: Cli): void {
     const input = await readValue(cli, json);
     const client = await workflowClient(cli);
     const existing = await client.describe(name, id);
-    if (existing !== undefined)
-      throw new CliError(
-        `workflow ${keyOf(existing)} already exists and is ${existing.status}; use another id, or "pulsework workflows retry"`,
-      );
+    if (existing !== undefined) {
+      const remedy = `use another id${canRetry(existing.status) ? ', or "pulsework workflows retry"' : ''}`;
+      throw new CliError(`workflow ${keyOf(existing)} already exists and is ${existing.status}; ${remedy}`);
+    }
     await finish(cli, await client.start(name, { id, input, attributes: flags.attribute }), 'started', flags);
   });
   const signalCommand = cli
@@ -97,7 +98,7 @@ function addSendCommands(group: Command, cli: Cli): void {
     .option('--event-id <id>', 'ignore the signal if one with this id was already sent');
   signalCommand.action(async (name: string, id: string, signal: string, json: string | undefined) => {
     const payload = await readValue(cli, json);
-    const handle = await unfinished(cli, name, id);
+    const handle = await unfinished((await workflowClient(cli)).handle(name, id));
     await handle.signal(signal, payload, { eventId: signalCommand.opts<Flags>().eventId });
     await finish(cli, handle, 'signalled');
   });
@@ -112,7 +113,7 @@ function addRepairCommands(group: Command, cli: Cli): void {
     })
     .option('--terminate', 'end it at once, without compensations')
     .action(async (name: string, id: string, { terminate }: Flags) => {
-      const handle = await unfinished(cli, name, id);
+      const handle = await unfinished((await workflowClient(cli)).handle(name, id));
       await cli.confirm(`${terminate ? 'Terminate' : 'Cancel'} workflow ${keyOf(handle)}?`);
       await (terminate ? handle.terminate() : handle.cancel());
       await finish(cli, handle, terminate ? 'termination requested' : 'cancellation requested');
@@ -156,6 +157,7 @@ async function list(cli: Cli, name: string | undefined, flags: Flags): Promise<v
   const times = { createdFromMs: since?.getTime(), createdBeforeMs: until?.getTime() };
   const client = await workflowReader(cli);
   const found = await client.list({ name, status, attributes, order, limit: limit + 1, ...times });
+  if (name !== undefined && found.length === 0) await checkName(cli, client, name);
   const records = found.slice(0, limit);
   if (cli.json) for (const record of records) cli.out.json(record);
   else if (records.length === 0) cli.out.note('No workflows found.');
@@ -163,9 +165,15 @@ async function list(cli: Cli, name: string | undefined, flags: Flags): Promise<v
   if (found.length > limit) cli.out.note(`Showing the first ${limit}; raise --limit to see more.`);
 }
 
-function rowOf({ name, id, status, createdMs, error, waits: [wait] }: WorkflowRecord): (string | undefined)[] {
-  const detail = error?.message.slice(0, 100) ?? (wait && `waits for ${wait.command} ${wait.name}`);
-  return [name, id, status, new Date(createdMs).toISOString(), detail];
+/** A name without a definition is still known if the store has workflows with it. */
+async function checkName(cli: Cli, client: WorkflowClient, name: string): Promise<void> {
+  const names = new Set((await cli.workflows()).definitions.flatMap((definition) => referencedName(definition) ?? []));
+  if (!names.has(name) && (await client.list({ name, limit: 1 })).length === 0) throw notRegistered(name, [...names]);
+}
+
+function rowOf(record: WorkflowRecord): (string | undefined)[] {
+  const { name, id, status, createdMs } = record;
+  return [name, id, status, new Date(createdMs).toISOString(), stateText(record)?.slice(0, 100)];
 }
 
 async function show(cli: Cli, name: string, id: string): Promise<void> {
@@ -182,9 +190,7 @@ async function retry(cli: Cli, name: string, id: string, flags: Flags): Promise<
   const handle = (await workflowClient(cli)).handle(name, id);
   const from = /^\d+$/.test(flags.from ?? '') ? Number(flags.from) : flags.from;
   if (flags.fork !== undefined) return finish(cli, await handle.fork({ id: flags.fork, from }), 'forked', flags);
-  const resumes = (await recordOf(handle)).status === 'stuck' && from === undefined;
-  await (resumes ? handle.resume() : handle.retry({ from }));
-  return finish(cli, handle, resumes ? 'resumed' : 'retried', flags);
+  return finish(cli, handle, await retryOrResume(handle, from), flags);
 }
 
 async function finish(cli: Cli, handle: Handle, action: string, { wait, timeout }: Flags = {}): Promise<void> {
@@ -199,25 +205,10 @@ async function finish(cli: Cli, handle: Handle, action: string, { wait, timeout 
   cli.report({ ...about, result }, () => cli.out.line(toJson(result)));
 }
 
-/** The API buffers or ignores an event for any other workflow, which would hide a mistyped id. */
-async function unfinished(cli: Cli, name: string, id: string): Promise<Handle> {
-  const handle = (await workflowClient(cli)).handle(name, id);
-  const { status } = await recordOf(handle);
-  if (hasEnded(status)) throw new CliError(`workflow ${keyOf(handle)} has already ended (${status})`);
-  return handle;
-}
-
-async function recordOf(handle: Handle): Promise<WorkflowRecord> {
-  const record = await handle.describe();
-  if (record === undefined) throw notFound({ name: handle.name, id: handle.id });
-  return record;
-}
-
-/** Accepts the stored form that `show` prints, so that a Date or bigint can be given too. */
 async function readValue(cli: Cli, json: string | undefined): Promise<unknown> {
   if (json === undefined) return undefined;
   try {
-    return revivedValue(JSON.parse(json === '-' ? await readText(cli.host.stdin) : json));
+    return parseValue(json === '-' ? await readText(cli.host.stdin) : json);
   } catch (error) {
     throw new CliError(`the value is not valid JSON: ${toError(error).message}`, EXIT.usage);
   }

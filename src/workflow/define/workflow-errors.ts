@@ -63,6 +63,11 @@ export function notFound(workflow: WorkflowKey): WorkflowError {
   return new WorkflowError('WORKFLOW_NOT_FOUND', `workflow ${keyOf(workflow)} was not found`, { workflow });
 }
 
+export function notRegistered(name: string, registered: readonly string[]): WorkflowError {
+  const message = `no definition of workflow ${JSON.stringify(name)}; registered workflows: ${registered.join(', ') || 'none'}`;
+  return new WorkflowError('WORKFLOW_NOT_FOUND', message);
+}
+
 /** @param state continues the sentence "workflow NAME ID" */
 export function wrongState(workflow: WorkflowKey, state: string): WorkflowError {
   return new WorkflowError('ILLEGAL_STATE', `workflow ${keyOf(workflow)} ${state}`, { workflow });

@@ -1,0 +1,182 @@
+// Turns a journal into spans for a graphical timeline: one for each command, and one for each other event.
+import { hasEnded } from '../../core/records/workflow-journal.js';
+import type {
+  CommandEntry,
+  CommandKind,
+  JournalEntry,
+  JournalError,
+  JournalNote,
+  StepHeartbeat,
+} from '../../core/records/workflow-journal.js';
+import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import { MAX_WAITS } from '../../workflow/worker/new-commands.js';
+import type { WorkflowHistory } from '../../workflow/workflow-handle.js';
+
+/** `kept` is a result from an earlier run. `abandoned` is a command that the workflow stopped waiting for. */
+export type SpanState =
+  | 'waiting'
+  | 'running'
+  | 'retrying'
+  | 'completed'
+  | 'kept'
+  | 'timed out'
+  | 'failed'
+  | 'stuck'
+  | 'abandoned';
+
+export interface SpanAttempt {
+  readonly startMs: number;
+  endMs?: number | undefined;
+  state: 'running' | 'completed' | 'failed' | 'interrupted';
+  error?: JournalError | undefined;
+}
+
+export interface Span {
+  readonly kind: CommandKind | 'update' | 'event';
+  readonly name: string;
+  /** The command number. */
+  readonly at?: number | undefined;
+  readonly childId?: string | undefined;
+  readonly startMs: number;
+  readonly attempts: SpanAttempt[];
+  state: SpanState;
+  /** For an abandoned span this is the earliest possible time, because the journal does not record it. */
+  endMs?: number | undefined;
+  /** When the sleep ends, the wait times out or the next attempt starts. */
+  dueMs?: number | undefined;
+  /** In the stored form, like `value`. */
+  readonly input?: unknown;
+  value?: unknown;
+  error?: JournalError | undefined;
+  heartbeat?: StepHeartbeat | undefined;
+}
+
+type CommandProgress = Exclude<Extract<JournalEntry, { at: number }>, CommandEntry>;
+
+/** Returns the spans in journal order, so a span keeps its index for the whole run. */
+export function workflowSpans({ record, journal }: Pick<WorkflowHistory, 'record' | 'journal'>): readonly Span[] {
+  const builder = new SpanBuilder(record);
+  for (const entry of journal) builder.add(entry);
+  return builder.finish();
+}
+
+class SpanBuilder {
+  readonly #record: WorkflowRecord;
+  readonly #spans: Span[] = [];
+  /** By command number or update id. */
+  readonly #byKey: Map<number | string, Span> = new Map();
+  /** When the workflow code next ran after each span began. */
+  readonly #nextTurnMs: number[] = [];
+
+  constructor(record: WorkflowRecord) {
+    this.#record = record;
+  }
+
+  add(entry: JournalEntry): void {
+    if (['completed', 'failed', 'cancelled', 'ended'].includes(entry.kind))
+      while (this.#nextTurnMs.length < this.#spans.length) this.#nextTurnMs.push(entry.atMs);
+    if (entry.kind === 'command') this.#addCommand(entry);
+    else if (entry.kind === 'cancelled' || entry.kind === 'resumed') this.#addEvent(entry.kind, entry.atMs);
+    else if (entry.kind !== 'ended') {
+      const span = this.#byKey.get(entry.at);
+      if (span !== undefined) advance(span, entry);
+    }
+  }
+
+  finish(): readonly Span[] {
+    const { status, waits, endedMs } = this.#record;
+    for (const { heartbeat } of waits) {
+      const span = heartbeat && this.#byKey.get(heartbeat.at);
+      if (span !== undefined) span.heartbeat = heartbeat;
+    }
+    // The losers of a race have no closing entry. They are recognized by their absence from the record's waits.
+    const listsAllWaits = status !== 'blocked' && waits.length < MAX_WAITS && !waits.some(({ limiter }) => limiter);
+    const unmatched = new Set(waits);
+    for (const [index, span] of [...this.#spans.entries()].toReversed()) {
+      if (span.endMs !== undefined) continue;
+      const wait = [...unmatched].find(({ command, name }) => command === span.kind && name === span.name);
+      const turnMs = this.#nextTurnMs[index];
+      if (hasEnded(status)) abandon(span, span.state === 'running' ? endedMs : turnMs);
+      else if (wait !== undefined) unmatched.delete(wait);
+      else if (listsAllWaits && turnMs !== undefined && span.kind !== 'update') abandon(span, turnMs);
+    }
+    return this.#spans;
+  }
+
+  #addCommand({ at, command: kind, name, atMs, dueMs, child, format, note, admitted }: CommandEntry): void {
+    if (admitted) this.#addEvent('waited for its limits', atMs, { startMs: this.#record.runStartedMs });
+    if (note !== undefined) this.#addNote(note, atMs);
+    if (format !== undefined) return;
+    const state = kind === 'child' ? 'running' : 'waiting';
+    if (kind === 'patched') this.#addEvent(name, atMs, { kind });
+    else this.#open(at, { kind, name, at, childId: child, startMs: atMs, dueMs, state, attempts: [] });
+  }
+
+  #addNote(note: JournalNote, atMs: number): void {
+    switch (note.kind) {
+      case 'origin':
+        return this.#addEvent(note.id === this.#record.id ? `retry of run ${note.run}` : `fork of ${note.id}`, atMs);
+      case 'new-path':
+        return this.#addEvent('left the path of the earlier run', atMs);
+      case 'attributes':
+        return this.#addEvent('attributes changed', atMs, { value: note.attributes });
+      case 'update': {
+        const { id, name, value: input } = note;
+        return this.#open(id, { kind: 'update', name, input, startMs: atMs, state: 'running', attempts: [] });
+      }
+      case 'answers':
+        for (const { id, name, value, error } of note.isCarried ? [] : note.answers) {
+          const end = { kind: 'update', state: error ? 'failed' : 'completed', endMs: atMs, value, error } as const;
+          const span = this.#byKey.get(id);
+          if (span === undefined) this.#addEvent(name, atMs, end);
+          else Object.assign(span, end);
+        }
+    }
+  }
+
+  #open(key: number | string, span: Span): void {
+    this.#byKey.set(key, span);
+    this.#spans.push(span);
+  }
+
+  #addEvent(name: string, atMs: number, fields: Partial<Span> = {}): void {
+    this.#spans.push({ kind: 'event', name, startMs: atMs, endMs: atMs, state: 'completed', attempts: [], ...fields });
+  }
+}
+
+function advance(span: Span, entry: CommandProgress): void {
+  const { atMs } = entry;
+  const set = (fields: Partial<Span>): void => void Object.assign(span, fields);
+  switch (entry.kind) {
+    case 'attempt':
+      // For a child, this only records that its start was sent again.
+      if (span.kind === 'child') return;
+      endAttempt(span, 'interrupted', atMs);
+      span.attempts.push({ startMs: atMs, state: 'running' });
+      return set({ state: 'running', endMs: undefined, dueMs: undefined });
+    case 'attempt-failed':
+      endAttempt(span, 'failed', atMs, entry.error);
+      return set({ state: 'retrying', dueMs: entry.nextMs, error: entry.error });
+    case 'completed': {
+      endAttempt(span, 'completed', atMs);
+      const state = entry.keptMs === undefined ? 'completed' : 'kept';
+      return set({ state: entry.timedOut ? 'timed out' : state, endMs: atMs, value: entry.value, error: undefined });
+    }
+    case 'failed':
+    case 'stuck':
+      endAttempt(span, 'failed', atMs, entry.error);
+      return set({ state: entry.kind, endMs: atMs, error: entry.error });
+  }
+}
+
+function endAttempt({ attempts }: Span, state: SpanAttempt['state'], endMs: number, error?: JournalError): void {
+  const last = attempts.at(-1);
+  if (last?.state === 'running') Object.assign(last, { state, endMs, error });
+}
+
+function abandon(span: Span, atMs: number = span.startMs): void {
+  const last = span.attempts.at(-1);
+  span.state = 'abandoned';
+  span.endMs = Math.max(atMs, last?.endMs ?? last?.startMs ?? atMs);
+  endAttempt(span, 'interrupted', span.endMs);
+}

@@ -1,0 +1,149 @@
+// Finds the workflows and schedules of a runtime.
+import { redactText } from '../../core/outcome/redaction.js';
+import type { Redact } from '../../core/outcome/redaction.js';
+import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
+import type { WorkflowFilter, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { Runtime } from '../../runtime/runtime.js';
+import { notRegistered } from '../../workflow/define/workflow-errors.js';
+import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
+import { clientsOf } from '../../workflow/workflow-client.js';
+import type { AttachedClient, WorkflowClient } from '../../workflow/workflow-client.js';
+
+export interface WorkflowSearch extends Pick<WorkflowFilter, 'name' | 'status' | 'attributes' | 'after' | 'limit'> {
+  /** A whole id. */
+  readonly id?: string | undefined;
+}
+
+export interface WorkflowPage {
+  readonly records: readonly WorkflowRecord[];
+  readonly hasMore: boolean;
+  /** `oldest` if a store cannot list the newest first. */
+  readonly order: 'newest' | 'oldest';
+}
+
+/** The workflows of one name and status that need an operator. */
+export interface WorkflowAttention {
+  readonly workflow: string;
+  readonly status: WorkflowStatus;
+  readonly count: number;
+  /** Whether there are more than `count`. */
+  readonly isCapped: boolean;
+  /** The redacted error of one of them. */
+  readonly reason: string | undefined;
+  /** When the last of the counted workflows ended or, if they are unfinished, started. */
+  readonly lastMs: number;
+}
+
+/** Counting reads whole records, including their inputs. */
+const MAX_COUNTED = 20;
+/** Leaves room in a page for the records of schedules and limits. */
+const SPARE_RECORDS = 10;
+
+/** Covers only registered names, which leaves out internal records and the workflows of other services. */
+export class WorkflowOperations {
+  readonly #runtime: Runtime;
+  readonly #redact: Redact | undefined;
+
+  /** @param redact applies to the workflows of a client, which has no rules of its own */
+  constructor(runtime: Runtime, redact?: Redact) {
+    this.#runtime = runtime;
+    this.#redact = redact;
+  }
+
+  /** Grows when workflows start after the runtime. */
+  get names(): readonly string[] {
+    return [...new Set(clientsOf(this.#runtime).flatMap(({ host }) => host.names))].toSorted();
+  }
+
+  /** @throws WorkflowError WORKFLOW_NOT_FOUND if the name is not registered */
+  client(name: string): WorkflowClient {
+    return this.#attached(name).client;
+  }
+
+  redact(name: string): Redact | undefined {
+    return this.#attached(name).host.redact ?? this.#redact;
+  }
+
+  /** The declared signals, or undefined if any name is accepted. */
+  signals(name: string): readonly string[] | undefined {
+    const signals = this.#attached(name).host.versions(name)[0]?.options.signals;
+    return signals && Object.keys(signals);
+  }
+
+  async search({ id, limit, ...filter }: WorkflowSearch): Promise<WorkflowPage> {
+    const names = filter.name === undefined ? this.names : [filter.name];
+    const order = names.every((name) => this.#attached(name).host.capabilities.listsNewestFirst) ? 'newest' : 'oldest';
+    if (id !== undefined) {
+      const records = (await Promise.all(names.map((name) => this.#lookUp(name, id, filter)))).flat();
+      return { records: sorted(records, order), hasMore: false, order };
+    }
+    const request = { ...filter, order, limit: limit + 1 } as const;
+    const found = (await this.#listTogether(names, request)) ?? (await this.#listByName(names, request));
+    return { records: found.slice(0, limit), hasMore: found.length > limit, order };
+  }
+
+  async attention(): Promise<readonly WorkflowAttention[]> {
+    const groups: WorkflowAttention[] = [];
+    for (const status of ['stuck', 'blocked', 'failed'] as const) {
+      const all = await this.search({ status, limit: MAX_COUNTED });
+      for (const name of this.names) {
+        const page = all.hasMore ? await this.search({ name, status, limit: MAX_COUNTED }) : all;
+        const records = page.records.filter((record) => record.name === name);
+        if (records[0] === undefined) continue;
+        const reason = records[0].error && redactText(records[0].error.message, this.redact(name));
+        const lastMs = Math.max(...records.map(({ endedMs, runStartedMs }) => endedMs ?? runStartedMs));
+        groups.push({ workflow: name, status, count: records.length, isCapped: page.hasMore, reason, lastMs });
+      }
+    }
+    return groups;
+  }
+
+  async schedules(): Promise<readonly ScheduleDescription[]> {
+    const lists: (readonly ScheduleDescription[])[] = [];
+    for (const name of this.names) lists.push(await this.client(name).schedules.list(name));
+    return lists.flat();
+  }
+
+  /** Tries a single query. Returns undefined if there are several stores, or if other records fill the page. */
+  async #listTogether(names: readonly string[], filter: WorkflowFilter): Promise<WorkflowRecord[] | undefined> {
+    const [host, other] = new Set(names.map((name) => this.#attached(name).host));
+    if (host === undefined || other !== undefined || names.length === 1) return undefined;
+    const limit = filter.limit + SPARE_RECORDS;
+    const records = await host.storeOnce('listing workflows', (store) => store.list({ ...filter, limit }));
+    const own = records.filter(({ name }) => names.includes(name));
+    return records.length < limit || own.length >= filter.limit ? own : undefined;
+  }
+
+  async #listByName(names: readonly string[], filter: WorkflowFilter): Promise<WorkflowRecord[]> {
+    const { order, limit } = filter;
+    let found: WorkflowRecord[] = [];
+    // The sort is stable, so equal times stay in the store's order: by name, then by id.
+    for (const name of order === 'newest' ? names.toReversed() : names) {
+      const edgeMs = found[limit - 1]?.createdMs;
+      const range = order === 'newest' ? { createdFromMs: edgeMs } : { createdBeforeMs: edgeMs };
+      const records = await this.client(name).list({ ...filter, ...range, name });
+      found = sorted([...found, ...records], order).slice(0, limit);
+    }
+    return found;
+  }
+
+  async #lookUp(name: string, id: string, filter: Partial<WorkflowSearch>): Promise<readonly WorkflowRecord[]> {
+    const record = await this.client(name).describe(name, id);
+    if (record === undefined) return [];
+    const { status = record.status, attributes = {} } = filter;
+    const hasAttributes = Object.entries(attributes).every(([key, value]) => record.attributes[key] === value);
+    return status === record.status && hasAttributes ? [record] : [];
+  }
+
+  /** If a worker and a client both have the name, prefers the one with redaction rules. */
+  #attached(name: string): AttachedClient {
+    const candidates = clientsOf(this.#runtime).filter(({ host }) => host.names.includes(name));
+    const attached = candidates.find(({ host }) => host.redact !== undefined) ?? candidates[0];
+    if (attached === undefined) throw notRegistered(name, this.names);
+    return attached;
+  }
+}
+
+function sorted(records: readonly WorkflowRecord[], order: WorkflowFilter['order']): WorkflowRecord[] {
+  return records.toSorted((a, b) => (order === 'newest' ? b.createdMs - a.createdMs : a.createdMs - b.createdMs));
+}
