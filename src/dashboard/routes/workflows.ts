@@ -1,7 +1,181 @@
-// The routes of the workflows view.
+// The routes for workflows and schedules. Reads need only the store.
+import { PulseworkError } from '../../core/base/errors.js';
+import type { ErrorCode } from '../../core/base/errors.js';
+import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
+import { parseValue, recordOf, retryOrResume, unfinished } from '../../operations/workflows/actions.js';
+import type { Handle } from '../../operations/workflows/actions.js';
+import { workflowSpans } from '../../operations/workflows/spans.js';
+import type { Span } from '../../operations/workflows/spans.js';
+import { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
+import type { WorkflowSearch } from '../../operations/workflows/workflow-operations.js';
+import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import type { DashboardContext } from '../context.js';
-import type { Route } from '../route.js';
+import { presentText } from '../present.js';
+import { HttpError, change, read } from '../route.js';
+import type { Route, RouteRequest } from '../route.js';
+import { SharedReads } from '../shared-reads.js';
+import { scheduleRow, spanRow, spanView, workflowRow, workflowView } from './workflow-views.js';
+import type { ScheduleView, TimelineView, WorkflowList } from './workflow-views.js';
 
-export function workflowRoutes(_context: DashboardContext): Route[] {
-  return [];
+const PAGE_SIZE = 50;
+const ATTRIBUTE_PREFIX = 'attribute.';
+const STATUS_BY_CODE: Partial<Record<ErrorCode, number>> = {
+  WORKFLOW_VALUE_INVALID: 400,
+  WORKFLOW_NOT_FOUND: 404,
+  ILLEGAL_STATE: 409,
+};
+
+/** For `context.service`. */
+export function workflowOperations({ runtime, config }: DashboardContext): WorkflowOperations {
+  return new WorkflowOperations(runtime, config?.workflows?.redact);
+}
+
+export function workflowRoutes(context: DashboardContext): Route[] {
+  const operations = context.service(workflowOperations);
+  const reads = new SharedReads(context.clock);
+  context.onClose(() => reads.clear());
+  const serve = async ({ action, handle }: Route, request: RouteRequest): Promise<unknown> => {
+    const name = request.optionalText('name') ?? '';
+    try {
+      if (action !== undefined) request.log({ workflow: name, id: request.text('id') });
+      checkStoreIsOpen(operations, context);
+      return (await handle(request)) ?? {};
+    } catch (error) {
+      if (!(error instanceof PulseworkError)) throw error;
+      const status = STATUS_BY_CODE[error.code];
+      const redact = operations.names.includes(name) ? operations.redact(name) : undefined;
+      throw status === undefined ? error : new HttpError(status, presentText(error.message, redact));
+    } finally {
+      if (action !== undefined || context.signal.aborted) reads.clear();
+    }
+  };
+  return [
+    ...readRoutes(operations, reads, context),
+    ...changeRoutes(operations),
+    ...scheduleRoutes(operations, reads),
+  ].map((route) => ({ ...route, handle: (request) => serve(route, request) }));
+}
+
+/** `pulsework dashboard` opens the store in the background. An empty list would be misleading until then. */
+function checkStoreIsOpen({ names }: WorkflowOperations, { config }: DashboardContext): void {
+  if (config?.workflows === undefined || names.length > 0) return;
+  throw new HttpError(
+    503,
+    config.workflows.store.name === 'memory'
+      ? "the workflow store is in the worker's memory; add the dashboard() plugin to the worker to see it"
+      : 'the workflow store is not open; see the log for the cause',
+  );
+}
+
+function readRoutes(operations: WorkflowOperations, reads: SharedReads, { clock }: DashboardContext): Route[] {
+  const spansOf = async (request: RouteRequest): Promise<WorkflowRecord & { readonly spans: readonly Span[] }> => {
+    const handle = handleOf(operations, request);
+    const { name, id, seed, status } = await recordOf(handle);
+    return reads.get(['spans', name, id, seed, status], async () => {
+      const history = await handle.history();
+      return { ...history.record, spans: workflowSpans(history) };
+    });
+  };
+  return [
+    read('workflows/names', () => operations.names),
+    read('workflows', (request) => {
+      const search = searchOf(request);
+      return reads.get(['search', search], async (): Promise<WorkflowList> => {
+        const { records, ...page } = await operations.search(search);
+        return { ...page, rows: records.map((record) => workflowRow(record, operations.redact(record.name))) };
+      });
+    }),
+    read('workflows/show', async (request) => {
+      const record = await recordOf(handleOf(operations, request));
+      return workflowView(record, operations.signals(record.name), request, operations.redact(record.name));
+    }),
+    read('workflows/timeline', async (request): Promise<TimelineView> => {
+      const { name, run, runStartedMs, endedMs, spans } = await spansOf(request);
+      const redact = operations.redact(name);
+      return { run, runStartedMs, endedMs, nowMs: clock.now(), spans: spans.map((span) => spanRow(span, redact)) };
+    }),
+    read('workflows/span', async (request) => {
+      const { name, run, spans } = await spansOf(request);
+      const span = run === request.optionalNumber('run') ? spans[Number(request.text('index'))] : undefined;
+      if (span === undefined) throw new HttpError(404, 'this step is not part of the current run');
+      return spanView(span, request, operations.redact(name));
+    }),
+  ];
+}
+
+function changeRoutes(operations: WorkflowOperations): Route[] {
+  const running = (request: RouteRequest): Promise<Handle> => unfinished(handleOf(operations, request));
+  return [
+    change('workflows/signal', 'signal workflow', async (request) => {
+      const signal = request.text('signal');
+      request.log({ signal });
+      await (await running(request)).signal(signal, payloadOf(request));
+    }),
+    change('workflows/cancel', 'cancel workflow', async (request) => (await running(request)).cancel()),
+    change('workflows/terminate', 'terminate workflow', async (request) => (await running(request)).terminate()),
+    change('workflows/retry', 'retry workflow', async (request) => {
+      const from = request.optionalNumber('from');
+      request.log({ from });
+      const handle = handleOf(operations, request);
+      // If two operators click Resume, the second click must not retry the workflow that has since ended.
+      const { status } = await recordOf(handle);
+      if (status !== (request.optionalText('status') ?? status))
+        throw new HttpError(409, `the workflow is now ${status}; review it and try again`);
+      return { action: await retryOrResume(handle, from) };
+    }),
+  ];
+}
+
+function scheduleRoutes(operations: WorkflowOperations, reads: SharedReads): Route[] {
+  return [
+    read('schedules', () =>
+      reads.get(['schedules'], async () =>
+        (await operations.schedules()).map((schedule) => scheduleRow(schedule, operations.redact(schedule.workflow))),
+      ),
+    ),
+    read('schedules/show', async (request): Promise<ScheduleView> => {
+      const [name, id] = [request.text('name'), request.text('id')];
+      const schedule = await operations.client(name).schedules.describe(name, id);
+      if (schedule === undefined) throw new HttpError(404, `workflow "${name}" has no schedule "${id}"`);
+      const redact = operations.redact(name);
+      const input = schedule.input === undefined ? undefined : request.present('input', schedule.input, redact);
+      return { ...scheduleRow(schedule, redact), input };
+    }),
+    ...(['pause', 'resume', 'trigger'] as const).map((verb) =>
+      change(`schedules/${verb}`, `${verb} schedule`, async (request) => {
+        const name = request.text('name');
+        return { workflowId: await operations.client(name).schedules[verb](name, request.text('id')) };
+      }),
+    ),
+  ];
+}
+
+function handleOf(operations: WorkflowOperations, request: RouteRequest): Handle {
+  const name = request.text('name');
+  return operations.client(name).handle(name, request.text('id'));
+}
+
+function searchOf({ params, text, optionalText, optionalNumber }: RouteRequest): WorkflowSearch {
+  const createdMs = optionalNumber('afterMs');
+  const attributes = Object.entries(params)
+    .filter(([key]) => key.startsWith(ATTRIBUTE_PREFIX))
+    .map(([key, value]) => [key.slice(ATTRIBUTE_PREFIX.length), String(value)] as const);
+  return {
+    id: optionalText('id'),
+    name: optionalText('name'),
+    status: optionalText('status') as WorkflowStatus | undefined,
+    attributes: Object.fromEntries(attributes),
+    after: createdMs === undefined ? undefined : { createdMs, name: text('afterName'), id: text('afterId') },
+    limit: PAGE_SIZE,
+  };
+}
+
+function payloadOf(request: RouteRequest): unknown {
+  const json = request.optionalText('payload')?.trim() ?? '';
+  try {
+    return json === '' ? undefined : parseValue(json);
+  } catch {
+    // The parser's message quotes the payload, which must stay out of the log.
+    throw new HttpError(400, 'the payload is not valid JSON; put strings and field names in double quotes');
+  }
 }

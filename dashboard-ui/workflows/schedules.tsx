@@ -1,0 +1,120 @@
+// Lists schedules, shows one, and pauses, resumes or triggers it.
+import type { VNode } from 'preact';
+import type { ScheduleRow, ScheduleView } from '../../src/dashboard/routes/workflow-views.js';
+import { Action, toast } from '../frame/actions.js';
+import { post } from '../frame/api.js';
+import { Badge, Card, Empty, Facts, Loaded, Notice, PageHeader, Time } from '../frame/layout.js';
+import { href } from '../frame/router.js';
+import type { PageProps } from '../frame/router.js';
+import { Table } from '../frame/table.js';
+import type { Column } from '../frame/table.js';
+import { usePoll } from '../frame/use-poll.js';
+import { Value } from '../frame/value.js';
+import { ATTRIBUTE, WorkflowLink } from './labels.js';
+
+const COLUMNS: readonly Column<ScheduleRow>[] = [
+  { header: 'Schedule', cell: ({ workflow, id }) => <a href={href(['schedules', workflow, id])}>{id}</a> },
+  { header: 'Status', cell: statusBadge },
+  { header: 'Workflow', cell: ({ workflow }) => <span class="nowrap">{workflow}</span> },
+  { header: 'When', cell: ({ timing }) => <span class="mono nowrap">{timing}</span> },
+  { header: 'Next', cell: ({ nextMs }) => <Time ms={nextMs} /> },
+  { header: 'Last workflow', cell: (schedule) => schedule.error ?? lastWorkflow(schedule) },
+  { header: '', cell: (schedule) => <ScheduleActions schedule={schedule} /> },
+];
+
+export function SchedulesPage(): VNode {
+  const poll = usePoll<readonly ScheduleRow[]>('schedules');
+  const empty = (
+    <Empty title="No schedules">
+      Create one with <code>workflows.schedules.set()</code> or <code>pulsework schedules set</code>.
+    </Empty>
+  );
+  return (
+    <>
+      <PageHeader title="Schedules" subtitle="From the workflow store, across all workers" />
+      <Card flush>
+        <Loaded poll={poll}>
+          {(rows) => (
+            <Table
+              label="Schedules"
+              rows={rows}
+              rowKey={({ workflow, id }) => `${workflow}/${id}`}
+              columns={COLUMNS}
+              empty={empty}
+            />
+          )}
+        </Loaded>
+      </Card>
+    </>
+  );
+}
+
+export function SchedulePage({ params: { name = '', id = '' } }: PageProps): VNode {
+  const poll = usePoll<ScheduleView>('schedules/show', { name, id });
+  const back = { href: href(['schedules']), label: 'Schedules' };
+  const started = href(['workflows'], { name, [`${ATTRIBUTE}pulsework.schedule`]: id });
+  return (
+    <>
+      <PageHeader title={id} subtitle={name} back={back} badge={poll.data && statusBadge(poll.data)}>
+        {poll.data && <ScheduleActions schedule={poll.data} />}
+      </PageHeader>
+      <Loaded poll={poll}>
+        {(schedule) => (
+          <Card title="Details" actions={<a href={started}>Show its workflows</a>}>
+            {schedule.error && (
+              <Notice tone="bad" title="The last workflow did not start">
+                {schedule.error}
+              </Notice>
+            )}
+            <Facts
+              items={[
+                ['When', <span class="mono">{schedule.timing}</span>],
+                ['Next', <Time ms={schedule.nextMs} />],
+                ['Last workflow', lastWorkflow(schedule)],
+                ['Overlap', schedule.overlap],
+                ['Catch-up', schedule.catchUp],
+                ['Queued ticks', schedule.queued],
+              ]}
+            />
+            {schedule.input && <Value label="Input" value={schedule.input} />}
+          </Card>
+        )}
+      </Loaded>
+    </>
+  );
+}
+
+function statusBadge({ paused, error }: ScheduleRow): VNode {
+  if (paused) return <Badge tone="warn">paused</Badge>;
+  return error === undefined ? <Badge tone="good">active</Badge> : <Badge tone="bad">failing</Badge>;
+}
+
+function lastWorkflow({ workflow, lastWorkflowId }: ScheduleRow): VNode {
+  return lastWorkflowId ? <WorkflowLink name={workflow} id={lastWorkflowId} /> : <span class="muted">None yet</span>;
+}
+
+function ScheduleActions({
+  schedule: { workflow: name, id, paused, queued },
+}: {
+  readonly schedule: ScheduleRow;
+}): VNode {
+  const trigger = async (): Promise<void> => {
+    const { workflowId } = await post<{ workflowId: string }>('schedules/trigger', { name, id });
+    toast(`Requested workflow ${workflowId}`);
+  };
+  return (
+    <div class="schedule-actions">
+      <Action
+        label={paused ? 'Resume' : 'Pause'}
+        confirm={queued > 0 && !paused ? { title: `Pause ${id}?` } : undefined}
+        run={() => post(paused ? 'schedules/resume' : 'schedules/pause', { name, id })}
+        done={paused ? 'Schedule resumed' : 'Schedule paused'}
+      >
+        <p>Pausing drops the ticks that wait for the previous workflow.</p>
+      </Action>
+      <Action label="Trigger" confirm={{ title: `Trigger ${id}?` }} run={trigger}>
+        <p>An extra {name} workflow starts now, even if the schedule is paused or its last workflow is unfinished.</p>
+      </Action>
+    </div>
+  );
+}

@@ -1,0 +1,154 @@
+// One workflow: its state, timeline, values and actions.
+import type { VNode } from 'preact';
+import type { WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
+import { Action } from '../frame/actions.js';
+import { post } from '../frame/api.js';
+import { formatDuration, formatTime } from '../frame/format.js';
+import { Card, Facts, Field, Loaded, Notice, PageHeader } from '../frame/layout.js';
+import { href } from '../frame/router.js';
+import type { PageProps } from '../frame/router.js';
+import { usePoll } from '../frame/use-poll.js';
+import { Value } from '../frame/value.js';
+import { ATTRIBUTE, StateBadge, TONES, WorkflowLink } from './labels.js';
+import { Timeline } from './timeline.js';
+
+interface Props {
+  readonly workflow: WorkflowView;
+}
+
+const HEADLINES: Partial<Record<WorkflowView['status'], string>> = {
+  failed: 'The workflow failed',
+  stuck: 'A compensation failed. Fix the cause, then resume the workflow.',
+  blocked: 'The workflow is blocked until you deploy a fix',
+};
+
+export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProps): VNode {
+  const poll = usePoll<WorkflowView>('workflows/show', { name, id });
+  const { data } = poll;
+  const back = { href: href(['workflows']), label: 'Workflows' };
+  return (
+    <>
+      <PageHeader title={id} subtitle={name} back={back} badge={data && <StateBadge state={data.status} />}>
+        {data?.canRetry && <RetryAction workflow={data} />}
+        {data && data.endedMs === undefined && <RunningActions workflow={data} />}
+      </PageHeader>
+      <Loaded poll={poll}>
+        {(workflow) => (
+          <>
+            {HEADLINES[workflow.status] && (
+              <Notice tone={TONES[workflow.status]} title={HEADLINES[workflow.status]}>
+                {workflow.detail}
+              </Notice>
+            )}
+            <Timeline workflow={workflow} query={query} />
+            <div class="columns">
+              <Details workflow={workflow} />
+              <Card title="Input and result">
+                {workflow.input ? <Value label="Input" value={workflow.input} /> : <p class="muted">No input</p>}
+                {workflow.result && <Value label="Result" value={workflow.result} />}
+                {workflow.error && <Value label="Error" value={workflow.error} />}
+              </Card>
+            </div>
+          </>
+        )}
+      </Loaded>
+    </>
+  );
+}
+
+function Details({ workflow }: Props): VNode {
+  const { status, detail, version, run, retries, parent, attributes, createdMs, endedMs } = workflow;
+  const links = attributes.map(({ name, value, isWhole }) => (
+    <div class="mono">
+      {isWhole ? (
+        <a href={href(['workflows'], { [ATTRIBUTE + name]: value })}>{`${name}=${value}`}</a>
+      ) : (
+        `${name}=${value}`
+      )}
+    </div>
+  ));
+  return (
+    <Card title="Details">
+      <Facts
+        items={[
+          ['Workflow', <a href={href(['workflows'], { name: workflow.name })}>{workflow.name}</a>],
+          ['Version', version],
+          ['Now', status === 'running' && detail],
+          ['Started', formatTime(createdMs)],
+          ['Ended', endedMs && formatTime(endedMs)],
+          ['Duration', endedMs && formatDuration(endedMs - createdMs)],
+          ['Run', run],
+          ['Retries', retries],
+          ['Parent', parent && <WorkflowLink name={parent.name} id={parent.id} />],
+          ['Attributes', links.length > 0 && links],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function RetryAction({ workflow: { name, id, status } }: Props): VNode {
+  const label = status === 'stuck' ? 'Resume' : 'Retry';
+  // The key closes an open dialog whose meaning has changed.
+  return (
+    <Action
+      key={label}
+      label={label}
+      kind="primary"
+      confirm={{ title: `${label} ${id}?` }}
+      run={() => post('workflows/retry', { name, id, status })}
+      done={`${label} requested`}
+    >
+      <p>
+        {status === 'stuck'
+          ? 'The failed compensation runs again, followed by the remaining ones.'
+          : 'Failed and compensated steps run again, with new idempotency keys. All other results are kept. The new run replaces this timeline.'}
+      </p>
+    </Action>
+  );
+}
+
+function RunningActions({ workflow: { name, id, signals } }: Props): VNode {
+  const send = (verb: string) => (form: FormData) =>
+    post(`workflows/${verb}`, { ...Object.fromEntries(form), name, id });
+  return (
+    <>
+      <Action
+        label="Signal"
+        confirm={{ title: `Send a signal to ${id}`, label: 'Send signal' }}
+        run={send('signal')}
+        done="Signal sent"
+      >
+        <Field label="Signal name" hint={signals.length > 0 && `Known signals: ${signals.join(', ')}`}>
+          <input name="signal" list="workflow-signals" required autocomplete="off" />
+        </Field>
+        <datalist id="workflow-signals">
+          {signals.map((signal) => (
+            <option key={signal} value={signal} />
+          ))}
+        </datalist>
+        <Field label="Payload" hint="JSON. Leave it empty to send no payload.">
+          <textarea name="payload" rows={5} spellcheck={false} />
+        </Field>
+      </Action>
+      <Action
+        label="Cancel"
+        kind="danger"
+        confirm={{ title: `Cancel ${id}?`, label: 'Cancel workflow' }}
+        run={send('cancel')}
+        done="Cancellation requested"
+      >
+        <p>The workflow stops waiting, cancels its children and compensates its completed steps.</p>
+      </Action>
+      <Action
+        label="Terminate"
+        kind="danger"
+        confirm={{ title: `Terminate ${id}?`, label: 'Terminate workflow' }}
+        run={send('terminate')}
+        done="Termination requested"
+      >
+        <p>The workflow ends at once. No compensation runs, and its children keep running.</p>
+      </Action>
+    </>
+  );
+}

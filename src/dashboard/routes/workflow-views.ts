@@ -1,0 +1,151 @@
+// The responses of the workflow routes. Ids stay whole, because links need them. Other text is redacted and bounded.
+import type { Redact } from '../../core/outcome/redaction.js';
+import type { JournalError } from '../../core/records/workflow-journal.js';
+import { canRetry } from '../../operations/workflows/actions.js';
+import { stateText, timingText } from '../../operations/workflows/descriptions.js';
+import type { Span, SpanAttempt } from '../../operations/workflows/spans.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import { revivedValue } from '../../workflow/define/plain-value.js';
+import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
+import { presentText, renderValue } from '../present.js';
+import type { PresentedValue } from '../present.js';
+import type { RouteRequest } from '../route.js';
+
+/** Only the latest attempts of a step are sent. */
+const MAX_ATTEMPTS = 50;
+const MAX_LINE_LENGTH = 200;
+
+export interface WorkflowRow extends Pick<WorkflowRecord, 'name' | 'id' | 'status' | 'createdMs' | 'endedMs'> {
+  readonly detail: string | undefined;
+}
+
+export interface WorkflowList {
+  readonly rows: readonly WorkflowRow[];
+  readonly hasMore: boolean;
+  readonly order: 'newest' | 'oldest';
+}
+
+interface Values {
+  readonly input: PresentedValue | undefined;
+  readonly result: PresentedValue | undefined;
+  readonly error: PresentedValue | undefined;
+}
+
+export interface WorkflowView extends WorkflowRow, Values, Pick<WorkflowRecord, 'version' | 'run' | 'retries'> {
+  readonly parent: WorkflowKey | undefined;
+  /** `isWhole` is false if the attribute was redacted or truncated, so that a search for it would find nothing. */
+  readonly attributes: readonly { readonly name: string; readonly value: string; readonly isWhole: boolean }[];
+  readonly canRetry: boolean;
+  /** Suggestions for a signal's name, the awaited ones first. */
+  readonly signals: readonly string[];
+}
+
+export interface SpanRow extends Omit<Span, 'input' | 'value' | 'error' | 'heartbeat' | 'attempts'> {
+  readonly attemptCount: number;
+  readonly attempts: readonly Omit<SpanAttempt, 'error'>[];
+}
+
+export interface TimelineView extends Pick<WorkflowRecord, 'run' | 'runStartedMs' | 'endedMs'> {
+  readonly nowMs: number;
+  readonly spans: readonly SpanRow[];
+}
+
+export interface SpanView extends Values {
+  readonly attempts: readonly (Omit<SpanAttempt, 'error'> & { number: number; error: string | undefined })[];
+  readonly heartbeatMs: number | undefined;
+  readonly progress: PresentedValue | undefined;
+}
+
+export interface ScheduleRow extends Omit<ScheduleDescription, 'input' | 'attributes'> {
+  readonly timing: string;
+}
+
+export interface ScheduleView extends ScheduleRow {
+  readonly input: PresentedValue | undefined;
+}
+
+export function workflowRow(record: WorkflowRecord, redact: Redact | undefined): WorkflowRow {
+  const { name, id, status, createdMs, endedMs } = record;
+  const detail = stateText(record);
+  return { name, id, status, createdMs, endedMs, detail: detail && presentText(detail, redact) };
+}
+
+export function workflowView(
+  record: WorkflowRecord,
+  declaredSignals: readonly string[] | undefined,
+  request: RouteRequest,
+  redact: Redact | undefined,
+): WorkflowView {
+  const { version, run, retries, parent, status, waits } = record;
+  const awaited = waits
+    .filter(({ command, limiter }) => command === 'signal' && limiter === undefined)
+    .map(({ name }) => name)
+    .filter((name) => declaredSignals?.includes(name) ?? presentText(name, redact) === name);
+  return {
+    ...workflowRow(record, redact),
+    ...valuesOf(record, request, redact),
+    version,
+    run,
+    retries,
+    parent,
+    attributes: attributesOf(record, redact),
+    canRetry: canRetry(status),
+    signals: [...new Set([...awaited, ...(declaredSignals ?? [])])],
+  };
+}
+
+export function spanRow(span: Span, redact: Redact | undefined): SpanRow {
+  const { kind, at, childId, state, startMs, endMs, dueMs } = span;
+  const name = kind === 'child' ? span.name : presentText(span.name, redact, MAX_LINE_LENGTH);
+  const attempts = span.attempts.slice(-MAX_ATTEMPTS).map(({ error: _error, ...attempt }) => attempt);
+  return { kind, name, at, childId, state, startMs, endMs, dueMs, attempts, attemptCount: span.attempts.length };
+}
+
+export function spanView(span: Span, request: RouteRequest, redact: Redact | undefined): SpanView {
+  const skipped = Math.max(0, span.attempts.length - MAX_ATTEMPTS);
+  return {
+    ...valuesOf({ ...span, result: span.value }, request, redact),
+    attempts: span.attempts.slice(skipped).map(({ error, ...attempt }, index) => ({
+      ...attempt,
+      number: skipped + index + 1,
+      error: error && presentText(error.message, redact),
+    })),
+    heartbeatMs: span.heartbeat?.atMs,
+    progress: presentStored('progress', span.heartbeat?.progress, request, redact),
+  };
+}
+
+export function scheduleRow(schedule: ScheduleDescription, redact: Redact | undefined): ScheduleRow {
+  const { input: _input, attributes: _attributes, error, ...rest } = schedule;
+  return { ...rest, timing: timingText(schedule), error: error && presentText(error, redact) };
+}
+
+/** Redacts them as an object, so that a rule for a payload's field also hides the attribute of that name. */
+function attributesOf({ attributes }: WorkflowRecord, redact: Redact | undefined): WorkflowView['attributes'] {
+  const shown = JSON.parse(renderValue(attributes, redact).text) as string | Record<string, string>;
+  return Object.entries(typeof shown === 'string' ? { [shown]: shown } : shown).map((entry) => {
+    const [name = '', value = ''] = entry.map((text) => presentText(text));
+    return { name, value, isWhole: attributes[name] === value };
+  });
+}
+
+function valuesOf(
+  { input, result, error }: Pick<WorkflowRecord, 'input' | 'result' | 'error'>,
+  request: RouteRequest,
+  redact: Redact | undefined,
+): Values {
+  return {
+    input: presentStored('input', input, request, redact),
+    result: presentStored('result', result, request, redact),
+    error: error && request.present('error', errorText(error), redact),
+  };
+}
+
+function presentStored(name: string, value: unknown, request: RouteRequest, redact?: Redact): Values['input'] {
+  return value === undefined ? undefined : request.present(name, revivedValue(value), redact);
+}
+
+function errorText({ name, message, stack = '', cause }: JournalError): string {
+  const text = stack.includes(message) && stack !== '' ? stack : `${name}: ${message}\n${stack}`.trimEnd();
+  return cause === undefined ? text : `${text}\nCaused by: ${errorText(cause)}`;
+}

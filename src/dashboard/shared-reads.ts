@@ -1,0 +1,54 @@
+// Shares store reads between polls and tabs. The longer a read took, the longer its result is reused.
+import { seconds } from '../core/base/options.js';
+import type { Clock } from '../ports/clock.js';
+
+/** Keeps a repeated read at 2% of the time. */
+const AGE_PER_DURATION = 50;
+const MAX_AGE_MS = seconds(10);
+const MAX_ENTRIES = 8;
+
+interface Entry {
+  readonly result: Promise<unknown>;
+  expiry?: ReturnType<Clock['setTimer']>;
+}
+
+export class SharedReads {
+  readonly #clock: Clock;
+  readonly #entries: Map<string, Entry> = new Map();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** A failure is not reused. */
+  get<T>(keyParts: readonly unknown[], read: () => Promise<T>): Promise<T> {
+    const key = JSON.stringify(keyParts);
+    return (this.#entries.get(key) ?? this.#start(key, read)).result as Promise<T>;
+  }
+
+  clear(): void {
+    for (const key of this.#entries.keys()) this.#drop(key);
+  }
+
+  #start(key: string, read: () => Promise<unknown>): Entry {
+    for (const oldest of this.#entries.keys()) if (this.#entries.size >= MAX_ENTRIES) this.#drop(oldest);
+    const startedMs = this.#clock.elapsedMs();
+    const entry: Entry = { result: read() };
+    const keepFor = (ageMs: number): void => {
+      if (this.#entries.get(key) !== entry) return;
+      if (ageMs === 0) this.#drop(key);
+      else entry.expiry = this.#clock.setTimer(Math.min(ageMs, MAX_AGE_MS), () => this.#drop(key));
+    };
+    this.#entries.set(key, entry);
+    entry.result.then(
+      () => keepFor((this.#clock.elapsedMs() - startedMs) * AGE_PER_DURATION),
+      () => keepFor(0),
+    );
+    return entry;
+  }
+
+  #drop(key: string): void {
+    this.#entries.get(key)?.expiry?.cancel();
+    this.#entries.delete(key);
+  }
+}

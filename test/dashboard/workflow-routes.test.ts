@@ -1,0 +1,138 @@
+// The workflow routes, without a browser.
+import { days } from 'pulsework';
+import { FakeClock } from 'pulsework/testing';
+import { wire } from 'pulsework/wire';
+import { defineWorkflow } from 'pulsework/workflow';
+import { expect, test } from 'vitest';
+import { z } from 'zod';
+import type { TimelineView, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
+import { SharedReads } from '../../src/dashboard/shared-reads.js';
+import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
+import { callApi } from '../support/dashboard-api.js';
+import { startDevBroker } from '../support/servers/dev-broker.js';
+import { openShop } from '../support/workflow/dashboard-shop.js';
+import type { Shop } from '../support/workflow/dashboard-shop.js';
+import { storedRecord } from '../support/workflow/stored-workflows.js';
+
+const READS = ['workflows', 'workflows/show', 'workflows/timeline', 'workflows/span', 'schedules/show'].map(
+  (path) => `${path}?name=order&id=a&run=1&index=1`,
+);
+
+async function failOrder({ workflows, reaches }: Shop, input: string): Promise<void> {
+  await workflows.schedules.set('order', 'a', { everyMs: days(10_000), input });
+  await workflows.start('order', { id: 'a', input, attributes: { pin: 'hidden', note: input.slice(0, 20) } });
+  await reaches('order', 'a', 'failed');
+}
+
+async function timeline({ board }: Shop, name: string): Promise<string[]> {
+  const { spans } = (await callApi<TimelineView>(board, `workflows/timeline?name=${name}&id=a`)).body;
+  return spans.map(
+    (span) => `${span.kind} ${span.name}: ${span.state} [${span.attempts.map(({ state }) => state).join()}]`,
+  );
+}
+
+test('the timeline has children, attempts and compensations', async (context) => {
+  const shop = await openShop(context);
+  await failOrder(shop, 'tea');
+  expect(await timeline(shop, 'order')).toEqual([
+    'child parcel: completed []',
+    'step charge tea: completed [failed,completed]',
+    'step ship: failed [failed]',
+    'compensate charge tea: completed [completed]',
+  ]);
+});
+
+test('the timeline tells lost, expired and pending waits apart', async (context) => {
+  const waits = defineWorkflow({
+    name: 'waits',
+    version: 1,
+    input: z.null(),
+    updates: { ping: { input: z.null() } },
+    async run(flow) {
+      flow.onUpdate('ping', () => 'pong');
+      await flow.race({ go: flow.signal('go'), nap: flow.sleep('nap', 1) });
+      await flow.signal('brief', { timeoutMs: 1 });
+      await flow.signal('go');
+    },
+  });
+  const shop = await openShop(context, { definitions: [waits] });
+  const handle = await shop.workflows.start(waits, { id: 'a', input: null });
+  const earlier = ['signal go: abandoned []', 'sleep nap: completed []', 'signal brief: timed out []'];
+  await expect.poll(() => timeline(shop, 'waits')).toEqual([...earlier, 'signal go: waiting []']);
+  await handle.update('ping', null);
+  await handle.cancel();
+  await shop.reaches('waits', 'a', 'cancelled');
+  expect(await timeline(shop, 'waits')).toEqual([
+    ...earlier,
+    'signal go: abandoned []',
+    'update ping: completed []',
+    'event cancelled: completed []',
+  ]);
+});
+
+test('redacts every read and download, and truncates large values', async (context) => {
+  const shop = await openShop(context, { redact: [/secret/, /"pin":"\w+"/] });
+  await failOrder(shop, 'secret');
+  for (const path of READS) {
+    const text = JSON.stringify((await callApi(shop.board, path)).body);
+    expect(text).toContain('[redacted]');
+    expect(text).not.toMatch(/secret|hidden/);
+  }
+  const filler = 'x'.repeat(50_000);
+  await shop.workflows.start('parcel', { id: 'large', input: `${filler}secret` });
+  const { input } = (await callApi<WorkflowView>(shop.board, 'workflows/show?name=parcel&id=large')).body;
+  expect(input!.truncated).toBe(true);
+  expect((await callApi(shop.board, input!.download)).body).toBe(`${filler}[redacted]`);
+});
+
+test('reads work while the broker is down', async (context) => {
+  const broker = await startDevBroker();
+  const shop = await openShop(context, { transport: wire({ serviceUrl: broker.serviceUrl }) });
+  await failOrder(shop, 'tea');
+  await broker.close();
+  for (const path of READS) expect(JSON.stringify((await callApi(shop.board, path)).body)).toContain('tea');
+});
+
+test('rejects changes that cannot apply, and logs changes without payloads', async (context) => {
+  const shop = await openShop(context);
+  await failOrder(shop, 'tea');
+  await shop.workflows.start('approval', { id: 'a', input: 'go' });
+  const post = async (verb: string, body: object) =>
+    (await callApi(shop.board, `workflows/${verb}`, { name: 'order', id: 'a', ...body })).status;
+  expect(await post('signal', { id: 'typo', signal: 'go' })).toBe(404);
+  expect(await post('terminate', { name: 'pulsework/schedule/order' })).toBe(404);
+  expect(await post('cancel', {})).toBe(409);
+  expect(await post('retry', { status: 'stuck' })).toBe(409);
+  expect(await post('signal', { name: 'approval', signal: 'go', payload: 'private' })).toBe(400);
+  expect(await post('signal', { name: 'approval', signal: 'go', payload: '"private"' })).toBe(200);
+  expect(shop.logs.join('\n')).toMatch(/"workflow":"approval","id":"a","signal":"go"/);
+  expect(shop.logs.join('\n')).not.toContain('private');
+});
+
+test('summarizes the workflows that need attention, with capped counts', async (context) => {
+  const { runtime, store } = await openShop(context, { redact: [/secret/] });
+  const failed = { status: 'failed', error: { name: 'Error', message: 'bad secret' } } as const;
+  for (let n = 0; n < 40; n++)
+    await store.restore!({ record: storedRecord(n < 2 ? 'parcel' : 'order', n, failed), journal: [] });
+  expect(await new WorkflowOperations(runtime).attention()).toMatchObject([
+    { workflow: 'order', status: 'failed', count: 20, isCapped: true, reason: 'bad [redacted]' },
+    { workflow: 'parcel', status: 'failed', count: 2, isCapped: false },
+  ]);
+});
+
+test('polls share a read for 50 times its duration, or until a change', async () => {
+  const clock = new FakeClock();
+  const reads = new SharedReads(clock);
+  let count = 0;
+  const poll = async (thenMs: number): Promise<number> => {
+    const result = reads.get(
+      ['key'],
+      () => new Promise<number>((resolve) => clock.setTimer(100, () => resolve(++count))),
+    );
+    await clock.advanceBy(thenMs);
+    return result;
+  };
+  expect([await poll(5_000), await poll(200), await poll(200)]).toEqual([1, 1, 2]);
+  reads.clear();
+  expect(await poll(200)).toBe(3);
+});

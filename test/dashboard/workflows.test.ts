@@ -1,0 +1,134 @@
+// The workflow and schedule views in a browser.
+import { memoryWorkflowStore } from 'pulsework/workflow';
+import { expect, test } from 'vitest';
+import { longHistory, storedRecord } from '../support/workflow/stored-workflows.js';
+import { MARKUP, expectAccessible, useBrowser } from '../support/browser.js';
+import { confirmAction, openShop, retryFailedOrder, showsStatus } from '../support/workflow/dashboard-shop.js';
+import { storeWith } from '../support/workflow/store-with.js';
+
+const browser = useBrowser();
+const RARELY = { everyMs: 10_000 * 86_400_000 };
+
+test('finds a failed workflow, retries it and sees it complete', async (context) => {
+  const shop = await openShop(context);
+  expect(await retryFailedOrder(shop, await browser.open(context, shop.board, '/workflows'))).toBe('shipped tea');
+});
+
+test('shows markup as text in every field, resumes a stuck workflow and retries it from a step', async (context) => {
+  const { board, workflows, faults, reaches } = await openShop(context);
+  faults.refunds = true;
+  await workflows.start('order', { id: MARKUP, input: MARKUP, attributes: { [MARKUP]: MARKUP } });
+  await reaches('order', MARKUP, 'stuck');
+  const page = await browser.open(context, board, '/workflows');
+  const link = (name: string) => page.getByRole('link', { name, exact: true });
+  await page.getByText(`no refund ${MARKUP}`).waitFor();
+  await link(MARKUP).click();
+  await link(`${MARKUP}=${MARKUP}`).click();
+  await page.getByText('1 workflow on this page').waitFor();
+  await expectAccessible(page);
+  await link(MARKUP).click();
+  await page.getByRole('option', { name: `step charge ${MARKUP}` }).click();
+  await page.getByLabel('Attempts').getByText(`busy ${MARKUP}`).waitFor();
+  await expectAccessible(page);
+  await page.keyboard.press('ArrowUp');
+  await link(`parcel of ${MARKUP}`).click();
+  await showsStatus(page, 'completed');
+  await link(MARKUP).click();
+
+  Object.assign(faults, { refunds: false, shipping: false });
+  await confirmAction(page, 'Resume');
+  await showsStatus(page, 'failed');
+  await page.getByRole('option', { name: `step charge ${MARKUP}` }).click();
+  await confirmAction(page, 'Retry from here');
+  await page.getByText(`shipped ${MARKUP}`).waitFor();
+});
+
+test('signals by keyboard, keeps the form while polling, cancels and terminates', async (context) => {
+  const { board, workflows } = await openShop(context);
+  for (const id of ['a', 'Cancel', 'Terminate']) await workflows.start('approval', { id, input: MARKUP });
+  const page = await browser.open(context, board, '/workflows/approval/a');
+  await page.getByRole('option', { name: `signal ${MARKUP} waiting` }).waitFor();
+  await page.getByRole('button', { name: 'Signal' }).press('Enter');
+  await page.getByLabel('Signal name').fill(MARKUP);
+  await page.getByLabel('Payload').fill('{"by":');
+  await page.getByRole('button', { name: 'Send signal' }).press('Enter');
+  await page.getByText('not valid JSON').waitFor();
+  await page.getByLabel('Payload').press('End');
+  await page.waitForResponse(/workflows\/show/);
+  await expectAccessible(page);
+  await page.keyboard.insertText('"ann"}');
+  await page.getByRole('button', { name: 'Send signal' }).press('Enter');
+  await showsStatus(page, 'completed');
+  expect(await workflows.handle('approval', 'a').result()).toEqual({ by: 'ann' });
+
+  for (const [action, status] of Object.entries({ Cancel: 'cancelled', Terminate: 'terminated' })) {
+    await page.goto(`${board.url}#/workflows/approval/${action}`);
+    await confirmAction(page, action);
+    await showsStatus(page, status);
+  }
+});
+
+test('shows the loading, error and empty states, then searches and pages', async (context) => {
+  const inner = memoryWorkflowStore();
+  let gate: Promise<void> | undefined;
+  let fail!: (error: Error) => void;
+  const store = storeWith(inner, { list: async (filter) => (await gate) ?? inner.list(filter) });
+  const { board } = await openShop(context, { store });
+  gate = new Promise((_, reject) => (fail = reject));
+  gate.catch(() => undefined);
+  const page = await browser.open(context, board, '/workflows');
+  await page.locator('.card').getByText('Loading…').waitFor();
+  fail(new Error(`store down ${MARKUP}`));
+  await page.getByText(`store down ${MARKUP}`).waitFor();
+  gate = undefined;
+  await page.getByText('Workflows appear here').waitFor();
+
+  for (let n = 0; n < 53; n++)
+    await inner.restore!({ record: storedRecord('order', n, { attributes: { last: `=${n % 10}` } }), journal: [] });
+  const ids = () => page.locator('tbody a').allTextContents();
+  await page.getByRole('button', { name: 'Next page' }).click();
+  await expect.poll(ids).toEqual(['w-2', 'w-1', 'w-0']);
+  await page.getByLabel('Attribute').fill('last==7');
+  await page.keyboard.press('Enter');
+  await expect.poll(ids).toEqual(['w-47', 'w-37', 'w-27', 'w-17', 'w-7']);
+  await page.getByPlaceholder('Exact id').fill('w-17');
+  await page.keyboard.press('Enter');
+  await expect.poll(ids).toEqual(['w-17']);
+  await page.getByRole('combobox', { name: 'Workflow' }).selectOption('parcel');
+  await page.getByText('No workflows match').waitFor();
+});
+
+test('draws only the visible part of 5,000 steps, and offers no actions in read-only mode', async (context) => {
+  const { board, store } = await openShop(context, { readOnly: true });
+  await store.restore!(longHistory(storedRecord('order', 1, { status: 'failed' }), 5_000));
+  const page = await browser.open(context, board, '/workflows/order/w-1');
+  const rows = page.getByRole('listbox').getByRole('option');
+  await page.getByRole('listbox').press('End');
+  await page.getByText('result 4999').waitFor();
+  await page.reload();
+  await page.getByRole('option', { name: 'page 4999', selected: true }).waitFor();
+  expect(await rows.count()).toBeLessThan(50);
+  await page.getByLabel('Time scale').selectOption('Zoom to selected row');
+  await expect.poll(() => rows.last().locator('.timeline-bar').last().getAttribute('style')).toContain('width: 100%');
+  await page.getByLabel('Filter rows').fill('page 123');
+  await expect.poll(() => rows.count()).toBe(11);
+  expect(await page.getByRole('button', { name: 'Retry' }).count()).toBe(0);
+});
+
+test('pauses, triggers and resumes a schedule', async (context) => {
+  const { board, workflows } = await openShop(context);
+  const page = await browser.open(context, board, '/schedules');
+  await page.getByText('No schedules').waitFor();
+  await workflows.schedules.set('parcel', MARKUP, { ...RARELY, input: MARKUP });
+  await page.getByRole('button', { name: 'Pause' }).click();
+  await page.getByRole('cell', { name: 'paused' }).waitFor();
+  expect(await workflows.schedules.describe('parcel', MARKUP)).toMatchObject({ paused: true });
+  await confirmAction(page, 'Trigger');
+  await expectAccessible(page);
+  await page.getByRole('link', { name: MARKUP, exact: true }).click();
+  await page.getByRole('group', { name: 'Input' }).getByText(MARKUP).waitFor();
+  await page.getByRole('button', { name: 'Resume' }).click();
+  await showsStatus(page, 'active');
+  await page.getByRole('link', { name: 'Show its workflows' }).click();
+  await page.getByRole('row', { name: /manual.*completed/ }).waitFor();
+});
