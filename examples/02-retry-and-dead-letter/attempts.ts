@@ -6,6 +6,7 @@ export class Attempts implements Plugin {
   readonly name = 'attempts';
   readonly #keys = new Map<string, string>();
   readonly #reports = new Map<string, SettlementReport[]>();
+  readonly #startedMs = new Map<string, number>();
   readonly #notBeforeMs = new Map<string, number>();
   #ended = 0;
   #onEnded: (() => void) | undefined;
@@ -16,6 +17,7 @@ export class Attempts implements Plugin {
     const message = nameOf(delivery);
     this.#keys.set(message, delivery.key ?? 'no key');
     if (Date.now() < (this.#notBeforeMs.get(message) ?? 0)) this.early += 1;
+    this.#startedMs.set(message, Date.now());
     return next();
   }
 
@@ -24,7 +26,7 @@ export class Attempts implements Plugin {
     this.#reports.set(message, [...(this.#reports.get(message) ?? []), report]);
     if (report.settlement === 'redeliver') {
       // The delay starts when the handler ends, so the handler's start time is a safe lower bound.
-      return void this.#notBeforeMs.set(message, Date.now() - report.durationMs + (report.delayMs ?? 0));
+      return void this.#notBeforeMs.set(message, (this.#startedMs.get(message) ?? 0) + (report.delayMs ?? 0));
     }
     this.#ended += 1;
     this.#onEnded?.();

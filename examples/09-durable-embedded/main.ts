@@ -7,10 +7,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { serve } from './service.js';
+import { CHARGED_BEFORE_THE_KILL, serve } from './service.js';
 
 const ORDERS = 20;
-const CHARGED_BEFORE_THE_KILL = 5;
 
 const [mode, dir = '', publishes = '0'] = process.argv.slice(2);
 if (mode === 'serve') {
@@ -28,11 +27,12 @@ interface ServiceRun {
   readonly process: ChildProcess;
   readonly published: Set<number>;
   readonly charged: Set<number>;
+  acknowledged: number;
 }
 
 async function killAndStartAgain(broker: string): Promise<void> {
   const first = start(broker, ORDERS);
-  await until(first, () => first.published.size === ORDERS && first.charged.size >= CHARGED_BEFORE_THE_KILL);
+  await until(first, () => first.published.size === ORDERS && first.acknowledged >= CHARGED_BEFORE_THE_KILL);
   const [, signal] = await end(first, 'SIGKILL');
   console.log(`published and confirmed: ${first.published.size} orders`);
   console.log(`killed while processing: ${answer(first.charged.size < ORDERS)}, by ${String(signal)}`);
@@ -57,11 +57,12 @@ function start(broker: string, orders: number): ServiceRun {
       stdio: ['ignore', 'pipe', 'inherit'],
     },
   );
-  const run = { process: service, published: new Set<number>(), charged: new Set<number>() };
+  const run = { process: service, published: new Set<number>(), charged: new Set<number>(), acknowledged: 0 };
   createInterface({ input: service.stdout }).on('line', (line) => {
     const [word = '', number = ''] = line.split(' ');
     if (word === 'published') run.published.add(Number(number));
     if (word === 'charged') run.charged.add(Number(number));
+    if (word === 'acknowledged') run.acknowledged += 1;
     service.emit('told');
   });
   return run;

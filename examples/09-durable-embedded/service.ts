@@ -1,7 +1,8 @@
 // A small service with an in-process broker that stores its messages in one file.
+import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Runtime, consoleLogger, success, topic } from 'pulsework';
-import type { Delivery, Outcome } from 'pulsework';
+import type { Delivery, Outcome, Plugin } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { embedded } from 'pulsework/embedded';
 import { sqliteStore } from 'pulsework/sqlite';
@@ -13,6 +14,8 @@ export type Order = z.infer<typeof Order>;
 export const orders = topic('orders', { payload: Order });
 
 const WORK_MS = 25;
+/** The first process hangs after this many orders, so that it is always killed with work left. */
+export const CHARGED_BEFORE_THE_KILL = 5;
 
 @Handler({ subscription: 'billing' })
 export class Billing {
@@ -26,14 +29,25 @@ export class Billing {
 
 /** Runs until SIGTERM. @param publishes the number of orders to publish */
 export async function serve(dir: string, publishes: number): Promise<void> {
+  let runs = 0;
+  const demo: Plugin = {
+    name: 'demo',
+    async aroundHandler(_, next) {
+      if (publishes > 0 && ++runs > CHARGED_BEFORE_THE_KILL) await sleep(600_000);
+      return next();
+    },
+    onSettled: () => console.log('acknowledged'),
+  };
+  const terminated = once(process, 'SIGTERM');
   const runtime = await Runtime.start({
     // To move to a Pulsar cluster, change this line to wire({ serviceUrl }).
     transport: transport.name === 'embedded' ? embedded({ store: sqliteStore({ dir }) }) : transport,
     topics,
     handlers: [Billing],
+    plugins: [demo],
     logger: consoleLogger({ level: 'silent' }),
   }).catch(startFailed);
-  process.once('SIGTERM', () => void runtime.drain());
+  void terminated.then(() => runtime.drain());
 
   const publisher = runtime.publisher(orders);
   for (let number = 1; number <= publishes; number++) {

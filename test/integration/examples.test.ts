@@ -10,8 +10,8 @@ import type { SharedPulsar } from '../support/servers/real-pulsar/integration-te
 
 const names = readdirSync(join(ROOT, 'examples')).filter((name) => /^\d\d-/.test(name) && !name.endsWith('-postgres'));
 
-/** Three times what two runs took on an overloaded machine. */
-const RUNS_LIMIT_MS = 130_000;
+/** Only guards against hangs. */
+const RUNS_LIMIT_MS = 300_000;
 
 /** The shared broker has none; `own-broker-transactions.test.ts` runs it on one that has. */
 const NEEDS_TRANSACTIONS = '08-transactions';

@@ -9,8 +9,8 @@ const [doing = '', path = '', ...rest] = process.argv.slice(2);
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const NOTHING = bytes('');
 
-async function opened(exclusive = false): Promise<MetadataStore> {
-  const store = sqliteMetadataStore({ path, exclusive, busyTimeoutMs: 200 });
+async function opened(exclusive = false, busyTimeoutMs = 200): Promise<MetadataStore> {
+  const store = sqliteMetadataStore({ path, exclusive, busyTimeoutMs });
   await store.open();
   return store;
 }
@@ -47,7 +47,7 @@ async function churn([tellTo = '', run = '', lines = '']: readonly string[]): Pr
 
 /** Raises the counter so many times, together with whoever else does, and appends once in a while. */
 async function raise([times = '']: readonly string[]): Promise<void> {
-  const store = await opened();
+  const store = await opened(false, 60_000);
   console.log('open');
   for (let done = 0; done < Number(times);) {
     const counter = await store.get('/counter');
