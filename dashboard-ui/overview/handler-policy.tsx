@@ -25,7 +25,7 @@ export function RetryPolicy({ policy }: HandlerDetail): JSX.Element {
             'Retry method',
             joined([...new Set(waits.flatMap((wait) => wait.strategies))].map((name) => STRATEGIES[name])),
           ],
-          ['Final failure within', worstCaseMs ? formatDuration(worstCaseMs) : undefined],
+          ['Total retry time', worstCaseMs ? formatDuration(worstCaseMs) : undefined],
           ['On final failure', policy.onDeadLetter === 'block-key' ? 'Block the key' : ENDS[policy.deadLetter]],
           ['Timeout', timeoutMs === undefined ? 'None' : formatDuration(timeoutMs)],
           ['Error rules', joined(policy.errorRules)],

@@ -83,7 +83,7 @@ function optionsOf<Point>(
   onPointed: (atMs: number | undefined) => void,
 ): uPlot.Options {
   const color = (name: string) => (): string => getComputedStyle(document.body).getPropertyValue(name).trim();
-  const axis = { stroke: color('--muted'), font: '11px system-ui, sans-serif', ticks: { show: false } };
+  const axis = { stroke: color('--muted'), font: `11px ${getComputedStyle(document.body).fontFamily}`, ticks: { show: false } };
   const time = (ms: number): string => new Date(ms).toLocaleTimeString('en-GB');
   return {
     width,
@@ -96,7 +96,7 @@ function optionsOf<Point>(
       y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.1 : 1] },
     },
     axes: [
-      { ...axis, size: 26, space: 90, grid: { show: false }, values: (_plot, ticks) => ticks.map(time) },
+      { ...axis, size: 26, gap: 10, space: 90, grid: { show: false }, values: (_plot, ticks) => ticks.map(time) },
       {
         ...axis,
         size: 62,
@@ -108,6 +108,7 @@ function optionsOf<Point>(
       {},
       ...lines.map((line) => ({
         stroke: color(line.color),
+        fill: () => `${color(line.color)()}14`,
         width: 1.75,
         points: { show: true, size: 5, fill: color(line.color), filter: isolatedPoints },
       })),

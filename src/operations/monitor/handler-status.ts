@@ -35,10 +35,6 @@ export function handlerStatus(facts: StatusFacts): HandlerStatus {
 function stopped({ health }: WorkerFigures, { lastFailure, blockedBy }: StatusFacts): Condition {
   const { state, reason, pausedBy, dependenciesDown, blocked, fullKey } = health;
   if (state === 'draining') return { level: 'warning', label: 'Draining', cause: 'The worker is shutting down.' };
-  if (blocked > 0) {
-    const cause = `${countOf(blocked, 'message needs', 'messages need')} manual intervention.`;
-    return { level: 'error', label: 'Blocked', cause: withError(cause, blockedBy ?? lastFailure) };
-  }
   if (dependenciesDown.length > 0) {
     const cause = withError(`Waiting for ${dependenciesDown.join(', ')} to recover.`, lastFailure);
     return { level: 'error', label: 'Dependency down', cause };
@@ -47,12 +43,20 @@ function stopped({ health }: WorkerFigures, { lastFailure, blockedBy }: StatusFa
     const cause = withError('The handler is paused because most messages fail.', lastFailure);
     return { level: 'error', label: 'Circuit open', cause };
   }
+  if (blocked > 0) return { level: 'error', label: 'Blocked', cause: withError(blockedText(health, blockedBy !== undefined), blockedBy ?? lastFailure) };
   if (state === 'degraded')
     return { level: 'error', label: 'Stalled', cause: fullKey === undefined ? reason : `${reason}: ${fullKey}` };
   // The other pauses are backpressure. They make the handler degraded if they last.
   if (pausedBy.includes('operator'))
     return { level: 'warning', label: 'Paused', cause: 'An operator paused the handler in this worker.' };
   return undefined;
+}
+
+function blockedText({ blocked, pausedBy }: WorkerFigures['health'], hasKeys: boolean): string {
+  const sentences = [`${countOf(blocked, 'message needs', 'messages need')} manual intervention.`];
+  if (!hasKeys) sentences.push('Fix the cause, then restart the worker.');
+  if (pausedBy.length > 0) sentences.push(`The whole handler is paused (${pausedBy.join(', ')}).`);
+  return sentences.join(' ');
 }
 
 function struggling({ health, lastMinute }: WorkerFigures, { lastFailure }: StatusFacts): Condition {
