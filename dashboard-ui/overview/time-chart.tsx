@@ -83,7 +83,11 @@ function optionsOf<Point>(
   onPointed: (atMs: number | undefined) => void,
 ): uPlot.Options {
   const color = (name: string) => (): string => getComputedStyle(document.body).getPropertyValue(name).trim();
-  const axis = { stroke: color('--muted'), font: `11px ${getComputedStyle(document.body).fontFamily}`, ticks: { show: false } };
+  const axis = {
+    stroke: color('--muted'),
+    font: `11px ${getComputedStyle(document.body).fontFamily}`,
+    ticks: { show: false },
+  };
   const time = (ms: number): string => new Date(ms).toLocaleTimeString('en-GB');
   return {
     width,

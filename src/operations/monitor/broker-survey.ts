@@ -13,7 +13,6 @@ import { TopicDirectory, findQueues } from '../dead-letters/queues.js';
 import type { PartitionStats, ReadStats, SubscriptionStats } from './topic-stats.js';
 import type { ConsumerFigures, DeadLetterCount, SubscriptionFigures } from './types.js';
 
-const CONCURRENT_HANDLERS = 6;
 /** An average over a longer time is not a current rate. */
 const MAX_RATE_WINDOW_MS = minutes(1);
 const WRONG_CLUSTER = `the admin API does not list this worker's subscription; check PULSAR_ADMIN_URL ("adminUrl")`;
@@ -55,20 +54,16 @@ export class BrokerSurvey {
 
   /** Without statistics, the worker's own consumers can still report the backlog. Never rejects. */
   async run(read: ReadStats | undefined, runners: readonly SubscriptionRunner[]): Promise<void> {
-    const queue = this.#start.plans.values();
-    const work = async (): Promise<void> => {
-      for (const plan of queue) {
-        const runner = runners.find((each) => each.plan.name === plan.name);
-        try {
-          const figures = await (read ? this.#fromStats(plan, read) : runner && this.#fromConsumers(runner));
-          if (runner !== undefined && figures?.isMissing === true) this.errors.set(plan.name, WRONG_CLUSTER);
-          else if (figures !== undefined) this.subscriptions.set(plan.name, figures);
-        } catch (error) {
-          this.errors.set(plan.name, toError(error).message);
-        }
+    await mapAll(this.#start.plans, async (plan) => {
+      const runner = runners.find((each) => each.plan.name === plan.name);
+      try {
+        const figures = await (read ? this.#fromStats(plan, read) : runner && this.#fromConsumers(runner));
+        if (runner !== undefined && figures?.isMissing === true) this.errors.set(plan.name, WRONG_CLUSTER);
+        else if (figures !== undefined) this.subscriptions.set(plan.name, figures);
+      } catch (error) {
+        this.errors.set(plan.name, toError(error).message);
       }
-    };
-    await Promise.all(Array.from({ length: CONCURRENT_HANDLERS }, work));
+    });
     this.#topics.clear();
   }
 
@@ -114,13 +109,11 @@ export class BrokerSurvey {
       typeof pattern === 'object'
         ? [...(await this.#directory.list(pattern.namespace))].filter((topic) => takesFrom(spec, topic))
         : spec.topics;
-    const readings: TopicReading[] = [];
-    for (const topic of topics) {
+    return mapAll(topics, (topic) => {
       const reading = this.#topics.get(topic) ?? this.#readTopic(topic, read);
       this.#topics.set(topic, reading);
-      readings.push(await reading);
-    }
-    return readings;
+      return reading;
+    });
   }
 
   async #readTopic(topic: string, read: ReadStats): Promise<TopicReading> {
@@ -143,19 +136,28 @@ export class BrokerSurvey {
 }
 
 /** Counts the letters on each existing dead letter topic. @param source statistics, or counts from elsewhere. */
-export async function countDeadLetters(start: StartPlan, source: ReadStats | readonly Omit<DeadLetterCount, 'handlers'>[]): Promise<DeadLetterCount[]> {
+export async function countDeadLetters(
+  start: StartPlan,
+  source: ReadStats | readonly Omit<DeadLetterCount, 'handlers'>[],
+): Promise<DeadLetterCount[]> {
   const countOf = async (topic: string, subscription: string): Promise<number | undefined> => {
-    if (typeof source !== 'function') return source.find((each) => each.topic === topic && each.subscription === subscription)?.count;
+    if (typeof source !== 'function')
+      return source.find((each) => each.topic === topic && each.subscription === subscription)?.count;
     const parts = await source(topic);
     return subscriptionsOf(parts, subscription).length === 0 ? undefined : backlogOf(parts, subscription);
   };
-  const counts: DeadLetterCount[] = [];
   const directory = new TopicDirectory(start.options.transport as BrowsingTransport);
-  for (const { topic, subscription, plans, holds } of await findQueues(start, {}, directory)) {
+  return mapAll(await findQueues(start, {}, directory), async ({ topic, subscription, plans, holds }) => {
     const handlers = plans.filter(holds).map(({ name }) => name);
-    counts.push({ topic, subscription, handlers, count: await countOf(topic, subscription) });
-  }
-  return counts;
+    return { topic, subscription, handlers, count: await countOf(topic, subscription) };
+  });
+}
+
+/** Waits for every request even if one fails, so that those of successive rounds cannot pile up. */
+async function mapAll<T, R>(items: readonly T[], request: (item: T) => Promise<R>): Promise<R[]> {
+  const requests = items.map(request);
+  await Promise.allSettled(requests);
+  return Promise.all(requests);
 }
 
 function subscriptionsOf(parts: readonly PartitionStats[], name: string): SubscriptionStats[] {

@@ -43,7 +43,12 @@ function stopped({ health }: WorkerFigures, { lastFailure, blockedBy }: StatusFa
     const cause = withError('The handler is paused because most messages fail.', lastFailure);
     return { level: 'error', label: 'Circuit open', cause };
   }
-  if (blocked > 0) return { level: 'error', label: 'Blocked', cause: withError(blockedText(health, blockedBy !== undefined), blockedBy ?? lastFailure) };
+  if (blocked > 0)
+    return {
+      level: 'error',
+      label: 'Blocked',
+      cause: withError(blockedText(health, blockedBy !== undefined), blockedBy ?? lastFailure),
+    };
   if (state === 'degraded')
     return { level: 'error', label: 'Stalled', cause: fullKey === undefined ? reason : `${reason}: ${fullKey}` };
   // The other pauses are backpressure. They make the handler degraded if they last.

@@ -3,6 +3,7 @@ import { PulseworkError, toError } from '../../core/base/errors.js';
 import { partitionName } from '../../core/message/topic-name.js';
 import type { Transport } from '../../ports/transport.js';
 import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
+import { ConcurrencyLimit } from '../../transports/wire/cluster/concurrency-limit.js';
 import { HttpStatusError, topicPath } from '../../transports/wire/network/broker-http.js';
 import type { Coverage } from './types.js';
 
@@ -41,6 +42,7 @@ interface LocalSubscription {
   readonly consumers: readonly { name: string; unacked: number; blocked: boolean; delivered: number }[];
 }
 
+const CONCURRENT_REQUESTS = 8;
 const QUERY = 'subscriptionBacklogSize=false&excludePublishers=true';
 
 /** Returns the reader, or the reason why there is none. */
@@ -53,16 +55,19 @@ export function statsReader(transport: Transport): ReadStats | Exclude<Coverage[
 
 function adminReader(inspector: ClusterInspector): ReadStats {
   const partitioned = new Set<string>();
+  const limit = new ConcurrencyLimit(CONCURRENT_REQUESTS);
   const get = (topic: string, resource: string): Promise<unknown> =>
-    inspector.admin(`${topicPath(topic)}/${resource}?${QUERY}`).catch((error: unknown) => {
-      const status = error instanceof HttpStatusError ? error.status : undefined;
-      if (status === 404) return undefined;
-      const remedy =
-        status === 401 || status === 403
-          ? `allow the role to read the statistics of ${topic}`
-          : 'check the broker and PULSAR_ADMIN_URL ("adminUrl")';
-      throw new Error(`${toError(error).message}; ${remedy}`, { cause: error });
-    });
+    limit
+      .run(() => inspector.admin(`${topicPath(topic)}/${resource}?${QUERY}`))
+      .catch((error: unknown) => {
+        const status = error instanceof HttpStatusError ? error.status : undefined;
+        if (status === 404) return undefined;
+        const remedy =
+          status === 401 || status === 403
+            ? `allow the role to read the statistics of ${topic}`
+            : 'check the broker and PULSAR_ADMIN_URL ("adminUrl")';
+        throw new Error(`${toError(error).message}; ${remedy}`, { cause: error });
+      });
   return async (topic) => {
     const single = partitioned.has(topic) ? undefined : await get(topic, 'stats');
     if (single !== undefined) return [single as PartitionStats];
