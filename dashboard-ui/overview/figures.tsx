@@ -1,10 +1,16 @@
 // Figures and labels that the overview and the handler view share.
 import type { JSX } from 'preact';
 import type { Coverage, HandlerStatus, WorkerFigures } from '../../src/operations/monitor/types.js';
+import { shortTopic } from '../frame/format.js';
 import { Badge, Notice } from '../frame/layout.js';
 
 export const SCOPES = { worker: 'This worker', subscription: 'Whole subscription', application: 'Whole application' };
 export const TONES = { error: 'bad', warning: 'warn', ok: 'good', unknown: 'neutral' } as const;
+
+/** A topic or a pattern, without its namespace. */
+export function shortSource(source: string): string {
+  return source.startsWith('/') ? source.replace(/^.*\\\//, '/') : shortTopic(source);
+}
 
 export function runRate(worker: WorkerFigures | undefined): number | undefined {
   return worker && Object.values(worker.perSecond).reduce((total, each) => total + each, 0);

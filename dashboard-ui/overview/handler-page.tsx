@@ -3,12 +3,12 @@ import type { JSX } from 'preact';
 import type { ActivityPoint, HandlerDetail, SubscriptionPoint } from '../../src/operations/monitor/types.js';
 import { Action } from '../frame/actions.js';
 import { post } from '../frame/api.js';
-import { formatCount, formatDuration, formatRate, shortTopic } from '../frame/format.js';
+import { formatCount, formatDuration, formatRate } from '../frame/format.js';
 import { Loaded, Notice, PageHeader, Stat, Stats } from '../frame/layout.js';
 import { href } from '../frame/router.js';
 import type { PageProps } from '../frame/router.js';
 import { usePoll } from '../frame/use-poll.js';
-import { CoverageNote, SCOPES, StatusBadge, TONES, runRate } from './figures.js';
+import { CoverageNote, SCOPES, StatusBadge, TONES, runRate, shortSource } from './figures.js';
 import { BlockedKeys, Consumers, RecentFailures, WaitingRetries } from './handler-lists.js';
 import { RetryPolicy, Settings } from './handler-policy.js';
 import { TimeChart } from './time-chart.js';
@@ -42,7 +42,7 @@ export function HandlerPage({ params }: PageProps): JSX.Element {
     <>
       <PageHeader
         title={handler}
-        subtitle={data && `Subscription ${data.subscriptionName} on ${data.sources.map(shortTopic).join(', ')}`}
+        subtitle={data && `Subscription ${data.subscriptionName} on ${data.sources.map(shortSource).join(', ')}`}
         back={{ href: href([]), label: 'Overview' }}
         badge={data && <StatusBadge status={data.status} />}
       >

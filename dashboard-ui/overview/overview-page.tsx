@@ -7,7 +7,7 @@ import { href, navigate } from '../frame/router.js';
 import type { PageProps } from '../frame/router.js';
 import { usePoll } from '../frame/use-poll.js';
 import { Attention } from './attention.js';
-import { CoverageNote } from './figures.js';
+import { CoverageNote, shortSource } from './figures.js';
 import { HandlerTable } from './handler-table.js';
 import { Topology } from './topology.js';
 
@@ -41,7 +41,7 @@ function Handlers({ overview, query }: { readonly overview: Overview; readonly q
   const internal = overview.handlers.length - own.length;
   const showsAll = query.has('internal') || own.length === 0;
   const handlers = (showsAll ? overview.handlers : own).filter(({ name, subscriptionName, sources, outputs }) =>
-    [name, subscriptionName, ...[...sources, ...outputs].map((topic) => topic.split('/').at(-1) ?? '')].some((text) =>
+    [name, subscriptionName, ...[...sources, ...outputs].map(shortSource)].some((text) =>
       text.toLowerCase().includes(filter.trim().toLowerCase()),
     ),
   );

@@ -3,7 +3,7 @@ import { Graph, graphlib, layout } from '@dagrejs/dagre';
 import type { EdgeLabel, GraphLabel, NodeLabel, Point } from '@dagrejs/dagre';
 import type { HandlerSummary } from '../../src/operations/monitor/types.js';
 
-export type Wiring = Pick<HandlerSummary, 'name' | 'sources' | 'outputs' | 'retryTopics' | 'deadLetterTopics'>;
+export type Wiring = Pick<HandlerSummary, 'name' | 'sources' | 'outputs' | 'hasRetries' | 'deadLetterTopics'>;
 export type EdgeKind = 'message' | 'retry' | 'dead';
 
 export interface GraphNode {
@@ -45,11 +45,11 @@ export function layOut(handlers: readonly Wiring[]): Group[] {
     return id;
   };
   const consumed = new Set(handlers.flatMap(({ sources }) => sources));
-  for (const { name, sources, outputs, retryTopics, deadLetterTopics } of handlers) {
+  for (const { name, sources, outputs, hasRetries, deadLetterTopics } of handlers) {
     const from = node('handler', name);
     for (const topic of sources) edges.push({ from: node('topic', topic), to: from, kind: 'message' });
     for (const topic of outputs) edges.push({ from, to: node('topic', topic), kind: 'message' });
-    if (retryTopics.length > 0) edges.push({ from, to: node('retry', name), kind: 'retry' });
+    if (hasRetries) edges.push({ from, to: node('retry', name), kind: 'retry' });
     for (const to of new Set(
       deadLetterTopics.map((each) => (consumed.has(each) ? node('topic', each) : node('dead', name))),
     ))

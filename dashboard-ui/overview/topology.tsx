@@ -2,10 +2,10 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { HandlerSummary, Overview } from '../../src/operations/monitor/types.js';
-import { formatCount, formatRate, plural, shortTopic } from '../frame/format.js';
+import { formatCount, formatRate, plural } from '../frame/format.js';
 import { Card } from '../frame/layout.js';
 import { href } from '../frame/router.js';
-import { runRate } from './figures.js';
+import { runRate, shortSource } from './figures.js';
 import { layOut } from './topology-layout.js';
 import type { EdgeKind, Group } from './topology-layout.js';
 
@@ -14,12 +14,12 @@ const EDGES: Readonly<Record<EdgeKind, string>> = { message: 'Messages', retry: 
 export function Topology({ overview }: { readonly overview: Overview }): JSX.Element {
   const { handlers } = overview;
   const wiring = JSON.stringify(
-    handlers.map((each) => [each.name, each.sources, each.outputs, each.retryTopics, each.deadLetterTopics]),
+    handlers.map((each) => [each.name, each.sources, each.outputs, each.hasRetries, each.deadLetterTopics]),
   );
   const groups = useMemo(() => layOut(handlers), [wiring]);
   const note = usesWorkerRates(overview)
-    ? 'Counts cover the whole subscription. Rates and health cover this worker.'
-    : `Figures cover the whole subscription.${overview.hasWorker ? ' Health covers this worker.' : ''}`;
+    ? 'Backlog and dead letters: whole subscription. Rates and health: this worker.'
+    : `Backlog, dead letters and rates: whole subscription.${overview.hasWorker ? ' Health: this worker.' : ''}`;
   return (
     <Card title="Topology" note={note} actions={<Legend />} flush>
       <div class="topology" role="group" aria-label="Graph of topics and handlers">
@@ -87,22 +87,13 @@ function Node({ node, overview }: { readonly node: Group['nodes'][number]; reado
     const published = overview.publishedPerSecond[name];
     return (
       <div class="node node-topic" style={style} title={name}>
-        <span>{shortTopic(name)}</span>
+        <span>{shortSource(name)}</span>
         {published !== undefined && <small>{formatRate(published)}</small>}
       </div>
     );
   }
-  const { subscription, deadLetters, status } = handler;
-  if (kind === 'retry')
-    return (
-      <div class="node node-retry" style={style} title={handler.retryTopics.join('\n')}>
-        <small>
-          {subscription?.retryBacklog === undefined
-            ? 'Retry topic'
-            : `${formatCount(subscription.retryBacklog)} on retry topic`}
-        </small>
-      </div>
-    );
+  const { deadLetters, status } = handler;
+  if (kind === 'retry') return <RetryNode handler={handler} style={style} />;
   if (kind === 'dead')
     return (
       <a
@@ -124,6 +115,25 @@ function Node({ node, overview }: { readonly node: Group['nodes'][number]; reado
       <strong>{handler.workflow === undefined ? name : `${handler.workflow.name} workflow`}</strong>
       <small>{captionOf(handler, overview)}</small>
     </a>
+  );
+}
+
+function RetryNode({
+  handler,
+  style,
+}: {
+  readonly handler: HandlerSummary;
+  readonly style: Record<string, string>;
+}): JSX.Element {
+  const { retryTopics, subscription, worker } = handler;
+  const [count, place] =
+    retryTopics.length > 0 ? [subscription?.retryBacklog, 'on topic'] : [worker?.waitingRetries, 'in worker'];
+  return (
+    <div class={`node node-retry ${count ? 'node-warning' : ''}`} style={style} title={retryTopics.join('\n')}>
+      <small>
+        {count === undefined ? 'Retries' : plural(count, 'retry', 'retries')} {place}
+      </small>
+    </div>
   );
 }
 

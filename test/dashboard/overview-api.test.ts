@@ -1,6 +1,10 @@
 // The figures and controls behind the overview and the handler view, in virtual time.
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
 import { dashboard } from '../../src/dashboard.js';
+import { embedded } from '../../src/embedded.js';
 import {
   defer,
   defineHandler,
@@ -14,8 +18,13 @@ import {
 } from '../../src/index.js';
 import type { HandlerDefinition, Outcome } from '../../src/index.js';
 import { CachedRead } from '../../src/operations/monitor/cached-read.js';
+import { Monitor } from '../../src/operations/monitor/monitor.js';
+import { statsReader } from '../../src/operations/monitor/topic-stats.js';
+import type { ReadStats } from '../../src/operations/monitor/topic-stats.js';
 import type { HandlerDetail, Overview } from '../../src/operations/monitor/types.js';
+import { planStart } from '../../src/runtime/plan/start-checks.js';
 import { FakeClock } from '../../src/testing.js';
+import { wire } from '../../src/wire.js';
 import { callApi } from '../support/dashboard-api.js';
 import { World } from '../support/fixtures/runtime-world.js';
 
@@ -168,6 +177,45 @@ it('reports a backlog that keeps growing, but not a single burst', async () => {
   }
 
   expect(labels).toEqual(['Running', 'Running', 'Running', 'Falling behind', 'Running']);
+});
+
+it('notices from outside the worker that a subscription is stuck, and ignores delayed messages', async () => {
+  const handler = defineHandler(base);
+  const { world, act } = await start(handler);
+  const plan = planStart({ transport: embedded({ broker: world.broker }), clock: world.clock, handlers: [handler] });
+  const monitor = new Monitor({
+    application: () => plan,
+    runners: () => [],
+    worker: undefined,
+    countDeadLetters: async () => [],
+    workflowProblems: async () => [],
+  });
+  const statusAfterAMinute = async (): Promise<string | undefined> => {
+    for (let n = 0; n < 6; n++) await world.clock.advanceBy(10_000).then(() => monitor.overview());
+    return (await monitor.handler('charge'))?.status.label;
+  };
+
+  await world.publish('orders', 1, { deliverAtMs: world.clock.now() + 3_600_000 });
+  expect(await statusAfterAMinute()).toBe('Connected');
+  await act('pause');
+  await world.publish('orders', 2);
+  expect(await statusAfterAMinute()).toBe('No progress');
+});
+
+it('explains a denied admin request, and ends an unanswered one on close', async () => {
+  const server = createServer(({ url }, response) => void (url?.includes('denied') && response.writeHead(403).end()));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const transport = wire({
+    serviceUrl: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    requestTimeoutMs: 3_600_000,
+  });
+  onTestFinished(() => transport.close().then(() => void server.close()));
+  const closing = new AbortController();
+  const read = statsReader(transport, closing.signal) as ReadStats;
+
+  await expect(read('persistent://a/b/denied')).rejects.toThrow('HTTP 403; allow the role to read');
+  server.once('request', () => closing.abort());
+  await expect(read('persistent://a/b/silent')).rejects.toThrow('the admin API did not answer');
 });
 
 it('shares a remote read, and reports an error instead of an old value when the server is silent', async () => {

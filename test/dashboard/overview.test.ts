@@ -111,7 +111,12 @@ it('draws 30 handlers without overlap, hides workflow event handlers, and filter
     ),
   );
   const { plugin, runtime, orders } = await start(handlers);
-  const fulfil = defineWorkflow({ name: 'fulfil', version: 1, input: z.number(), run: (flow) => flow.step('ship', () => poison(MARKUP)) });
+  const fulfil = defineWorkflow({
+    name: 'fulfil',
+    version: 1,
+    input: z.number(),
+    run: (flow) => flow.step('ship', () => poison(MARKUP)),
+  });
   const workflows = await Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: [fulfil] });
   await workflows.start(fulfil, { id: 'A-1', input: 1 });
   await orders.publish(1);
@@ -121,7 +126,7 @@ it('draws 30 handlers without overlap, hides workflow event handlers, and filter
 
   const nodes = page.locator('.node-handler');
   const edges = (kind: string): Promise<number> => page.locator(`.topology .edge-${kind}`).count();
-  expect([await nodes.count(), await edges('retry'), await edges('dead')]).toEqual([30, 6, 30]);
+  expect([await nodes.count(), await edges('retry'), await edges('dead')]).toEqual([30, 30, 30]);
   const boxes = await page.evaluate<Record<'left' | 'right' | 'top' | 'bottom', number>[]>(
     `[...document.querySelectorAll('.node')].map((node) => node.getBoundingClientRect().toJSON())`,
   );
@@ -202,6 +207,7 @@ it('shows the backlog on the development broker, and reports when the broker goe
   for (const n of [0, 1, 2]) await runtime.publisher(topic('orders')).publish(n);
   const page = await browser.open(context, plugin, '/');
   await page.getByText('backlog 2').waitFor();
+  await page.getByText('2 retries in worker').waitFor();
   await page.getByRole('link', { name: 'charge: 1 dead letter' }).waitFor();
   await page.getByText('PULSAR_ADMIN_URL').waitFor();
 

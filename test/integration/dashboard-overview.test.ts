@@ -25,7 +25,12 @@ const handlers = [
     redelivery: { backoff: fixedBackoff(3_600_000) },
     handle: ({ payload }) => (payload === 'invalid' ? poison('invalid') : payload === 'busy' ? retry() : success()),
   }),
-  defineHandler({ name: 'audit', source: { pattern: /orders|refunds/ }, subscription: 'audit', handle: () => success() }),
+  defineHandler({
+    name: 'audit',
+    source: { pattern: /orders|refunds/ },
+    subscription: 'audit',
+    handle: () => success(),
+  }),
 ];
 
 async function application({ admin, serviceUrl }: SharedPulsar) {
@@ -60,6 +65,8 @@ test('the command shows rates and consumers without subscribing', async ({ pulsa
   const address = await command(pulsar.address.adminUrl);
   const page = await browser.open({ skip, onTestFinished }, address, '/');
   await page.getByRole('link', { name: 'charge: not subscribed' }).waitFor();
+
+  await page.getByText('/orders|refunds/', { exact: true }).waitFor();
 
   const [first, second] = [await worker(), await worker()];
   for (const order of ['invalid', 'busy']) await first.orders.publish(order);

@@ -1,20 +1,23 @@
 // The routes of the overview and the handler view.
 import { unblock } from '../../operations/monitor/handler-controls.js';
 import { Monitor } from '../../operations/monitor/monitor.js';
+import type { SubscriptionRunner } from '../../runtime/subscription-runner.js';
 import type { DashboardContext } from '../context.js';
+import { deadLettersOf } from '../dead-letter-service.js';
 import { HttpError, change, read } from '../route.js';
 import type { Route } from '../route.js';
+import { workflowOperations } from './workflows.js';
 
 export function overviewRoutes(context: DashboardContext): Route[] {
   const monitor = new Monitor({
     application: () => ({ ...context.startPlan(), plans: context.plans() }),
     runners: context.runners,
     worker: context.config === undefined ? context.runtime : undefined,
-    countDeadLetters: async () => [],
-    workflowProblems: async () => [],
+    countDeadLetters: async () => deadLettersOf(context)?.browser.counts() ?? [],
+    workflowProblems: () => context.service(workflowOperations).attention(),
   });
   context.onClose(() => monitor.close());
-  const runnerOf = (name: string): NonNullable<ReturnType<Monitor['runner']>> => {
+  const runnerOf = (name: string): SubscriptionRunner => {
     const runner = monitor.runner(name);
     if (runner !== undefined) return runner;
     throw new HttpError(404, `No handler "${name}" runs in this process. Use the dashboard of a worker that runs it.`);

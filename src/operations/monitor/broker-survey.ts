@@ -74,11 +74,12 @@ export class BrokerSurvey {
     const own = sources.flatMap(({ parts }) => subscriptionsOf(parts, name));
     const delivered = sources.map(({ topic, parts, elapsedMs }) => {
       const value = sum(subscriptionsOf(parts, name).map(({ msgOutCounter }) => msgOutCounter));
-      return this.#rate(`${topic} ${name}`, { value, elapsedMs });
+      return this.#rate(`${parts.length} ${topic} ${name}`, { value, elapsedMs });
     });
     return {
       atMs: this.#clock.now(),
       backlog: own.length === 0 ? undefined : sum(own.map(({ msgBacklog }) => msgBacklog)),
+      delayed: sum(own.map(({ msgDelayed }) => msgDelayed)),
       retryBacklog: retries && sum(retries.map(({ parts }) => backlogOf(parts, retry.spec.subscription))),
       publishedPerSecond: sumIfKnown(sources.map(({ topic }) => this.publishedPerSecond.get(topic))),
       deliveredPerSecond: sumIfKnown(delivered),
@@ -121,11 +122,11 @@ export class BrokerSurvey {
     const elapsedMs = this.#clock.elapsedMs();
     const value = sum(parts.map(({ msgInCounter }) => msgInCounter));
     this.size += Math.max(1, parts.length);
-    this.publishedPerSecond.set(topic, this.#rate(topic, { value, elapsedMs }));
+    this.publishedPerSecond.set(topic, this.#rate(`${parts.length} ${topic}`, { value, elapsedMs }));
     return { topic, parts, elapsedMs };
   }
 
-  /** Undefined at the first reading and after the counter restarted. */
+  /** Undefined at the first reading and after the counter restarted. Keys change when a partition is missing. */
   #rate(key: string, now: Counter): number | undefined {
     this.#counters.set(key, now);
     const before = this.#previous?.get(key);

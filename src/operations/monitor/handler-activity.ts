@@ -88,6 +88,7 @@ export class HandlerActivity implements RunListener {
     const { reason, fullKey, ...health } = this.#runner.health();
     return {
       health: { ...health, reason: reason && shownText(reason, [plan]), fullKey: fullKey && shownKey(fullKey, plan) },
+      waitingRetries: health.held + health.kept === 0 ? 0 : [...this.#runner.waitingRetries()].length,
       totals: now.counts,
       lastMinute: difference(now.counts, this.#readings[0].counts, 1),
       perSecond: this.#rates(now, RATE_WINDOW_MS),

@@ -4,7 +4,7 @@ import { minutes, seconds } from '../../core/base/options.js';
 import type { HandlerStatus, SubscriptionFigures, SubscriptionPoint, WorkerFigures } from './types.js';
 
 const FAILING_SHARE = 0.1;
-const GROWTH_WINDOW_MS = seconds(30);
+const TREND_WINDOW_MS = seconds(30);
 const MIN_GROWTH = 100;
 const LONG_RUN_MS = minutes(5);
 
@@ -20,9 +20,9 @@ export interface StatusFacts {
 type Condition = Omit<HandlerStatus, 'scope'> | undefined;
 
 export function handlerStatus(facts: StatusFacts): HandlerStatus {
-  const { worker, subscription, history } = facts;
+  const { worker, subscription } = facts;
   const local = worker && (stopped(worker, facts) ?? struggling(worker, facts));
-  const shared = subscription && (undelivered(subscription, worker !== undefined) ?? fallingBehind(history));
+  const shared = subscription && sharedCondition(subscription, facts);
   if (local !== undefined && (local.level === 'error' || shared?.level !== 'error'))
     return { ...local, scope: 'worker' };
   if (shared !== undefined) return { ...shared, scope: 'subscription' };
@@ -77,19 +77,31 @@ function struggling({ health, lastMinute }: WorkerFigures, { lastFailure }: Stat
   return { level: 'warning', label: 'Slow', cause: `A run started ${age} ago. Set "timeoutMs" to limit runs.` };
 }
 
-function undelivered({ isMissing, isBlocked, consumers }: SubscriptionFigures, hasWorker: boolean): Condition {
+function sharedCondition(subscription: SubscriptionFigures, { worker, history }: StatusFacts): Condition {
+  const { isMissing, isBlocked, consumers, delayed = 0 } = subscription;
   if (isBlocked === true || consumers?.some((each) => each.isBlocked) === true) {
     const cause = 'The broker withholds messages, because too many are unacknowledged.';
     return { level: 'error', label: 'Unacked limit', cause };
   }
-  // A worker reports its own lost connection, with the cause.
-  if (hasWorker) return undefined;
+  // A worker reports its own stalls, with their causes.
+  if (worker !== undefined) return fallingBehind(history);
   if (isMissing === true) {
     const cause = 'The subscription does not exist. Start a worker, or check the namespace and PULSAR_ADMIN_URL.';
     return { level: 'error', label: 'Not subscribed', cause };
   }
-  if (consumers?.length !== 0) return undefined;
+  if (consumers?.length !== 0) return noProgress(history, delayed) ?? fallingBehind(history);
   return { level: 'error', label: 'No consumers', cause: 'No worker is connected to the subscription.' };
+}
+
+function noProgress(history: readonly SubscriptionPoint[], delayed: number): Condition {
+  const { atMs: endMs = 0, backlog: last = 0 } = history.at(-1) ?? {};
+  const from = history.findLastIndex(({ atMs }) => endMs - atMs >= TREND_WINDOW_MS);
+  const isStuck = ({ backlog = 0, deliveredPerSecond }: SubscriptionPoint): boolean =>
+    deliveredPerSecond === 0 && backlog > delayed && backlog <= last;
+  if (from < 0 || !history.slice(from).every(isStuck)) return undefined;
+  const cause =
+    'The backlog is not shrinking, and nothing is being delivered. The workers may be paused, blocked or waiting to retry; check their logs.';
+  return { level: 'warning', label: 'No progress', cause };
 }
 
 /** Both halves of the window must show growth, so that a single burst does not count. */
@@ -97,7 +109,7 @@ function fallingBehind(history: readonly SubscriptionPoint[]): Condition {
   const endMs = history.at(-1)?.atMs ?? 0;
   const [first, middle, last] = [1, 0.5, 0].map(
     (share) =>
-      history.findLast(({ atMs }) => endMs - atMs >= share * GROWTH_WINDOW_MS && endMs - atMs <= minutes(2))?.backlog,
+      history.findLast(({ atMs }) => endMs - atMs >= share * TREND_WINDOW_MS && endMs - atMs <= minutes(2))?.backlog,
   );
   if (first === undefined || middle === undefined || last === undefined) return undefined;
   if (Math.min(middle - first, last - middle) < MIN_GROWTH / 2) return undefined;

@@ -53,6 +53,7 @@ export class Monitor {
   readonly #workflows: CachedRead<readonly WorkflowProblem[]>;
   readonly #activities: Map<string, HandlerActivity> = new Map();
   readonly #histories: Map<string, readonly SubscriptionPoint[]> = new Map();
+  readonly #closing: AbortController = new AbortController();
   #lastSurvey: BrokerSurvey | undefined;
   #sampledMs: number;
   #timer: Timer | undefined;
@@ -60,7 +61,7 @@ export class Monitor {
   /** Create it before the first delivery. */
   constructor(options: MonitorOptions) {
     const { clock, transport } = options.application().options;
-    const reader = statsReader(transport);
+    const reader = statsReader(transport, this.#closing.signal);
     const read = typeof reader === 'function' ? reader : undefined;
     const brokerStats = typeof reader === 'function' ? 'available' : reader;
     this.#options = options;
@@ -138,6 +139,7 @@ export class Monitor {
 
   close(): void {
     this.#timer?.cancel();
+    this.#closing.abort();
   }
 
   #summary(plan: HandlerPlan, survey?: BrokerSurvey, queues?: readonly DeadLetterCount[]): HandlerSummary {
@@ -210,6 +212,7 @@ function describe(
     workflow: workflowOf(plan),
     sources: topology.flatMap(({ from }) => from),
     outputs: [...(plan.publishes ?? new Set(observedOutputs))],
+    hasRetries: plan.policy.maxDeliveries > 1,
     retryTopics: topology.flatMap(({ retryLetters }) => retryLetters),
     deadLetterTopics: plan.deadLetter === 'publish' ? topology.flatMap(({ deadLetters }) => deadLetters) : [],
   };

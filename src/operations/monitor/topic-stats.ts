@@ -15,6 +15,7 @@ export interface PartitionStats {
 
 export interface SubscriptionStats {
   readonly msgBacklog: number;
+  readonly msgDelayed: number;
   readonly msgOutCounter: number;
   readonly blockedSubscriptionOnUnackedMsgs: boolean;
   readonly consumers: readonly {
@@ -38,6 +39,7 @@ interface LocalBroker {
 
 interface LocalSubscription {
   readonly backlog: number;
+  readonly delayed: number;
   readonly blocked: boolean;
   readonly consumers: readonly { name: string; unacked: number; blocked: boolean; delivered: number }[];
 }
@@ -46,19 +48,22 @@ const CONCURRENT_REQUESTS = 8;
 const QUERY = 'subscriptionBacklogSize=false&excludePublishers=true';
 
 /** Returns the reader, or the reason why there is none. */
-export function statsReader(transport: Transport): ReadStats | Exclude<Coverage['brokerStats'], 'available'> {
+export function statsReader(
+  transport: Transport,
+  signal: AbortSignal,
+): ReadStats | Exclude<Coverage['brokerStats'], 'available'> {
   const { broker, client } = transport as { broker?: Partial<LocalBroker>; client?: { inspector?: ClusterInspector } };
   if (broker?.stats !== undefined) return async (topic) => localStats(broker as LocalBroker, topic);
   if (client?.inspector === undefined) return 'unsupported';
-  return client.inspector.adminUrl === undefined ? 'no-admin-url' : adminReader(client.inspector);
+  return client.inspector.adminUrl === undefined ? 'no-admin-url' : adminReader(client.inspector, signal);
 }
 
-function adminReader(inspector: ClusterInspector): ReadStats {
+function adminReader(inspector: ClusterInspector, signal: AbortSignal): ReadStats {
   const partitioned = new Set<string>();
   const limit = new ConcurrencyLimit(CONCURRENT_REQUESTS);
   const get = (topic: string, resource: string): Promise<unknown> =>
     limit
-      .run(() => inspector.admin(`${topicPath(topic)}/${resource}?${QUERY}`))
+      .run(() => inspector.admin(`${topicPath(topic)}/${resource}?${QUERY}`, signal))
       .catch((error: unknown) => {
         const status = error instanceof HttpStatusError ? error.status : undefined;
         if (status === 404) return undefined;
@@ -66,7 +71,10 @@ function adminReader(inspector: ClusterInspector): ReadStats {
           status === 401 || status === 403
             ? `allow the role to read the statistics of ${topic}`
             : 'check the broker and PULSAR_ADMIN_URL ("adminUrl")';
-        throw new Error(`${toError(error).message}; ${remedy}`, { cause: error });
+        const { name, message } = toError(error);
+        throw new Error(`${name === 'AbortError' ? 'the admin API did not answer' : message}; ${remedy}`, {
+          cause: error,
+        });
       });
   return async (topic) => {
     const single = partitioned.has(topic) ? undefined : await get(topic, 'stats');
@@ -92,9 +100,10 @@ function localStats(broker: LocalBroker, topic: string): PartitionStats[] {
   }
 }
 
-function localSubscription({ backlog, blocked, consumers }: LocalSubscription): SubscriptionStats {
+function localSubscription({ backlog, delayed, blocked, consumers }: LocalSubscription): SubscriptionStats {
   return {
     msgBacklog: backlog,
+    msgDelayed: delayed,
     msgOutCounter: consumers.reduce((total, { delivered }) => total + delivered, 0),
     blockedSubscriptionOnUnackedMsgs: blocked,
     consumers: consumers.map((consumer) => ({

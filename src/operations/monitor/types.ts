@@ -20,6 +20,7 @@ export interface ActivityPoint {
 
 export interface WorkerFigures {
   readonly health: SubscriptionHealth;
+  readonly waitingRetries: number;
   /** Since the worker started. */
   readonly totals: OutcomeCounts;
   readonly lastMinute: OutcomeCounts;
@@ -48,6 +49,8 @@ export interface SubscriptionPoint {
 
 export interface SubscriptionFigures extends SubscriptionPoint {
   readonly retryBacklog: number | undefined;
+  /** The part of the backlog whose delivery time has not come. */
+  readonly delayed?: number | undefined;
   readonly consumers?: readonly ConsumerFigures[] | undefined;
   /** Whether a source topic lacks the subscription. */
   readonly isMissing?: boolean | undefined;
@@ -89,6 +92,7 @@ export interface HandlerSummary {
   readonly sources: readonly string[];
   /** The topics in `publishes`, or else those to which the handler has published in this worker. */
   readonly outputs: readonly string[];
+  readonly hasRetries: boolean;
   readonly retryTopics: readonly string[];
   readonly deadLetterTopics: readonly string[];
   /** Includes the letters of other handlers that share a dead letter topic. */

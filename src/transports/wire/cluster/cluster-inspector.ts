@@ -52,12 +52,18 @@ export class ClusterInspector {
   }
 
   /** Reads a resource below `/admin/v2/`. @throws HttpStatusError, or the error of a failed request. */
-  admin(path: string): Promise<unknown> {
+  async admin(path: string, signal?: AbortSignal): Promise<unknown> {
+    signal?.throwIfAborted();
     const { options } = this.#context;
     const url = new URL(`${this.adminUrl?.replace(/\/$/, '')}/admin/v2/${path}`);
     const timeout = new AbortController();
-    const timer = options.clock.setTimer(options.requestTimeoutMs, () => timeout.abort());
-    return getJson(url, options, timeout.signal).finally(() => timer.cancel());
+    const abort = (): void => timeout.abort();
+    const timer = options.clock.setTimer(options.requestTimeoutMs, abort);
+    signal?.addEventListener('abort', abort);
+    return getJson(url, options, timeout.signal).finally(() => {
+      timer.cancel();
+      signal?.removeEventListener('abort', abort);
+    });
   }
 
   #partitions(topic: string): Promise<number | undefined> {
