@@ -13,9 +13,8 @@ const stop = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => stop.abort());
 
 const board = dashboard({ port: Number(process.env['PORT'] ?? 0) });
-const transport = embedded({ options: { messageTtlMs: RETENTION_MS } });
 const runtime = await Runtime.start({
-  transport,
+  transport: embedded({ options: { messageTtlMs: RETENTION_MS } }),
   handlers,
   plugins: [board],
   logger: consoleLogger({ level: 'silent' }), // The planned faults would flood the terminal
@@ -27,5 +26,4 @@ try {
   await runTraffic(runtime, workflows, stop.signal);
 } finally {
   await runtime.drain();
-  await transport.broker.close(); // Stops the expiry timer
 }

@@ -76,6 +76,7 @@ export class EmbeddedBroker {
   readonly #registry: TopicRegistry;
   readonly #lifecycle: BrokerLifecycle;
   readonly #ledgerIds: LedgerIds;
+  readonly #stopExpiry: () => void;
   #lastProducerId = 0;
   #ownProducerName = 'embedded-broker';
   #lastSequenceId = -1;
@@ -104,7 +105,7 @@ export class EmbeddedBroker {
       later,
       changed: (change) => this.#lifecycle.changed(change),
     });
-    startMessageExpiry(this.clock, this.options.messageTtlMs, () => this.#registry.all());
+    this.#stopExpiry = startMessageExpiry(this.clock, this.options.messageTtlMs, () => this.#registry.all());
   }
 
   /** Whether messages are kept only in memory. */
@@ -132,6 +133,7 @@ export class EmbeddedBroker {
 
   /** Waits for pending writes and releases the durable store. Idempotent. */
   close(): Promise<void> {
+    this.#stopExpiry();
     return this.#lifecycle.close();
   }
 

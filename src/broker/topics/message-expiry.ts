@@ -6,12 +6,13 @@ import type { BrokerTopic } from './broker-topic.js';
 /** Matches Pulsar's messageExpiryCheckIntervalInMinutes. */
 const CHECK_EVERY_MS = minutes(5);
 
-/** @param ttlMs 0: messages never expire. */
-export function startMessageExpiry(clock: Clock, ttlMs: number, topics: () => Iterable<BrokerTopic>): void {
-  if (ttlMs === 0) return;
+/** @param ttlMs 0: messages never expire. @returns the function that stops the timer */
+export function startMessageExpiry(clock: Clock, ttlMs: number, topics: () => Iterable<BrokerTopic>): () => void {
+  if (ttlMs === 0) return () => undefined;
   const check = (): void => {
     for (const topic of topics()) topic.expire(clock.now() - ttlMs);
-    clock.setTimer(CHECK_EVERY_MS, check);
+    timer = clock.setTimer(CHECK_EVERY_MS, check);
   };
-  clock.setTimer(CHECK_EVERY_MS, check);
+  let timer = clock.setTimer(CHECK_EVERY_MS, check);
+  return () => timer.cancel();
 }
