@@ -36,7 +36,9 @@ export function Timeline({
   const poll = usePoll<TimelineView>('workflows/timeline', { name, id }, intervalMs);
   const { data } = poll;
   const isOutdated = data !== undefined && (data.run !== run || data.endedMs !== endedMs);
-  useEffect(() => void (isOutdated && poll.refresh()), [isOutdated, run, endedMs]);
+  useEffect(() => {
+    if (isOutdated) poll.refresh();
+  }, [isOutdated, run, endedMs]);
 
   const [text, setText] = useState('');
   const [subset, setSubset] = useState<Subset>('All rows');
@@ -61,7 +63,7 @@ export function Timeline({
   );
   const count = `${rows.length < all.length ? `${formatCount(rows.length)} of ` : ''}${plural(all.length, 'row')}`;
   return (
-    <div class="timeline-layout">
+    <>
       <Card flush title="Timeline" note={data && count} actions={controls}>
         <Loaded poll={poll}>
           {(timeline) =>
@@ -82,7 +84,7 @@ export function Timeline({
           onClose={() => select(undefined)}
         />
       )}
-    </div>
+    </>
   );
 }
 

@@ -40,14 +40,16 @@ export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProp
                 {workflow.detail}
               </Notice>
             )}
-            <Timeline workflow={workflow} query={query} />
-            <div class="columns">
-              <Details workflow={workflow} />
-              <Card title="Input and result">
-                {workflow.input ? <Value label="Input" value={workflow.input} /> : <p class="muted">No input</p>}
-                {workflow.result && <Value label="Result" value={workflow.result} />}
-                {workflow.error && <Value label="Error" value={workflow.error} />}
-              </Card>
+            <div class="workflow-layout">
+              <Timeline workflow={workflow} query={query} />
+              <div class="columns">
+                <Details workflow={workflow} />
+                <Card title="Input and result">
+                  {workflow.input ? <Value label="Input" value={workflow.input} /> : <p class="muted">No input</p>}
+                  {workflow.result && <Value label="Result" value={workflow.result} />}
+                  {workflow.error && <Value label="Error" value={workflow.error} />}
+                </Card>
+              </div>
             </div>
           </>
         )}
