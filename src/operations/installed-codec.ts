@@ -2,22 +2,28 @@
 import { PulseworkError } from '../core/base/errors.js';
 import { autoCodec } from '../schemas/auto-codec.js';
 import type { AutoCodec } from '../schemas/auto-codec.js';
+import { loadedFormats } from '../schemas/schema-codec.js';
 import type { SchemaFormat } from '../schemas/schema-codec.js';
 
 export async function installedAutoCodec(): Promise<AutoCodec> {
   return autoCodec(
-    await import('../schemas/avro-codec.js').then(({ avroFormat }) => avroFormat, missing('avro', 'avsc')),
-    await import('../schemas/protobuf-codec.js').then(
-      ({ protobufFormat }) => protobufFormat,
-      missing('protobuf-native', '@bufbuild/protobuf'),
-    ),
+    await formatOf('avro', '../schemas/avro-codec.js', 'avsc'),
+    await formatOf('protobuf-native', '../schemas/protobuf-codec.js', '@bufbuild/protobuf'),
   );
 }
 
-function missing(type: string, packageName: string): (cause: unknown) => SchemaFormat {
-  return (cause) => (schema) => {
+/**
+ * The path is a variable, because a bundler would follow a literal and fail on a package that is not installed. A bundle
+ * therefore has only the formats whose codecs the application uses.
+ */
+async function formatOf(type: string, path: string, packageName: string): Promise<SchemaFormat> {
+  let cause: unknown;
+  if (!loadedFormats.has(type))
+    await import(/* webpackIgnore: true */ /* @vite-ignore */ path).catch((error: unknown) => (cause = error));
+  const missing: SchemaFormat = (schema) => {
     if (schema.type !== type) return undefined;
-    const message = `${type} schemas need another package; run "npm install ${packageName}"`;
-    throw new PulseworkError('PEER_NOT_INSTALLED', message, { cause });
+    const remedy = `run "npm install ${packageName}" (a bundle must also use the format's codec)`;
+    throw new PulseworkError('PEER_NOT_INSTALLED', `${type} schemas need another package; ${remedy}`, { cause });
   };
+  return loadedFormats.get(type) ?? missing;
 }

@@ -5,7 +5,7 @@ import { avroReader } from './avro-reader.js';
 import type { AvroDefinition, DeriveOptions, RecordSchema } from './record-schema.js';
 import { declaredSchema, registeredSchema } from './record-schema.js';
 import type { SchemaCodec, SchemaFormat } from './schema-codec.js';
-import { schemaCodec } from './schema-codec.js';
+import { loadedFormats, schemaCodec } from './schema-codec.js';
 
 /**
  * Creates a codec for Pulsar's AVRO schema from a validator or an Avro definition.
@@ -34,3 +34,5 @@ function codecOf({ schema, root }: RecordSchema): SchemaCodec {
     resolve: (writer) => avroReader(new AvroBinary(registeredSchema(writer).root), root),
   });
 }
+
+loadedFormats.set('avro', avroFormat);

@@ -6,7 +6,7 @@ import { ConfigurationError } from '../core/base/errors.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
 import { protobufSchema } from './protobuf-schema.js';
 import type { SchemaCodec, SchemaFormat } from './schema-codec.js';
-import { schemaCodec } from './schema-codec.js';
+import { loadedFormats, schemaCodec } from './schema-codec.js';
 
 interface NativeDefinition {
   /** In base64. */
@@ -95,3 +95,5 @@ function nativeSchema({ file: root, typeName }: DescMessage): SchemaInfo {
   };
   return { type: 'protobuf-native', definition: JSON.stringify(definition) };
 }
+
+loadedFormats.set('protobuf-native', protobufFormat);

@@ -56,3 +56,6 @@ export function perSchema<T>(create: (schema: SchemaInfo) => T): (schema: Schema
 export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
+
+/** The formats that need an optional package, by schema type. Each adds itself when its module loads. */
+export const loadedFormats = new Map<string, SchemaFormat>();

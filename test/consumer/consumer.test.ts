@@ -15,3 +15,11 @@ it.each(SETUPS.map((setup) => [setup.title, setup] as const))(
     expect(await lab.run(setup)).toMatch(setup.output);
   },
 );
+
+it.each(['import', 'commonjs', 'esm-bundle', 'cjs-bundle'])(
+  'serves the dashboard with its licence notices: %s',
+  { timeout: TIMEOUT_MS },
+  async (loader) => {
+    expect(await lab.run({ project: 'esm', args: ['dashboard.mjs', loader] })).toBe('served');
+  },
+);
