@@ -45,7 +45,7 @@ function Authenticated({ pages }: AppProps): VNode {
       </main>
     );
   return (
-    <SessionContext.Provider value={poll.data}>
+    <SessionContext.Provider value={{ ...poll.data, skewMs: poll.data.nowMs - (poll.updatedMs ?? Date.now()) }}>
       <Frame pages={pages} online={poll.error === undefined} />
     </SessionContext.Provider>
   );

@@ -3,6 +3,7 @@ import { Fragment } from 'preact';
 import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect } from 'preact/hooks';
 import { formatAge, formatTime } from './format.js';
+import { useSession } from './session.js';
 import { Store, useStore } from './store.js';
 import type { Poll } from './use-poll.js';
 
@@ -144,11 +145,12 @@ setInterval(() => document.hidden || tick.set(tick.value + 1), 1_000);
 /** A relative time, with the exact time in its tooltip. */
 export function Time({ ms }: { readonly ms: number | undefined }): VNode {
   useStore(tick);
+  const { skewMs } = useSession();
   if (ms === undefined || Number.isNaN(new Date(ms).getTime())) return <span class="muted">–</span>;
   const iso = new Date(ms).toISOString();
   return (
     <time dateTime={iso} title={`${formatTime(ms)} local time\n${iso}`}>
-      {formatAge(Date.now() - ms)}
+      {formatAge(Date.now() + skewMs - ms)}
     </time>
   );
 }

@@ -3,9 +3,14 @@ import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
 import type { Session } from '../../src/dashboard/routes/session.js';
 
-export const SessionContext = createContext<Session | undefined>(undefined);
+interface BrowserSession extends Session {
+  /** How far the server's clock is ahead of the browser's. */
+  readonly skewMs: number;
+}
 
-export function useSession(): Session {
+export const SessionContext = createContext<BrowserSession | undefined>(undefined);
+
+export function useSession(): BrowserSession {
   const session = useContext(SessionContext);
   if (session === undefined) throw new Error('useSession() was called before signing in');
   return session;

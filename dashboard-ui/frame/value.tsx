@@ -12,7 +12,12 @@ const JSON_TOKEN = /("(?:[^"\\]|\\.)*(?:":?)?|[-\w.+]+)/;
 export function Value({ label, value }: { readonly label: string; readonly value: PresentedValue }): VNode {
   const { text, format, bytes, truncated, redacted } = value;
   const content = useMemo(() => (format === 'json' ? highlight(text) : text), [text, format]);
-  const notes = [formatBytes(bytes), format === 'base64' && 'base64', redacted && 'redacted', truncated && 'truncated'];
+  const notes = [
+    truncated && formatBytes(bytes),
+    format === 'base64' && 'base64',
+    redacted && 'redacted',
+    truncated && 'truncated',
+  ];
   const failed = (error: unknown): void => toast(messageOf(error), 'bad');
   const copy = (): void => void navigator.clipboard.writeText(text).then(() => toast('Copied'), failed);
   const fileName = `${label.toLowerCase().replace(/\W+/g, '-')}.${EXTENSIONS[format]}`;

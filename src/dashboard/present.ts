@@ -1,26 +1,17 @@
 // Turns payloads, results and errors into redacted text of bounded length.
-import { isUtf8 } from 'node:buffer';
-import { types } from 'node:util';
 import { redactText } from '../core/outcome/redaction.js';
 import type { Redact } from '../core/outcome/redaction.js';
-import { stringifyLossless } from '../schemas/lossless-json-codec.js';
+import type { RenderedValue } from '../operations/render-value.js';
 
-export interface PresentedValue {
-  readonly text: string;
-  readonly format: 'json' | 'text' | 'base64';
+export { renderValue } from '../operations/render-value.js';
+
+export interface PresentedValue extends RenderedValue {
   /** The size of the download. */
   readonly bytes: number;
   readonly truncated: boolean;
-  /** Whether `redact` changed anything. */
-  readonly redacted: boolean;
   /** The API path of the whole value. */
   readonly download: string;
 }
-
-export type RenderedValue = Pick<PresentedValue, 'text' | 'format' | 'redacted'>;
-
-const MAX_DEPTH = 64;
-const JSON_TOKEN = /\\.|\{\}|\[\]|["{}[\],:]/g;
 
 /** For short strings such as keys. Redacts first, because a pattern may not match half of a secret. */
 export function presentText(text: string, redact?: Redact, maxLength = 1_024): string {
@@ -32,128 +23,6 @@ export function presentValue(value: RenderedValue, download: string, maxLength =
   const { text, format } = value;
   const bytes = Buffer.byteLength(text, format === 'base64' ? 'base64' : 'utf8');
   return { ...value, text: truncate(text, maxLength), bytes, truncated: text.length > maxLength, download };
-}
-
-/** The whole value as redacted text. Bytes are shown as text if they are readable. */
-export function renderValue(value: unknown, redact: Redact | undefined): RenderedValue {
-  if (value === undefined) return { text: 'undefined', format: 'text', redacted: false };
-  if (typeof value === 'string') {
-    const text = redactText(value, redact);
-    return { text, format: 'text', redacted: text !== value };
-  }
-  if (types.isUint8Array(value)) {
-    const text = isUtf8(value) ? Buffer.from(value).toString() : undefined;
-    if (text !== undefined && !/[^\P{Cc}\t\r\n]/u.test(text)) return renderValue(text, redact);
-    const original = new Bytes(Buffer.from(value));
-    const shown = original.redact(redact);
-    return { text: shown.toJSON().base64, format: 'base64', redacted: shown !== original };
-  }
-  const original = plain(value, []);
-  const rules = typeof redact === 'function' ? [redact] : (redact ?? []).map((pattern) => [pattern]);
-  let shown = original;
-  for (const rule of rules) shown = redactField(undefined, shown, rule).value;
-  return { text: indent(stringifyLossless(shown)), format: 'json', redacted: shown !== original };
-}
-
-class Bytes {
-  readonly #buffer: Buffer;
-
-  constructor(buffer: Buffer) {
-    this.#buffer = buffer;
-  }
-
-  /** Binary formats store strings as UTF-8. Latin-1 keeps all other bytes intact, but matches only ASCII secrets. */
-  redact(rule: Redact | undefined): Bytes {
-    let buffer = this.#buffer;
-    for (const encoding of ['latin1', 'utf8'] as const) {
-      const text = buffer.toString(encoding);
-      const redacted = redactText(text, rule);
-      if (redacted !== text) buffer = Buffer.from(redacted, encoding);
-    }
-    return buffer === this.#buffer ? this : new Bytes(buffer);
-  }
-
-  toJSON(): { readonly base64: string } {
-    return { base64: this.#buffer.toString('base64') };
-  }
-}
-
-/** A tree of arrays, plain objects, `Bytes` and primitives. */
-function plain(value: unknown, parents: readonly object[]): unknown {
-  if (typeof value === 'number' && !Number.isFinite(value)) return String(value);
-  if (typeof value === 'function' || typeof value === 'symbol') return `[${typeof value}]`;
-  if (typeof value !== 'object' || value === null) return value;
-  if (types.isUint8Array(value)) return new Bytes(Buffer.from(value));
-  if (parents.includes(value)) return '[circular]';
-  if (parents.length >= MAX_DEPTH) return '[nested too deeply]';
-  const path = [...parents, value];
-  const { toJSON } = value as { readonly toJSON?: unknown };
-  if (typeof toJSON === 'function') return plain(toJSON.call(value) ?? null, path);
-  const fields = fieldsOf(value);
-  if (fields === undefined) return Array.from(value as Iterable<unknown>, (item) => plain(item, path));
-  return Object.fromEntries(fields.map(([name, field]) => [name, plain(field, path)]));
-}
-
-/** Undefined for a collection that is shown as an array. */
-function fieldsOf(value: object): [string, unknown][] | undefined {
-  if (types.isMap(value) && [...value.keys()].every((key) => typeof key === 'string'))
-    return [...value] as [string, unknown][];
-  if (types.isNativeError(value)) return [['name', value.name], ['message', value.message], ...Object.entries(value)];
-  return Symbol.iterator in value ? undefined : Object.entries(value);
-}
-
-interface Redacted {
-  /** The original value itself if nothing matched. */
-  readonly value: unknown;
-  /** Its JSON without the parts that matched, so that one match does not hide the enclosing objects too. */
-  readonly rest: string;
-}
-
-/**
- * A rule may match inside a string, as /Bearer \S+/ does, or match JSON text, as /"pin":\d+/ does. The second kind hides
- * the smallest field that contains the match.
- */
-function redactField(name: string | undefined, original: unknown, rule: Redact): Redacted {
-  if (original === undefined) return { value: original, rest: '' };
-  const { value, rest } = redactContents(original, rule);
-  const label = name === undefined ? '' : `${JSON.stringify(name)}:`;
-  const texts = name === undefined ? [rest] : [rest, label + rest, `${label} ${rest}`];
-  const matches = texts.some((text) => redactText(text, rule) !== text);
-  return matches ? { value: '[redacted]', rest: '' } : { value, rest: label + rest };
-}
-
-function redactContents(original: unknown, rule: Redact): Redacted {
-  if (original instanceof Bytes) return { value: original.redact(rule), rest: '"…"' };
-  if (typeof original !== 'object' || original === null) {
-    const value = typeof original === 'string' ? redactText(original, rule) : original;
-    return { value, rest: stringifyLossless(value === original ? value : '…') };
-  }
-  const isArray = Array.isArray(original);
-  const fields = Object.entries(original).map(([name, field]) => {
-    const { value, rest } = redactField(isArray ? undefined : name, field, rule);
-    const shownName = isArray ? name : redactText(name, rule);
-    return { name: shownName, value, rest, isSame: shownName === name && value === field };
-  });
-  const inner = fields.flatMap(({ rest }) => rest || []).join(',');
-  const rest = isArray ? `[${inner}]` : `{${inner}}`;
-  if (fields.every(({ isSame }) => isSame)) return { value: original, rest };
-  if (isArray) return { value: fields.map(({ value }) => value), rest };
-  return { value: Object.fromEntries(fields.map(({ name, value }) => [name, value])), rest };
-}
-
-/** Works on the text, so that large integers keep their digits. */
-function indent(json: string): string {
-  let depth = 0;
-  let inString = false;
-  const newLine = (): string => `\n${'  '.repeat(depth)}`;
-  return json.replace(JSON_TOKEN, (token) => {
-    if (token === '"') inString = !inString;
-    if (inString || token === '"' || token.length > 1) return token;
-    if (token === ':') return ': ';
-    const closes = token === '}' || token === ']';
-    if (token !== ',') depth += closes ? -1 : 1;
-    return closes ? newLine() + token : token + newLine();
-  });
 }
 
 function truncate(text: string, maxLength: number): string {

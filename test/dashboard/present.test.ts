@@ -1,8 +1,10 @@
 // How values, numbers and times become text.
 import fc from 'fast-check';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { formatAge, formatBytes, formatDuration } from '../../dashboard-ui/frame/format.js';
+import { Previews } from '../../src/dashboard/http/previews.js';
 import { presentText, renderValue } from '../../src/dashboard/present.js';
+import { parseLossless } from '../../src/schemas/lossless-json-codec.js';
 
 it('prints plain JSON as JSON.stringify does', () => {
   fc.assert(
@@ -22,6 +24,7 @@ circular.push(circular);
 
 it.each([
   ['a bigint', { id: 2n ** 64n }, '{"id":18446744073709551616}'],
+  ['an exact decimal', parseLossless('[0.10000000000000000001]', true), '[0.10000000000000000001]'],
   ['a Date', new Date(0), '"1970-01-01T00:00:00.000Z"'],
   ['a Map with string keys', new Map([['a', new Set([1])]]), '{"a":[1]}'],
   ['another Map', new Map([[1, NaN]]), '[[1,"NaN"]]'],
@@ -69,6 +72,18 @@ it('renders a 5 MB string of escaped characters', () => {
   const value = ['"'.repeat(2_500_000)];
 
   expect(renderValue(value, undefined).text).toHaveLength(JSON.stringify(value, null, 2).length);
+});
+
+it('redacts a large value again only if the value or the rule has changed', () => {
+  const previews = new Previews();
+  const redact = vi.fn((text: string) => text);
+  const value = Buffer.from('first value');
+  previews.of('link', value, redact, 5);
+
+  expect(previews.of('link', value, redact, 5).text).toBe('first');
+  expect(redact).toHaveBeenCalledOnce();
+  expect(previews.of('link', 'other value', redact, 5).text).toBe('other');
+  expect(previews.of('link', value, [/first/], 5).text).toBe('[reda');
 });
 
 it('does not cut a character in half', () => {

@@ -1,12 +1,13 @@
 // Runs the views' routes. Read-only mode, the change log and downloads are implemented here for all of them.
 import type { IncomingMessage } from 'node:http';
 import { ConfigurationError, toError } from '../../core/base/errors.js';
+import type { RenderedValue } from '../../operations/render-value.js';
 import type { DashboardContext } from '../context.js';
-import { presentText, presentValue, renderValue } from '../present.js';
-import type { RenderedValue } from '../present.js';
+import { presentText, renderValue } from '../present.js';
 import { HttpError } from '../route.js';
 import type { Route } from '../route.js';
 import { parameters, readBody } from './parameters.js';
+import { Previews } from './previews.js';
 
 export interface Reply {
   readonly status: number;
@@ -19,6 +20,7 @@ type ApiContext = Pick<DashboardContext, 'logger' | 'readOnly'>;
 export class Api {
   readonly #routes: ReadonlyMap<string, Route>;
   readonly #context: ApiContext;
+  readonly #previews = new Previews();
 
   constructor(routes: readonly Route[], context: ApiContext) {
     this.#routes = new Map(routes.map((each) => [`${each.action === undefined ? 'GET' : 'POST'} ${each.path}`, each]));
@@ -40,10 +42,9 @@ export class Api {
       signal,
       log: () => undefined,
       present: (name, value, redact, maxLength) => {
-        const rendered = renderValue(value, redact);
-        if (name === download) whole = rendered;
+        if (name === download) whole = renderValue(value, redact);
         const link = `${route.path}?${new URLSearchParams({ ...params, download: name }).toString()}`;
-        return presentValue(rendered, link, maxLength);
+        return this.#previews.of(link, value, redact, maxLength);
       },
     });
     if (download === undefined) return json(200, result);
@@ -67,20 +68,26 @@ export class Api {
           for (const [name, value] of Object.entries(fields))
             line[name] = typeof value === 'string' ? presentText(value) : value;
         },
-        present: (_, value, redact, maxLength) => presentValue(renderValue(value, redact), '', maxLength),
+        present: (_, value, redact, maxLength) => this.#previews.of('', value, redact, maxLength),
       });
       logger.info('dashboard change', line);
       return json(200, result);
     } catch (error) {
-      logger.warn('dashboard change failed', { ...line, error: presentText(toError(error).message) });
+      // The message about invalid input may quote a payload.
+      const reason = statusOf(error) === 400 ? 'invalid input' : presentText(toError(error).message);
+      logger.warn('dashboard change failed', { ...line, error: reason });
       throw error;
     }
   }
 }
 
 export function errorReply(error: unknown): Reply {
-  const otherStatus = error instanceof ConfigurationError ? 400 : 500;
-  return json(error instanceof HttpError ? error.status : otherStatus, { error: presentText(toError(error).message) });
+  return json(statusOf(error), { error: presentText(toError(error).message) });
+}
+
+function statusOf(error: unknown): number {
+  if (error instanceof HttpError) return error.status;
+  return error instanceof ConfigurationError ? 400 : 500;
 }
 
 function json(status: number, body: unknown): Reply {

@@ -23,7 +23,7 @@ export async function readBody(request: IncomingMessage): Promise<Params> {
     const body: unknown = JSON.parse(Buffer.concat(chunks).toString());
     if (typeof body === 'object' && body !== null && !Array.isArray(body)) return body as Params;
   } catch {
-    // The parser's message quotes the body, which must not reach the log.
+    // Reported below, like any other body that is not an object.
   }
   throw new HttpError(400, 'the body must be a JSON object');
 }

@@ -12,11 +12,12 @@ export interface Session {
   readonly host: string;
   readonly processId: number;
   readonly version: string;
+  readonly nowMs: number;
 }
 
-export function sessionRoutes({ readOnly, config, startPlan }: DashboardContext): Route[] {
+export function sessionRoutes({ readOnly, config, clock, startPlan }: DashboardContext): Route[] {
   const { namespace, environment } = startPlan().options;
   const { host, processId } = environment;
-  const session: Session = { readOnly, standalone: config !== undefined, namespace, host, processId, version: VERSION };
-  return [read('session', () => session)];
+  const session = { readOnly, standalone: config !== undefined, namespace, host, processId, version: VERSION };
+  return [read('session', (): Session => ({ ...session, nowMs: clock.now() }))];
 }

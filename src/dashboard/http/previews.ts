@@ -1,0 +1,33 @@
+// Remembers the previews of large values. Redacting a megabyte at every poll would slow the worker.
+import { createHash } from 'node:crypto';
+import { serialize } from 'node:v8';
+import type { Redact } from '../../core/outcome/redaction.js';
+import { presentValue, renderValue } from '../present.js';
+import type { PresentedValue } from '../present.js';
+
+const MAX_PREVIEWS = 32;
+
+export class Previews {
+  readonly #recent = new Map<string, { readonly redact: Redact | undefined; readonly preview: PresentedValue }>();
+
+  of(download: string, value: unknown, redact: Redact | undefined, maxLength: number | undefined): PresentedValue {
+    const key = digest([download, maxLength, value]);
+    const known = key === undefined ? undefined : this.#recent.get(key);
+    if (known !== undefined && known.redact === redact) return known.preview;
+    const preview = presentValue(renderValue(value, redact), download, maxLength);
+    // Without the copy, the truncated text would keep the whole text in memory.
+    if (key !== undefined && preview.truncated) this.#recent.set(key, { redact, preview: structuredClone(preview) });
+    const [oldest = ''] = this.#recent.keys();
+    if (this.#recent.size > MAX_PREVIEWS) this.#recent.delete(oldest);
+    return preview;
+  }
+}
+
+/** Undefined for a value that V8 cannot serialize, such as one that contains a function. */
+function digest(value: unknown): string | undefined {
+  try {
+    return createHash('sha256').update(serialize(value)).digest('base64');
+  } catch {
+    return undefined;
+  }
+}
