@@ -6,7 +6,9 @@ import type { Output } from './output.js';
 
 /** Editors and formatters write a file several times. */
 const DEBOUNCE_MS = 150;
-const KILL_AFTER_MS = 5_000;
+export const DRAIN_DEADLINE_MS = 5_000;
+/** A runtime closes within 2 s of its deadline. */
+const KILL_AFTER_MS = DRAIN_DEADLINE_MS + 3_000;
 
 export class WorkerSupervisor {
   readonly #fork: () => ChildProcess;
@@ -53,7 +55,7 @@ export class WorkerSupervisor {
     if (child === undefined) return;
     this.#child = undefined;
     const timer = systemClock.setTimer(KILL_AFTER_MS, () => {
-      this.#out.note('The worker did not stop within 5 s and was killed. Its messages are redelivered.');
+      this.#out.note('The worker did not stop in time and was killed. Its messages are redelivered.');
       child.kill('SIGKILL');
     });
     if (child.connected) child.disconnect();
