@@ -66,7 +66,9 @@ async function compile(project: string, ...dependencies: string[]): Promise<void
 function removeTestDependencies(repository: string): void {
   const path = join(repository, 'package.json');
   const manifest = JSON.parse(readFileSync(path, 'utf8')) as { devDependencies: Record<string, string> };
-  const sources = repositoryFiles.filter((file) => /^(src\/|decorators\/|scripts\/build.*\.mjs$)/.test(file));
+  const sources = repositoryFiles.filter((file) =>
+    /^(src\/|decorators\/|dashboard-ui\/|scripts\/build.*\.mjs$)/.test(file),
+  );
   const text = sources.map((file) => readFileSync(join(repository, file), 'utf8')).join();
   const isNeeded = (name: string): boolean =>
     /^(typescript$|@types\/)/.test(name) || new RegExp(`'${name}['/]`).test(text);
