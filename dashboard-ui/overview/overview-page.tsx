@@ -20,7 +20,7 @@ export function OverviewPage({ query }: PageProps): JSX.Element {
         {(overview) => (
           <div class="stack">
             <Attention overview={overview} />
-            <CoverageNote {...overview} />
+            {!overview.hasWorker && <CoverageNote {...overview} />}
             {overview.handlers.length > 0 ? (
               <Handlers overview={overview} query={query} />
             ) : (
@@ -28,6 +28,7 @@ export function OverviewPage({ query }: PageProps): JSX.Element {
                 <Empty title="No handlers">Add handlers to the runtime or to pulsework.config.ts.</Empty>
               </Card>
             )}
+            {overview.hasWorker && <CoverageNote {...overview} />}
           </div>
         )}
       </Loaded>

@@ -30,10 +30,10 @@ export interface Group extends Size {
 }
 
 const SIZES = {
-  topic: { width: 140, height: 42 },
-  handler: { width: 196, height: 50 },
-  retry: { width: 140, height: 24 },
-  dead: { width: 140, height: 24 },
+  topic: { width: 130, height: 42 },
+  handler: { width: 180, height: 50 },
+  retry: { width: 130, height: 24 },
+  dead: { width: 130, height: 24 },
 } as const;
 
 export function layOut(handlers: readonly Wiring[]): Group[] {
@@ -70,7 +70,7 @@ export function layOut(handlers: readonly Wiring[]): Group[] {
 
 function layOutGroup(nodes: readonly GraphNode[], edges: readonly GraphEdge[]): Group {
   const graph = new Graph<GraphLabel, NodeLabel, EdgeLabel>();
-  graph.setGraph({ rankdir: 'LR', nodesep: 10, edgesep: 8, ranksep: 38 });
+  graph.setGraph({ rankdir: 'LR', nodesep: 10, edgesep: 8, ranksep: 34 });
   for (const { id, kind } of nodes) graph.setNode(id, { ...SIZES[kind] });
   for (const { from, to } of edges) graph.setEdge(from, to, {});
   layout(graph);

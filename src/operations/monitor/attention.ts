@@ -45,18 +45,20 @@ export function attentionItems(facts: AttentionFacts): AttentionItem[] {
 }
 
 function stallItems(stalls: readonly StallHealth[], { shown }: AttentionFacts): AttentionItem[] {
-  return Object.entries(STALL_TITLES).flatMap(([kind, title]) => {
+  const items = Object.entries(STALL_TITLES).flatMap(([kind, title]): AttentionItem | [] => {
     const [first, ...others] = new Set(stalls.filter((stall) => stall.kind === kind).map(({ reason }) => reason));
     if (first === undefined) return [];
     const cause = shown(first) + (others.length === 0 ? '' : ` (and ${others.length} more)`);
     return { id: `stall ${kind}`, level: 'error', title, cause, scope: 'worker' };
   });
+  return items.filter((item) => items.find(({ cause }) => cause === item.cause) === item);
 }
 
-function readErrorItems({ brokerError, deadLetters, workflows, shown }: AttentionFacts): AttentionItem[] {
+function readErrorItems({ brokerError, deadLetters, workflows, stalls, shown }: AttentionFacts): AttentionItem[] {
+  const isConnected = !stalls.some(({ kind }) => kind === 'connection');
   return Object.entries({
-    'Cannot read statistics from the broker': brokerError,
-    'Cannot count dead letters': brokerError === undefined ? deadLetters.error : undefined,
+    'Cannot read statistics from the broker': isConnected ? brokerError : undefined,
+    'Cannot count dead letters': isConnected && brokerError === undefined ? deadLetters.error : undefined,
     'Cannot read the workflow store': workflows.error,
   }).flatMap(([title, error]) =>
     error === undefined ? [] : { id: title, level: 'error', title, cause: shown(error), scope: 'application' },
