@@ -55,7 +55,7 @@ export function layOut(handlers: readonly Wiring[]): Group[] {
     ))
       edges.push({ from, to, kind: 'dead' });
   }
-  const whole = new Graph();
+  const whole = new Graph<object, object, object>();
   for (const { from, to } of edges) whole.setEdge(from, to);
   return graphlib.alg
     .components(whole)
