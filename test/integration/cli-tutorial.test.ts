@@ -78,7 +78,8 @@ test('dev: a dead letter survives a restart and succeeds after the fix', LONG, a
   saveHandler(FIXED);
   await second.prints(/runtime started/);
   saveHandler(`${FIXED}console.error('reloaded');`);
-  await second.prints(/reloaded/);
+  // An overloaded worker may be killed before it logs its shutdown.
+  await second.prints(/(deadlineMs=5000|was killed).*reloaded/s);
 
   expect(await pulsework('dead-letters', 'list')).toContain('unsupported currency EUR');
   await redriveAndCheck();

@@ -11,7 +11,7 @@ import { CliError } from '../exit-codes.js';
 import { findConfig } from '../load-config.js';
 import { readableLogger } from '../logs.js';
 import { watchSources } from '../watch-sources.js';
-import { WorkerSupervisor } from '../worker-supervisor.js';
+import { DRAIN_DEADLINE_MS, WorkerSupervisor } from '../worker-supervisor.js';
 
 interface DevOptions {
   readonly config?: string;
@@ -81,6 +81,7 @@ async function startBroker(cli: Cli, { port, memory = false }: DevOptions): Prom
 
 function runArguments({ config, namespace, healthPort, dashboard, dashboardPort }: DevOptions): string[] {
   return [
+    `--drain-deadline=${DRAIN_DEADLINE_MS}ms`,
     ...(dashboard ? [`--dev-dashboard${dashboardPort === undefined ? '' : `=${dashboardPort}`}`] : []),
     ...(config === undefined ? [] : ['--config', config]),
     ...(namespace === undefined ? [] : ['--namespace', namespace]),

@@ -7,7 +7,7 @@ import { startApplication } from '../../operations/start-application.js';
 import { drainOnSignals } from '../../plugins/drain-on-signals.js';
 import { healthEndpoint } from '../../plugins/health-endpoint.js';
 import type { Plugin } from '../../ports/plugin.js';
-import { portNumber } from '../arguments.js';
+import { durationMs, portNumber } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { withDevDashboard } from '../dev-dashboard.js';
 import { CliError, EXIT } from '../exit-codes.js';
@@ -17,6 +17,7 @@ interface RunOptions {
   readonly health: boolean;
   readonly healthPort?: number;
   readonly healthHost?: string;
+  readonly drainDeadline?: number;
   readonly pretty?: boolean;
   /** Passed by `pulsework dev`: a port, or true for the default. */
   readonly devDashboard?: number | true;
@@ -38,6 +39,7 @@ export function addRunCommand(program: Command, cli: Cli): void {
     .option('--health-port <port>', `the port of /livez and /readyz (default: ${DEFAULT_HEALTH_PORT})`, portNumber)
     .option('--health-host <address>', 'the address of the health endpoint (default: 127.0.0.1)')
     .option('--no-health', 'serve no health endpoint')
+    .option('--drain-deadline <duration>', 'how long a shutdown waits for running handlers', durationMs)
     .option('--pretty', 'log readable lines instead of JSON, including successes')
     .addOption(new Option('--dev-dashboard [port]').argParser(portNumber).hideHelp())
     .action((modules: string[], options: RunOptions) => run(cli, modules, options));
@@ -53,13 +55,12 @@ async function run(cli: Cli, modules: readonly string[], options: RunOptions): P
   const added = [drainOnSignals({}, cli.host.signals), ...healthPlugins(config, options)];
   const plugins = [...own, ...added.filter(({ name }) => !own.some((plugin) => plugin.name === name))];
   const logger = options.pretty === true ? readableLogger(cli, 'debug') : (config.logger ?? jsonLogger(cli));
-  const { runtime } = await startApplication({ ...config, plugins, logger }, await cli.transport({})).catch(
-    (error: unknown) => {
-      // A signal drained the runtime while the workflows were starting.
-      const isDrained = error instanceof PulseworkError && error.code === 'ILLEGAL_STATE';
-      throw isDrained ? new CliError(`stopped during startup: ${error.message}`, EXIT.interrupted) : error;
-    },
-  );
+  const worker = { ...config, plugins, logger, drainDeadlineMs: options.drainDeadline ?? config.drainDeadlineMs };
+  const { runtime } = await startApplication(worker, await cli.transport({})).catch((error: unknown) => {
+    // A signal drained the runtime while the workflows were starting.
+    const isDrained = error instanceof PulseworkError && error.code === 'ILLEGAL_STATE';
+    throw isDrained ? new CliError(`stopped during startup: ${error.message}`, EXIT.interrupted) : error;
+  });
   await runtime.closed;
   if (!(await runtime.drain()).complete)
     throw new CliError('the shutdown interrupted running work; the broker redelivers its messages');
