@@ -16,7 +16,7 @@ const source = (load) => `
   match(await text(''), /src="app.js"/);
   match(await text('app.js'), /Dead letters/);
   match(await text('app.css'), /prefers-color-scheme/);
-  match(await text('licenses.txt'), /preact.*Permission is hereby granted/s);
+  match(await text('licenses.txt'), /dagre.*graphlib.*preact.*uplot.*Permission is hereby granted/s);
   match(await text('api/session'), /"readOnly":false/);
   await runtime.drain();
   console.log('served');

@@ -1,0 +1,92 @@
+// Signing in, navigation and outages in a browser.
+import type { Page } from 'playwright-core';
+import { Runtime, defineHandler, poison } from 'pulsework';
+import { wire } from 'pulsework/wire';
+import { expect, it, vi } from 'vitest';
+import { expectAccessible, screenshots, useBrowser } from '../support/browser.js';
+import { runCli } from '../support/fixtures/run-cli.js';
+import { TOKEN, charge, startCommand, startWorker } from './server-kit.js';
+import { switchableBroker } from './switchable-broker.js';
+
+const browser = useBrowser();
+const heading = (page: Page, name: string): Promise<void> => page.getByRole('heading', { name, level: 1 }).waitFor();
+
+it('asks for a missing token, rejects a wrong one, and then opens the requested page in every tab', async (context) => {
+  const { plugin } = await startWorker({ token: TOKEN });
+  const page = await browser.open(context, { signInUrl: plugin.url }, '/handlers/charge');
+  await heading(page, 'Sign in');
+  await page.keyboard.insertText('wrong ✓');
+  await page.keyboard.press('Enter');
+  await page.getByText('The token was rejected').waitFor();
+  await expectAccessible(page);
+  await screenshots(page, 'sign-in');
+
+  await page.keyboard.insertText(TOKEN);
+  await page.keyboard.press('Enter');
+  await heading(page, 'charge');
+  const tab = await page.context().newPage();
+  await tab.goto(page.url());
+  await heading(tab, 'charge');
+
+  await tab.getByRole('button', { name: 'Sign out' }).click();
+  await heading(page, 'Sign in');
+  expect(await page.evaluate('localStorage.length')).toBe(0);
+});
+
+it('signs in from a link under a path prefix, removes the token from the address and navigates by keyboard', async (context) => {
+  const { plugin } = await startWorker({ token: TOKEN, publicUrl: 'http://localhost/ops/' });
+  const page = await browser.open(context, { signInUrl: `${plugin.url!}ops` }, new URL(plugin.signInUrl!).hash);
+  await heading(page, 'Overview');
+  expect(page.url()).toBe(`${plugin.url!}ops/#/`);
+
+  for (const key of ['Tab', 'Tab', 'Tab', 'Tab', 'Enter']) await page.keyboard.press(key);
+  await page.locator('main:focus').waitFor();
+  expect(await page.locator('header [aria-current]').textContent()).toBe('Dead letters');
+  await page.goBack();
+  await heading(page, 'Overview');
+  await page.goto(`${plugin.url!}ops/#/handlers/%`);
+  await heading(page, 'Page not found');
+});
+
+it('marks its data as stale while the server is unreachable, and recovers', async (context) => {
+  const page = await browser.open(context, (await startWorker()).plugin);
+  const handler = page.getByRole('link', { name: 'charge' }).first();
+  await handler.waitFor();
+
+  await page.context().setOffline(true);
+  await page.getByText('The dashboard server did not answer').first().waitFor();
+  await page.getByText('Offline', { exact: true }).waitFor();
+  expect(await handler.isVisible()).toBe(true);
+  await screenshots(page, 'offline');
+
+  await page.context().setOffline(false);
+  await page.getByText('Showing data from').first().waitFor({ state: 'hidden' });
+});
+
+it('the command starts while the broker is down, and follows it as it returns and goes away', async (context) => {
+  const broker = await switchableBroker();
+  const { serviceUrl } = broker;
+  const setup = { env: { PULSAR_URL: serviceUrl }, config: { handlers: [charge] } };
+  await broker.start();
+  const handle = vi.fn(() => poison('invalid'));
+  const failing = defineHandler({ name: 'charge', source: 'orders', subscription: 'billing', handle });
+  const worker = await Runtime.start({ transport: wire({ serviceUrl }), handlers: [failing] });
+  await runCli(['publish', 'orders', '-d', '1'], setup);
+  await expect.poll(() => handle).toHaveBeenCalled();
+  await worker.drain();
+  await broker.close();
+
+  const command = await startCommand(['dashboard', '--port', '0'], setup);
+  const page = await browser.open(context, command);
+  const outage = page.getByText(/Cannot count dead letters|Cannot read statistics/).first();
+  await outage.waitFor();
+  await screenshots(page, 'broker-down');
+
+  await broker.start();
+  await page.getByRole('link', { name: /charge: \d+ dead letter/ }).waitFor();
+  await outage.waitFor({ state: 'hidden' });
+
+  await broker.close();
+  await outage.waitFor();
+  expect(await command.stop()).toBe(0);
+});
