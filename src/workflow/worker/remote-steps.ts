@@ -65,8 +65,7 @@ export async function answeredEntry(
   const { at, attempt, value } = done;
   const command = execution.commands[at];
   const remote = command?.step?.remote;
-  if (!isForRun(done, execution) || command?.state !== 'open' || remote === undefined) return undefined;
-  if (done.onlyFor !== undefined && command.dueMs !== undefined) return undefined;
+  if (!mayAnswer(done, execution) || command?.state !== 'open' || remote === undefined) return undefined;
   const isCurrent = command.isSent && attempt === command.attempts;
   const checked = done.error === undefined ? await checkedStored(remote.result, value) : undefined;
   if (checked !== undefined && 'value' in checked)
@@ -75,8 +74,10 @@ export async function answeredEntry(
   return checked === undefined ? failure(command, done, facts) : mismatch(command, checked.problem, facts);
 }
 
-function isForRun({ run, at, onlyFor }: StepDone, execution: Execution): boolean {
-  return run === execution.record.run && (onlyFor === undefined || onlyFor === idempotencyKeyOf(execution, at));
+function mayAnswer({ run, at, onlyFor }: StepDone, execution: Execution): boolean {
+  if (run !== execution.record.run) return false;
+  if (onlyFor === undefined) return true;
+  return onlyFor === idempotencyKeyOf(execution, at) && execution.commands[at]?.dueMs === undefined;
 }
 
 function failure(command: Command, { error, retry = true }: StepDone, facts: StepFacts): JournalEntry {
