@@ -171,7 +171,7 @@ function Legend(): VNode {
     Failed: 'tone-bad',
     Running: 'tone-info',
     Wait: 'wait tone-neutral',
-    Backoff: 'gap',
+    'Queued or backoff': 'gap',
   };
   return (
     <div class="timeline-legend">

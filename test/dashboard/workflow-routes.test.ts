@@ -9,9 +9,11 @@ import type { TimelineView, WorkflowView } from '../../src/dashboard/routes/work
 import { SharedReads } from '../../src/dashboard/shared-reads.js';
 import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
 import { callApi } from '../support/dashboard-api.js';
+import { startCli } from '../support/fixtures/run-cli.js';
 import { startDevBroker } from '../support/servers/dev-broker.js';
 import { openShop } from '../support/workflow/dashboard-shop.js';
 import type { Shop } from '../support/workflow/dashboard-shop.js';
+import { storeWith } from '../support/workflow/store-with.js';
 import { storedRecord } from '../support/workflow/stored-workflows.js';
 
 const READS = ['workflows', 'workflows/show', 'workflows/timeline', 'workflows/span', 'schedules/show'].map(
@@ -135,4 +137,26 @@ test('polls share a read for 50 times its duration, or until a change', async ()
   expect([await poll(5_000), await poll(200), await poll(200)]).toEqual([1, 1, 2]);
   reads.clear();
   expect(await poll(200)).toBe(3);
+});
+
+test('`pulsework dashboard` redacts and retries the workflows of another worker', async (context) => {
+  const broker = await startDevBroker();
+  context.onTestFinished(() => broker.close());
+  const shop = await openShop(context, { transport: wire({ serviceUrl: broker.serviceUrl }) });
+  await failOrder(shop, 'secret');
+  const definitions = [
+    defineWorkflow({ name: 'order', version: 1, input: z.string(), run: async () => 'wrong process' }),
+  ];
+  const workflows = { store: storeWith(shop.store, { name: 'shared' }), definitions, redact: [/secret/] };
+  const cli = startCli(['dashboard', '--port', '0'], { env: { PULSAR_URL: broker.serviceUrl }, config: { workflows } });
+  context.onTestFinished(async () => {
+    cli.signal();
+    await cli.done;
+  });
+  await expect.poll(() => cli.output.stdout).toContain('Dashboard at');
+  const board = { signInUrl: /Dashboard at (\S+)/.exec(cli.output.stdout)?.[1] };
+  await expect.poll(async () => JSON.stringify(await callApi(board, 'workflows'))).toContain('no courier [redacted]');
+  shop.faults.shipping = false;
+  expect((await callApi(board, 'workflows/retry', { name: 'order', id: 'a' })).body).toEqual({ action: 'retried' });
+  expect(await shop.workflows.handle('order', 'a').result()).toBe('shipped secret');
 });

@@ -1,13 +1,17 @@
 // The workflow and schedule views in a browser.
-import { memoryWorkflowStore } from 'pulsework/workflow';
+import { days, retryAfter } from 'pulsework';
+import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
+import { z } from 'zod';
+import { createRecord } from '../../src/workflow/events/controller-record.js';
+import { NO_SCHEDULE, SCHEDULE_PREFIX } from '../../src/workflow/schedules/schedule-state.js';
 import { longHistory, storedRecord } from '../support/workflow/stored-workflows.js';
 import { MARKUP, expectAccessible, useBrowser } from '../support/browser.js';
 import { confirmAction, openShop, retryFailedOrder, showsStatus } from '../support/workflow/dashboard-shop.js';
 import { storeWith } from '../support/workflow/store-with.js';
 
 const browser = useBrowser();
-const RARELY = { everyMs: 10_000 * 86_400_000 };
+const RARELY = { everyMs: days(10_000) };
 
 test('finds a failed workflow, retries it and sees it complete', async (context) => {
   const shop = await openShop(context);
@@ -131,4 +135,35 @@ test('pauses, triggers and resumes a schedule', async (context) => {
   await showsStatus(page, 'active');
   await page.getByRole('link', { name: 'Show its workflows' }).click();
   await page.getByRole('row', { name: /manual.*completed/ }).waitFor();
+});
+
+test('shows markup as text in heartbeats, updates and schedule errors', async (context) => {
+  const upload = defineWorkflow({
+    name: 'upload',
+    version: 1,
+    input: z.null(),
+    updates: { [MARKUP]: { input: z.string() } },
+    async run(flow) {
+      flow.onUpdate(MARKUP, () => undefined);
+      await flow.step('send', ({ heartbeat }) => {
+        heartbeat(`progress ${MARKUP}`);
+        return retryAfter(days(1));
+      });
+    },
+  });
+  const { board, workflows, store } = await openShop(context, { definitions: [upload] });
+  await (await workflows.start(upload, { id: 'a', input: null })).update(MARKUP, `request ${MARKUP}`);
+  const page = await browser.open(context, board, '/workflows/upload/a');
+  await page.getByRole('option', { name: 'send retrying' }).click();
+  await page.getByText(`progress ${MARKUP}`).waitFor();
+  await page.getByRole('option', { name: `update ${MARKUP}` }).click();
+  await page.getByText(`request ${MARKUP}`).waitFor();
+
+  const state = { ...NO_SCHEDULE, options: RARELY, paused: true, error: `rejected ${MARKUP}` };
+  await createRecord(store, { name: `${SCHEDULE_PREFIX}upload`, id: 'broken' }, state, 0, {
+    'pulsework.controller': 'schedule',
+  });
+  await page.goto(`${board.url}#/schedules`);
+  await page.getByRole('row', { name: state.error }).getByRole('link').click();
+  await page.getByRole('alert').getByText(state.error).waitFor();
 });
