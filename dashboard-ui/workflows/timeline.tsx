@@ -25,13 +25,12 @@ function intervalMs({ endedMs, spans }: TimelineView): number {
   return endedMs === undefined ? Math.max(2_000, spans.length) : Infinity;
 }
 
-export function Timeline({
-  workflow,
-  query,
-}: {
+interface Props {
   readonly workflow: WorkflowView;
   readonly query: URLSearchParams;
-}): VNode {
+}
+
+export function Timeline({ workflow, query }: Props): VNode {
   const { name, id, run, endedMs } = workflow;
   const poll = usePoll<TimelineView>('workflows/timeline', { name, id }, intervalMs);
   const { data } = poll;
