@@ -27,9 +27,9 @@ async function start(handlers: HandlerDefinition[], readOnly = false) {
 }
 
 async function confirm(page: Page, key: string, name: string): Promise<void> {
-  await page.getByRole('row', { name: key }).getByRole('button', { name }).press('Enter');
+  await page.getByRole('row', { name: key }).getByRole('button', { name, disabled: false }).press('Enter');
   await screenshots(page, `handler-${name.toLowerCase()}`);
-  await page.getByRole('dialog').getByRole('button', { name }).press('Enter');
+  await page.getByRole('dialog').getByRole('button', { name, disabled: false }).press('Enter');
   await page.getByRole('dialog').waitFor({ state: 'hidden' });
 }
 

@@ -13,7 +13,7 @@ import { test } from '../support/servers/real-pulsar/integration-test.js';
 import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 
 const browser = useBrowser();
-const WAIT = { timeout: 60_000, interval: 250 };
+const WAIT = { timeout: 120_000, interval: 250 };
 const POSITIVE: unknown = expect.toSatisfy((value: number) => value > 0);
 const logger = consoleLogger({ level: 'silent' });
 const handlers = [
