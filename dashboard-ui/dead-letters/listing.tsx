@@ -1,11 +1,10 @@
 // The parts that the lists of groups and letters share. Their search and page number are in the URL.
 import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { IndexStatus, LetterRow, Page } from '../../src/operations/dead-letters/browsing/types.js';
+import type { IndexStatus, LetterFilter, LetterRow, Page } from '../../src/operations/dead-letters/browsing/types.js';
 import { formatCount } from '../frame/format.js';
 import { Card, Empty, Field, Notice, Time } from '../frame/layout.js';
 import { href, navigate } from '../frame/router.js';
-import type { Query } from '../frame/router.js';
 import { usePoll } from '../frame/use-poll.js';
 import type { Poll } from '../frame/use-poll.js';
 import { Table } from '../frame/table.js';
@@ -20,7 +19,11 @@ export interface Place {
 }
 
 /** Keeps the previous page until the next one arrives, so that the pager keeps the focus. */
-export function usePage<T extends Page<unknown>>(path: string | undefined, filter: Query, place: Place): Poll<T> {
+export function usePage<T extends Page<unknown>>(
+  path: string | undefined,
+  filter: LetterFilter,
+  place: Place,
+): Poll<T> {
   const poll = usePoll<T>(path, { ...filter, ...rangeOf(place) }, pollInterval);
   const previous = useRef<T | undefined>(undefined);
   if (poll.data !== undefined || poll.error !== undefined || path === undefined) previous.current = poll.data;

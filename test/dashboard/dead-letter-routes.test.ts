@@ -1,15 +1,33 @@
 // The routes of the Dead letters view, on the embedded broker.
-import { bytesCodec, success, topic } from 'pulsework';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Runtime, bytesCodec, success, topic } from 'pulsework';
 import type { Outcome, Plugin } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { embedded } from 'pulsework/embedded';
 import type { EmbeddedBroker } from 'pulsework/embedded';
 import { rateLimit } from 'pulsework/plugins';
-import { beforeEach, expect, it, vi } from 'vitest';
+import { sqliteWorkflowStore } from 'pulsework/sqlite';
+import { wire } from 'pulsework/wire';
+import { WorkflowClient, Workflows, defineWorkflow, memoryWorkflowStore, startOn } from 'pulsework/workflow';
+import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { z } from 'zod';
+import { DashboardPlugin } from '../../src/dashboard/dashboard-plugin.js';
+import type { LettersResponse } from '../../src/dashboard/routes/dead-letters.js';
+import { serveBroker } from '../../src/dev-server/broker-server.js';
 import type { GroupPage } from '../../src/operations/dead-letters/browsing/types.js';
 import { DeadLetterWorld, listAll, numbersOf, until } from '../support/fixtures/dead-letter-world.js';
-import { LETTER_DASHBOARD_CASES, scansWhileBrowsing } from '../support/fixtures/letter-dashboard-cases.js';
+import { LETTER_DASHBOARD_CASES } from '../support/fixtures/letter-dashboard-cases.js';
 import { LetterDashboard, storeLetter } from '../support/fixtures/letter-dashboard.js';
+
+const checkout = defineWorkflow({
+  name: 'checkout',
+  version: 1,
+  input: z.string(),
+  triggers: [startOn(topic('carts', { payload: z.string() }), { id: ({ payload }) => payload })],
+  run: async (_, id) => `shipped ${id}`,
+});
 
 let broker: EmbeddedBroker;
 let world: DeadLetterWorld;
@@ -22,7 +40,21 @@ beforeEach(() => {
 it.each(LETTER_DASHBOARD_CASES)('%s', (_, run) => run(world));
 
 it('scans once and leaves no subscription behind', async () => {
-  expect(await scansWhileBrowsing(world)).toBe(1);
+  const transport = world.transport();
+  const subscribe = vi.spyOn(transport, 'subscribe');
+  const view = await LetterDashboard.start(world, { transport });
+  await world.store(600);
+  await Promise.all([view.groups(600), view.groups(600)]);
+  await world.store(5, { batching: true });
+  await view.groups(605);
+  await storeLetter(world, 'newest', '{}');
+  await view.find('newest');
+  const { items, total } = await view.call<LettersResponse>('letters?offset=248&limit=4');
+  expect([total, ...items.map(({ key }) => key)]).toEqual([606, 'k248', 'k249', 'k250', 'k251']);
+  const scans = subscribe.mock.calls.filter(
+    ([{ topics, adaptivePrefetch }]) => topics[0] === world.queue && adaptivePrefetch,
+  ).length;
+  expect(scans).toBe(1);
   expect([...broker.stats(world.queue).subscriptions.keys()]).toEqual(['billing']);
 });
 
@@ -106,7 +138,8 @@ it('keeps every digit of an edited JSON payload', async () => {
 it.each([
   ['redacted', '{"token":"secret-1"}'],
   ['redacted', '{"token":"\\u0073ecret-1"}'],
-  ['redacted', '{"pin":1234}'],
+  ['redacted', '{"pin": 1234}'],
+  ['redacted', '{"token":"secret-1","token":""}'],
   ['redacted', Buffer.from('\xffsecret-1', 'latin1')],
   ['larger than', JSON.stringify('x'.repeat(70_000))],
   ['binary', Buffer.from([0xff, 0])],
@@ -121,7 +154,7 @@ it.each([
   });
   const letter = await view.find('key');
 
-  expect(JSON.stringify([letter, await view.groups(1), await view.call('letters')])).not.toMatch(/ecret|pin\\/);
+  expect(JSON.stringify([letter, await view.groups(1), await view.call('letters')])).not.toMatch(/ecret|: 1234/);
   expect(await view.call('letters?search=secret')).toMatchObject({ total: 0 });
   expect(letter.editing).toEqual({ lockedBecause: expect.stringContaining(reason) });
   await expect(view.count({ action: 'redrive', id: letter.id, payload: '{}' })).rejects.toThrow(reason);
@@ -157,4 +190,59 @@ it('does not attach to a dead letter subscription that a handler consumes', asyn
   const { status } = await view.waitFor<GroupPage>('groups', (page) => page.status.problems.length > 0);
 
   expect(status.problems).toEqual([expect.stringContaining('handler "alert" consumes its subscription')]);
+});
+
+it("starts a workflow in the worker's memory store from a corrected trigger", async () => {
+  const view = await LetterDashboard.start(world);
+  const workflows = await Workflows.start({
+    runtime: view.runtime,
+    store: memoryWorkflowStore(),
+    definitions: [checkout],
+  });
+  await view.runtime.publisher(topic('carts')).publish(7, { key: 'cart' });
+
+  await view.run({ action: 'redrive', id: (await view.find('cart')).id, payload: '"A-1"' });
+
+  expect(await workflows.handle(checkout, 'A-1').result()).toBe('shipped A-1');
+});
+
+it('redrives without a worker, and leaves the workflow store open', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'pulsework-letters-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const store = sqliteWorkflowStore({ path: join(folder, 'workflows.db') });
+  const plugins = [rateLimit({ perSecond: 1_000, handlers: ['charge'] })];
+  const config = { handlers: [world.handler()], workflows: { store, definitions: [checkout] }, plugins };
+  const plugin = new DashboardPlugin({ port: 0 }, { config, announce: () => undefined });
+  const runtime = await Runtime.start({ transport: world.transport(), handlers: [], plugins: [plugin] });
+  onTestFinished(async () => void (await runtime.close()));
+  await WorkflowClient.connect({ runtime, store, contracts: [checkout] });
+  const close = vi.spyOn(store, 'close');
+  const queue = 'carts-pulsework-workflow-checkout-DLQ';
+  broker.createSubscription(queue, 'pulsework-workflow-checkout');
+  await runtime.publisher(topic(queue)).publish('A-1', { key: 'cart' });
+  await world.store(1);
+  const view = new LetterDashboard(plugin, runtime);
+
+  for (const key of ['cart', 'k0']) {
+    const { error, progress } = await view.run({ action: 'redrive', id: (await view.find(key)).id });
+    expect([error, progress?.completed]).toEqual([undefined, 1]);
+  }
+
+  expect(close).not.toHaveBeenCalled();
+});
+
+it('keeps the known letters and reports the problem when the broker goes away', async () => {
+  const server = await serveBroker(broker);
+  onTestFinished(() => server.close());
+  const view = await LetterDashboard.start(world, { transport: wire({ serviceUrl: server.serviceUrl }) });
+  await world.store(2);
+  await view.groups(2);
+  await storeLetter(world, 'newest', '7');
+  expect((await view.find('newest')).payload.text).toBe('7');
+
+  await server.close();
+
+  expect(await view.waitFor<GroupPage>('groups', ({ status }) => status.problems.length > 0)).toMatchObject({
+    letters: 3,
+  });
 });

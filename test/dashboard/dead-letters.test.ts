@@ -52,12 +52,12 @@ it('shows a group redrive after a reload, cancels it and purges the rest', async
   await page.getByLabel('Letters per second').fill('0.001');
   await inspect(page, 'The handler runs in this worker', 'redrive');
   await click(page, 'Redrive 28 letters');
-  await page.getByText('Running').waitFor();
+  await page.getByText('Running', { exact: true }).waitFor();
 
   await page.reload();
   await inspect(page, 'Redrove 1 of 28 letters', 'group');
   await click(page, 'Cancel redrive');
-  await page.getByText('Cancelled').waitFor();
+  await page.getByText('Cancelled', { exact: true }).waitFor();
   await click(page, 'Purge group');
   await page.getByText('This permanently deletes 27 letters').waitFor();
   await screenshots(page, 'letters-purge');
@@ -130,7 +130,10 @@ it('offers a redacted download but no change in read-only mode', async (context)
   const { id } = await view.find('large');
   const page = await browser.open(context, view.plugin, `/dead-letters/letters/${id}`);
 
-  const [download] = await Promise.all([page.waitForEvent('download'), page.getByText('Download').click()]);
+  const [download] = await Promise.all([
+    page.waitForEvent('download'),
+    page.getByText('Download', { exact: true }).click(),
+  ]);
 
   expect(JSON.parse(await text(await download.createReadStream()))).toEqual([padding, '[redacted]']);
   expect(await page.getByRole('button', { name: /redrive|purge/i }).count()).toBe(0);

@@ -108,7 +108,8 @@ export class LocalHandlers {
     }
     return definitions.flatMap((definition) => {
       const plan = plans.get(definition.name);
-      return plan === undefined ? [] : forRedrive(definition, plan, this.#maxDeliveries);
+      if (plan !== undefined) return forRedrive(definition, plan, this.#maxDeliveries);
+      return options.plugins.some(actsOnMessages) ? idle(definition) : [];
     });
   }
 }
@@ -136,9 +137,18 @@ function forRedrive(definition: HandlerDefinition, plan: HandlerPlan, maxDeliver
   };
 }
 
+/** Receives nothing and opens no store. Plugins such as `rateLimit` check at startup that the handlers they name exist. */
+function idle(definition: HandlerDefinition): HandlerDefinition {
+  return { ...definition, options: { consumer: { consumerName: definition.name }, deadLetter: 'skip' } };
+}
+
+function actsOnMessages(plugin: Plugin): boolean {
+  return MESSAGE_HOOKS.some((hook) => hook in plugin);
+}
+
 /** Disables a plugin that does not act on messages, such as the health endpoint. Its name stays for `after`. */
 function withoutProcessPlugin(plugin: Plugin): Plugin {
-  return MESSAGE_HOOKS.some((hook) => hook in plugin) ? plugin : { name: plugin.name, after: plugin.after };
+  return actsOnMessages(plugin) ? plugin : { name: plugin.name, after: plugin.after };
 }
 
 /** Publishes through `transport`, but neither subscribes with it nor closes it. */

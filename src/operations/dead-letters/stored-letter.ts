@@ -10,6 +10,7 @@ import { deadLetterTopicName, withoutPartition } from '../../core/message/topic-
 import { takesFrom } from '../../core/message/topic-pattern.js';
 import { DEAD_LETTER_PROPERTIES } from '../../core/outcome/dead-letter.js';
 import { redactText } from '../../core/outcome/redaction.js';
+import type { Redact } from '../../core/outcome/redaction.js';
 import { REDRIVES_PROPERTY, redrivesOf } from '../../core/outcome/redrive-count.js';
 import { readRetryLetter } from '../../core/outcome/retry-letter.js';
 import type { PayloadReader } from '../../runtime/base/payload.js';
@@ -108,10 +109,11 @@ export class StoredLetter {
     return 'the letter holds a raw entry that the worker could not read; export it to recover the message';
   }
 
-  /** Applies the handler's `redact`. If the handler is unknown, applies that of every handler of the topic. */
-  redact(text: string): string {
-    const plans = this.plan === undefined ? this.queue.plans : [this.plan];
-    return plans.reduce((result, { redact }) => redactText(result, redact), text);
+  /** The handler's `redact`. If the handler is unknown, that of every handler of the topic. */
+  get redaction(): Redact | undefined {
+    if (this.plan !== undefined) return this.plan.redact;
+    const rules = this.queue.plans.map(({ redact }) => redact).filter((rule) => rule !== undefined);
+    return rules.length > 1 ? (text) => rules.reduce(redactText, text) : rules[0];
   }
 
   describe(): Omit<DeadLetter, 'payload' | 'payloadError' | 'schema'> {

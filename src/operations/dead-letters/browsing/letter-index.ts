@@ -1,5 +1,6 @@
 // The groups and summaries of the letters in one queue.
 import { createHash } from 'node:crypto';
+import { redactText } from '../../../core/outcome/redaction.js';
 import { Grouping } from '../grouping.js';
 import type { StoredLetter } from '../stored-letter.js';
 import type { DeadLetterGroup, DeadLetterQuery } from '../types.js';
@@ -64,6 +65,6 @@ export class LetterIndex {
 
 /** Redacts first, because a pattern might not match a secret that was cut. */
 export function summary(letter: StoredLetter, text: string, maxLength: number = MAX_SUMMARY_LENGTH): string {
-  const redacted = letter.redact(text);
+  const redacted = redactText(text, letter.redaction);
   return redacted.length > maxLength ? `${redacted.slice(0, maxLength)}…` : redacted;
 }

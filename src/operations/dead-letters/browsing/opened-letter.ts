@@ -4,13 +4,16 @@ import { isDeepStrictEqual } from 'node:util';
 import { ConfigurationError, toError } from '../../../core/base/errors.js';
 import { decodeMessage } from '../../../core/message/codec.js';
 import { DEAD_LETTER_PROPERTIES } from '../../../core/outcome/dead-letter.js';
+import { redactText } from '../../../core/outcome/redaction.js';
 import type { Transport } from '../../../ports/transport.js';
+import { parseLossless } from '../../../schemas/lossless-json-codec.js';
 import { installedAutoCodec } from '../../installed-codec.js';
 import { jsonEncoder } from '../../json-encoder.js';
+import { renderValue } from '../../render-value.js';
 import { Payloads } from '../payloads.js';
 import type { StoredLetter } from '../stored-letter.js';
 import type { DeadLetter } from '../types.js';
-import { indentJson, isJson, jsonOf, redactJson } from './json-text.js';
+import { indentJson, isJson, jsonOf } from './json-text.js';
 import { summary } from './letter-index.js';
 import type { LetterDetail } from './types.js';
 
@@ -77,8 +80,9 @@ export class OpenedLetter {
   /** The whole payload, redacted. */
   content(): string | Uint8Array {
     const { format, text } = this.#source;
-    if (format === 'base64' && this.#redacted === text) return this.#bytes;
-    return format === 'json' && text.length <= MAX_EDITED_LENGTH ? indentJson(this.#redacted) : this.#redacted;
+    if (this.#redacted !== text) return this.#redacted;
+    if (format === 'base64') return this.#bytes;
+    return format === 'json' && text.length <= MAX_EDITED_LENGTH ? indentJson(text) : text;
   }
 
   /** Encodes an edited text with the letter's own schema, and validates it for the handler. @throws ConfigurationError */
@@ -117,10 +121,12 @@ export class OpenedLetter {
 
   #redact(): string {
     const { text, format, isRendered } = this.#source;
-    const redact = (part: string): string => this.stored.redact(part);
-    const hasSecret = (bytes: Buffer): boolean => redact(bytes.toString()) !== bytes.toString();
-    if (format === 'base64') return hasSecret(this.#bytes) ? '[redacted]' : text;
-    return redactJson(isRendered ? jsonOf(this.#decoded.payload, hasSecret) : text, redact);
+    const { redaction } = this.stored;
+    if (redaction === undefined) return text;
+    if (format === 'base64') return renderValue(this.#bytes, redaction).redacted ? '[redacted]' : text;
+    const rendered = renderValue(isRendered ? this.#decoded.payload : parsedOrText(text), redaction);
+    // Parsing drops a repeated field, so the text is checked too.
+    return rendered.redacted ? rendered.text : redactText(text, redaction);
   }
 
   async #lockedBecause(): Promise<string | undefined> {
@@ -152,5 +158,13 @@ export class OpenedLetter {
     const { payload, key = message.key } = encoder.encode(text);
     if (!isDeepStrictEqual(key, message.key)) throw new Error('the key cannot be changed');
     return payload ?? new Uint8Array();
+  }
+}
+
+function parsedOrText(text: string): unknown {
+  try {
+    return parseLossless(text, true);
+  } catch {
+    return text;
   }
 }
