@@ -1,5 +1,6 @@
 // All campaigns, in the order in which `--help` lists them.
 import { batchedRetriesCampaign } from './batched-retries/batched-retries-campaign.js';
+import { dashboardCampaign } from './dashboard/dashboard-campaign.js';
 import { deadLettersCampaign } from './dead-letters/dead-letters-campaign.js';
 import { brokerScaleCampaign } from './broker-scale/broker-scale-campaign.js';
 import type { Campaign } from './campaign.js';
@@ -49,6 +50,7 @@ export const CAMPAIGNS: readonly Campaign[] = [
   transactionUnloadsCampaign,
   batchedRetriesCampaign,
   deadLettersCampaign,
+  dashboardCampaign,
   differentialCampaign,
   orderingModelCampaign,
   transactionsCampaign,

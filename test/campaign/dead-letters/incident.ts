@@ -31,7 +31,7 @@ export function fingerprintOf(n: number): 'redriven' | 'killed' | 'kept' {
 export class Incident {
   readonly #pulsar: SharedPulsar;
   readonly #transport: WireTransport;
-  readonly #source: string;
+  readonly source: string;
   readonly #ledgerPath: string;
   readonly #args: readonly string[];
 
@@ -39,9 +39,9 @@ export class Incident {
   constructor(pulsar: SharedPulsar, program: readonly string[], ledgerPath: string) {
     this.#pulsar = pulsar;
     this.#transport = wire({ serviceUrl: pulsar.serviceUrl });
-    this.#source = pulsar.newTopic('dead-letters');
+    this.source = pulsar.newTopic('dead-letters');
     this.#ledgerPath = ledgerPath;
-    this.#args = [...program, pulsar.serviceUrl, this.#source, ledgerPath];
+    this.#args = [...program, pulsar.serviceUrl, this.source, ledgerPath];
   }
 
   async fill(count: number): Promise<void> {
@@ -79,6 +79,12 @@ export class Incident {
     return readFileSync(this.#ledgerPath, 'utf8').split('\n').slice(0, -1).map(Number);
   }
 
+  /** The number of letters that the broker has sent to any consumer or reader. */
+  async delivered(): Promise<number> {
+    const stats: object = await this.#pulsar.admin.stats(this.#topic('DLQ'));
+    return (stats as { msgOutCounter: number }).msgOutCounter;
+  }
+
   /** Unloads the topic first, so that only the acknowledgements that the broker persisted count. */
   async backlog(suffix: 'DLQ' | 'RETRY'): Promise<number[]> {
     const topic = this.#topic(suffix);
@@ -95,7 +101,7 @@ export class Incident {
   }
 
   #topic(suffix: string): string {
-    return `${this.#source}-billing-${suffix}`;
+    return `${this.source}-billing-${suffix}`;
   }
 
   #template(): EncodedMessage {
@@ -104,7 +110,7 @@ export class Incident {
     return deadLetterMessage(
       { ...received, payload: null, properties: {} },
       {
-        originTopic: this.#source,
+        originTopic: this.source,
         originId,
         cause: 'poison',
         failure: { reason: 'card declined', error: new Error('card declined') },
