@@ -2,7 +2,6 @@
 import type { MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { Transport } from '../../../ports/transport.js';
-import type { EmbeddedTransport } from '../../../transports/embedded/embedded-transport.js';
 import type { WireTransport } from '../../../transports/wire/wire-transport.js';
 import type { CursorServices } from '../backlog-cursor.js';
 import { retrying } from '../waiting.js';
@@ -17,6 +16,14 @@ export interface ReadRequest {
   /** Inclusive. */
   readonly start: MessageId | 'earliest';
   readonly prefetch: number;
+}
+
+/** Operations do not depend on the embedded broker, so this names only the members in use. */
+interface EmbeddedTransport extends Transport {
+  readonly broker: {
+    stats(topic: string): { readonly subscriptions: ReadonlyMap<string, { readonly consumers: readonly unknown[] }> };
+    deleteSubscription(topic: string, subscription: string): void;
+  };
 }
 
 interface Reader {
