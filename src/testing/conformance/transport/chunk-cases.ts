@@ -143,6 +143,7 @@ const redelivery: readonly ConformanceCase[] = [
       await publishChunked(world, topic, LARGE);
       await world.publish(topic, 'next');
       const [large] = await subscription.expectTexts(LARGE, 'next');
+      await world.letReadsFinish();
       await subscription.redeliver(large);
       await subscription.expectTexts(LARGE, 'next');
       await subscription.expectQuiet();

@@ -114,8 +114,6 @@ const forEachType: readonly ConformanceCase[] = forTypes(
       const handler = await WatchedHandler.start(world, topic, { type }, () => retryAfter(FOREVER_MS));
       await world.publish(topic, json('a'));
       await world.eventually(() => handler.waiting === 1, 'the message is waiting for its delay');
-      // Let pending reads finish. This case does not test a change of consumer during a read.
-      await world.elapse(200);
       await handler.drain();
       const next = await world.subscribe(topic, { type, subscription: SUBSCRIPTION });
       expectEqual(countsOf([await next.takeOne()]), [0], 'the redelivery count');

@@ -20,8 +20,7 @@ const rewinds: readonly ConformanceCase[] = forTypes(
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type });
       const [, , c] = await subscription.take(3);
-      // Let pending reads finish. This case does not test a rewind during a read.
-      await world.elapse(200);
+      await world.letReadsFinish();
       await subscription.redeliver(c);
       expectEqual(countsOf(await subscription.expectTexts('a', 'b', 'c')), [0, 0, 0], 'redelivery counts');
       await subscription.expectQuiet();
@@ -36,8 +35,7 @@ const rewinds: readonly ConformanceCase[] = forTypes(
       const subscription = await world.subscribe(topic, { type });
       const [a, b, c] = await subscription.take(4);
       await subscription.acknowledge(a, c);
-      // Let pending reads finish. This case does not test a rewind during a read.
-      await world.elapse(200);
+      await world.letReadsFinish();
       await subscription.redeliver(b);
       await subscription.expectTexts('b', 'd');
       await subscription.expectQuiet();
@@ -53,8 +51,7 @@ const rewinds: readonly ConformanceCase[] = forTypes(
       const subscription = await world.subscribe(topic, { type });
       const [, b, c] = await subscription.take(4);
       await subscription.acknowledgeCumulative(b);
-      // Let pending reads finish. This case does not test a rewind during a read.
-      await world.elapse(200);
+      await world.letReadsFinish();
       await subscription.redeliver(c);
       await subscription.expectTexts('c', 'd');
       await subscription.expectQuiet();
@@ -68,8 +65,7 @@ const rewinds: readonly ConformanceCase[] = forTypes(
       const subscription = await world.subscribe(topic, { type, prefetch: 10 });
       await world.publish(topic, ...Array.from({ length: 10 }, (_, i) => String(i)));
       const taken = await subscription.take(4);
-      // Let pending reads finish. This case does not test a rewind during a read.
-      await world.elapse(200);
+      await world.letReadsFinish();
       await subscription.redeliver(taken[0]);
       await subscription.expectTexts('0', '1', '2', '3', '4', '5', '6', '7', '8', '9');
       await subscription.expectQuiet();
@@ -156,6 +152,7 @@ const failover: readonly ConformanceCase[] = [
       await world.publish(topic, 'a', 'b', 'c');
       const [a] = await active.take(3);
       await active.acknowledge(a);
+      await world.letReadsFinish();
       await active.close();
       expectEqual(countsOf(await standby.expectTexts('b', 'c')), [0, 0], 'redelivery counts');
       await world.publish(topic, 'd');

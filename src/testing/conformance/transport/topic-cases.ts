@@ -99,6 +99,7 @@ const partitioned: readonly ConformanceCase[] = [
       await world.publish(topic, ...['a', 'b', 'c', 'd'].map(keyed));
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
       const [message] = await subscription.take(4);
+      await world.letReadsFinish();
       await subscription.redeliver(message);
       expectEqual(textsOf(await subscription.take(4)).sort(), ['a', 'b', 'c', 'd'], 'the redelivered messages');
       await subscription.expectQuiet();
