@@ -261,7 +261,7 @@ export class Effects<Tx extends object = object, P = unknown> {
       throw doing === 'committing'
         ? new PulseworkError(
             'STORE_COMMIT_UNKNOWN',
-            `${subject} was not confirmed; the retry checks whether it succeeded`,
+            `${subject} was not confirmed; when the message is retried, the worker checks whether the commit succeeded`,
             { cause },
           )
         : new PulseworkError('STORE_FAILED', `${subject} failed; the handler did not run`, { cause });

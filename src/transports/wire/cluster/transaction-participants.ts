@@ -79,8 +79,8 @@ export class TransactionParticipants {
       if (!this.#isAllowed) return;
       this.#isAllowed = false;
       logger?.warn(
-        'the broker lets only super users repeat transaction outcomes, so Pulsar can lose or duplicate a result if a topic ' +
-          'moves during a commit; use an outbox instead, or set "repeatTransactionOutcomes" to false to accept the risk',
+        'the broker lets only super users resend a commit or abort, so outgoing messages can be lost or duplicated if a topic ' +
+          'moves to another broker during a commit; use an outbox instead, or set "repeatTransactionOutcomes" to false to accept the risk',
       );
     } else if (action === 'commit') {
       const text = 'a topic did not confirm a commit; check whether its results are missing or duplicated';
