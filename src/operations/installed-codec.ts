@@ -1,16 +1,42 @@
 // A codec for any topic, with the schema formats whose optional packages are installed.
 import { PulseworkError } from '../core/base/errors.js';
+import { textCodec } from '../core/message/codec.js';
+import type { Codec } from '../core/message/codec.js';
+import { keyValueParts } from '../core/message/key-value-schema.js';
 import { autoCodec } from '../schemas/auto-codec.js';
 import type { AutoCodec } from '../schemas/auto-codec.js';
-import { loadedFormats } from '../schemas/schema-codec.js';
+import { jsonFormat } from '../schemas/json-schema-codec.js';
+import { losslessJsonCodec, quoteLongFractions } from '../schemas/lossless-json-codec.js';
+import { loadedFormats, schemaCodec } from '../schemas/schema-codec.js';
 import type { SchemaFormat } from '../schemas/schema-codec.js';
 
 export async function installedAutoCodec(): Promise<AutoCodec> {
   return autoCodec(
+    storedJsonFormat,
     await formatOf('avro', '../schemas/avro-codec.js', 'avsc'),
     await formatOf('protobuf-native', '../schemas/protobuf-codec.js', '@bufbuild/protobuf'),
   );
 }
+
+/**
+ * Whether `declared` should encode JSON input itself. Only it knows which fields are optional rather than nullable. A
+ * declared Protobuf codec does not accept JSON, even as a part of a pair.
+ */
+export function writesJsonSchema(declared: Codec): boolean {
+  const schema = declared.pulsar?.schema;
+  if (schema?.type !== 'key-value') return schema?.type === 'json';
+  const { key, value } = keyValueParts(schema);
+  return [key.type, value.type].includes('json') && ![key, value].some(({ type }) => type.startsWith('protobuf'));
+}
+
+/** Reads JSON as it is stored. Applying the schema would add, drop and convert fields. */
+const storedJsonFormat: SchemaFormat = (schema) => {
+  const codec = jsonFormat(schema);
+  const hasDecimals = /"decimal"|BigDecimal/.test(schema.definition);
+  const decode = (bytes: Uint8Array): unknown =>
+    losslessJsonCodec.decode(hasDecimals ? textCodec.encode(quoteLongFractions(textCodec.decode(bytes))) : bytes);
+  return codec && schemaCodec(schema, { encode: (value) => codec.encode(value), decode });
+};
 
 /**
  * The path is a variable, because a bundler would follow a literal and fail on a package that is not installed. A bundle

@@ -1,11 +1,10 @@
 // Converts JSON text to the payload format of a topic.
-import { isSafeNumber } from 'lossless-json';
 import { bytesCodec, jsonCodec, textCodec } from '../core/message/codec.js';
 import type { Codec, EncodedPayload } from '../core/message/codec.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
 import type { Topic } from '../core/message/topic.js';
-import { parseLossless } from '../schemas/lossless-json-codec.js';
-import { installedAutoCodec } from './installed-codec.js';
+import { parseLossless, quoteLongFractions } from '../schemas/lossless-json-codec.js';
+import { installedAutoCodec, writesJsonSchema } from './installed-codec.js';
 
 export interface JsonEncoder {
   readonly schema: SchemaInfo | undefined;
@@ -30,6 +29,7 @@ export async function jsonEncoder(
 }
 
 async function codecOf(declared: Codec, registered: SchemaInfo | undefined): Promise<Codec> {
+  if (writesJsonSchema(declared)) return declared;
   const isGeneric = isVerbatim(declared) || declared.pulsar !== undefined;
   const schema = declared.pulsar?.schema ?? (isGeneric ? registered : undefined);
   if (schema === undefined) return isGeneric ? jsonCodec : declared;
@@ -55,13 +55,6 @@ function encode(text: string, codec: Codec): EncodedPayload {
   const payload = codec.encode(value);
   if (['avro', 'json', 'key-value'].includes(String(schema?.type))) checkFields(value, codec.decode(payload), '');
   return { payload };
-}
-
-/** Keeps the digits of a decimal that a double would round. */
-function quoteLongFractions(text: string): string {
-  return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|(-?\d+\.\d+(?:e[+-]?\d+)?)/gi, (token, number?: string) =>
-    number === undefined || isSafeNumber(number) ? token : `"${number}"`,
-  );
 }
 
 /** Record codecs drop unknown fields, which would hide a misspelled name. */

@@ -22,16 +22,16 @@ export function jsonSchemaCodec<S extends StandardJSONSchemaV1>(
 ): SchemaCodec<StandardJSONSchemaV1.InferInput<S>>;
 export function jsonSchemaCodec<T = unknown>(definition: AvroDefinition): SchemaCodec<T>;
 export function jsonSchemaCodec(source: unknown, options?: DeriveOptions): SchemaCodec {
-  return codecOf(declaredSchema('json', source, options));
+  return codecOf(declaredSchema('json', source, options), WRITING);
 }
 
 export const jsonFormat: SchemaFormat = (schema) =>
-  schema.type === 'json' ? codecOf(registeredSchema(schema)) : undefined;
+  schema.type === 'json' ? codecOf(registeredSchema(schema), WRITING_AS_GIVEN) : undefined;
 
-function codecOf({ schema, root }: RecordSchema): SchemaCodec {
+function codecOf({ schema, root }: RecordSchema, writing: ValueBuilder): SchemaCodec {
   const keepsFractions = /"logicalType"|BigDecimal/.test(schema.definition);
   return schemaCodec(schema, {
-    encode: (value) => textCodec.encode(stringifyLossless(convert(value, root, WRITING))),
+    encode: (value) => textCodec.encode(stringifyLossless(convert(value, root, writing))),
     decode: (bytes) => convert(decodeJson(bytes, keepsFractions), root, READING),
   });
 }
@@ -51,6 +51,15 @@ const WRITING: ValueBuilder = {
     if (Buffer.isBuffer(checked)) return checked.toString('base64');
     if (type.logicalType === 'decimal' && type.type !== 'string') return new NumberText(String(checked));
     return typeof checked === 'number' && !Number.isFinite(checked) ? String(checked) : checked;
+  },
+};
+
+/** A registered schema declares an optional field as nullable, but its consumers may reject null. */
+const WRITING_AS_GIVEN: ValueBuilder = {
+  ...WRITING,
+  record(values, type, given) {
+    const fields = Object.entries(plainRecord(values, type));
+    return Object.fromEntries(fields.filter(([name, value]) => value !== null || given[name] === null));
   },
 };
 

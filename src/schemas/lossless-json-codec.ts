@@ -1,5 +1,5 @@
 // JSON with integers of any size.
-import { parse } from 'lossless-json';
+import { isSafeNumber, parse } from 'lossless-json';
 import type { Codec } from '../core/message/codec.js';
 import { jsonCodec, textCodec } from '../core/message/codec.js';
 
@@ -42,6 +42,13 @@ export function parseLossless(text: string, keepsFractions = false): unknown {
   // The library would assign this key, and so replace the prototype of the object.
   if (/__proto__|\\u00[5-7]/.test(text)) JSON.parse(text, rejectPrototypeKey);
   return parse(text, null, { parseNumber, onDuplicateKey: ({ newValue }) => newValue });
+}
+
+/** Keeps the digits of a decimal that a double would round. */
+export function quoteLongFractions(text: string): string {
+  return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|(-?\d+\.\d+(?:e[+-]?\d+)?)/gi, (token, number?: string) =>
+    number === undefined || isSafeNumber(number) ? token : `"${number}"`,
+  );
 }
 
 function rejectPrototypeKey(key: string, value: unknown): unknown {

@@ -11,7 +11,7 @@ export type Fields = Record<string, unknown>;
 export interface ValueBuilder {
   /** @throws TypeError if the value does not have the type. */
   scalar(value: unknown, type: AvroType): unknown;
-  record(values: unknown[], type: AvroRecord): unknown;
+  record(values: unknown[], type: AvroRecord, given: Fields): unknown;
   /** Wraps an element of an array or map. */
   item?(value: unknown): unknown;
   branch?(value: unknown, type: AvroType): unknown;
@@ -42,6 +42,7 @@ export function convert(value: unknown, type: AvroType, builder: ValueBuilder): 
     return builder.record(
       type.fields.map((field) => inner(field.name, fieldValue(fields, field), field.type)),
       type,
+      fields,
     );
   }
   const item = (part: unknown, name: string | number): unknown => {

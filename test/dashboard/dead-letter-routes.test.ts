@@ -2,12 +2,13 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Runtime, bytesCodec, success, topic } from 'pulsework';
-import type { Outcome, Plugin } from 'pulsework';
+import { Runtime, bytesCodec, poison, success, topic } from 'pulsework';
+import type { Codec, Outcome, Plugin } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { embedded } from 'pulsework/embedded';
 import type { EmbeddedBroker } from 'pulsework/embedded';
 import { rateLimit } from 'pulsework/plugins';
+import { jsonSchemaCodec, keyValueCodec, stringCodec } from 'pulsework/schemas';
 import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import { wire } from 'pulsework/wire';
 import { WorkflowClient, Workflows, defineWorkflow, memoryWorkflowStore, startOn } from 'pulsework/workflow';
@@ -38,6 +39,25 @@ beforeEach(() => {
 });
 
 it.each(LETTER_DASHBOARD_CASES)('%s', (_, run) => run(world));
+
+const users = jsonSchemaCodec(z.object({ id: z.int(), nick: z.string().optional() }), { name: 'User' });
+
+it.each([
+  ['record', users, (id: number) => ({ id })],
+  ['pair', keyValueCodec(stringCodec, users), (id: number) => ({ key: 'k', value: { id } })],
+])('shows and edits a JSON %s without adding null fields', async (_, codec: Codec, valueOf) => {
+  const source = topic(world.source, { codec });
+  const view = await LetterDashboard.start(world, { handlers: [world.handler({ source })] });
+  world.outcome = () => poison('declined');
+  await view.runtime.publisher(source).publish(valueOf(1));
+  const { id, payload } = await view.find('declined');
+  world.outcome = () => success();
+
+  expect(JSON.parse(payload.text)).toEqual(valueOf(1));
+  await view.run({ action: 'redrive', id, payload: payload.text.replace('1', '2') });
+
+  expect(world.runs.at(-1)?.payload).toEqual(valueOf(2));
+});
 
 it('scans once and leaves no subscription behind', async () => {
   const transport = world.transport();

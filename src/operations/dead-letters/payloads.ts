@@ -8,6 +8,7 @@ import { Undecodable, decodePayload } from '../../runtime/base/payload.js';
 import { WriterSchemas } from '../../runtime/base/writer-schemas.js';
 import type { AutoCodec } from '../../schemas/auto-codec.js';
 import { losslessJsonCodec } from '../../schemas/lossless-json-codec.js';
+import { writesJsonSchema } from '../installed-codec.js';
 import type { StoredLetter } from './stored-letter.js';
 import type { DeadLetter } from './types.js';
 
@@ -40,7 +41,9 @@ export class Payloads {
     if (typeof original === 'string') return { payload: undefined, payloadError: original, schema: undefined };
     const { schema } = original;
     try {
-      const codec = this.#codecFor(schema, letter.reader?.codec) ?? this.#auto;
+      const declared = letter.reader?.codec;
+      const assumed = declared && writesJsonSchema(declared) ? declared.pulsar?.schema : undefined;
+      const codec = this.#codecFor(schema ?? assumed, declared) ?? this.#auto;
       return { payload: decodeMessage(codec, original), payloadError: undefined, schema };
     } catch (error) {
       return { payload: undefined, payloadError: toError(error).message, schema };
@@ -62,7 +65,8 @@ export class Payloads {
   #encode(value: unknown, original: EncodedPayload, declared: Codec | undefined): EncodedPayload {
     if (value instanceof Uint8Array) return { payload: value };
     const schema = declared?.pulsar?.schema ?? original.schema;
-    const codec = this.#codecFor(schema, declared) ?? losslessJsonCodec;
+    const codec =
+      declared && writesJsonSchema(declared) ? declared : (this.#codecFor(schema, declared) ?? losslessJsonCodec);
     return { ...(codec.pulsar?.encodeWithKey?.(value) ?? { payload: codec.encode(value) }), schema };
   }
 
