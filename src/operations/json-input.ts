@@ -10,6 +10,15 @@ export interface JsonRecord {
   readonly line: number;
 }
 
+export function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 /** Reads a whole text file. @throws InputError */
 export async function decodeText(source: ByteSource): Promise<string> {
   const lines: string[] = [];
@@ -20,17 +29,19 @@ export async function decodeText(source: ByteSource): Promise<string> {
 /**
  * Each record starts on a new line and may span several.
  * @param split whether input that is a JSON array has one record per element.
+ * @param skip how many records to leave out at the start. They may be invalid.
  * @throws InputError at the first invalid record.
  */
-export async function* readJsonRecords(source: ByteSource, split = true): AsyncGenerator<JsonRecord> {
-  const scanner = new Scanner(split);
+export async function* readJsonRecords(source: ByteSource, split = true, skip = 0): AsyncGenerator<JsonRecord> {
+  const scanner = new Scanner(split, skip);
   let held: JsonRecord[] = [];
-  for await (const line of readLines(source)) {
+  for await (const line of readLines(source, () => scanner.skip > 0)) {
     const records = scanner.scan(line);
     // An array on one line may turn out to be the first record of NDJSON.
     if (scanner.array === 'closed') held = held.concat(records);
     else for (const record of records) yield validated(record);
   }
+  while (scanner.isSkippingLines) for (const record of scanner.take()) yield validated(record);
   scanner.end();
   for (const record of held) yield validated(record);
 }
@@ -38,14 +49,23 @@ export async function* readJsonRecords(source: ByteSource, split = true): AsyncG
 /** Finds only the boundaries of records. `JSON.parse` checks their content. */
 class Scanner {
   array: 'possible' | 'open' | 'closed' | 'none';
+  /** How many records are still to be left out. */
+  skip: number;
   #line = 0;
   #depth = 0;
   #text = '';
   #startLine = 0;
+  #indent = 0;
   #hasElements = false;
 
-  constructor(split: boolean) {
+  constructor(split: boolean, skip: number) {
     this.array = split ? 'possible' : 'none';
+    this.skip = skip;
+  }
+
+  /** Whether the open record is one to leave out, and not an element of an array. */
+  get isSkippingLines(): boolean {
+    return this.skip > 0 && this.array === 'none' && this.#text !== '';
   }
 
   scan(given: string): JsonRecord[] {
@@ -60,14 +80,30 @@ class Scanner {
     if (this.array === 'closed' && rest.trim() !== '')
       throw new InputError(this.#line, 'text follows the JSON array; if each array is one message, pass --no-split');
     this.#append(`${rest}\n`);
-    if (this.array === 'none' && this.#depth <= 0 && this.#text !== '') records.push(this.#take());
-    return records;
+    const isOver = this.#depth <= 0 || this.#text.length > MAX_TEXT_LENGTH;
+    return this.array === 'none' && isOver && this.#text !== '' ? this.take() : records;
   }
 
   end(): void {
     if (this.#text === '' && this.array !== 'open') return;
     const line = this.#text === '' ? this.#line : this.#startLine;
     throw new InputError(line, 'invalid JSON: a closing bracket or quote is missing');
+  }
+
+  /**
+   * Ends the open record. A skipped record that lacks a closing bracket has swallowed the records after it. They start
+   * at the next line that is indented no further than the skipped record.
+   */
+  take(): JsonRecord[] {
+    const [text, line] = [this.#text.trimEnd(), this.#startLine];
+    const lines = this.isSkippingLines && !isJson(text) ? this.#text.split('\n').slice(1, -1) : [];
+    [this.#text, this.#depth] = ['', 0];
+    if (this.skip === 0) return [{ text, line }];
+    this.skip -= 1;
+    const next = lines.findIndex((later) => /^\s*[^\s}\]]/.test(later) && later.search(/\S/) <= this.#indent);
+    if (next === -1) return [];
+    this.#line = line + next;
+    return lines.slice(next).flatMap((later) => this.scan(later));
   }
 
   /** Tracks nesting and collects the array elements that end on this line. @returns the rest of the line. */
@@ -80,7 +116,7 @@ class Scanner {
         this.#append(line.slice(from, at));
         from = at + 1;
         this.#hasElements ||= char === ',' || this.#text !== '';
-        if (this.#hasElements) records.push(this.#take());
+        if (this.#hasElements) records.push(...this.take());
         if (char === ']') this.array = 'closed';
       } else if ('{['.includes(char)) this.#depth += 1;
       else if ('}]'.includes(char)) this.#depth -= 1;
@@ -89,15 +125,9 @@ class Scanner {
   }
 
   #append(part: string): void {
-    if (this.#text === '') this.#startLine = this.#line;
+    if (this.#text === '') [this.#startLine, this.#indent] = [this.#line, part.search(/\S/)];
     this.#text += this.#text === '' ? part.trimStart() : part;
-    if (this.#text.length > MAX_TEXT_LENGTH) this.end();
-  }
-
-  #take(): JsonRecord {
-    const text = this.#text.trimEnd();
-    this.#text = '';
-    return { text, line: this.#startLine };
+    if (this.#text.length > MAX_TEXT_LENGTH && !this.isSkippingLines) this.end();
   }
 }
 

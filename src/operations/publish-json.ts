@@ -78,13 +78,13 @@ export async function publishJson(options: PublishJsonOptions): Promise<PublishR
   const request = { ...declaration?.producer, producerName: undefined, accessMode: undefined, schema: encoder.schema };
   const publisher = options.dryRun === true ? undefined : await transport.publisher(topic, request);
   const sender = new Sender(publisher, options.onProgress);
-  let number = 0;
+  let number = skip;
   let stopped: PublishReport['failure'];
   try {
-    for await (const record of readJsonRecords(options.input, options.split)) {
+    for await (const record of readJsonRecords(options.input, options.split, skip)) {
       signal?.throwIfAborted();
       if (sender.failure !== undefined) break;
-      if (++number > skip) await sender.send(await messageOf(record, encoder, options), number, record.line);
+      await sender.send(await messageOf(record, encoder, options), ++number, record.line);
     }
   } catch (error) {
     stopped = { error: toError(error), line: error instanceof InputError ? error.line : undefined };

@@ -17,9 +17,17 @@ export class InputError extends Error {
 
 export const MAX_TEXT_LENGTH: number = 128 * 1024 * 1024;
 
-/** @throws InputError after yielding every line before the unreadable one. */
-export async function* readLines(source: ByteSource): AsyncGenerator<string> {
+/**
+ * @param isLenient whether to return an unreadable line, with NUL in place of everything but ASCII. JSON rejects NUL.
+ * @throws InputError after yielding every line before the unreadable one.
+ */
+export async function* readLines(source: ByteSource, isLenient?: () => boolean): AsyncGenerator<string> {
   const units = new CodeUnits();
+  const decode = (text: string, number: number): string => {
+    const decoded = units.decode(text);
+    if (decoded === undefined && isLenient?.() !== true) throw notText(number);
+    return decoded ?? text.replace(/\P{ASCII}/gu, '\0');
+  };
   let rest = '';
   let line = 1;
   let endedInReturn = false;
@@ -29,13 +37,13 @@ export async function* readLines(source: ByteSource): AsyncGenerator<string> {
     const parts: string[] = (endedInReturn ? text.replace(/^\n/, '') : text).split(/\r\n?|\n/);
     endedInReturn = text.endsWith('\r');
     for (const part of parts.slice(0, -1)) {
-      yield units.decode(rest + part, line++);
+      yield decode(rest + part, line++);
       rest = '';
     }
     rest += parts.at(-1) ?? '';
     if (rest.length > MAX_TEXT_LENGTH) throw new InputError(line, 'it exceeds 128 MiB; write one value per line');
   }
-  yield units.decode(rest + units.end(line), line);
+  yield decode(rest + units.end(line), line);
 }
 
 /** Turns bytes into one character per code unit. Lines are validated after splitting, so an error has a line number. */
@@ -62,14 +70,15 @@ class CodeUnits {
     return this.#left.toString('latin1');
   }
 
-  decode(units: string, line: number): string {
+  /** Returns undefined if the line is not text. */
+  decode(units: string): string | undefined {
     let text = units;
     if ((this.#encoding ?? 'utf-8') === 'utf-8') {
       const bytes = Buffer.from(units, 'latin1');
-      if (!isUtf8(bytes)) throw notText(line);
+      if (!isUtf8(bytes)) return undefined;
       text = bytes.toString();
-    } else if (/\p{Surrogate}/u.test(text)) throw notText(line);
-    if (text.includes('\0')) throw notText(line);
+    } else if (/\p{Surrogate}/u.test(text)) return undefined;
+    if (text.includes('\0')) return undefined;
     // Concatenated files have a byte order mark on later lines too.
     return text.replace(/^\uFEFF+/, '');
   }

@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import { Readable, addAbortSignal } from 'node:stream';
 import { Option } from 'commander';
 import type { Command } from 'commander';
+import { TransportError } from '../../core/base/errors.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import { planApplication } from '../../operations/application-plan.js';
 import { publishJson } from '../../operations/publish-json.js';
@@ -62,7 +63,10 @@ async function publish(cli: Cli, name: string, file: string, options: Options): 
   const { error, line } = failure;
   const place = line === undefined || error instanceof InputError ? '' : `line ${line}: `;
   if (signal.aborted) throw new CliError(`interrupted${resumeHint(report, skip)}`, EXIT.interrupted);
-  throw new CliError(place + error.message + resumeHint(report, skip), exitCodeOf(error));
+  const isBadRecord =
+    error instanceof InputError || (error instanceof TransportError && error.code === 'MESSAGE_TOO_LARGE');
+  const hint = resumeHint(report, skip, isBadRecord ? `fix line ${line}, then ` : '');
+  throw new CliError(place + error.message + hint, exitCodeOf(error));
 }
 
 function opener({ host, out }: Cli, file: string, data: string | undefined): () => Readable {
@@ -102,8 +106,8 @@ function rangesText(ranges: readonly RecordRange[]): string {
 }
 
 /** Only if the published records have no gap, so that continuing repeats none of them. */
-function resumeHint({ published, count }: PublishReport, skip = 0): string {
+function resumeHint({ published, count }: PublishReport, skip = 0, firstStep = ''): string {
   return published.at(-1)?.lastRecord === skip + count
-    ? `\nTo continue, run the command again with --skip ${skip + count}`
+    ? `\nTo continue, ${firstStep}run the command again with --skip ${skip + count}`
     : '';
 }

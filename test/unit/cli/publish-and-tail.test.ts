@@ -32,9 +32,43 @@ it('reports what was published before a bad line, and continues with --skip', as
 
   expect(failed.code).toBe(2);
   expect(failed.stdout).toBe('Published 2 messages to persistent://public/default/resumed: records 1-2 (lines 1-3)\n');
-  expect(failed.stderr).toMatch(/line 4: invalid JSON.*--skip 2/s);
+  expect(failed.stderr).toMatch(/line 4: invalid JSON.*fix line 4, then run the command again with --skip 2/s);
   expect(resumed.json()).toMatchObject([{ count: 2, published: [{ firstRecord: 3, lastLine: 5 }], unconfirmed: [] }]);
   expect((await stored('resumed')).json()).toMatchObject([1, 2, 3, 4].map((payload) => ({ payload })));
+});
+
+it.each([
+  ['a word', '1\n2\n\noops\n4\n5'],
+  ['an unclosed object', '1\n2\n\n{"a":1,\n4\n5'],
+  ['an unclosed string', '1\n2\n\n{"a":"b\n4\n5'],
+  ['a missing value', '1\n2\n\n{"a":\n4\n5'],
+  ['an extra bracket', '1\n2\n\n{}}\n4\n5'],
+  ['an indented record', ' 1\n 2\n\n {"a":1,\n 4\n 5'],
+  ['a formatted record', '1\n2\n{\n  "a": [\n    3\n}\n4\n5'],
+  ['an array element', '[1,\n2,\noops,\n4,\n5]'],
+  ['a Latin-1 line', '1\n2\n\n"\u00e9"\n4\n5'],
+])('passes over a bad third record with --skip 3: %s', async (kind, text) => {
+  const name = kind.replaceAll(' ', '-');
+  const stdin = Buffer.from(text, 'latin1');
+  const lastLine = text.split('\n').length;
+
+  expect((await runCli(['publish', name], { env, stdin })).code).toBe(2);
+  const resumed = await runCli(['publish', name, '--skip', '3', '--json'], { env, stdin });
+
+  expect(resumed.json()).toMatchObject([{ published: [{ firstRecord: 4, firstLine: lastLine - 1, lastLine }] }]);
+  expect((await stored(name)).json()).toMatchObject([1, 2, 4, 5].map((payload) => ({ payload })));
+});
+
+it.each([
+  ['{\n"a":[\n1\n]\n}\n2', 1, undefined],
+  ['{"a":\n{"b":\n3', 2, undefined],
+  ['{"a":\n2\n{"c":\n4', 1, 3],
+  ['{"a":\n2\n"\u00e9"\n4', 1, 3],
+])('skips no more than it is asked to in %j', async (text, skip, line) => {
+  const stdin = Buffer.from(text, 'latin1');
+  const result = await runCli(['publish', 'counted', '--skip', String(skip), '--dry-run', '--json'], { env, stdin });
+
+  expect(result.json()).toMatchObject([{ count: 1, ...(line && { failure: { line } }) }]);
 });
 
 it('keeps large integers in payloads and keys', async () => {

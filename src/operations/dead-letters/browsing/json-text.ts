@@ -4,15 +4,6 @@ import { stringifyLossless } from '../../../schemas/lossless-json-codec.js';
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g;
 const MAX_INDENT = 16;
 
-export function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
 /** Writes bytes as base64 strings, which the schema codecs accept as input. */
 export function jsonOf(value: unknown): string {
   return stringifyLossless(plain(value ?? null));

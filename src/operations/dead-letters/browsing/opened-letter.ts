@@ -9,11 +9,12 @@ import type { Transport } from '../../../ports/transport.js';
 import { parseLossless } from '../../../schemas/lossless-json-codec.js';
 import { installedAutoCodec } from '../../installed-codec.js';
 import { jsonEncoder } from '../../json-encoder.js';
+import { isJson } from '../../json-input.js';
 import { renderValue } from '../../render-value.js';
 import { Payloads } from '../payloads.js';
 import type { StoredLetter } from '../stored-letter.js';
 import type { DeadLetter } from '../types.js';
-import { indentJson, isJson, jsonOf } from './json-text.js';
+import { indentJson, jsonOf } from './json-text.js';
 import { summary } from './letter-index.js';
 import type { LetterDetail } from './types.js';
 
