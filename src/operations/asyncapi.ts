@@ -110,13 +110,24 @@ function contentTypeOf(codec: Codec): string {
   return codec === textCodec || type === 'string' ? 'text/plain' : 'application/octet-stream';
 }
 
+/** JSON Schema has no dates or bigints, but a codec with a Pulsar schema converts them. */
+const ZOD_TYPES: Readonly<Record<string, Fields>> = {
+  bigint: { type: 'integer', format: 'int64' },
+  date: { type: 'string', format: 'date-time' },
+};
+
+function addZodType(node: { zodSchema: { _zod: { def: { type: string } } }; jsonSchema: Fields }): void {
+  Object.assign(node.jsonSchema, { ...ZOD_TYPES[node.zodSchema._zod.def.type], ...node.jsonSchema });
+}
+
 function payloadOf({ schema, codec }: PayloadReader, pointer: string): Fields {
   const pulsar = codec.pulsar?.schema && { 'x-pulsar-schema': codec.pulsar.schema };
   if (schema === undefined) return { ...pulsar };
   const { jsonSchema } = schema['~standard'] as Partial<StandardJSONSchemaV1.Props>;
   try {
     if (jsonSchema === undefined) throw new TypeError('its validator does not implement Standard JSON Schema');
-    const { $schema, ...shape } = jsonSchema.input({ target: 'draft-07', libraryOptions: { unrepresentable: 'any' } });
+    const libraryOptions = { unrepresentable: 'any', ...(pulsar && { override: addZodType }) };
+    const { $schema, ...shape } = jsonSchema.input({ target: 'draft-07', libraryOptions });
     // References are relative to the whole document.
     const payload: unknown = JSON.parse(JSON.stringify(shape).replaceAll('"$ref":"#', `"$ref":"${pointer}`));
     return { payload, ...pulsar };

@@ -141,7 +141,7 @@ it('explain finds the handlers that a module exports', async () => {
 
 it('the official parser accepts the AsyncAPI document', async () => {
   const tree: z.ZodType = z.object({ id: z.string(), children: z.array(z.lazy(() => tree)) });
-  const payload = z.object({ id: z.bigint() });
+  const payload = z.object({ id: z.bigint(), at: z.date().optional() });
   const other = topic('acme/eu/orders', { payload, codec: avroCodec(payload, { name: 'Order' }) });
   const handlers = [
     defineHandler({ ...base, source: topic('orders', { payload: tree }), publishes: [other], retryTopic: true }),
@@ -166,6 +166,9 @@ it('the official parser accepts the AsyncAPI document', async () => {
     'send persistent://acme/eu/orders',
   ]);
   expect(operations[0]!.messages()[0]!.payload()?.required()).toEqual(['id', 'children']);
+  expect(operations[4]!.messages()[0]!.payload()?.json()).toMatchObject({
+    properties: { id: { type: 'integer', format: 'int64' }, at: { type: 'string', format: 'date-time' } },
+  });
 });
 
 it('init keeps the settings of an existing project and never overwrites sources', async () => {
