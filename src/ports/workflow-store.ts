@@ -246,6 +246,8 @@ export interface RestoredWorkflow {
   /** The complete record. Its status is `running`. */
   readonly record: Omit<WorkflowRecord, 'wakeMs'>;
   readonly journal: readonly JournalEntry[];
+  /** The first events of the inbox, in order. They arrive at `runStartedMs`. @default none */
+  readonly inbox?: readonly WorkflowEvent[] | undefined;
   /** The seed of the ended workflow to replace. @default the key must be unused */
   readonly replacesSeed?: string | undefined;
 }
@@ -336,7 +338,7 @@ export interface WorkflowStore {
   purge(times: { readonly nowMs: number; readonly endedBeforeMs: number; readonly limit: number }): Promise<number>;
 
   /**
-   * Stores a workflow with an empty inbox, due at `runStartedMs`. A replaced workflow keeps its epoch and its unsent
+   * Stores a workflow with the given journal and inbox, due at `runStartedMs`. A replaced workflow keeps its epoch and its unsent
    * messages, and its write version increases. Required for retry and fork.
    * @returns false, and changes nothing, if the condition of `replacesSeed` does not hold
    */

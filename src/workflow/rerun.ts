@@ -8,6 +8,7 @@ import { checkedStored } from './define/planned-workflow.js';
 import { invalid, notFound, storeLacks, wrongState } from './define/workflow-errors.js';
 import type { NextRun } from './replay/run-origin.js';
 import { forkedWorkflow, retriedWorkflow } from './replay/run-origin.js';
+import { awaitChildren } from './unfinished-children.js';
 
 export interface RetryWorkflowOptions {
   /**
@@ -36,6 +37,7 @@ export async function retry(host: ClientHost, key: WorkflowKey, options: RetryWo
       `is ${status}; only a failed, cancelled or terminated workflow can be retried, so ${remedy} it instead`,
     );
   }
+  await awaitChildren(host, source);
   const next = await nextRun(host, source, 'retry', { ...options, id: key.id });
   // If a concurrent retry was faster, the workflow exists and is already running again.
   if (!(await restore(host, retriedWorkflow(source, next)))) await readWorkflow(host, key);

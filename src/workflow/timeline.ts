@@ -59,6 +59,8 @@ function noteTexts(note: JournalNote, { id }: WorkflowRecord): readonly (readonl
   switch (note.kind) {
     case 'origin':
       return [note.id === id ? ['retried', `after run ${note.run}`] : ['forked', `from ${JSON.stringify(note.id)}`]];
+    case 'unread':
+      return note.signals.map(({ name }) => [`signal ${JSON.stringify(name)}`, 'not read']);
     case 'new-path':
       return [['new path', 'some results of the earlier run no longer apply']];
     case 'attributes':

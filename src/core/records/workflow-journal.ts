@@ -127,8 +127,17 @@ export type JournalNote =
   | { readonly kind: 'answers'; readonly answers: readonly UpdateAnswer[]; readonly isCarried?: true | undefined }
   /** All search attributes, after a change. */
   | { readonly kind: 'attributes'; readonly attributes: Readonly<Record<string, string>> }
+  /** The signals that were left in the inbox when the run ended without a result. A retry receives them. */
+  | { readonly kind: 'unread'; readonly signals: readonly UnreadSignal[] }
   /** A retry or fork took another path than its origin, so the next results are skipped. */
   | { readonly kind: 'new-path' };
+
+export interface UnreadSignal {
+  readonly kind: 'signal';
+  readonly eventId: string;
+  readonly name: string;
+  readonly payload?: unknown;
+}
 
 export interface UpdateRequest {
   readonly kind: 'update';
@@ -177,7 +186,7 @@ export interface RunOrigin {
   /** The number of leading results that unchanged code is certain to request. */
   readonly certain: number;
   readonly published: readonly KeptCommand[];
-  /** Failed children, which are retried with their parent. */
+  /** Children that failed or had no result. They are retried with their parent. */
   readonly children: readonly (KeptCommand & { readonly id: string })[];
   readonly patches: readonly string[];
   /** The seeds of the random values that are drawn before command `upTo`. The first match applies. */

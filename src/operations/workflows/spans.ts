@@ -116,6 +116,9 @@ class SpanBuilder {
     switch (note.kind) {
       case 'origin':
         return this.#addEvent(note.id === this.#record.id ? `retry of run ${note.run}` : `fork of ${note.id}`, atMs);
+      case 'unread':
+        for (const { name, payload } of note.signals) this.#addEvent(`unread signal ${name}`, atMs, { value: payload });
+        return;
       case 'new-path':
         return this.#addEvent('left the path of the earlier run', atMs);
       case 'attributes':

@@ -216,12 +216,13 @@ class InMemory implements WorkflowStore {
 
   async restore(workflow: RestoredWorkflow): Promise<boolean> {
     this.#requireOpen();
-    const { record, journal, replacesSeed } = structuredClone(workflow);
+    const { record, journal, inbox = [], replacesSeed } = structuredClone(workflow);
     const existing = this.#workflows.get(keyText(record));
     if (!mayRestore(existing?.state, replacesSeed)) return false;
     const kept = existing ?? newWorkflow(record, record, record.createdMs);
     kept.state = record;
     kept.journal = [...journal];
+    for (const event of inbox) this.#put(kept, { ...event, seq: ++this.#lastSeq, atMs: record.runStartedMs });
     kept.writeVersion += 1;
     kept.lastWrite = undefined;
     this.#workflows.set(keyText(record), kept);

@@ -1,10 +1,13 @@
 // SQL that retries, forks or deletes one workflow. Each statement returns a row if it took effect.
 import type { RestoredWorkflow, WorkflowKey } from '../../ports/workflow-store.js';
+import { keyColumn } from './key-column.js';
 import { quotedName } from './postgres-format.js';
+import { eventText } from './workflow-calls.js';
 import { attributeText, json, newRow, workflowKey } from './workflow-rows.js';
 import type { Statement } from './workflow-statements.js';
 
-export function restoreStatement(schema: string, { record, journal, replacesSeed }: RestoredWorkflow): Statement {
+export function restoreStatement(schema: string, workflow: RestoredWorkflow): Statement {
+  const { record, journal, inbox = [], replacesSeed } = workflow;
   const values: unknown[] = [];
   const put = (value: unknown, type: string): string => `$${values.push(value)}::${type}`;
   const table = `${quotedName(schema)}.workflow`;
@@ -17,18 +20,25 @@ export function restoreStatement(schema: string, { record, journal, replacesSeed
   const texts = Object.entries(record.attributes).map(([name, value]) => attributeText(name, value));
   const attributes = put(texts, 'text[]');
   const entries = journal.map((entry) => JSON.stringify(entry));
+  const eventIds = inbox.map(({ eventId }) => keyColumn(eventId));
+  const events = inbox.map((event) => eventText(event, record.runStartedMs));
+  const count = put(inbox.length, 'bigint');
+  // `last_event` is the highest `seq`, or 0. New events must not collide with the rows that this statement deletes.
   const stored =
     replacesSeed === undefined
-      ? `INSERT INTO ${table} (key, ${columns}, last_event) VALUES (${key}, ${given}, 0) ON CONFLICT (key) DO NOTHING`
+      ? `INSERT INTO ${table} (key, ${columns}, last_event) VALUES (${key}, ${given}, ${count}) ON CONFLICT (key) DO NOTHING`
       : `UPDATE ${table} SET (${columns}) = (${given}), result = NULL, error = NULL, ended_ms = NULL,
-          write_version = write_version + 1, last_epoch = 0, last_event = 0
+          write_version = write_version + 1, last_epoch = 0, last_event = CASE ${count} WHEN 0 THEN 0 ELSE last_event + ${count} END
         WHERE key = ${key} AND ended_ms IS NOT NULL AND seed = ${put(json(replacesSeed), 'text')}`;
-  const text = `WITH target AS (${stored} RETURNING number),
+  const text = `WITH target AS (${stored} RETURNING number, last_event),
     old_entries AS (${deleteRows(`${table}_entry`)}),
     old_events AS (${deleteRows(`${table}_event`)}),
     old_attributes AS (${deleteRows(`${table}_attribute`)} AND attribute <> ALL (${attributes})),
     attributes AS (INSERT INTO ${table}_attribute (attribute, workflow)
       SELECT a, number FROM target, unnest(${attributes}) a ON CONFLICT DO NOTHING),
+    events AS (INSERT INTO ${table}_event (workflow, seq, event_id, event)
+      SELECT number, last_event - ${count} + given.place, given.id, given.event
+      FROM target, unnest(${put(eventIds, 'text[]')}, ${put(events, 'text[]')}) WITH ORDINALITY AS given (id, event, place)),
     entries AS (INSERT INTO ${table}_entry (workflow, entry) SELECT number, given.entry
       FROM target, unnest(${put(entries, 'text[]')}) WITH ORDINALITY AS given (entry, place) ORDER BY given.place)
     SELECT number FROM target`;

@@ -194,7 +194,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
     return this.#write((statements) => statements.purge(times.nowMs, times.endedBeforeMs, times.limit));
   }
 
-  restore({ record, journal, replacesSeed }: RestoredWorkflow): Promise<boolean> {
+  restore({ record, journal, inbox = [], replacesSeed }: RestoredWorkflow): Promise<boolean> {
     return this.#write((statements) => {
       const row = statements.find(record);
       if (!mayRestore(row?.state, replacesSeed)) return false;
@@ -210,7 +210,9 @@ export class SqliteWorkflowStore implements WorkflowStore {
         statements.replaceAttributes(row.number, record.attributes);
         statements.removeEntries(row.number);
       }
-      statements.addEntries(row?.number ?? statements.insert(record, wakeMs), journal);
+      const number = row?.number ?? statements.insert(record, wakeMs);
+      statements.addEntries(number, journal);
+      for (const event of inbox) statements.addEvent(number, { ...event, atMs: wakeMs });
       return true;
     });
   }

@@ -3,6 +3,8 @@
 import { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import { OptionChecker, days, hours, minutes, seconds } from '../../core/base/options.js';
+import type { Topic } from '../../core/message/topic.js';
+import { isTopic } from '../../core/message/topic.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { Logger } from '../../ports/logger.js';
 import type { Telemetry } from '../../ports/telemetry.js';
@@ -250,7 +252,8 @@ export class WorkflowTest implements AsyncDisposable {
   }
 
   /** Payloads of all messages that a topic holds, read as JSON. */
-  async published(topic: string): Promise<readonly unknown[]> {
+  async published(source: string | Topic<never>): Promise<readonly unknown[]> {
+    const topic = isTopic(source) ? source.name : source;
     if (!this.broker.topics().includes(this.broker.fullName(topic))) return [];
     const messages = await readTopic(this.broker, this.clock, topic, `workflow-test-${++this.#readers}`);
     return messages.map(({ payload }) => JSON.parse(new TextDecoder().decode(payload ?? undefined)) as unknown);

@@ -38,8 +38,8 @@ export interface ChildWork {
   readonly id: string;
   readonly input: unknown;
   readonly attributes: Readonly<Record<string, string>>;
-  /** The child failed in the run that this one retries. */
-  readonly hasFailed: boolean;
+  /** The run that this one retries started the child too, so the child is retried instead of started. */
+  readonly resumes: boolean;
 }
 
 export interface PublishWork {

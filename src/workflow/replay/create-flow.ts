@@ -255,12 +255,12 @@ function childOf(execution: FlowHost, workflow: unknown, input: unknown, options
   if (options.attributes !== undefined && !isStringMap(options.attributes))
     check.problem('"attributes" must be an object with string values');
   check.throwIfAny();
-  const failedId = execution.kept?.failedChild(name);
-  const own = options.id ?? failedId ?? `${ownName}/${id}/${run}/${execution.commands.length}`;
+  const earlierId = execution.kept?.earlierChild(name);
+  const own = options.id ?? earlierId ?? `${ownName}/${id}/${run}/${execution.commands.length}`;
   const plain = plainValue(input, `the input of child ${JSON.stringify(name)}`);
   return {
     command: 'child',
-    child: { name, id: own, input: plain, attributes: { ...options.attributes }, hasFailed: own === failedId },
+    child: { name, id: own, input: plain, attributes: { ...options.attributes }, resumes: own === earlierId },
   };
 }
 

@@ -41,8 +41,8 @@ export class KeptResults {
     return this.origin.published.some((kept) => this.#commandFor(kept) === command);
   }
 
-  /** Returns the id of the failed child that the next command repeats, if any. */
-  failedChild(name: string): string | undefined {
+  /** Returns the id of the earlier child that the next command repeats, if any. */
+  earlierChild(name: string): string | undefined {
     return this.origin.children.find((kept) => kept.place === this.#expected.at(-1) && kept.name === name)?.id;
   }
 

@@ -7,6 +7,7 @@ import type {
   KeptResult,
   UpdateRequest,
   RunOrigin,
+  UnreadSignal,
 } from '../../core/records/workflow-journal.js';
 import { noteEntry, noteOf, originOf } from '../../core/records/workflow-journal.js';
 import type { RestoredWorkflow, WorkflowSnapshot } from '../../ports/workflow-store.js';
@@ -38,7 +39,12 @@ export function retriedWorkflow(source: Source, next: NextRun): RestoredWorkflow
   const { run, retries = 0, createdMs, parent, parentSeed, context, seed } = source.record;
   const own = { run: run + 1, retries: retries + 1, createdMs, parent, parentSeed, context };
   const journal = [noteEntry(plannedOrigin(source, next.from), next.nowMs)];
-  return { record: { ...newRecord(source, next), ...own, ...next.changes }, journal, replacesSeed: seed };
+  const inbox = next.from === undefined ? unreadSignals(source) : [];
+  return { record: { ...newRecord(source, next), ...own, ...next.changes }, journal, inbox, replacesSeed: seed };
+}
+
+function unreadSignals({ journal }: Source): readonly UnreadSignal[] {
+  return journal.map(noteOf).findLast((note) => note?.kind === 'unread')?.signals ?? [];
 }
 
 export function forkedWorkflow(source: Source, next: NextRun): RestoredWorkflow {
@@ -114,6 +120,7 @@ class Plan {
   readonly issues: number[] = [];
   certain = 0;
   lastKeptAt = -1;
+  /** The commands without a result so far. */
   readonly #commands: Map<number, KeptCommand & { readonly id: string | undefined }> = new Map();
   readonly #compensated: ReadonlySet<number>;
   readonly #all: readonly CommandEntry[];
@@ -140,6 +147,9 @@ class Plan {
       this.#isCertain &&= this.#isCauseKept && isBeforeCut;
       if (this.#isCertain) this.certain = this.results.length;
     }
+    // These children were cancelled, or outlived the run.
+    for (const { id, ...command } of this.#commands.values())
+      if (id !== undefined) this.children.push({ ...command, id });
   }
 
   #add(result: KeptResult | UpdateRequest): void {
@@ -162,6 +172,7 @@ class Plan {
     const known = this.#commands.get(entry.at);
     this.#isCauseKept = known !== undefined && (keepsFailure || !isFailure(entry, known));
     if (known === undefined) return;
+    this.#commands.delete(entry.at);
     const { id, ...command } = known;
     if (this.#isCauseKept) this.#keep(command, entry);
     else if (id !== undefined) this.children.push({ ...command, id });

@@ -209,6 +209,7 @@ export class Activation {
       if (this.#execution.ending !== undefined) {
         const end = await endOf(this.#execution, this.#rows, this.#parts);
         if ('problem' in end) return this.#block(end.problem);
+        if (end.change.status === 'failed' || end.change.status === 'cancelled') this.#noteUnreadSignals();
         return this.#end(end.change, end.entries, end.outgoing);
       }
       await this.#startSteps(() => true);
@@ -442,8 +443,14 @@ export class Activation {
     const code = status === 'terminated' ? 'WORKFLOW_TERMINATED' : 'WORKFLOW_CANCELLED';
     const error = { name: 'WorkflowError', code, message: `the workflow was ${status}` };
     const entry: JournalEntry = { kind: 'ended', atMs: this.#parts.clock.now(), status, error };
+    this.#noteUnreadSignals();
     this.#add(entry, false);
     return this.#end({ status, error }, [], this.#rows.forParent(this.#lease.record, { error }));
+  }
+
+  /** The store empties the inbox of an ended workflow, so the journal keeps its signals for a retry. */
+  #noteUnreadSignals(): void {
+    this.#batch.entries.push(...this.#inbox.unreadNote(this.#parts.clock.now()));
   }
 
   async #end(

@@ -10,6 +10,9 @@ import type { StepFacts } from '../replay/step-end.js';
 import type { Execution } from '../replay/execution.js';
 import { checkedStored } from '../define/planned-workflow.js';
 
+/** Updates and permits travel as signals whose names have this prefix. */
+const INTERNAL_PREFIX = 'pulsework/';
+
 export interface TakenEvent {
   readonly event: InboxEvent;
   /** Undefined if the event has no effect. */
@@ -68,6 +71,14 @@ export class Inbox {
     );
     for (const name of names) this.#withheld.add(name);
     return names;
+  }
+
+  /** Returns a note with the callers' signals that were not consumed, if there are any. */
+  unreadNote(atMs: number): readonly JournalEntry[] {
+    const signals = this.#events.flatMap(({ kind, eventId, name = '', payload }) =>
+      kind === 'signal' && !name.startsWith(INTERNAL_PREFIX) ? { kind, eventId, name, payload } : [],
+    );
+    return signals.length === 0 ? [] : [noteEntry({ kind: 'unread', signals }, atMs)];
   }
 
   /** Removes and returns the update answers of the previous run. */

@@ -139,7 +139,7 @@ async function messageOf(
   // Any worker may store a start that has a version. Invalid input must reach a worker that can reject it.
   const version = local && 'value' in (await checkedStored(local.input, input)) ? local.version : undefined;
   const start = { v: 1, id: child.id, kind: 'start', version, input, attributes, parent } as const;
-  const retry = execution.record.retries === undefined ? undefined : child.hasFailed ? 'resume' : 'restart';
+  const retry = execution.record.retries === undefined ? undefined : child.resumes ? 'resume' : 'restart';
   return rows.event(child.name, { ...start, parentSeed: execution.idSeed, retry }, messageId);
 }
 

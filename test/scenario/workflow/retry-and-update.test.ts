@@ -1,5 +1,5 @@
 // Retries, forks, updates and repeated child starts, in virtual time.
-import { days, minutes, poison } from 'pulsework';
+import { days, minutes, poison, retryAfter, topic } from 'pulsework';
 import { openTelemetry } from 'pulsework/otel';
 import { testWorkflow } from 'pulsework/testing';
 import type { WorkflowContext } from 'pulsework/workflow';
@@ -42,7 +42,7 @@ it('a retry keeps values, sleeps, messages and handled failures, but not the wor
 
   expect(await test.describe(main, '1')).toMatchObject({ result: true, retries: 1 });
   expect(test.steps).toEqual(['save', 'primary', 'fallback', 'ship', 'report', 'ship', 'report']);
-  expect(await test.published('saved')).toEqual([1]);
+  expect(await test.published(topic<number>('saved'))).toEqual([1]);
   await expect(test.fork(main, '1', { id: '2', from: 'shop' })).rejects.toThrow('recorded steps: save, primary');
 });
 
@@ -82,6 +82,69 @@ it('a retry resumes a failed child, and a reused parent id starts its child from
 
   expect(await test.result(main, '1')).toEqual([9, 3]);
   expect(test.steps).toEqual(['charge', 'ship', 'ship', 'charge', 'ship']);
+});
+
+it.each(['cancel', 'terminate'] as const)('after %s, a retry receives an unread signal', async (end) => {
+  const main = define(async (flow) => {
+    await flow.sleep('nap', days(1));
+    return (await flow.signal('ok', { timeoutMs: days(1) })) ?? 'timed out';
+  });
+  await using test = await testWorkflow(main);
+  for (const id of ['1', '2']) {
+    await test.start(main, { id, input: 0 });
+    await test.signal(main, id, 'ok', 'approved');
+    await test.workflows[end](main, id);
+    await expect(test.result(main, id)).rejects.toMatchObject({ code: expect.stringMatching(/CANCELLED|TERMINATED/) });
+  }
+  await test.retry(main, '1');
+  await test.retry(main, '2', { from: 'nap' });
+
+  expect([await test.result(main, '1'), await test.result(main, '2')]).toEqual(['approved', 'timed out']);
+});
+
+/** The booking is made `depth` workflows below `main`. Undoing it takes `undoMs`. */
+function family(depth: number, undoMs: number) {
+  const effects: string[] = [];
+  let undoCalls = 0;
+  const compensate = () => (++undoCalls === 1 ? retryAfter(undoMs) : void effects.push('unbook'));
+  const booking = define(async (flow) => {
+    await flow.step('book', () => void effects.push('book'), { compensate });
+    await flow.sleep('hold', days(1));
+  }, 'booking');
+  const between = define((flow) => flow.child(booking, 0), 'between');
+  const main = define((flow) => flow.child(depth === 1 ? booking : between, 0));
+  return { effects, main, definitions: [main, between, booking] };
+}
+
+it.each([1, 2])('a retry waits for the compensations of a cancelled child at depth %i', async (depth) => {
+  const { effects, main, definitions } = family(depth, 3_000);
+  await using test = await testWorkflow(definitions);
+  await test.start(main, START);
+  await test.advanceBy(1_000);
+  await test.cancel(main, '1');
+  await expect(test.result(main, '1')).rejects.toMatchObject({ code: 'WORKFLOW_CANCELLED' });
+  await test.retry(main, '1');
+  await test.result(main, '1');
+
+  expect(effects).toEqual(['book', 'unbook', 'book']);
+});
+
+it('a retry is rejected while a child is running, and later reuses its result', async () => {
+  const { effects, main, definitions } = family(1, 0);
+  await using test = await testWorkflow(definitions);
+  await test.start(main, START);
+  await test.advanceBy(1_000);
+  await test.workflows.terminate(main, '1');
+  await expect(test.result(main, '1')).rejects.toMatchObject({ code: 'WORKFLOW_TERMINATED' });
+  await expect(test.retry(main, '1')).rejects.toMatchObject({
+    code: 'ILLEGAL_STATE',
+    message: expect.stringMatching(/its child "booking" .* is running/),
+  });
+  await test.advanceBy(days(2));
+  await test.retry(main, '1');
+  await test.result(main, '1');
+
+  expect(effects).toEqual(['book']);
 });
 
 it('an update is answered across continueAsNew, and appears in traces and timelines', async () => {

@@ -1,5 +1,6 @@
 // Conformance cases for the optional members of WorkflowStore. A store without the member passes its case.
 import { newState } from '../../../ports/workflow-state.js';
+import type { WorkflowEvent } from '../../../ports/workflow-store.js';
 import type { WorkflowStoreCase } from './workflow-store-case.js';
 import { KEY, LEASE, NEW, begun, entry, writeOf } from './workflow-store-case.js';
 import { equal, expectThat, rejectsWith } from './workflow-store-expectations.js';
@@ -24,6 +25,22 @@ export const OPTIONAL_CASES: readonly WorkflowStoreCase[] = [
       equal(await store.read(KEY), { record: { ...record, wakeMs: 0 }, journal: [entry(5)], inbox: [] });
       await rejectsWith('WORKFLOW_LEASE_LOST', store.write(KEY, writeOf(held, FAILED)));
       expectThat(((await store.acquire(KEY, LEASE))?.epoch ?? 0) > held.epoch, 'the epoch keeps growing');
+    },
+  },
+  {
+    title: 'restore fills the inbox and remembers the ids of its events',
+    run: async (store) => {
+      if (store.restore === undefined) return;
+      const signal = (eventId: string): WorkflowEvent => ({ kind: 'signal', name: 'go', eventId, payload: eventId });
+      const append = (eventId: string): Promise<string> => store.append(KEY, signal(eventId), { nowMs: 0, keepMs: 0 });
+      const held = await begun(store);
+      await append('a');
+      await store.write(KEY, writeOf(held, FAILED));
+      const record = { ...newState(KEY, { ...NEW, seed: 'next' }, 0), run: 2, retries: 1 };
+      await store.restore({ record, journal: [], inbox: [signal('b'), signal('a')], replacesSeed: NEW.seed });
+      equal([await append('a'), await append('c')], ['known', 'added']);
+      const payloads = (await store.inbox(KEY, 0)).map(({ payload }) => payload);
+      equal(payloads, ['b', 'a', 'c']);
     },
   },
   {

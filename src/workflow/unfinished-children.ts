@@ -1,0 +1,55 @@
+// A workflow ends without waiting for its children, which may still be running or compensating. A retry must wait for
+// them, or their work would overlap with the work of the new run.
+import { hasEnded } from '../core/records/workflow-journal.js';
+import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../ports/workflow-store.js';
+import type { ClientHost } from './client-host.js';
+import { keyOf, wrongState } from './define/workflow-errors.js';
+import { keyText } from './events/workflow-ids.js';
+
+const MAX_WAIT_MS = 10_000;
+const POLL_MS = 200;
+
+/** @throws WorkflowError ILLEGAL_STATE if a child or one of its descendants does not end in time */
+export async function awaitChildren(host: ClientHost, workflow: WorkflowSnapshot): Promise<void> {
+  const deadlineMs = host.clock.elapsedMs() + MAX_WAIT_MS;
+  const seen = new Set([keyText(workflow.record)]);
+  const parents = [workflow];
+  for (const parent of parents) {
+    for (const key of childrenWithoutResult(parent)) {
+      if (seen.has(keyText(key))) continue;
+      seen.add(keyText(key));
+      const child = await readOnceEnded(host, key, parent.record, deadlineMs);
+      if (child === undefined) continue;
+      const { status } = child.record;
+      if (!hasEnded(status)) {
+        const remedy = 'wait for the child to end, or cancel or terminate it';
+        throw wrongState(workflow.record, `cannot be retried while its child ${keyOf(key)} is ${status}; ${remedy}`);
+      }
+      parents.push(child);
+    }
+  }
+}
+
+function childrenWithoutResult({ journal }: WorkflowSnapshot): readonly WorkflowKey[] {
+  const completed = new Set(journal.flatMap((entry) => (entry.kind === 'completed' ? entry.at : [])));
+  return journal.flatMap((entry) =>
+    entry.kind === 'command' && entry.child !== undefined && !completed.has(entry.at)
+      ? { name: entry.name, id: entry.child }
+      : [],
+  );
+}
+
+/** Returns the child as it is at the deadline, or undefined if this parent has no such child. */
+async function readOnceEnded(
+  host: ClientHost,
+  key: WorkflowKey,
+  parent: WorkflowRecord,
+  deadlineMs: number,
+): Promise<WorkflowSnapshot | undefined> {
+  for (;;) {
+    const child = await host.storeOnce('reading a workflow', (store) => store.read(key));
+    if (child?.record.parent?.name !== parent.name || child.record.parent.id !== parent.id) return undefined;
+    if (hasEnded(child.record.status) || host.clock.elapsedMs() >= deadlineMs) return child;
+    await new Promise<void>((resolve) => void host.clock.setTimer(POLL_MS, resolve));
+  }
+}
