@@ -1,6 +1,7 @@
 // Chooses the route of each letter and builds its replacement.
 import type { EncodedMessage } from '../../core/message/message.js';
 import { retryTopicName } from '../../core/message/topic-name.js';
+import { STEP_PROPERTY, stepAddress } from '../../core/records/step-address.js';
 import type { BacklogCursor } from './backlog-cursor.js';
 import type { LocalHandlers } from './local-handlers.js';
 import { copyOf } from './republisher.js';
@@ -11,6 +12,8 @@ import type { DeadLetterResult, RedriveRoute } from './types.js';
 
 const NO_HANDLER =
   'no configured handler matches the letter; pass the config of its application, or redrive via "retry-topic" or "source"';
+const REMOTE_STEP =
+  'the letter is the request of a workflow step that may already have failed; retry the workflow and purge the letter, or force the redrive with --via';
 const NOTHING: Work = async () => 'left';
 
 export class Redrive {
@@ -25,6 +28,7 @@ export class Redrive {
 
   async run(): Promise<DeadLetterResult> {
     const sweep = new Sweep(this.#parts, async (letter, cursor) => {
+      if (this.#parts.options.via === undefined && isStepRequest(letter)) return REMOTE_STEP;
       const route = this.#parts.options.via ?? (letter.plan?.retry === undefined ? 'handler' : 'retry-topic');
       const work = await this.#prepare(route, letter, cursor);
       if (typeof work !== 'string') this.#routes[route] = (this.#routes[route] ?? 0) + 1;
@@ -72,5 +76,17 @@ export class Redrive {
     if (this.#parts.options.dryRun === true) return NOTHING;
     const publish = await this.#parts.republisher.prepare(topic, message, subscription);
     return () => publish().then(() => 'completed');
+  }
+}
+
+/** The workflow would neither use nor compensate the work, and its retry would repeat it. An observer cannot reply. */
+function isStepRequest({ message, plan }: StoredLetter): boolean {
+  const address = message.properties[STEP_PROPERTY];
+  if (address === undefined) return false;
+  try {
+    const { replyTo } = stepAddress(address);
+    return plan?.publishes?.has(replyTo) ?? true;
+  } catch {
+    return false;
   }
 }

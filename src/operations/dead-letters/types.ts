@@ -51,7 +51,10 @@ export interface PurgeOptions extends DeadLetterQuery {
 export type RedriveRoute = 'handler' | 'retry-topic' | 'source';
 
 export interface RedriveOptions extends PurgeOptions {
-  /** @default `retry-topic` if the handler has one, otherwise `handler` */
+  /**
+   * Without it, the requests of remote workflow steps are skipped.
+   * @default `retry-topic` if the handler has one, otherwise `handler`
+   */
   readonly via?: RedriveRoute | undefined;
   /** Letters per second. @default no limit */
   readonly ratePerSecond?: number | undefined;

@@ -1,13 +1,13 @@
 // Operations on the trigger and event topics of workflows.
-import { consoleLogger, topic } from 'pulsework';
+import { consoleLogger, poison, success, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { DeadLetters, startApplication } from 'pulsework/operations';
-import { defineWorkflow, memoryWorkflowStore, startOn } from 'pulsework/workflow';
+import { defineWorkflow, memoryWorkflowStore, startOn, workflowEvents } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { addExplainCommand } from '../../../src/cli/commands/explain.js';
 import { planApplication } from '../../../src/operations/application-plan.js';
-import { listAll, until } from '../../support/fixtures/dead-letter-world.js';
+import { DeadLetterWorld, listAll, until } from '../../support/fixtures/dead-letter-world.js';
 import { runCli } from '../../support/fixtures/run-cli.js';
 
 const orders = topic('orders', { payload: z.string() });
@@ -50,6 +50,34 @@ it('keeps a letter instead of writing it to a memory store', async () => {
 
   expect(await letters.redrive()).toMatchObject({ completed: 0, skipped: 1 });
   expect(await listAll(letters)).toHaveLength(1);
+});
+
+it('leaves the request of a remote step to its workflow, unless the handler cannot reply or a route is given', async () => {
+  const { broker } = embedded();
+  const world = new DeadLetterWorld(() => embedded({ broker }));
+  const handler = world.handler({ publishes: [workflowEvents('pay')] });
+  const pay = defineWorkflow({
+    name: 'pay',
+    version: 1,
+    input: z.null(),
+    run: (flow) => flow.step('charge', { topic: orders, input: 'A-1' }),
+  });
+  const config = { handlers: [handler], workflows: { store: memoryWorkflowStore(), definitions: [pay] } };
+  const logger = consoleLogger({ level: 'silent' });
+  const { runtime, workflows } = await startApplication({ ...config, logger }, world.transport());
+  onTestFinished(async () => void (await runtime.close()));
+  world.outcome = () => poison('declined');
+  await expect((await workflows!.start(pay, { id: 'A-1', input: null })).result()).rejects.toThrow('declined');
+  await expect.poll(() => listAll(world.letters([handler]))).toHaveLength(1);
+  world.outcome = () => success();
+
+  const result = await world.letters([handler]).redrive();
+  expect(result).toMatchObject({ completed: 0, skipped: 1 });
+  expect(JSON.stringify(result)).toContain('retry the workflow');
+  expect(world.runs).toHaveLength(1);
+  const audit = world.letters([world.handler({ publishes: [] })]);
+  expect(await audit.redrive({ dryRun: true })).toMatchObject({ skipped: 0, routes: { handler: 1 } });
+  expect(await world.letters([handler]).redrive({ via: 'handler' })).toMatchObject({ completed: 1 });
 });
 
 it('plans and explains the triggers of the newest version', async () => {
