@@ -1,7 +1,7 @@
 // The badges, links and names that the workflow pages share.
 import type { VNode } from 'preact';
-import type { SpanRow, WorkflowRow } from '../../src/dashboard/routes/workflow-views.js';
-import { Badge } from '../frame/layout.js';
+import type { SpanRow, WorkflowRow, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
+import { Badge, Notice } from '../frame/layout.js';
 import type { Tone } from '../frame/layout.js';
 import { href } from '../frame/router.js';
 
@@ -43,5 +43,16 @@ export function WorkflowLink({ name, id }: { readonly name: string; readonly id:
     <a class="workflow-link" href={href(['workflows', name, id])} title={id}>
       {id}
     </a>
+  );
+}
+
+/** For the dialogs that retry a workflow. */
+export function ParentWarning({ parent }: Pick<WorkflowView, 'parent'>): VNode | null {
+  if (parent === undefined) return null;
+  return (
+    <Notice tone="warn" title="This is a child workflow">
+      Its parent will not use or compensate the new result. To run both again, retry the parent,{' '}
+      <WorkflowLink name={parent.name} id={parent.id} />.
+    </Notice>
   );
 }

@@ -7,7 +7,7 @@ import { formatDuration, formatTime } from '../frame/format.js';
 import { Card, Facts, Loaded, Time } from '../frame/layout.js';
 import { usePoll } from '../frame/use-poll.js';
 import { Value } from '../frame/value.js';
-import { StateBadge, WorkflowLink, kindText } from './labels.js';
+import { ParentWarning, StateBadge, WorkflowLink, kindText } from './labels.js';
 import type { Row } from './timeline-chart.js';
 
 interface Props {
@@ -74,7 +74,10 @@ function Outcome({ span, resultLabel }: { readonly span: SpanView; readonly resu
   );
 }
 
-function RetryFrom({ workflow: { name, id, status, canRetry }, row }: Pick<Props, 'workflow' | 'row'>): VNode | null {
+function RetryFrom({
+  workflow: { name, id, status, canRetry, parent },
+  row,
+}: Pick<Props, 'workflow' | 'row'>): VNode | null {
   if (!canRetry || status === 'stuck' || !['step', 'sleep', 'signal', 'child'].includes(row.kind)) return null;
   return (
     <Action
@@ -87,6 +90,7 @@ function RetryFrom({ workflow: { name, id, status, canRetry }, row }: Pick<Props
         This {row.kind}, everything after it and all compensated steps run again, with new idempotency keys. The new run
         replaces this timeline.
       </p>
+      <ParentWarning parent={parent} />
     </Action>
   );
 }

@@ -9,7 +9,7 @@ import { href } from '../frame/router.js';
 import type { PageProps } from '../frame/router.js';
 import { usePoll } from '../frame/use-poll.js';
 import { Value } from '../frame/value.js';
-import { ATTRIBUTE, StateBadge, TONES, WorkflowLink } from './labels.js';
+import { ATTRIBUTE, ParentWarning, StateBadge, TONES, WorkflowLink } from './labels.js';
 import { Timeline } from './timeline.js';
 
 interface Props {
@@ -89,7 +89,7 @@ function Details({ workflow }: Props): VNode {
   );
 }
 
-function RetryAction({ workflow: { name, id, status } }: Props): VNode {
+function RetryAction({ workflow: { name, id, status, parent } }: Props): VNode {
   const label = status === 'stuck' ? 'Resume' : 'Retry';
   // The key closes an open dialog whose meaning has changed.
   return (
@@ -106,6 +106,7 @@ function RetryAction({ workflow: { name, id, status } }: Props): VNode {
           ? 'The failed compensation runs again, followed by the remaining ones.'
           : 'Failed and compensated steps run again, with new idempotency keys. All other results are kept. The new run replaces this timeline.'}
       </p>
+      {status !== 'stuck' && <ParentWarning parent={parent} />}
     </Action>
   );
 }

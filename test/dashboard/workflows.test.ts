@@ -47,6 +47,29 @@ test('shows markup as text in every field, resumes a stuck workflow and retries 
   await page.getByText(`shipped ${MARKUP}`).waitFor();
 });
 
+test('points to the parent before it retries a child', async (context) => {
+  const child = defineWorkflow({
+    name: 'child',
+    version: 1,
+    input: z.null(),
+    run: () => Promise.reject(new Error('no')),
+  });
+  const parent = defineWorkflow({
+    name: 'parent',
+    version: 1,
+    input: z.null(),
+    run: (flow) => flow.child(child, null, { id: 'c' }),
+  });
+  const { board, workflows, reaches } = await openShop(context, { definitions: [parent, child] });
+  await workflows.start(parent, { id: 'p', input: null });
+  await reaches('parent', 'p', 'failed');
+  const page = await browser.open(context, board, '/workflows/child/c');
+  await page.getByRole('button', { name: 'Retry', exact: true }).click();
+  await page.locator('dialog').getByRole('link', { name: 'p', exact: true }).click();
+  await page.getByRole('option', { name: /child .*failed/ }).waitFor();
+  expect(page.url()).toContain('/workflows/parent/p');
+});
+
 test('signals by keyboard, keeps the form while polling, cancels and terminates', async (context) => {
   const { board, workflows } = await openShop(context);
   for (const id of ['a', 'Cancel', 'Terminate']) await workflows.start('approval', { id, input: MARKUP });
