@@ -485,6 +485,7 @@ export class TopicConsumer implements ConsumerSide {
   #applyVerdict(verdict: Verdict, charged: number): void {
     const messages = verdict.kind === 'hand-on' ? verdict.messages : [];
     this.#permits.arrived(charged, messages.length);
+    if (charged > 0) this.#unackedWatch?.charged(charged);
     if (messages.length > 0) this.#owner.arrived(this, messages);
     else this.grantUpTo(this.#target);
     if (verdict.kind === 'get-rid') this.#discard(verdict.entries);

@@ -18,10 +18,15 @@ import type { WireContext } from '../cluster/wire-context.js';
 /** Two intervals plus the runtime's grace period stay below 10 s. */
 const CHECK_INTERVAL_MS = 1_500;
 const WARNING_INTERVAL_MS = minutes(10);
-/** Without the admin API, a blocked subscription is suspected after this many checks in a row, with this much held here. */
-const SUSPECT = { checks: 3, unacked: 10 } as const;
+/**
+ * Without the admin API, a blocked subscription is suspected after this many checks in a row, with this many messages held
+ * here and more than this many entries missed. By default, a broker sends up to 20 entries to each consumer in turn.
+ */
+const SUSPECT = { checks: 3, unacked: 10, missed: 20 } as const;
 /** A suspicion counts as a stall at the scale of Pulsar's default limit. */
 const LIKELY = { backlog: 200_000, unacked: 1_000 } as const;
+/** Averages follow about this many of the latest values. */
+const AVERAGE_WINDOW = 32;
 
 export interface UnackedWatchParts {
   readonly topic: string;
@@ -45,6 +50,9 @@ export class UnackedWatch {
   #adminRequest: AbortController | undefined;
   /** Redeliveries continue while a subscription is blocked, so only a newer entry is progress. */
   #newest: EntryPosition | undefined;
+  /** The distance between the entries that arrive here: 1 for the only consumer, about 2 for one of two. */
+  readonly #stride: MovingAverage = new MovingAverage();
+  readonly #messagesPerEntry: MovingAverage = new MovingAverage();
   #progressed = false;
   #arrivals = 0;
   /** Whether the consumer may hold enough unacknowledged messages for a check to find something. */
@@ -70,10 +78,16 @@ export class UnackedWatch {
     this.#holds = true;
     this.#arrivals += 1;
     if (this.#newest === undefined || comparePositions(position, this.#newest) > 0) {
+      if (this.#newest?.ledgerId === position.ledgerId) this.#stride.add(position.entryId - this.#newest.entryId);
       this.#newest = position;
       this.#progressed = true;
     }
     if (this.#timer === undefined) this.#schedule();
+  }
+
+  /** Records how many messages an entry contained. */
+  charged(messages: number): void {
+    this.#messagesPerEntry.add(messages);
   }
 
   close(): void {
@@ -152,7 +166,8 @@ export class UnackedWatch {
 
   /** Over the binary protocol, a blocked subscription looks like one whose newer messages are delayed or held elsewhere. */
   async #guess(unacked: number, backlog: number): Promise<Error | undefined> {
-    const isSuspect = unacked >= SUSPECT.unacked && (await this.#hasNewerEntries());
+    const newer = unacked >= SUSPECT.unacked ? await this.#newerEntries() : 0;
+    const isSuspect = newer > 0 && this.#suggestsLimit(unacked, backlog, newer);
     this.#suspicions = isSuspect ? this.#suspicions + 1 : 0;
     if (!isSuspect) return undefined;
     const text = `no new messages arrive from ${this.#parts.topic} although its backlog is ${backlog} entries and this consumer holds ${unacked} unacknowledged messages; the subscription may have reached maxUnackedMessagesPerSubscription (set "adminUrl" for an exact check)`;
@@ -162,9 +177,22 @@ export class UnackedWatch {
     return undefined;
   }
 
-  async #hasNewerEntries(): Promise<boolean> {
+  /** The backlog may have reached the default limit, or other consumers cannot account for it, as under a lower limit. */
+  #suggestsLimit(unacked: number, backlog: number, newer: number): boolean {
+    const size = this.#messagesPerEntry.value;
+    if (backlog * size >= LIKELY.backlog && unacked >= LIKELY.unacked) return true;
+    const stride = this.#stride.value;
+    // Assumes that the other consumers hold the same part of their entries as this one.
+    const undelivered = Math.min(newer, backlog - (unacked / size) * stride);
+    return undelivered / stride > SUSPECT.missed;
+  }
+
+  /** The number of entries after the newest that arrived. Across ledgers, this is a lower bound. */
+  async #newerEntries(): Promise<number> {
     const { last } = await askLastMessage(this.#parts.connection, this.#parts);
-    return last !== undefined && this.#newest !== undefined && comparePositions(last, this.#newest) > 0;
+    const newest = this.#newest;
+    if (last === undefined || newest === undefined || comparePositions(last, newest) <= 0) return 0;
+    return last.entryId - (last.ledgerId === newest.ledgerId ? newest.entryId : -1);
   }
 
   #warn(text: string): void {
@@ -173,5 +201,15 @@ export class UnackedWatch {
     this.#warnedMs = clock.elapsedMs();
     const { topic, subscription } = this.#parts;
     logger?.warn(text, { topic, subscription });
+  }
+}
+
+class MovingAverage {
+  value = 1;
+  #count = 0;
+
+  add(value: number): void {
+    this.#count = Math.min(this.#count + 1, AVERAGE_WINDOW);
+    this.value += (value - this.value) / this.#count;
   }
 }

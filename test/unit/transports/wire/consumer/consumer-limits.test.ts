@@ -99,6 +99,38 @@ it.each([
   expect(lines.map(({ text }) => text)).toEqual(expected);
 });
 
+/** The consumer has received `entries` entries of `size` messages, which are every `every`th entry of the topic. */
+it.each([
+  ['two workers that share 20 retries', { entries: 10, every: 2, newer: 1, backlog: 20 }, false],
+  ['two workers that each got a run of retries', { entries: 16, every: 1, newer: 16, backlog: 32 }, false],
+  ['ten workers that share 500 retries', { entries: 50, every: 10, newer: 30, backlog: 521 }, false],
+  ['two workers that share batches of retries', { entries: 5, size: 100, every: 2, newer: 1, backlog: 10 }, false],
+  ['newer messages that another worker acknowledged', { entries: 50, every: 2, newer: 900, backlog: 100 }, false],
+  ['one worker at a limit of 20', { entries: 20, every: 1, newer: 40, backlog: 60 }, true],
+  ['two workers at a limit of 20', { entries: 10, every: 2, newer: 80, backlog: 99 }, true],
+  ['batches at a limit of 200', { entries: 2, size: 100, every: 1, newer: 30, backlog: 32 }, true],
+  ['batches at the default limit', { entries: 4, size: 500, every: 100, newer: 10, backlog: 410 }, true],
+])('without adminUrl, the subscription limit with %s', async (_what, topic, isSuspected) => {
+  const { entries, size, every, newer, backlog: msgBacklog } = { size: 1, ...topic };
+  const lastMessageId = { ledgerId: 1, entryId: (entries - 1) * every + newer };
+  const { deliver, subscription, after, lines } = await start(
+    { prefetch: 5_000 },
+    {
+      CONSUMER_STATS: ({ requestId }, peer) =>
+        peer.send('CONSUMER_STATS_RESPONSE', { requestId, unackedMessages: entries * size, msgBacklog }),
+      GET_LAST_MESSAGE_ID: ({ requestId }, peer) =>
+        peer.send('GET_LAST_MESSAGE_ID_RESPONSE', { requestId, lastMessageId }),
+    },
+  );
+  for (let n = 0; n < entries; n++) deliver(n * every, batchSection(Array.from({ length: size }, String)));
+  await receiveMany(subscription, entries * size);
+  for (let step = 0; step < 60; step++) await after(250);
+
+  expect(lines.map(({ text }) => text)).toEqual(
+    isSuspected ? [expect.stringContaining('may have reached maxUnackedMessagesPerSubscription')] : [],
+  );
+});
+
 const ONE_UNACKED: Script = {
   CONSUMER_STATS: ({ requestId }, peer) =>
     peer.send('CONSUMER_STATS_RESPONSE', { requestId, unackedMessages: 1, msgBacklog: 1 }),
