@@ -14,6 +14,7 @@ import { RunMeter } from './hooks/run-meter.js';
 import type { TelemetryHost } from './hooks/telemetry-host.js';
 import { AckTimeouts } from './invoke/ack-timeouts.js';
 import { AttemptRecorder } from './invoke/attempt-recorder.js';
+import { BusySlots } from './invoke/busy-slots.js';
 import { HandlerInvoker } from './invoke/handler-invoker.js';
 import { RunTimeouts } from './invoke/run-timeouts.js';
 import type { HandlerPlan } from './plan/handler-plan.js';
@@ -52,6 +53,8 @@ export interface RunnerContext {
   readonly dependencies: Dependencies;
   readonly fullName: (name: string) => string;
   readonly onFatal: (error: Error) => void;
+  /** Whether the handler belongs to an extension, so that users cannot set its options. */
+  readonly isInternal: boolean;
 }
 
 interface Services extends Omit<RunnerContext, 'stalls'> {
@@ -173,12 +176,20 @@ function createInvoker(shared: Shared): HandlerInvoker {
     timeouts: plan.timeoutMs === undefined ? undefined : createTimeouts(shared, plan.timeoutMs),
     ackTimeouts:
       plan.ackTimeoutMs === undefined ? undefined : new AckTimeouts({ ...shared, timeoutMs: plan.ackTimeoutMs }),
+    busySlots: createBusySlots(shared),
     idempotency: (record) => ({
       ...services,
       prepare: (message, index) => followUps.prepare(record, message, index),
       provenanceOf: (message, index) => followUps.provenanceOf(record, message, index),
     }),
   });
+}
+
+/** Both kinds of timeout report hanging runs themselves. */
+function createBusySlots({ plan, outage, isInternal, clock, logger }: Shared): BusySlots | undefined {
+  if (isInternal || plan.timeoutMs !== undefined || plan.ackTimeoutMs !== undefined) return undefined;
+  const messagesPerSlot = plan.batch?.maxMessages ?? 1;
+  return new BusySlots({ handler: plan.name, limit: () => outage.maxInFlight / messagesPerSlot, clock, logger });
 }
 
 /** The subscription pauses while abandoned runs exceed `concurrency`, so that they do not pile up. */

@@ -234,7 +234,7 @@ export class Runtime {
       await this.#openTables();
       const transactional = this.#plan.plans.find((plan) => plan.transactional !== undefined);
       if (transactional !== undefined) await this.#transactions.check(transactional.name);
-      for (const plan of this.#plan.plans) this.#runners.push(await this.#open(plan));
+      for (const plan of this.#plan.plans) this.#runners.push(await this.#open(plan, { isInternal: false }));
       const control = this.#control();
       runtimeInternals.set(control, { runtime: this, startPlan: () => this.#plan, runners: () => this.#runners });
       this.#telemetry.start(control);
@@ -277,7 +277,7 @@ export class Runtime {
       this.#lifecycle.require(EXTENDING, 'running');
       const { plan, added } = planMore(this.#plan, extension.handlers);
       for (const each of added) {
-        runners.push(await this.#open(each));
+        runners.push(await this.#open(each, { isInternal: true }));
         this.#lifecycle.require(EXTENDING, 'running');
       }
       this.#plan = plan;
@@ -339,7 +339,7 @@ export class Runtime {
       }
   }
 
-  async #open(plan: StartPlan['plans'][number]): Promise<SubscriptionRunner> {
+  async #open(plan: StartPlan['plans'][number], { isInternal }: { isInternal: boolean }): Promise<SubscriptionRunner> {
     const { options, fullName } = this.#plan;
     const what = `subscription ${JSON.stringify(plan.spec.subscription)} on ${sourceText(plan.spec)}`;
     let opening: Promise<Subscription> | undefined;
@@ -355,7 +355,7 @@ export class Runtime {
         calls: this.#calls,
         stalls: this.#stalls,
       };
-      const shared = { options, ...parts, dependencies: this.#dependencies, fullName };
+      const shared = { options, ...parts, dependencies: this.#dependencies, fullName, isInternal };
       warnAboutDestinations(plan, options);
       return new SubscriptionRunner(plan, subscription, {
         ...shared,

@@ -7,6 +7,7 @@ import type { Outcome } from '../../core/outcome/outcome.js';
 import { isOutcome, retry } from '../../core/outcome/outcome.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
+import type { BusySlots } from './busy-slots.js';
 import type { BatchRun, HandlerRun } from './handler-run.js';
 
 export interface BatchCollectorOptions {
@@ -24,6 +25,7 @@ export interface BatchCollectorOptions {
   readonly splitsOn?: (error: unknown) => boolean;
   /** Called for each delivery of a batch that is split. */
   readonly onSplit?: (delivery: Delivery) => void;
+  readonly busySlots?: BusySlots | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -151,8 +153,10 @@ export class BatchCollector {
     const members = collecting.filter((member) => this.#mayStart(member));
     if (members.length === 0) return rest.length === 0 ? undefined : this.#start(rest);
     this.#running++;
+    this.#options.busySlots?.started();
     const batch = new RunningBatch(members.length, () => {
       this.#running--;
+      this.#options.busySlots?.ended();
       this.#continueWith(rest.splice(0));
     });
     for (const { run } of members) run.begin(batch);

@@ -19,6 +19,7 @@ import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { RunResult } from '../state/disposition.js';
 import type { AckTimeouts } from './ack-timeouts.js';
 import { BatchCollector } from './batch-collector.js';
+import type { BusySlots } from './busy-slots.js';
 import { HandlerRun, RunDelivery } from './handler-run.js';
 import { OutcomeRules } from './outcome-rules.js';
 import type { RunTimeouts } from './run-timeouts.js';
@@ -40,6 +41,8 @@ export interface HandlerInvokerOptions {
   readonly timeouts: RunTimeouts | undefined;
   /** Undefined without `ackTimeoutMs`. */
   readonly ackTimeouts: AckTimeouts | undefined;
+  /** Undefined if a timeout limits the runs, or for an internal handler. */
+  readonly busySlots: BusySlots | undefined;
   /** Whether `currentDelivery()` works inside handlers. */
   readonly currentDelivery: boolean;
   readonly clock: Clock;
@@ -54,6 +57,8 @@ export class HandlerInvoker {
   readonly #options: HandlerInvokerOptions;
   readonly #rules: OutcomeRules;
   readonly #batches: BatchCollector | undefined;
+  /** Undefined for a batch handler, whose slots are occupied by whole batches. */
+  readonly #busySlots: BusySlots | undefined;
   /** Asynchronous runs in progress. Reusing array positions is much cheaper than adding to and deleting from a Set. */
   readonly #running: (HandlerRun | undefined)[] = [];
   readonly #freePositions: number[] = [];
@@ -65,6 +70,7 @@ export class HandlerInvoker {
     this.#options = options;
     this.#rules = new OutcomeRules(plan);
     this.#batches = plan.batch && newCollector(plan.batch, this.#rules, options);
+    this.#busySlots = plan.batch === undefined ? options.busySlots : undefined;
 
     // From the innermost layer to the outermost.
     let handle: Handle = plugins.wrapHandler(handlerOf(plan, this.#batches), plan.plugins);
@@ -103,6 +109,7 @@ export class HandlerInvoker {
     this.#batches?.close();
     this.#options.timeouts?.close();
     this.#options.ackTimeouts?.close();
+    this.#options.busySlots?.close();
   }
 
   /** Outcomes from error rules are recorded too. A run that is interrupted before completing its work is not. */
@@ -139,6 +146,7 @@ export class HandlerInvoker {
     let outcome: Outcome;
     const position = this.#freePositions.pop() ?? this.#running.length;
     this.#running[position] = run;
+    this.#busySlots?.started();
     try {
       outcome = this.#rules.ofResult(await result);
     } catch (error) {
@@ -146,6 +154,7 @@ export class HandlerInvoker {
     }
     this.#running[position] = undefined;
     this.#freePositions.push(position);
+    this.#busySlots?.ended();
     const done = isDone(run, outcome);
     run.end();
     if (run.isInterruptedBy('DELIVERY_PUT_OFF')) return 'postponed';
@@ -226,7 +235,7 @@ function withBatchTiming(step: Step, { plan, telemetry, clock }: HandlerInvokerO
 }
 
 function newCollector(limits: BatchLimits, rules: OutcomeRules, options: HandlerInvokerOptions): BatchCollector {
-  const { plan, telemetry, gate, clock, logger } = options;
+  const { plan, telemetry, gate, busySlots, clock, logger } = options;
   return new BatchCollector({
     name: plan.name,
     handle: plan.handle as BatchHandlerFunction<never>,
@@ -245,6 +254,7 @@ function newCollector(limits: BatchLimits, rules: OutcomeRules, options: Handler
       // A batch must not inherit the context of the delivery that triggered it.
       return options.currentDelivery ? withCurrentDelivery(undefined, runs) : runs();
     },
+    busySlots,
     clock,
     logger,
   });
