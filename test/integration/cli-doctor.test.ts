@@ -38,9 +38,6 @@ test('passes a healthy application and creates nothing', async ({ pulsar }) => {
 
   expect(await problems(handler)).toEqual([]);
   expect(await problems(handler, { PULSAR_ADMIN_URL: '' })).toEqual([expect.stringMatching(/^skipped TTL/)]);
-  expect(await problems(handler, { PULSEWORK_NAMESPACE: `${namespace}-typo` })).toContainEqual(
-    expect.stringMatching(/^error/),
-  );
 
   expect(await pulsar.admin.call('GET', `/namespaces/${namespace}/topics`)).toEqual([
     `persistent://${namespace}/orders`,
@@ -72,6 +69,41 @@ test('prints the commands that create missing topics and subscriptions', async (
   expect(code).toBe(1);
   expect(stdout).toContain(`fix: pulsar-admin topics create persistent://${namespace}/orders-billing-DLQ`);
   expect(stdout).toContain('fix: pulsar-admin topics create-subscription --subscription billing');
+});
+
+test.for([{}, { PULSAR_ADMIN_URL: '' }])('reports a missing namespace once (%j)', async (env, { pulsar }) => {
+  const { namespace, problems } = await namespaceWith(pulsar);
+  const typo = `${namespace}-typo`;
+
+  for (const source of ['orders', { pattern: /ord.*/ }]) {
+    const handler = defineHandler({ ...base, source, publishes: source === 'orders' ? [topic('receipts')] : [] });
+    const found = await problems(handler, { ...env, PULSEWORK_NAMESPACE: typo });
+
+    expect(found.filter((line) => line !== 'skipped some topics could not be checked')).toEqual([
+      `error the namespace ${typo} does not exist`,
+    ]);
+  }
+});
+
+test.for([
+  ['the protocol', { PULSAR_ADMIN_URL: '' }],
+  ['the admin API', {}],
+] as const)('finds terminated destinations through %s', async ([, env], { pulsar }) => {
+  const { namespace, problems } = await namespaceWith(pulsar);
+  const full = (name: string): string => `persistent://${namespace}/${name}`;
+  for (const name of ['receipts', 'orders-billing-DLQ', 'open']) await pulsar.admin.createTopic(full(name));
+  await pulsar.admin.createPartitionedTopic(full('invoices'), 2);
+  for (const name of ['orders', 'receipts', 'orders-billing-DLQ', 'invoices-partition-1'])
+    await pulsar.admin.terminate(full(name));
+  const publishes = ['receipts', 'invoices', 'open'].map((name) => topic(name));
+
+  const found = await problems(defineHandler({ ...base, publishes }), env);
+
+  expect(found.filter((line) => !line.startsWith('skipped TTL'))).toEqual([
+    'error the dead letter topic orders-billing-DLQ is terminated and accepts no messages',
+    'error the output topic receipts is terminated and accepts no messages',
+    'error the output topic invoices is terminated and accepts no messages',
+  ]);
 });
 
 test('compares codecs with the registered schema', async ({ pulsar }) => {

@@ -90,7 +90,7 @@ class Doctor {
     if (typeof pattern !== 'object') return spec.topics;
     try {
       const topics = (await this.#transport.listTopics(pattern.namespace)).filter((topic) => takesFrom(spec, topic));
-      if (topics.length === 0)
+      if (topics.length === 0 && (await this.#checkNamespace(`persistent://${pattern.namespace}/lookup`)))
         this.#add(
           'topics',
           'warning',
@@ -113,8 +113,10 @@ class Doctor {
     const { topic, codec } = use;
     try {
       const exists = await this.#inspector.exists(topic);
+      if (exists !== true && !(await this.#checkNamespace(topic))) return;
       const policies = await this.#policiesOf(topic, exists !== false);
       await this.#checkExistence(use, exists, policies ?? {});
+      if (exists === true && use.role !== 'source') await this.#checkTermination(use, policies !== undefined);
       if (this.#inspector.hasCredentials) await this.#checkAccess(use, exists === true);
       const schema = codec && schemaFinding(use, codec, await this.#transport.schemaOf(topic), policies ?? {});
       for (const found of [schema, ...(policies ? retentionFindings(use, policies) : [])])
@@ -136,8 +138,7 @@ class Doctor {
           message,
           `check that the namespace ${namespaceOf(topic)} exists and its broker is healthy`,
         );
-      for (const check of ['topics', 'schemas', 'retention'] as const)
-        this.#add(check, 'skipped', 'some topics could not be checked', 'fix the errors and run doctor again');
+      this.#skip('topics', 'schemas', 'retention');
     }
   }
 
@@ -150,6 +151,33 @@ class Doctor {
       const fix = 'enable transactions on the brokers, and grant the role "consume" on the namespace pulsar/system';
       this.#add('transactions', 'error', toError(error).message, fix);
     }
+  }
+
+  /** @returns false if the topic's namespace does not exist. */
+  async #checkNamespace(topic: string): Promise<boolean> {
+    if (!(await this.#inspector.isNamespaceMissing(topic))) return true;
+    const namespace = namespaceOf(topic);
+    const fix = `correct "namespace", PULSEWORK_NAMESPACE or the topic name, or run: pulsar-admin namespaces create ${namespace}`;
+    this.#add('topics', 'error', `the namespace ${namespace} does not exist`, fix);
+    this.#skip('schemas', 'retention');
+    if (this.#inspector.hasCredentials) this.#skip('permissions');
+    return false;
+  }
+
+  /** Without the admin API, only a rejected producer shows that a topic is terminated. */
+  async #checkTermination({ topic, role }: TopicUse, hasAdmin: boolean): Promise<void> {
+    const isTerminated =
+      (hasAdmin ? await this.#policies.isTerminated(topic) : undefined) ??
+      (await this.#transport
+        .publisher(topic)
+        .then((publisher) => publisher.close())
+        .then(
+          () => false,
+          (error: unknown) => hasCode(error, 'TOPIC_TERMINATED'),
+        ));
+    if (!isTerminated) return;
+    const fix = 'use another topic, or delete this one and create it again';
+    this.#add('topics', 'error', `the ${role} topic ${topic} is terminated and accepts no messages`, fix);
   }
 
   async #checkExistence(
@@ -223,8 +251,8 @@ class Doctor {
       } catch (error) {
         const { message } = toError(error);
         if (/not authorized/i.test(message)) this.#denied(use, action === 'produce' ? 'produce to' : 'consume from');
-        // The broker checks the schema after the permission.
-        else if (!hasCode(error, 'SCHEMA_INCOMPATIBLE'))
+        // The broker checks the schema and termination after the permission.
+        else if (!hasCode(error, 'SCHEMA_INCOMPATIBLE') && !hasCode(error, 'TOPIC_TERMINATED'))
           this.#add('permissions', 'skipped', message, `check "pulsar-admin topics permissions ${topic}"`);
       }
     }
@@ -268,6 +296,11 @@ class Doctor {
     // A grant replaces the role's earlier actions, so it names both.
     const fix = `pulsar-admin topics grant-permission --role <role> --actions produce,consume ${topic}`;
     this.#add('permissions', 'error', `the role may not ${action} ${topic}`, fix);
+  }
+
+  #skip(...checks: readonly Finding['check'][]): void {
+    for (const check of checks)
+      this.#add(check, 'skipped', 'some topics could not be checked', 'fix the errors and run doctor again');
   }
 
   #add(...parts: Parameters<typeof finding>): void {

@@ -41,6 +41,11 @@ interface NamespacePolicies {
   readonly is_allow_auto_update_schema?: boolean;
 }
 
+interface InternalStats {
+  readonly state?: string;
+  readonly partitions?: Readonly<Record<string, InternalStats>>;
+}
+
 export class PolicyReader {
   readonly #inspector: ClusterInspector;
   readonly #answers: Map<string, Promise<unknown>> = new Map();
@@ -66,6 +71,14 @@ export class PolicyReader {
       return [name, await this.#get(path).catch(unlessUnavailable)] as const;
     });
     return { ...defaults, ...inherited, ...withoutAbsent(Object.fromEntries(await Promise.all(applied))) };
+  }
+
+  /** Whether the topic or one of its partitions is terminated. Undefined if the admin API does not tell. */
+  async isTerminated(topic: string): Promise<boolean | undefined> {
+    const stats = (await this.#get(`${topicPath(topic)}/internalStats`)
+      .catch(() => this.#get(`${topicPath(topic)}/partitioned-internalStats`))
+      .catch(() => undefined)) as InternalStats | undefined;
+    return stats && [stats, ...Object.values(stats.partitions ?? {})].some(({ state }) => state === 'Terminated');
   }
 
   async #brokerDefaults(): Promise<TopicPolicies> {

@@ -1,5 +1,5 @@
 // Questions about a cluster that create no topic, subscription or transaction.
-import { TransportError } from '../../../core/base/errors.js';
+import { TransportError, toError } from '../../../core/base/errors.js';
 import { getJson } from '../network/broker-http.js';
 import { retryTransient } from '../network/retry-transient.js';
 import { hostPortText } from '../network/service-url.js';
@@ -45,6 +45,14 @@ export class ClusterInspector {
     const { features } = await retryTransient(() => pool.toService(), options);
     if (features.supportsGetPartitionedMetadataWithoutAutoCreation !== true) return undefined;
     return (await this.#partitions(topic)) !== undefined;
+  }
+
+  /** True only if the broker says so. Only the text of its answer tells a missing namespace from a missing topic. */
+  isNamespaceMissing(topic: string): Promise<boolean> {
+    return this.connectToOwner(topic).then(
+      () => false,
+      (error: unknown) => /namespace (not found|does not exist)/i.test(toError(error).message),
+    );
   }
 
   async transactionCoordinators(): Promise<number> {
