@@ -2,6 +2,7 @@
 import { TransportError, isError } from '../../../core/base/errors.js';
 import type { ErrorCode } from '../../../core/base/errors.js';
 import { connectionLost } from './server-errors.js';
+import type { ResolvedTls } from './tls-options.js';
 
 /** Node's "X509 certificate error codes" for an invalid server certificate. */
 const CERTIFICATE_CODES: Readonly<Record<string, ErrorCode>> = {
@@ -33,7 +34,8 @@ const CLIENT_CERTIFICATE_REJECTED =
 /** OpenSSL's codes for a first answer that is not a TLS record. */
 const NOT_TLS = /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/;
 const USE_PLAIN = "use pulsar:// or the broker's TLS port, usually 6651";
-const SET_CA = 'set "tls.ca" to the PEM text of the certificate authority, not to a file path';
+const SET_CA = `set "tls.caFile" or PULSAR_TLS_CA_FILE to the PEM file of the broker's certificate authority`;
+const CHECK_CA = `"tls.ca" must be the PEM text of the broker's certificate authority, not a file path; for a file, use "tls.caFile" or PULSAR_TLS_CA_FILE instead`;
 const TLS_ALERT = 0x15;
 const TLS_MAJOR_VERSION = 3;
 
@@ -51,10 +53,10 @@ export function closedBeforeAnswer(usesTls: boolean): string {
 }
 
 /** Like `socketError`, for an error during the TLS handshake. A plain broker port just closes the connection. */
-export function tlsHandshakeError(what: string, error: Error): TransportError {
+export function tlsHandshakeError(what: string, error: Error, tls: ResolvedTls | undefined): TransportError {
   const code = codeOf(error);
   if (NOT_TLS.test(code)) return connectionLost(`${what}: this port does not speak TLS; ${USE_PLAIN}`, error);
-  if (code !== 'ECONNRESET') return socketError(what, error);
+  if (code !== 'ECONNRESET') return socketError(what, error, tls);
   return connectionLost(
     `${what}: closed during the TLS handshake; if this port does not speak TLS, ${USE_PLAIN}`,
     error,
@@ -62,12 +64,13 @@ export function tlsHandshakeError(what: string, error: Error): TransportError {
 }
 
 /** @param what e.g. `cannot connect to broker:6651`. */
-export function socketError(what: string, error: Error): TransportError {
+export function socketError(what: string, error: Error, tls?: ResolvedTls): TransportError {
   const code = codeOf(error);
   const ofCertificate = Object.hasOwn(CERTIFICATE_CODES, code) ? CERTIFICATE_CODES[code] : undefined;
   const text = `${what}: ${textOf(error)}`;
   if (ofCertificate !== undefined) {
-    const remedy = ofCertificate === 'CERTIFICATE_UNTRUSTED' ? `; ${SET_CA}` : '';
+    const remedy =
+      ofCertificate === 'CERTIFICATE_UNTRUSTED' ? `; ${tls?.hasInlineCa === true ? CHECK_CA : SET_CA}` : '';
     return new TransportError(ofCertificate, `${text} (${code})${remedy}`, { retriable: false, cause: error });
   }
   if (!CLIENT_CERTIFICATE_REJECTED.test(code)) return connectionLost(text, error);

@@ -155,7 +155,7 @@ export class ConnectionPool {
         reject(reason);
       };
       const failed = (error: Error): void =>
-        giveUp(tls === undefined ? socketError(what, error) : tlsHandshakeError(what, error));
+        giveUp(tls === undefined ? socketError(what, error) : tlsHandshakeError(what, error, tls));
       const late = (): void => giveUp(connectionLost(`${what}: timed out after ${connectTimeoutMs} ms`));
       const timer = clock.setTimer(connectTimeoutMs, late);
       this.#opening.add(giveUp);

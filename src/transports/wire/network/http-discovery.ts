@@ -62,11 +62,12 @@ export class HttpDiscovery {
   }
 
   #classify(what: string, error: Error): PulseworkError {
-    const { serviceUrl, requestTimeoutMs } = this.#options;
+    const { serviceUrl, requestTimeoutMs, tls } = this.#options;
     if (this.#closed.aborted) return alreadyClosed('the wire client');
     if (error instanceof PulseworkError) return error;
     if (error.name === 'AbortError') return connectionLost(`${what}: timed out after ${requestTimeoutMs} ms`);
-    if (!(error instanceof HttpStatusError)) return (serviceUrl.tls ? tlsHandshakeError : socketError)(what, error);
+    if (!(error instanceof HttpStatusError))
+      return (serviceUrl.tls ? tlsHandshakeError : socketError)(what, error, tls);
     const text = `${what}: HTTP ${error.status}`;
     const permanent = { retriable: false };
     if (error.status === 401)

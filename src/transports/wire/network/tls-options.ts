@@ -27,6 +27,8 @@ const PEM_OPTIONS = ['ca', 'cert', 'key'] as const;
 export interface ResolvedTls {
   readonly context: () => SecureContext;
   readonly verifyHostName: boolean;
+  /** Whether `ca` is set, which users may mistake for a path. */
+  readonly hasInlineCa: boolean;
 }
 
 /**
@@ -52,7 +54,8 @@ export function resolveTls(tls: unknown, check: OptionChecker): ResolvedTls | un
     return undefined;
   }
   try {
-    return { context: rotatingContext(options), verifyHostName: options.verifyHostName !== false };
+    const verifyHostName = options.verifyHostName !== false;
+    return { context: rotatingContext(options), verifyHostName, hasInlineCa: options.ca !== undefined };
   } catch (error) {
     // OpenSSL's message contains no key material.
     check.problem(`"tls" is invalid: ${toError(error).message}`);

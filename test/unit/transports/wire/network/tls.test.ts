@@ -86,6 +86,17 @@ describe("the broker's certificate", () => {
     expect(lines).toBe(1);
   });
 
+  it.each([
+    ['no authority', {}, false],
+    ['a path in "ca"', { ca: '/etc/pulsar/ca.pem' }, true],
+  ])('that is untrusted with %s names the option for a file', async (_what, tls, mentionsPath) => {
+    const { subscribed } = await connect(authority.issue(), tls);
+    const message = await subscribed.then(() => '', String);
+
+    expect(message).toMatch(/"tls.caFile".*PULSAR_TLS_CA_FILE/);
+    expect(message.includes('not a file path')).toBe(mentionsPath);
+  });
+
   it('for another host is accepted where names are not to be verified', async () => {
     const other: IdentityOptions = { alternativeName: 'DNS:other.example' };
     const { subscribed } = await connect(authority.issue(other), { ca, verifyHostName: false });
