@@ -47,6 +47,12 @@ function encode(text: string, codec: Codec): EncodedPayload {
   const isText = codec === textCodec || schema?.type === 'string';
   if (codec === jsonCodec || (isText && !text.startsWith('"'))) return { payload: Buffer.from(text) };
   const value = parseLossless(schema?.definition.includes('"decimal"') === true ? quoteLongFractions(text) : text);
+  return encodeEveryField(value, codec);
+}
+
+/** @throws TypeError if the codec would drop a field. */
+export function encodeEveryField(value: unknown, codec: Codec): EncodedPayload {
+  const schema = codec.pulsar?.schema;
   if (codec.pulsar?.encodeWithKey !== undefined) {
     const pair = codec.pulsar.encodeWithKey(value);
     checkFields(value, codec.pulsar.decoderFor(schema)(pair.payload, pair.key), '');
@@ -62,7 +68,8 @@ function checkFields(given: unknown, stored: unknown, path: string): void {
   if (typeof given !== 'object' || given === null) return;
   for (const [name, field] of Object.entries(given)) {
     const kept = (stored as Record<string, unknown> | null)?.[name];
-    if (kept === undefined && field !== null) throw new TypeError(`the topic's schema has no field "${path}${name}"`);
+    if (kept === undefined && field !== null && field !== undefined)
+      throw new TypeError(`the topic's schema has no field "${path}${name}"`);
     checkFields(field, kept, `${path}${name}.`);
   }
 }

@@ -9,6 +9,7 @@ import { WriterSchemas } from '../../runtime/base/writer-schemas.js';
 import type { AutoCodec } from '../../schemas/auto-codec.js';
 import { losslessJsonCodec } from '../../schemas/lossless-json-codec.js';
 import { writesJsonSchema } from '../installed-codec.js';
+import { encodeEveryField } from '../json-encoder.js';
 import type { StoredLetter } from './stored-letter.js';
 import type { DeadLetter } from './types.js';
 
@@ -67,7 +68,7 @@ export class Payloads {
     const schema = declared?.pulsar?.schema ?? original.schema;
     const codec =
       declared && writesJsonSchema(declared) ? declared : (this.#codecFor(schema, declared) ?? losslessJsonCodec);
-    return { ...(codec.pulsar?.encodeWithKey?.(value) ?? { payload: codec.encode(value) }), schema };
+    return { ...encodeEveryField(value, codec), schema };
   }
 
   /** Prefers the schema to the handler's codec, which may drop fields or be the cause of the failure. */

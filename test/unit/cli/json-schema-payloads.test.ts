@@ -114,3 +114,12 @@ it.each([
   expect.soft(payload).toEqual({ id: 1 });
   expect(await storedTexts(name)).toEqual(['{"id":1}', text]);
 });
+
+it('rejects a misspelled field in the new payload of a redrive', async () => {
+  const { id } = await deadLetter('misspelled', users, '{"id":1}', users.pulsar.schema);
+  const command = ['dead-letters', 'redrive', id, '--yes', '--payload', '{"id":1,"rol":"admin"}'];
+  const { stderr } = await runCli(command, { env, config: configFor('misspelled', users) });
+
+  expect(stderr).toContain('has no field "rol"');
+  expect(await storedTexts('misspelled-s-DLQ')).toEqual(['{"id":1}']);
+});
