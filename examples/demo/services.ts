@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const MAX_PLANNED_FAULTS = 10_000;
-const faults = new Map<string, { remaining: number; readonly message: string }>();
+const faults = new Map<string, { remaining: number; readonly message: string; readonly name: string }>();
 
 /** Returns a generator of repeatable numbers in [0, 1). */
 export function seededRandom(seed: number): () => number {
@@ -12,10 +12,10 @@ export function seededRandom(seed: number): () => number {
 
 const jitter = seededRandom(7);
 
-/** Fails the next `times` calls of a service for one id. */
-export function planFault(service: string, id: string, times: number, message: string): void {
+/** Fails the next `times` calls of a service for one id. The dashboard groups dead letters by the error's `name`. */
+export function planFault(service: string, id: string, times: number, message: string, name = 'Error'): void {
   if (faults.size >= MAX_PLANNED_FAULTS) faults.clear();
-  faults.set(`${service} ${id}`, { remaining: times, message });
+  faults.set(`${service} ${id}`, { remaining: times, message, name });
 }
 
 export async function call(service: string, id: string, typicalMs: number): Promise<void> {
@@ -23,5 +23,5 @@ export async function call(service: string, id: string, typicalMs: number): Prom
   const fault = faults.get(`${service} ${id}`);
   if (fault === undefined) return;
   if (--fault.remaining === 0) faults.delete(`${service} ${id}`);
-  throw new Error(fault.message);
+  throw Object.assign(new Error(fault.message), { name: fault.name });
 }

@@ -58,7 +58,7 @@ function newOrder(number: number): Order {
 function planHandlerFaults(orderId: string, deadLetterShare: number): void {
   const draw = random() / deadLetterShare;
   if (draw < 0.55) planFault('tax', orderId, MAX_ATTEMPTS, 'the tax service answered 503 Service Unavailable');
-  else if (draw < 0.7) planFault('tax', orderId, MAX_ATTEMPTS, 'no exchange rate for NOK');
+  else if (draw < 0.7) planFault('tax', orderId, MAX_ATTEMPTS, 'no exchange rate for NOK', 'CurrencyError');
   else if (draw < 1) planFault('mail', orderId, MAX_ATTEMPTS, 'SMTP 452: the mailbox is full');
   else if (random() < 0.06) planFault('tax', orderId, 1, 'the tax service timed out');
   if (random() < 0.04) planFault('search', orderId, 1, 'the search index is being rebuilt');
