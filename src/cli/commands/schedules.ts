@@ -39,7 +39,11 @@ export function addSchedulesCommand(program: Command, cli: Cli): void {
     .option('--every <duration>', 'an interval such as 15m', durationMs)
     .option('--input <json>', 'the input of each workflow', jsonInput)
     .option('--attribute <name=value>', 'a search attribute of each workflow; repeatable', nameValue)
-    .addOption(new Option('--overlap <policy>', 'what a tick does while the previous workflow is unfinished').choices(OVERLAP_POLICIES))
+    .addOption(
+      new Option('--overlap <policy>', 'what a tick does while the previous workflow is unfinished').choices(
+        OVERLAP_POLICIES,
+      ),
+    )
     .addOption(new Option('--catch-up <policy>', 'which missed ticks to run').choices(CATCH_UP_POLICIES))
     .action((workflow: string, id: string, flags: SetFlags) =>
       show(cli, workflow, id, (schedules) => schedules.set(workflow, id, optionsOf(flags))),

@@ -81,8 +81,8 @@ export interface WireSubscribeOptions extends ConsumerOptions {
    */
   readonly deliverUnreadable?: boolean | undefined;
   /**
-   * Set to false if this consumer never acknowledges in a transaction. On a broker with transactions, a batch
-   * that several consumers acknowledged in parts otherwise stays in the backlog. @default true
+   * Set to false if no consumer of the subscription acknowledges in a transaction. On a broker with transactions, a
+   * batch that several consumers acknowledged in parts otherwise stays in the backlog. @default true
    */
   readonly transactionalAcks?: boolean | undefined;
   /**
