@@ -160,7 +160,7 @@ class TokenQueue {
   close(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
-    const reason = new PulseworkError('ALREADY_CLOSED', 'the rate limit was closed while a message was waiting for it');
+    const reason = new PulseworkError('ALREADY_CLOSED', 'the rateLimit plugin shut down while delaying a message');
     for (const { giveUp } of this.#waiting) giveUp(reason);
   }
 
