@@ -171,18 +171,20 @@ export class TransactionalSettlement {
   }
 
   /**
-   * After a known abort, the broker redelivers automatically on Shared and Key_Shared. Other types and unknown results
-   * need a request. That is safe because an acknowledged message is not resent (S-22).
+   * On Shared and Key_Shared, an abort redelivers the messages that the transaction has acknowledged. Other types, unknown
+   * results and failed acknowledgements need a request. That is safe because an acknowledged message is not resent (S-22).
    */
   #comesAgain(
     record: DeliveryRecord,
-    { copy }: AcknowledgedIn,
+    { copy, failure }: AcknowledgedIn,
     { isAborted, ...why }: { readonly isAborted: boolean; readonly call: string; readonly error: Error },
   ): TransactionEnd {
     const { plan, registry } = this.#options;
     // An unrequested copy may belong to an acknowledged message. Run it only after a known abort.
     const isHere = isAborted && record.message !== copy;
-    const comesByItself = isAborted && redeliversSingly(plan.spec.type);
+    // After a conflict, the message belongs to another transaction.
+    const isInTransaction = failure === undefined || (isFinal(failure) && failure.code === 'TRANSACTION_CONFLICT');
+    const comesByItself = isAborted && isInTransaction && redeliversSingly(plan.spec.type);
     if (!isHere && !comesByItself) registry.requestRedelivery(record);
     return { kind: 'comes-again', isHere, ...why };
   }

@@ -146,9 +146,9 @@ describe('an acknowledgement that failed, or may have', () => {
     expect(scripted.asked).toEqual([...WHOLE('t1').slice(0, 4), 't1 abort', ...WHOLE('t2')]);
   });
 
-  it('one that may have been sent, and was not, brings nothing back: it is asked for when no copy has come', async () => {
+  it.each(MANY)('on %s, one that never reached the broker is redelivered at once', async (type) => {
     scripted.script.acknowledge = [fails()];
-    expect(await run([answers])).toEqual({ ...DONE, attempts: [1, 1] });
+    expect(await run([answers], { type }, seconds(1))).toEqual({ ...DONE, attempts: [1, 1] });
     expect(scripted.asked.slice(3)).toEqual(['t1 acknowledge 1:0:-1', 't1 abort', 'redeliver 1:0:-1', ...WHOLE('t2')]);
   });
 

@@ -244,7 +244,7 @@ describe('a drain', () => {
   );
 
   it('gives back what is awaited', async () => {
-    scripted.script.acknowledge = [fails()];
+    scripted.script.acknowledge = [fails('TRANSACTION_CONFLICT', false)];
     const { runtime } = await start(echo);
     await world.publish('jobs', 1);
     await world.clock.advanceBy(0);
