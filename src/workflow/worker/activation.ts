@@ -589,7 +589,8 @@ class ActivationLog {
   }
 
   withheld(signal: string): void {
-    const what = 'workflow signal stays buffered: its wait lost a race; await or race that wait again to receive it';
+    const what =
+      'workflow signal stays buffered: another promise won the race against its flow.signal() call; await that call again to receive the signal';
     this.#write('warn', what, { signal });
   }
 

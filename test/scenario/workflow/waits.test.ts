@@ -55,7 +55,7 @@ it.each([
   await test.signal('job', '1', 'finish');
 
   expect(await test.result('job', '1')).toBe(result);
-  expect(logger.warn.mock.calls.some(([line]) => String(line).includes('lost a race'))).toBe(warns);
+  expect(logger.warn.mock.calls.some(([line]) => String(line).includes('won the race'))).toBe(warns);
 });
 
 it('a run that started in format 1 still passes a signal to the loser of a race', async () => {
