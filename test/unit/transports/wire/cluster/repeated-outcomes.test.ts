@@ -56,6 +56,15 @@ it.each([
   expect(all(server, 'END_TXN_ON_SUBSCRIPTION')).toMatchObject([{ ...outcome, subscription: { topic: TOPIC } }]);
 });
 
+it('sends an abort to the partition a second time, because a closing partition confirms it without effect', async () => {
+  const { transaction, clock, repeats } = await begun();
+  await transaction.abort();
+
+  await passes(clock, () => repeats().partition.length > 1);
+
+  expect(repeats()).toEqual({ partition: [ABORT, ABORT], subscription: [ABORT] });
+});
+
 it('keeps the guard open and reports a stall until a moving partition confirms the commit', async () => {
   const { server, transaction, answers, clock, logger, guardEnded } = await begun();
   const lookups = count(server, 'LOOKUP');
