@@ -147,7 +147,11 @@ class Plan {
       this.#isCertain &&= this.#isCauseKept && isBeforeCut;
       if (this.#isCertain) this.certain = this.results.length;
     }
-    // These children were cancelled, or outlived the run.
+    this.#addOpenChildren();
+  }
+
+  /** These children were cancelled, or outlived the run. */
+  #addOpenChildren(): void {
     for (const { id, ...command } of this.#commands.values())
       if (id !== undefined) this.children.push({ ...command, id });
   }

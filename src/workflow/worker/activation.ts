@@ -206,12 +206,7 @@ export class Activation {
       if (this.#inbox.has('terminate')) return this.#terminate();
       if (this.#running.size === 0 && this.#execution.problem !== undefined)
         return this.#block(this.#execution.problem);
-      if (this.#execution.ending !== undefined) {
-        const end = await endOf(this.#execution, this.#rows, this.#parts);
-        if ('problem' in end) return this.#block(end.problem);
-        if (end.change.status === 'failed' || end.change.status === 'cancelled') this.#noteUnreadSignals();
-        return this.#end(end.change, end.entries, end.outgoing);
-      }
+      if (this.#execution.ending !== undefined) return this.#finish();
       await this.#startSteps(() => true);
       if (this.#inbox.has('terminate')) continue;
       if (this.#running.size > 0) await this.#waitForWork();
@@ -436,6 +431,14 @@ export class Activation {
     if (known?.name !== name || known.untilMs !== nextMs) this.#log.backingOff(command);
     const others = this.#execution.open.filter((each) => each !== command);
     return this.#park({ status: 'running', waits: this.#waits([], [command, ...others]) }, nextMs);
+  }
+
+  /** Ends the run with the outcome of its method. */
+  async #finish(): Promise<number | undefined> {
+    const end = await endOf(this.#execution, this.#rows, this.#parts);
+    if ('problem' in end) return this.#block(end.problem);
+    if (end.change.status === 'failed' || end.change.status === 'cancelled') this.#noteUnreadSignals();
+    return this.#end(end.change, end.entries, end.outgoing);
   }
 
   /** Ends the workflow without running its code. */
