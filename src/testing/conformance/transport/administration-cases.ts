@@ -49,7 +49,8 @@ const termination: readonly ConformanceCase[] = [
       await before.redeliver(b);
       await before.acknowledge(a, ...(await before.expectTexts('b')));
       await world.eventually(async () => (await world.figures(topic)).backlog === 0, 'the backlog is 0');
-      const after = await world.subscribe(topic, { subscription: 'after' });
+      // The official client drops its whole connection when a consumer reaches the end of a terminated topic.
+      const after = await world.subscribe(topic, { subscription: 'after', transport: await world.newTransport() });
       await after.expectTexts('a', 'b');
       await after.expectQuiet();
     },
