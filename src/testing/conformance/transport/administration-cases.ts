@@ -171,7 +171,12 @@ async function deduplicating(
 ): Promise<{ topic: string; subscription: TestSubscription; start: number }> {
   const topic = await world.newTopic();
   await world.deduplicate(topic);
-  const subscription = await world.subscribe(topic, { initialPosition: 'latest' });
+  // The receipt of a duplicate can overtake earlier receipts. The official client then reconnects, which would redeliver
+  // the messages of a consumer on the same connection.
+  const subscription = await world.subscribe(topic, {
+    initialPosition: 'latest',
+    transport: await world.newTransport(),
+  });
   const start = (await world.publisher(topic)).nextSequenceId();
   return { topic, subscription, start };
 }
