@@ -20,8 +20,8 @@ export const silentLogger: Logger = {
 
 export const runtimeBenchmark: Benchmark = {
   name: 'runtime',
-  processes: 2,
-  rounds: 5,
+  processes: 5,
+  rounds: 7,
   variants: IN_FLIGHT.flatMap((inFlight) => variantsAt(inFlight)),
 };
 

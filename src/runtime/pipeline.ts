@@ -1,5 +1,7 @@
 // Builds the delivery pipeline of one handler: first the state that the stages share, then the stages. A feature that
 // the handler does not use is not constructed.
+// The stages read their options for every message, so spreads come last in them. V8 gives `{ ...a, b }` a new hidden
+// class each time, and a worker with several handlers would then lose its optimised property reads.
 import { isClosed } from '../core/base/errors.js';
 import type { MessageId } from '../core/message/message-id.js';
 import type { Clock } from '../ports/clock.js';
@@ -92,19 +94,20 @@ export interface Pipeline extends Shared {
 
 export function createPipeline(plan: HandlerPlan, subscription: Subscription, context: RunnerContext): Pipeline {
   const { clock, logger, maxLogRepeats: maxRepeats, attemptStore: store, environment } = context.options;
+  const { stalls, ...runtime } = context;
   const shared = createShared({
-    ...context,
     plan,
     subscription,
     clock,
     random: environment.random,
     logger: new HandlerLog({ logger, handler: plan.name, redact: plan.redact, maxRepeats, clock }),
-    stalls: new SubscriptionStalls(plan, context.stalls, clock),
+    stalls: new SubscriptionStalls(plan, stalls, clock),
     meter: new RunMeter(),
     wake: () => loop.wake(),
+    ...runtime,
   });
   const source = withWriterSchemas(subscription, plan, context.publishers.registry);
-  const receiver = new Receiver({ ...shared, subscription: source });
+  const receiver = new Receiver({ source, ...shared });
   const scheduler = new Scheduler(shared);
   const invoker = createInvoker(shared);
   const settler = createSettler(shared, scheduler.limits);
@@ -150,7 +153,6 @@ function createShared(services: Services): Shared {
       logger.warn('redelivery request failed; retrying', { handler: plan.name, deliveries, error }),
   });
   return {
-    ...services,
     connections,
     registry,
     orderedNegativeAcks,
@@ -162,6 +164,7 @@ function createShared(services: Services): Shared {
     deliveryPause: plan.deliveryPause && new DeliveryPause({ policy: plan.deliveryPause, pauses, clock, wake }),
     followUps: new FollowUps(plan, services),
     deadLetters: new DeadLetterPublisher({ ...services, environment, maxMessageBytes: transport.maxMessageBytes }),
+    ...services,
   };
 }
 
@@ -206,11 +209,11 @@ function createTimeouts(shared: Shared, timeoutMs: number): RunTimeouts {
 function createSettler(shared: Shared, limits: HoldingLimits): Settler {
   const { plan, publishers, clock, options } = shared;
   return new Settler({
-    ...shared,
     limits,
     reporter: new SettlementReporter(shared),
     transactions: plan.transactional && new TransactionalSettlement({ ...shared, transport: options.transport }),
     retryLetters: plan.retry && new RetryLetterPublisher(plan.retry, publishers, clock),
+    ...shared,
   });
 }
 

@@ -31,8 +31,10 @@ export function decodePayload(message: EncodedPayload, { codec, schema, tombston
   let value: unknown;
   try {
     value = decodeMessage(codec, message);
-    containRejection(value);
-    if (isPromiseLike(value)) throw new TypeError('a codec must decode synchronously, but it returned a promise');
+    if (isPromiseLike(value)) {
+      containRejection(value);
+      throw new TypeError('a codec must decode synchronously, but it returned a promise');
+    }
   } catch (error) {
     return new Undecodable(`payload is not valid ${codec.name}: ${toError(error).message}`, error);
   }

@@ -25,7 +25,7 @@ export type Admitted = DeliveryRecord | { readonly duplicateId: MessageId };
 
 export interface ReceiverOptions {
   readonly plan: HandlerPlan;
-  readonly subscription: Pick<Subscription, 'receive'>;
+  readonly source: Pick<Subscription, 'receive'>;
   readonly connections: TopicConnections;
   readonly registry: DeliveryRegistry;
   readonly orderedNegativeAcks: OrderedNegativeAcks | undefined;
@@ -106,7 +106,7 @@ export class Receiver {
   }
 
   #receive(): void {
-    this.#options.subscription.receive(this.#signal).then(this.#onReceived, this.#onFailed);
+    this.#options.source.receive(this.#signal).then(this.#onReceived, this.#onFailed);
   }
 
   readonly #onReceived = (message: ReceivedMessage | undefined): void => {
@@ -123,9 +123,9 @@ export class Receiver {
   };
 
   readonly #onFailed = async (failure: unknown): Promise<void> => {
-    const { plan, stalls } = this.#options;
+    const { plan, source: subscription, stalls } = this.#options;
     const onReceiveFailed = (error: Error): void => stalls.receiveFailed(error);
-    const context = { ...this.#options, handler: plan.name, signal: this.#signal, onReceiveFailed };
+    const context = { ...this.#options, subscription, handler: plan.name, signal: this.#signal, onReceiveFailed };
     this.#onReceived(await receiveAgain(failure, context));
   };
 

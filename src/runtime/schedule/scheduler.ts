@@ -72,7 +72,7 @@ export class Scheduler {
     this.#ready = new ReadyDeliveries({ plan, clock, logger, onTime: wake });
     this.#kept = new KeptDeliveries(clock, (record) => this.#due(record));
     this.#slice = new TimeSlice(clock, wake);
-    this.limits = new HoldingLimits({ ...options, kept: this.#kept, lanes: this.#lanes, ready: this.#ready });
+    this.limits = new HoldingLimits({ kept: this.#kept, lanes: this.#lanes, ready: this.#ready, ...options });
     this.blockedKeys = new BlockedKeys(this.#lanes, this.#kept);
     options.outage.onOverruled((probe) => this.#kept.expedite(probe));
   }

@@ -184,13 +184,11 @@ export class EmbeddedTransport implements Transport {
       for (const topic of spec.topics) this.broker.schemas.admit(this.broker.fullName(topic), spec.schema);
     const forget = (): void => void this.#open.delete(subscription);
     const subscription = new EmbeddedSubscription({
-      ...{
-        broker: this.broker,
-        spec: { ...spec },
-        source,
-        reports: this.#reports,
-        forget,
-      },
+      broker: this.broker,
+      spec: { ...spec },
+      source,
+      reports: this.#reports,
+      forget,
     });
     this.#open.add(subscription);
     if (this.broker.clock === systemClock) this.#releaseKeepAlive ??= keepAlive();
