@@ -90,7 +90,9 @@ export class ConsumerLoop {
         const result = scheduler.invoked(record, invoked instanceof Promise ? await invoked : invoked);
         listener?.ended(startedMs);
         const settled = settler.settle(record, result);
-        disposition = settled instanceof Promise ? await settled : settled;
+        if (settled instanceof Promise) disposition = await settled;
+        else if (settled.kind === 'acknowledging') disposition = settler.acknowledged(settled, await settled.receipt);
+        else disposition = settled;
       }
     } catch (error) {
       disposition = settler.internalError(record, error);

@@ -35,6 +35,7 @@ export class EntryIndex {
   }
 
   find(entry: EntryPosition): number {
+    if (this.#size === 0) return NO_SLOT;
     let slot = this.#buckets[this.#bucketOf(entry.ledgerId, entry.entryId, entry.partition)] as number;
     while (slot !== NO_SLOT && !this.#isAt(slot, entry)) slot = this.#next[slot] as number;
     return slot;

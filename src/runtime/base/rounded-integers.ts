@@ -15,10 +15,12 @@ export interface RoundedIntegers {
 /** Matches strings too, so that digits inside them are skipped. */
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 const MAX_DEPTH = 200;
+/** 2^53 has this many digits. */
+const MIN_DIGITS = 16;
 
 /** @param value the result of parsing `bytes`. */
 export function roundedIntegers(value: unknown, bytes: Uint8Array): RoundedIntegers | undefined {
-  if (pathOf(value, isUnsafe, 0) === undefined) return undefined;
+  if (!hasLongNumber(bytes) || pathOf(value, isUnsafe, 0) === undefined) return undefined;
   const values: number[] = [];
   const altered = new TextDecoder().decode(bytes).replace(TOKEN, (token) => {
     if (!/^-?\d{16,}$/.test(token) || String(Number(token)) === token) return token;
@@ -30,11 +32,29 @@ export function roundedIntegers(value: unknown, bytes: Uint8Array): RoundedInteg
   return { field, values, altered: () => JSON.parse(altered) as unknown };
 }
 
+/** Runs for every JSON message. It probes every 16th byte, because any run of 16 digits covers one of those. */
+function hasLongNumber(bytes: Uint8Array): boolean {
+  for (let probe = MIN_DIGITS - 1; probe < bytes.length; probe += MIN_DIGITS) {
+    if (!isDigitAt(bytes, probe)) continue;
+    let start = probe;
+    let end = probe + 1;
+    while (start > 0 && isDigitAt(bytes, start - 1)) start--;
+    while (end < bytes.length && isDigitAt(bytes, end)) end++;
+    if (end - start >= MIN_DIGITS) return true;
+  }
+  return false;
+}
+
+function isDigitAt(bytes: Uint8Array, index: number): boolean {
+  const byte = bytes[index] as number;
+  return byte >= 0x30 && byte <= 0x39;
+}
+
 function isUnsafe(number: number): boolean {
   return Math.abs(number) > Number.MAX_SAFE_INTEGER;
 }
 
-/** Runs for every JSON message, and allocates nothing unless a number matches. */
+/** Allocates nothing unless a number matches. */
 function pathOf(value: unknown, matches: (number: number) => boolean, depth: number): string | undefined {
   if (typeof value === 'number') return matches(value) ? '' : undefined;
   if (typeof value !== 'object' || value === null) return undefined;

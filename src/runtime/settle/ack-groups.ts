@@ -1,29 +1,40 @@
 // Groups the acknowledgements of handlers that finish together into one transport call, without using a timer. Each
 // topic or partition has its own group, so that a lost connection fails only its own messages.
+import { toError } from '../../core/base/errors.js';
 import type { MessageId } from '../../core/message/message-id.js';
+import type { Clock } from '../../ports/clock.js';
 import type { Subscription } from '../../ports/transport.js';
 import { afterMicrotasks } from '../../system/after-microtasks.js';
 import type { PortCalls } from '../base/port-calls.js';
 
+export interface AckReceipt {
+  /** Set if the call failed, which concerns every member of the group. */
+  readonly error: Error | undefined;
+  /** When the call ended, in epoch milliseconds. */
+  readonly atMs: number;
+}
+
 interface Group {
   readonly ids: MessageId[];
-  readonly receipt: Promise<void>;
-  readonly resolve: (call: Promise<void>) => void;
+  readonly receipt: Promise<AckReceipt>;
+  readonly resolve: (receipt: AckReceipt) => void;
 }
 
 export class AckGroups {
   readonly #subscription: Subscription;
   readonly #calls: PortCalls;
+  readonly #clock: Clock;
   #byTopic: Map<string, Group> = new Map();
   #isDraining = false;
 
-  constructor(subscription: Subscription, calls: PortCalls) {
+  constructor(subscription: Subscription, calls: PortCalls, clock: Clock) {
     this.#subscription = subscription;
     this.#calls = calls;
+    this.#clock = clock;
   }
 
-  /** Resolves with the broker's receipt. If the call fails, it rejects for every member of the group. */
-  add(id: MessageId): Promise<void> {
+  /** Resolves when the broker has answered or the call has failed. Never rejects. */
+  add(id: MessageId): Promise<AckReceipt> {
     const group = this.#byTopic.get(id.topic) ?? this.#open(id.topic);
     group.ids.push(id);
     if (this.#isDraining) this.#flush();
@@ -39,14 +50,23 @@ export class AckGroups {
   #flush(): void {
     const groups = this.#byTopic;
     this.#byTopic = new Map();
-    for (const { ids, resolve } of groups.values())
-      resolve(this.#calls.run('acknowledging', () => this.#subscription.acknowledge(ids)));
+    for (const group of groups.values()) void this.#send(group);
+  }
+
+  async #send({ ids, resolve }: Group): Promise<void> {
+    let error: Error | undefined;
+    try {
+      await this.#calls.run('acknowledging', () => this.#subscription.acknowledge(ids));
+    } catch (thrown) {
+      error = toError(thrown);
+    }
+    resolve({ error, atMs: this.#clock.now() });
   }
 
   #open(topic: string): Group {
     if (this.#byTopic.size === 0) afterMicrotasks(() => this.#flush());
     let resolve!: Group['resolve'];
-    const receipt = new Promise<void>((resolveReceipt) => (resolve = resolveReceipt));
+    const receipt = new Promise<AckReceipt>((resolveReceipt) => (resolve = resolveReceipt));
     const group: Group = { ids: [], receipt, resolve };
     this.#byTopic.set(topic, group);
     return group;

@@ -23,6 +23,7 @@ import {
   settlementOfSuccess,
 } from '../../core/outcome/settlement.js';
 import type { Clock } from '../../ports/clock.js';
+import type { CallObserver } from '../../ports/telemetry.js';
 import type { Subscription } from '../../ports/transport.js';
 import type { PortCalls } from '../base/port-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
@@ -38,6 +39,7 @@ import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
 import type { PendingSettlement } from '../state/pending-settlement.js';
 import { newSettlement } from '../state/pending-settlement.js';
 import type { Slots } from '../state/slots.js';
+import type { AckReceipt } from './ack-groups.js';
 import { AckGroups } from './ack-groups.js';
 import { CopyAcknowledgements } from './copy-acknowledgements.js';
 import type { DeadLetterPublisher } from './dead-letter-publisher.js';
@@ -80,6 +82,20 @@ export interface SettlerOptions {
   readonly limits: { readonly full: boolean };
 }
 
+/**
+ * A plain success that only waits for the broker. The caller awaits the receipt, which a whole group shares, and passes
+ * it to `acknowledged`. That saves a promise per message.
+ */
+export interface SentAcknowledgement {
+  readonly kind: 'acknowledging';
+  readonly receipt: Promise<AckReceipt>;
+  readonly record: DeliveryRecord;
+  readonly pending: PendingSettlement;
+  readonly observer: CallObserver | undefined;
+  /** What the delivery retains in the settlement window. Undefined if it had no slot. */
+  readonly windowBytes: number | undefined;
+}
+
 export class Settler {
   readonly #options: SettlerOptions;
   readonly #acks: AckGroups;
@@ -87,20 +103,36 @@ export class Settler {
 
   constructor(options: SettlerOptions) {
     this.#options = options;
-    this.#acks = new AckGroups(options.subscription, options.calls);
+    this.#acks = new AckGroups(options.subscription, options.calls, options.clock);
     this.#copies = new CopyAcknowledgements(options);
   }
 
-  /** Decides and performs the settlement of a run. Returns a promise only if it calls the broker. */
-  settle(record: DeliveryRecord, result: RunResult): Disposition | Promise<Disposition> {
-    if (typeof result !== 'string')
-      return this.#perform(record, newSettlement(result, this.#decide(record, result), record));
+  /** Decides and performs the settlement of a run. Returns a disposition at once unless it calls the broker. */
+  settle(record: DeliveryRecord, result: RunResult): Disposition | SentAcknowledgement | Promise<Disposition> {
+    if (typeof result !== 'string') {
+      const pending = newSettlement(result, this.#decide(record, result), record);
+      const isPlainSuccess = result.kind === 'success' && result.messages.length === 0;
+      return isPlainSuccess ? this.#sendAcknowledgement(record, pending) : this.#perform(record, pending);
+    }
     const { telemetry, reporter } = this.#options;
     telemetry.dropped(record.observer);
     if (result === 'postponed') return NOT_NOW;
     if (result === 'reassigned') return GIVEN_BACK;
     reporter.interrupted(record);
     return this.leave(record);
+  }
+
+  /** Finishes a settlement when the receipt of its acknowledgement has arrived. */
+  acknowledged(sent: SentAcknowledgement, { error, atMs }: AckReceipt): Disposition {
+    const { telemetry, slots } = this.#options;
+    const { record, pending, observer, windowBytes } = sent;
+    if (windowBytes !== undefined) slots.acknowledgementEnded(windowBytes);
+    if (error !== undefined) {
+      telemetry.failed(observer, error);
+      return this.#again(record, pending, 'acknowledging', { kind: 'passing', error });
+    }
+    telemetry.done(observer);
+    return this.#settled(record, pending, atMs);
   }
 
   /** Leaves the message for redelivery after the subscription closes. */
@@ -252,30 +284,25 @@ export class Settler {
   }
 
   async #acknowledge(record: DeliveryRecord, pending: PendingSettlement): Promise<Disposition> {
-    const { reporter, telemetry, orderedNegativeAcks } = this.#options;
-    const slots = record.hasSlot ? this.#options.slots : undefined;
-    const bytes = retainedBytes(record, pending);
+    const sent = this.#sendAcknowledgement(record, pending);
+    return this.acknowledged(sent, await sent.receipt);
+  }
+
+  #sendAcknowledgement(record: DeliveryRecord, pending: PendingSettlement): SentAcknowledgement {
+    const { reporter, telemetry, orderedNegativeAcks, slots } = this.#options;
+    const windowBytes = record.hasSlot ? retainedBytes(record, pending) : undefined;
     const { id } = record.message;
     reporter.countResult(record, pending);
     orderedNegativeAcks?.acknowledging(id);
-    const observed = telemetry.startAcknowledge(pending.observer);
+    const observer = telemetry.startAcknowledge(pending.observer);
     const receipt = this.#acks.add(id);
-    try {
-      slots?.acknowledgementSent(bytes);
-      await receipt;
-    } catch (error) {
-      telemetry.failed(observed, toError(error));
-      return this.#again(record, pending, 'acknowledging', { kind: 'passing', error: toError(error) });
-    } finally {
-      slots?.acknowledgementEnded(bytes);
-    }
-    telemetry.done(observed);
-    return this.#settled(record, pending);
+    if (windowBytes !== undefined) slots.acknowledgementSent(windowBytes);
+    return { kind: 'acknowledging', record, pending, receipt, observer, windowBytes };
   }
 
-  #settled(record: DeliveryRecord, pending: PendingSettlement): Disposition {
+  #settled(record: DeliveryRecord, pending: PendingSettlement, atMs?: number): Disposition {
     const { registry, stalled, reporter } = this.#options;
-    registry.settled(record);
+    registry.settled(record, atMs);
     stalled.acknowledged(pending);
     reporter.settled(record, pending);
     return SETTLED;

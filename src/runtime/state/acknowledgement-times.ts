@@ -8,6 +8,9 @@ const EMPTY_BLOCK: readonly number[] = Array.from({ length: BLOCK_SIZE }, () => 
 
 export class AcknowledgementTimes {
   readonly #blocks: EntryMap<number[]> = new EntryMap();
+  /** The latest lookup. Consecutive messages usually repeat it. */
+  #key: EntryPosition = { ledgerId: -1, entryId: -1, partition: -1 };
+  #block: number[] | undefined;
   #size = 0;
 
   /** The number of entries. */
@@ -16,14 +19,16 @@ export class AcknowledgementTimes {
   }
 
   get(entry: EntryPosition): number | undefined {
-    const timeMs = this.#blocks.get(blockOf(entry))?.[offsetOf(entry)];
+    const timeMs = this.#find(entry)?.[offsetOf(entry)];
     return Number.isNaN(timeMs) ? undefined : timeMs;
   }
 
   set(entry: EntryPosition, timeMs: number): void {
-    const key = blockOf(entry);
-    let block = this.#blocks.get(key);
-    if (block === undefined) this.#blocks.set(key, (block = EMPTY_BLOCK.slice()));
+    let block = this.#find(entry);
+    if (block === undefined) {
+      block = this.#block = EMPTY_BLOCK.slice();
+      this.#blocks.set(this.#key, block);
+    }
     const offset = offsetOf(entry);
     if (Number.isNaN(block[offset])) this.#size++;
     block[offset] = timeMs;
@@ -31,12 +36,19 @@ export class AcknowledgementTimes {
 
   clear(): void {
     this.#blocks.clear();
+    this.#block = undefined;
     this.#size = 0;
   }
-}
 
-function blockOf({ ledgerId, entryId, partition }: EntryPosition): EntryPosition {
-  return { ledgerId, entryId: Math.floor(entryId / BLOCK_SIZE), partition };
+  #find({ ledgerId, entryId, partition }: EntryPosition): number[] | undefined {
+    const key = this.#key;
+    const blockId = Math.floor(entryId / BLOCK_SIZE);
+    if (blockId !== key.entryId || ledgerId !== key.ledgerId || partition !== key.partition) {
+      this.#key = { ledgerId, entryId: blockId, partition };
+      this.#block = this.#blocks.get(this.#key);
+    }
+    return this.#block;
+  }
 }
 
 function offsetOf({ entryId }: EntryPosition): number {

@@ -158,7 +158,7 @@ export class DeliveryRegistry {
   }
 
   /** Marks the message as acknowledged and remembers it for duplicate detection. */
-  settled(record: DeliveryRecord): void {
+  settled(record: DeliveryRecord, nowMs: number = this.#clock.now()): void {
     const { id } = record.message;
     record.end();
     this.histories.forget(id);
@@ -174,7 +174,7 @@ export class DeliveryRegistry {
     if (known instanceof BatchEntry && known.hasEarlierAcks) return;
     // The new connection may have prefetched a copy, which a pause can hold back for longer than the duplicate window.
     if (this.#confirmsAcks && this.#hasReconnected(record.message)) this.#duplicates.expect(id, true);
-    this.#duplicates.acknowledged(id);
+    this.#duplicates.acknowledged(id, nowMs);
   }
 
   /** Drops the payload and schedules a nack for `dueMs`. */

@@ -36,11 +36,10 @@ export class DuplicateFilter {
   }
 
   /** Call when the whole entry is acknowledged. */
-  acknowledged(id: MessageId): void {
+  acknowledged(id: MessageId, nowMs: number): void {
     const expected = this.#findExpected(id);
     if (expected !== undefined) expected.isAcknowledged = true;
     if (this.#windowMs === 0) return;
-    const nowMs = this.#clock.now();
     if (Math.abs(nowMs - this.#currentSinceMs) > this.#windowMs || this.#current.size >= MAX_PER_GENERATION) {
       this.#previous = this.#current;
       this.#current = new AcknowledgementTimes();
