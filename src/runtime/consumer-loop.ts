@@ -7,6 +7,7 @@ import type { Attempt, AttemptRecorder } from './invoke/attempt-recorder.js';
 import type { Invoke } from './invoke/handler-invoker.js';
 import type { Receiver } from './receive/receiver.js';
 import type { Scheduler } from './schedule/scheduler.js';
+import { SentAcknowledgement } from './settle/sent-acknowledgement.js';
 import type { Settler } from './settle/settler.js';
 import { DeliveryRecord } from './state/delivery-record.js';
 import type { Disposition } from './state/disposition.js';
@@ -90,9 +91,8 @@ export class ConsumerLoop {
         const result = scheduler.invoked(record, invoked instanceof Promise ? await invoked : invoked);
         listener?.ended(startedMs);
         const settled = settler.settle(record, result);
-        if (settled instanceof Promise) disposition = await settled;
-        else if (settled.kind === 'acknowledging') disposition = settler.acknowledged(settled, await settled.receipt);
-        else disposition = settled;
+        if (settled instanceof SentAcknowledgement) disposition = settler.acknowledged(settled, await settled.receipt);
+        else disposition = settled instanceof Promise ? await settled : settled;
       }
     } catch (error) {
       disposition = settler.internalError(record, error);

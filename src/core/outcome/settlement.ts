@@ -101,7 +101,7 @@ export function settlementFor(outcome: Outcome, facts: SettlementFacts): Settlem
     case 'success':
       return settlementOfSuccess(outcome);
     case 'skip':
-      return { kind: 'acknowledge', messages: [] };
+      return ACKNOWLEDGE;
     case 'retry':
     case 'retry-after':
       return failedRun(outcome, facts);
@@ -116,9 +116,11 @@ export function settlementFor(outcome: Outcome, facts: SettlementFacts): Settlem
   }
 }
 
+const ACKNOWLEDGE: Acknowledge = { kind: 'acknowledge', messages: [] };
+
 /** A success depends on no facts, so the hot path need not gather them. */
 export function settlementOfSuccess({ messages }: Success): Acknowledge {
-  return { kind: 'acknowledge', messages };
+  return messages.length === 0 ? ACKNOWLEDGE : { kind: 'acknowledge', messages };
 }
 
 /** Delay before a recovery probe (`probes` is 0 for the first). At least 1 ms, to avoid a busy loop. */

@@ -23,7 +23,6 @@ import {
   settlementOfSuccess,
 } from '../../core/outcome/settlement.js';
 import type { Clock } from '../../ports/clock.js';
-import type { CallObserver } from '../../ports/telemetry.js';
 import type { Subscription } from '../../ports/transport.js';
 import type { PortCalls } from '../base/port-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
@@ -36,8 +35,7 @@ import type { Disposition, RunResult } from '../state/disposition.js';
 import { NOT_NOW } from '../state/disposition.js';
 import { isNonPersistent } from '../state/non-persistent-messages.js';
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
-import type { PendingSettlement } from '../state/pending-settlement.js';
-import { newSettlement } from '../state/pending-settlement.js';
+import { PendingSettlement } from '../state/pending-settlement.js';
 import type { Slots } from '../state/slots.js';
 import type { AckReceipt } from './ack-groups.js';
 import { AckGroups } from './ack-groups.js';
@@ -45,6 +43,7 @@ import { CopyAcknowledgements } from './copy-acknowledgements.js';
 import type { DeadLetterPublisher } from './dead-letter-publisher.js';
 import type { FollowUps } from './follow-ups.js';
 import type { RetryLetterPublisher } from './retry-letter-publisher.js';
+import { SentAcknowledgement } from './sent-acknowledgement.js';
 import type { SettlementReporter } from './settlement-reporter.js';
 import type { TransactionEnd, TransactionalSettlement } from './transactional-settlement.js';
 
@@ -82,20 +81,6 @@ export interface SettlerOptions {
   readonly limits: { readonly full: boolean };
 }
 
-/**
- * A plain success that only waits for the broker. The caller awaits the receipt, which a whole group shares, and passes
- * it to `acknowledged`. That saves a promise per message.
- */
-export interface SentAcknowledgement {
-  readonly kind: 'acknowledging';
-  readonly receipt: Promise<AckReceipt>;
-  readonly record: DeliveryRecord;
-  readonly pending: PendingSettlement;
-  readonly observer: CallObserver | undefined;
-  /** What the delivery retains in the settlement window. Undefined if it had no slot. */
-  readonly windowBytes: number | undefined;
-}
-
 export class Settler {
   readonly #options: SettlerOptions;
   readonly #acks: AckGroups;
@@ -110,7 +95,7 @@ export class Settler {
   /** Decides and performs the settlement of a run. Returns a disposition at once unless it calls the broker. */
   settle(record: DeliveryRecord, result: RunResult): Disposition | SentAcknowledgement | Promise<Disposition> {
     if (typeof result !== 'string') {
-      const pending = newSettlement(result, this.#decide(record, result), record);
+      const pending = new PendingSettlement(result, this.#decide(record, result), record);
       const isPlainSuccess = result.kind === 'success' && result.messages.length === 0;
       return isPlainSuccess ? this.#sendAcknowledgement(record, pending) : this.#perform(record, pending);
     }
@@ -161,7 +146,7 @@ export class Settler {
     record.unblock();
     const settlement = settlementOfGivenUp(why, deadLetterChoice(plan, record.message));
     const decided = { startedMs: clock.now(), observer: undefined, byOperator: true } as const;
-    return this.#perform(record, newSettlement(outcome, settlement, decided));
+    return this.#perform(record, new PendingSettlement(outcome, settlement, decided));
   }
 
   /** Moves a waiting message to the retry topic to preserve its delay. On failure it is left for redelivery. */
@@ -172,7 +157,7 @@ export class Settler {
     const outcome = defer(delayMs, 'the runtime is shutting down');
     const facts = { strategy: 'republish', delayMs, spendsAttempt: false, outage: undefined } as const;
     const settlement = { kind: 'redeliver', ...facts, failure: outcome.failure } as const;
-    const pending = newSettlement(outcome, settlement, { startedMs: clock.now(), observer: undefined });
+    const pending = new PendingSettlement(outcome, settlement, { startedMs: clock.now(), observer: undefined });
     const disposition = await this.#republish(record, pending, settlement).catch(() => GIVEN_BACK);
     if (disposition.kind !== 'republished') registry.giveBack(record);
   }
@@ -297,7 +282,7 @@ export class Settler {
     const observer = telemetry.startAcknowledge(pending.observer);
     const receipt = this.#acks.add(id);
     if (windowBytes !== undefined) slots.acknowledgementSent(windowBytes);
-    return { kind: 'acknowledging', record, pending, receipt, observer, windowBytes };
+    return new SentAcknowledgement(record, pending, receipt, observer, windowBytes);
   }
 
   #settled(record: DeliveryRecord, pending: PendingSettlement, atMs?: number): Disposition {
@@ -405,7 +390,7 @@ export class Settler {
     if (isOutage(failure) && !this.#options.followUps.hasUnknownReplyAddress(pending, failure))
       return this.#again(record, pending, 'publishing', failure);
     const outcome = failure.kind === 'own-code' ? retry(failure.error) : publishRefused(failure.error);
-    return this.#perform(record, newSettlement(outcome, this.#decide(record, outcome), pending));
+    return this.#perform(record, new PendingSettlement(outcome, this.#decide(record, outcome), pending));
   }
 
   /** Saves progress for a retry, unless the subscription has closed and released the message. */

@@ -8,7 +8,18 @@ import type { Transaction } from '../../ports/transaction.js';
 import type { StallCause } from '../base/topic-stalls.js';
 import type { ArrivedMessage } from './arrived-message.js';
 
-export interface PendingSettlement {
+interface SettlementOrigin {
+  readonly startedMs: number;
+  readonly observer: RunObserver | undefined;
+  /** Set if an operator triggered the settlement instead of a run. */
+  readonly byOperator?: true | undefined;
+}
+
+/**
+ * A class, because hundreds of these are alive at once. If they came from one object literal, V8 could decide to allocate
+ * them in the old generation, which makes every later garbage collection slower.
+ */
+export class PendingSettlement {
   readonly outcome: Outcome;
   readonly settlement: Settlement;
   /** When the run started, for the report. */
@@ -19,37 +30,21 @@ export interface PendingSettlement {
   /** The transaction that holds the acknowledgement. While set, only its commit or abort is retried. */
   transaction: AcknowledgedIn | undefined;
   /** The broker rejected the last publish. A drain does not wait for the retry. */
-  refused: boolean;
+  refused = false;
   /** Whether the circuit breaker has seen the result, or must not see it. */
   isCounted: boolean;
   /** Why the last call failed. */
   stalledBy: StallCause | undefined;
   /** Number of failed calls, used for backoff. */
-  failures: number;
-}
+  failures = 0;
 
-interface SettlementOrigin extends Pick<PendingSettlement, 'startedMs' | 'observer'> {
-  /** Set if an operator triggered the settlement instead of a run. */
-  readonly byOperator?: true | undefined;
-}
-
-export function newSettlement(
-  outcome: Outcome,
-  settlement: Settlement,
-  { startedMs, observer, byOperator }: SettlementOrigin,
-): PendingSettlement {
-  return {
-    outcome,
-    settlement,
-    startedMs,
-    observer,
-    publishes: undefined,
-    transaction: undefined,
-    refused: false,
-    isCounted: byOperator === true,
-    stalledBy: undefined,
-    failures: 0,
-  };
+  constructor(outcome: Outcome, settlement: Settlement, { startedMs, observer, byOperator }: SettlementOrigin) {
+    this.outcome = outcome;
+    this.settlement = settlement;
+    this.startedMs = startedMs;
+    this.observer = observer;
+    this.isCounted = byOperator === true;
+  }
 }
 
 /** A transaction that the message is acknowledged in, or may be. */

@@ -32,6 +32,7 @@ export interface EmbeddedSubscriptionParts {
 export class EmbeddedSubscription implements Subscription {
   readonly #parts: EmbeddedSubscriptionParts;
   readonly #spec: SubscriptionSpec;
+  readonly #prefetch: number;
   readonly #queue = new ReceiveQueue();
   /** By full topic name, with one entry per partition. */
   readonly #attachments = new Map<string, TopicAttachment>();
@@ -43,6 +44,7 @@ export class EmbeddedSubscription implements Subscription {
   constructor(parts: EmbeddedSubscriptionParts) {
     this.#parts = parts;
     this.#spec = parts.spec;
+    this.#prefetch = parts.spec.prefetch;
     const { source, spec } = parts;
     try {
       for (const topic of source.topics()) this.#attach(topic, spec.initialPosition).connect();
@@ -65,7 +67,7 @@ export class EmbeddedSubscription implements Subscription {
     }
     const next = this.#queue.wait(signal);
     // Otherwise the last receive already granted a permit, and scanning many topics is expensive.
-    if (this.#spec.prefetch === 0) this.#grantAll();
+    if (this.#prefetch === 0) this.#grantAll();
     return next;
   }
 
@@ -263,7 +265,7 @@ export class EmbeddedSubscription implements Subscription {
 
   /** The prefetch limit per topic. At least 1 unless `prefetch` is 0. */
   get #prefetchPerTopic(): number {
-    const { prefetch } = this.#spec;
+    const prefetch = this.#prefetch;
     return prefetch === 0 ? 0 : Math.max(1, Math.floor(prefetch / this.#attachments.size));
   }
 

@@ -17,6 +17,24 @@ import type { OpenTransaction } from '../../transactions/open-transaction.js';
 import { BatchProgress } from './batch-progress.js';
 import type { ChunkedMessages } from './chunked-messages.js';
 
+// Messages and ids are copies of these objects, with every field overwritten. Many are alive at once, so V8 would move a
+// plain literal's objects to the old generation, which makes every later garbage collection several times slower.
+const ID_SHAPE: MessageId = { ledgerId: 0, entryId: 0, partition: 0, batchIndex: 0, batchSize: 0, topic: '' };
+const MESSAGE_SHAPE: ReceivedMessage = {
+  id: ID_SHAPE,
+  payload: null,
+  key: undefined,
+  orderingKey: undefined,
+  schema: undefined,
+  properties: {},
+  eventTimeMs: undefined,
+  deliverAtMs: undefined,
+  publishTimeMs: 0,
+  redeliveryCount: 0,
+  producerName: undefined,
+  connection: 0,
+};
+
 /** Callbacks from a link to its subscription. */
 export interface LinkOwner {
   /** Per-topic state that survives reconnects. */
@@ -219,7 +237,9 @@ export class TopicLink implements ConsumerSink {
     const message = entry.messageAt(index);
     const payload = message.payload;
     return {
+      ...MESSAGE_SHAPE,
       id: {
+        ...ID_SHAPE,
         ledgerId,
         entryId,
         partition: this.#partition,

@@ -1,0 +1,30 @@
+// A settlement that only waits for the receipt of its acknowledgement. The consumer loop awaits that receipt, which a whole
+// group shares, and passes it to `Settler.acknowledged`. That saves a promise per message.
+import type { CallObserver } from '../../ports/telemetry.js';
+import type { DeliveryRecord } from '../state/delivery-record.js';
+import type { PendingSettlement } from '../state/pending-settlement.js';
+import type { AckReceipt } from './ack-groups.js';
+
+/** A class for the same reason as `PendingSettlement`. */
+export class SentAcknowledgement {
+  readonly record: DeliveryRecord;
+  readonly pending: PendingSettlement;
+  readonly receipt: Promise<AckReceipt>;
+  readonly observer: CallObserver | undefined;
+  /** The bytes that the delivery retains in the settlement window. Undefined if it had no slot. */
+  readonly windowBytes: number | undefined;
+
+  constructor(
+    record: DeliveryRecord,
+    pending: PendingSettlement,
+    receipt: Promise<AckReceipt>,
+    observer: CallObserver | undefined,
+    windowBytes: number | undefined,
+  ) {
+    this.record = record;
+    this.pending = pending;
+    this.receipt = receipt;
+    this.observer = observer;
+    this.windowBytes = windowBytes;
+  }
+}
