@@ -367,7 +367,7 @@ export class Settler {
     const leastMs = settlement.spendsAttempt ? settlement.delayMs : Math.max(settlement.delayMs, 1);
     const delayMs = settlement.outage === undefined ? leastMs : probeDelayMs(leastMs, record.probes);
     const delayed = { ...settlement, delayMs };
-    reporter.settled(record, { ...pending, settlement: delayed });
+    reporter.settled(record, pending.with({ settlement: delayed }));
     record.scheduleRetry(delayed, clock.now());
     if (settlement.strategy !== 'local') return HELD;
     const { outage } = settlement;

@@ -297,7 +297,7 @@ export class DeliveryRecord {
   /** Removes and returns the observer of an unfinished settlement, which continues after a redelivery. */
   detachSettlementObserver(): RunObserver | undefined {
     const pending = this.#pending;
-    if (pending !== undefined) this.#pending = { ...pending, observer: undefined };
+    if (pending !== undefined) this.#pending = pending.with({ observer: undefined });
     return pending?.observer;
   }
 

@@ -45,6 +45,11 @@ export class PendingSettlement {
     this.observer = observer;
     this.isCounted = byOperator === true;
   }
+
+  /** Returns a copy with the same progress. */
+  with(changes: Partial<Pick<PendingSettlement, 'settlement' | 'observer'>>): PendingSettlement {
+    return Object.assign(new PendingSettlement(this.outcome, this.settlement, this), this, changes);
+  }
 }
 
 /** A transaction that the message is acknowledged in, or may be. */
