@@ -198,6 +198,7 @@ export class WireClient {
 
   /** Closes at once, without waiting for the broker. Pending calls fail, and a pending `close()` resolves. */
   destroy(): void {
+    this.#transactions.destroy();
     void Promise.allSettled([this.close(), this.#context.pool.destroy()]);
   }
 

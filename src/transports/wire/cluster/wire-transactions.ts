@@ -5,13 +5,13 @@
 import { TransportError, containRejection } from '../../../core/base/errors.js';
 import { minutes } from '../../../core/base/options.js';
 import type { TransactionId } from '../../../core/message/transaction-id.js';
-import type { Timer } from '../../../ports/clock.js';
 import { OpenTransaction } from '../../../transactions/open-transaction.js';
 import type { CoordinatorCalls } from '../../../transactions/open-transaction.js';
 import { isFinal, retryTransient } from '../network/retry-transient.js';
 import type { RetryOptions } from '../network/retry-transient.js';
 import { alreadyClosed } from '../network/server-errors.js';
 import type { TransactionAction } from '../protocol/transaction-commands.js';
+import { SecondAborts } from './second-aborts.js';
 import { TransactionCoordinators, isEnded } from './transaction-coordinators.js';
 import { TransactionGuards } from './transaction-guards.js';
 import { TransactionParticipants } from './transaction-participants.js';
@@ -24,8 +24,6 @@ const REPEAT_MS = minutes(2);
 const MAX_BACKOFF_MS = 2_000;
 /** After this time, `commit` and `abort` resolve and the repeats continue in the background. */
 const WAIT_MS = 5_000;
-/** Long enough for a closing partition to leave its broker. */
-const SECOND_ABORT_MS = 3_000;
 
 interface Guarded {
   readonly id: TransactionId;
@@ -41,7 +39,7 @@ export class WireTransactions {
   readonly #participants: TransactionParticipants;
   readonly #guards: TransactionGuards;
   readonly #unconfirmedCommits = new Set<Promise<void>>();
-  readonly #secondAborts = new Set<Timer>();
+  readonly #secondAborts: SecondAborts;
   #closed = false;
 
   constructor(context: WireContext) {
@@ -51,6 +49,7 @@ export class WireTransactions {
     this.#retries = { ...options, operationTimeoutMs: REPEAT_MS, reconnectMaxMs };
     this.#coordinators = new TransactionCoordinators(context);
     this.#participants = new TransactionParticipants(context, this.#retries);
+    this.#secondAborts = new SecondAborts(this.#participants, options.clock);
     this.#guards = new TransactionGuards(
       {
         open: (tcId, timeoutMs) => this.#coordinators.open(tcId, timeoutMs),
@@ -79,12 +78,18 @@ export class WireTransactions {
     }
   }
 
-  /** Waits up to `operationTimeoutMs` for topics to confirm the commits, then ends the guards. */
+  /** Waits up to `operationTimeoutMs` for topics to confirm the commits and the second aborts, then ends the guards. */
   async close(): Promise<void> {
     this.#closed = true;
-    for (const timer of this.#secondAborts) timer.cancel();
-    await this.#waitFor(Promise.all(this.#unconfirmedCommits), this.#context.options.operationTimeoutMs);
+    const outcomes = Promise.all([...this.#unconfirmedCommits, this.#secondAborts.finish()]);
+    await this.#waitFor(outcomes, this.#context.options.operationTimeoutMs);
+    this.#secondAborts.cancel();
     await this.#guards.close();
+  }
+
+  /** Lets `close` end without the second aborts. */
+  destroy(): void {
+    this.#secondAborts.cancel();
   }
 
   #repeating(transaction: Guarded): CoordinatorCalls {
@@ -148,18 +153,7 @@ export class WireTransactions {
 
   async #repeat({ id, participants }: Guarded, action: TransactionAction): Promise<void> {
     await Promise.all(participants.map((participant) => this.#participants.send(id, action, participant)));
-    if (action === 'abort') this.#abortAgainLater(id, participants);
-  }
-
-  /** A partition that is closing confirms an abort without writing it, and then withholds all later messages. */
-  #abortAgainLater(id: TransactionId, participants: readonly Participant[]): void {
-    const partitions = participants.filter(({ subscription }) => subscription === undefined);
-    if (this.#closed || partitions.length === 0) return;
-    const timer = this.#context.options.clock.setTimer(SECOND_ABORT_MS, () => {
-      this.#secondAborts.delete(timer);
-      for (const partition of partitions) containRejection(this.#participants.send(id, 'abort', partition));
-    });
-    this.#secondAborts.add(timer);
+    if (action === 'abort') this.#secondAborts.schedule(id, participants);
   }
 
   #guardDuring({ release }: Guarded, repeating: Promise<void>): Promise<void> {

@@ -1,5 +1,5 @@
 // Pulsar's coordinator can skip a topic, so the client repeats each outcome while an older, empty transaction stays open.
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { TOPIC, receiveMany, section, startSubscription } from '../../../../support/fakes/scripted-consumer.js';
 import type { Script } from '../../../../support/fakes/wire-server.js';
 import { NOT_FOUND, all, cluster, count, inVirtualTime, message, passes } from './transaction-kit.js';
@@ -27,6 +27,8 @@ async function begun(operationTimeoutMs?: number) {
   const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
   const options = { ...inVirtualTime(), logger, operationTimeoutMs };
   const { client, server, subscription, deliver } = await startSubscription({}, cluster(script), options);
+  // After an abort, `close` would wait for virtual time that no longer passes.
+  onTestFinished(() => client.destroy());
   deliver(1, section('input'));
   const [input] = await receiveMany(subscription, 1);
   const publisher = await client.publisher(TOPIC, { batching: false });
@@ -63,6 +65,28 @@ it('sends an abort to the partition a second time, because a closing partition c
   await passes(clock, () => repeats().partition.length > 1);
 
   expect(repeats()).toEqual({ partition: [ABORT, ABORT], subscription: [ABORT] });
+});
+
+it('sends the second abort before the client has closed', async () => {
+  const { client, transaction, clock, repeats } = await begun();
+  await transaction.abort();
+
+  let isClosed = false;
+  void client.close().then(() => (isClosed = true));
+  await passes(clock, () => isClosed);
+
+  expect(repeats().partition).toEqual([ABORT, ABORT]);
+});
+
+it('does not wait for the second abort when the client is destroyed', async () => {
+  const { client, transaction, repeats } = await begun();
+  await transaction.abort();
+
+  const closing = client.close();
+  client.destroy();
+  await closing;
+
+  expect(repeats().partition).toEqual([ABORT]);
 });
 
 it('keeps the guard open and reports a stall until a moving partition confirms the commit', async () => {
