@@ -13,7 +13,7 @@ import type { DeadLetterResult, RedriveRoute } from './types.js';
 const NO_HANDLER =
   'no configured handler matches the letter; pass the config of its application, or redrive via "retry-topic" or "source"';
 const REMOTE_STEP =
-  'the letter is the request of a workflow step that may already have failed; retry the workflow and purge the letter, or force the redrive with --via';
+  'the letter is the request of a workflow step that may already have failed; retry the workflow and purge the letter, or force it with "pulsework dead-letters redrive --via"';
 const NOTHING: Work = async () => 'left';
 
 export class Redrive {

@@ -182,9 +182,9 @@ export class TransactionalSettlement {
     const { plan, registry } = this.#options;
     // An unrequested copy may belong to an acknowledged message. Run it only after a known abort.
     const isHere = isAborted && record.message !== copy;
-    // After a conflict, the message belongs to another transaction.
-    const isInTransaction = failure === undefined || (isFinal(failure) && failure.code === 'TRANSACTION_CONFLICT');
-    const comesByItself = isAborted && isInTransaction && redeliversSingly(plan.spec.type);
+    // This transaction holds the message, or another one does after a conflict.
+    const isHeldByTransaction = failure === undefined || (isFinal(failure) && failure.code === 'TRANSACTION_CONFLICT');
+    const comesByItself = isAborted && isHeldByTransaction && redeliversSingly(plan.spec.type);
     if (!isHere && !comesByItself) registry.requestRedelivery(record);
     return { kind: 'comes-again', isHere, ...why };
   }
