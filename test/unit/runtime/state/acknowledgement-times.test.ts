@@ -1,0 +1,30 @@
+import { expect, it } from 'vitest';
+import { AcknowledgementTimes } from '../../../../src/runtime/state/acknowledgement-times.js';
+
+const ENTRY = { ledgerId: 7, entryId: 20, partition: 1 };
+
+it.each([{ ledgerId: 8 }, { entryId: 21 }, { entryId: 36 }, { partition: 2 }])(
+  'keeps an entry apart from one with %o',
+  (difference) => {
+    const times = new AcknowledgementTimes();
+    const other = { ...ENTRY, ...difference };
+
+    times.set(ENTRY, 100);
+    expect(times.get(other)).toBeUndefined();
+    times.set(other, 200);
+
+    expect([times.get(ENTRY), times.get(other), times.size]).toEqual([100, 200, 2]);
+  },
+);
+
+it('forgets the latest entry when it is cleared, and can store it again', () => {
+  const times = new AcknowledgementTimes();
+  times.set(ENTRY, 100);
+
+  times.clear();
+  expect(times.get(ENTRY)).toBeUndefined();
+  times.set(ENTRY, 200);
+  times.get({ ...ENTRY, ledgerId: 8 });
+
+  expect(times.get(ENTRY)).toBe(200);
+});
