@@ -152,7 +152,7 @@ export class Outage implements DependencyWatcher {
     if (isStalled === this.#isOutputStalled && wantsTrial === this.#wantsOutputTrial) return;
     this.#isOutputStalled = isStalled;
     this.#wantsOutputTrial = wantsTrial;
-    this.#options.pauses.set('outage', isStalled || this.#isDown);
+    this.#updatePause();
     this.#awaitTrial();
   }
 
@@ -160,12 +160,16 @@ export class Outage implements DependencyWatcher {
     const isDown = this.#dependenciesDown().length > 0;
     if (isDown === this.#isDown) return;
     this.#isDown = isDown;
-    this.#options.pauses.set('outage', isDown || this.#isOutputStalled);
+    this.#updatePause();
     if (isDown) return this.#awaitTrial();
     this.#trial = undefined;
     this.#setTrialsDue(0);
     this.#limit = 1;
     this.#options.wake();
+  }
+
+  #updatePause(): void {
+    this.#options.pauses.set('outage', this.#isDown || this.#isOutputStalled, { dependenciesDown: this.down });
   }
 
   #endTrial({ kind }: Outcome): void {

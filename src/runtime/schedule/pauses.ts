@@ -1,5 +1,5 @@
 // Tracks the reasons why a subscription is paused. The transport is paused while there is at least one.
-import type { Logger } from '../../ports/logger.js';
+import type { LogFields, Logger } from '../../ports/logger.js';
 import type { PauseReason } from '../../ports/runtime-view.js';
 
 interface PauseTarget {
@@ -49,12 +49,12 @@ export class Pauses {
     return [...this.#reasons];
   }
 
-  /** @returns whether anything changed. */
-  set(reason: PauseReason, on: boolean): boolean {
+  /** @param cause is logged when the pause begins. @returns whether anything changed. */
+  set(reason: PauseReason, on: boolean, cause?: LogFields): boolean {
     if (this.#reasons.has(reason) === on) return false;
     if (on) this.#reasons.add(reason);
     else this.#reasons.delete(reason);
-    if (on) this.#logger.warn('subscription paused', { handler: this.#handler, reason });
+    if (on) this.#logger.warn('subscription paused', { handler: this.#handler, reason, ...cause });
     else this.#logger.info('pause ended', { handler: this.#handler, reason, stillPaused: this.reasons });
     this.#target.changed(reason, on);
     this.#updateTarget();

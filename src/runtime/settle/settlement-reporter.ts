@@ -76,6 +76,12 @@ export class SettlementReporter {
     const { observer } = pending;
     const more = { ...record.lineFields(this.#options.plan.name), ...this.#options.telemetry.logFields(observer) };
     this.callFailed(call, record.message.id, error, delayMs, more);
+    this.traceFailure(record, pending, call, error);
+  }
+
+  /** Reports a failed settlement call to telemetry only. */
+  traceFailure(record: DeliveryRecord, pending: PendingSettlement, call: string, error: Error): void {
+    const { observer } = pending;
     if (observer === undefined) return;
     this.#options.telemetry.settlementFailed(observer, call, error, this.#report(record, pending));
   }

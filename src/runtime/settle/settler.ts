@@ -85,6 +85,8 @@ export class Settler {
   readonly #options: SettlerOptions;
   readonly #acks: AckGroups;
   readonly #copies: CopyAcknowledgements;
+  /** The latest failed acknowledgement call. The members of its group finish one after the other. */
+  #failedReceipt: AckReceipt | undefined;
 
   constructor(options: SettlerOptions) {
     this.#options = options;
@@ -108,13 +110,16 @@ export class Settler {
   }
 
   /** Finishes a settlement when the receipt of its acknowledgement has arrived. */
-  acknowledged(sent: SentAcknowledgement, { error, atMs }: AckReceipt): Disposition {
+  acknowledged(sent: SentAcknowledgement, receipt: AckReceipt): Disposition {
+    const { error, atMs } = receipt;
     const { telemetry, slots } = this.#options;
     const { record, pending, observer, windowBytes } = sent;
     if (windowBytes !== undefined) slots.acknowledgementEnded(windowBytes);
     if (error !== undefined) {
       telemetry.failed(observer, error);
-      return this.#again(record, pending, 'acknowledging', { kind: 'passing', error });
+      const isLogged = receipt === this.#failedReceipt;
+      this.#failedReceipt = receipt;
+      return this.#again(record, pending, 'acknowledging', { kind: 'passing', error, isLogged });
     }
     telemetry.done(observer);
     return this.#settled(record, pending, atMs);
@@ -398,7 +403,7 @@ export class Settler {
     record: DeliveryRecord,
     pending: PendingSettlement,
     call: string,
-    { kind, error, topic }: PublishFailure,
+    { kind, error, topic, isLogged }: PublishFailure & { readonly isLogged?: boolean },
     backoff: typeof REPEAT_BACKOFF = REPEAT_BACKOFF,
   ): Disposition {
     const { registry, reporter, telemetry, random, calls } = this.#options;
@@ -412,7 +417,8 @@ export class Settler {
     pending.refused = kind !== 'passing';
     pending.stalledBy = { error, topic };
     record.settlementFailed(pending);
-    reporter.settlementFailed(record, pending, call, error, delayMs);
+    if (isLogged === true) reporter.traceFailure(record, pending, call, error);
+    else reporter.settlementFailed(record, pending, call, error, delayMs);
     return { kind: 'again', delayMs };
   }
 }

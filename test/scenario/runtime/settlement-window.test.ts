@@ -225,6 +225,17 @@ describe('grouped acknowledgements', () => {
     expect([worker.backlog(), worker.runs.length, worker.world.reports.length]).toEqual([0, 20, 20]);
     expect(worker.health).toMatchObject({ running: 0, pendingSettlements: 0, kept: 0 });
   });
+
+  it('log one warning for each failed call, not for each message', async () => {
+    const worker = await new Worker().send(50);
+    worker.failsAck = () => true;
+    await worker.start(done);
+    await worker.clock.advanceBy(RECEIPT_MS);
+
+    const warnings = worker.world.log.filter(({ level }) => level === 'warn');
+    expect(worker.ackCalls.map((ids) => ids.length)).toEqual([50]);
+    expect(warnings.map(({ message }) => message)).toEqual(['acknowledging failed']);
+  });
 });
 
 describe('outgoing messages in the window', () => {
@@ -278,6 +289,16 @@ describe('outgoing messages in the window', () => {
     worker.failsPublish = () => false;
     await worker.clock.advanceBy(minutes(2));
     expect([worker.runs, worker.backlog()]).toEqual([range(300), 0]);
+  });
+
+  it('are named as the cause of that pause', async () => {
+    const worker = await new Worker().send(100);
+    worker.failsPublish = () => true;
+    await worker.start(forward);
+    await worker.clock.advanceBy(2 * RECEIPT_MS);
+
+    const pauses = worker.world.log.filter(({ message }) => message === 'subscription paused');
+    expect(pauses).toMatchObject([{ fields: { reason: 'outage', dependenciesDown: ['output topic'] } }]);
   });
 
   it('open no more transactions than the concurrency', async () => {
