@@ -28,7 +28,10 @@ export interface HealthSample {
   readonly unloadAdvised?: string | undefined;
 }
 
-/** By full topic name and input number: when the broker confirmed the input, or when the result first arrived. */
+/**
+ * By full topic name and input number: when the broker confirmed the input, or when the result first arrived. A result that
+ * waited for the auditor to reconnect counts from its publish time, or from the auditor's disconnect if that is later.
+ */
 export type Sightings = Readonly<Record<string, Readonly<Record<number, number>>>>;
 
 /** An operator's action against a broker defect; see operator.ts. */

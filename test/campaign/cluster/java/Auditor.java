@@ -10,8 +10,11 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.Executors;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.TimeUnit;
+import org.apache.pulsar.client.api.Consumer;
 import org.apache.pulsar.client.api.Message;
 import org.apache.pulsar.client.api.MessageId;
 import org.apache.pulsar.client.api.Producer;
@@ -28,6 +31,7 @@ public final class Auditor {
     private final PulsarClient client;
     private final Map<String, Producer<byte[]>> producers = new HashMap<>();
     private final BlockingQueue<Object> sightings = new LinkedBlockingQueue<>();
+    private final ScheduledExecutorService sampler = Executors.newSingleThreadScheduledExecutor();
 
     private Auditor(String serviceUrl) throws Exception {
         this.serviceUrl = serviceUrl;
@@ -75,17 +79,23 @@ public final class Auditor {
             producers.put(topic, client.newProducer().topic(topic).enableBatching(false).sendTimeout(0, TimeUnit.SECONDS).create());
         }
         producers.get(topic).newMessage().key(key).value(value.getBytes(StandardCharsets.UTF_8)).sendAsync()
-            .thenRun(() -> sighted(topic, value));
+            .thenRun(() -> sighted(topic, value, System.currentTimeMillis()));
     }
 
     private void watch(String topic) throws Exception {
-        client.newConsumer().topic(topic).subscriptionName("auditor").subscriptionType(SubscriptionType.Shared)
-            .subscriptionInitialPosition(SubscriptionInitialPosition.Earliest)
-            .messageListener((consumer, message) -> {
-                sighted(topic, text(message));
-                consumer.acknowledgeAsync(message);
-            })
-            .subscribe();
+        for (String partition : client.getPartitionsForTopic(topic, true).get()) {
+            ConsumerOutage outage = new ConsumerOutage();
+            Consumer<byte[]> watcher = client.newConsumer().topic(partition).subscriptionName("auditor")
+                .subscriptionType(SubscriptionType.Shared)
+                .subscriptionInitialPosition(SubscriptionInitialPosition.Earliest)
+                .messageListener((consumer, message) -> {
+                    sighted(topic, text(message), outage.arrivalMs(message.getPublishTime(), System.currentTimeMillis()));
+                    consumer.acknowledgeAsync(message);
+                })
+                .subscribe();
+            sampler.scheduleAtFixedRate(
+                () -> outage.sample(watcher.isConnected(), System.currentTimeMillis()), 0, 200, TimeUnit.MILLISECONDS);
+        }
     }
 
     private void tryTransaction(String partition, List<Object> errors) throws Exception {
@@ -102,8 +112,8 @@ public final class Auditor {
         }
     }
 
-    private void sighted(String topic, String value) {
-        sightings.add(Map.of("topic", topic, "value", value, "atMs", System.currentTimeMillis()));
+    private void sighted(String topic, String value, long atMs) {
+        sightings.add(Map.of("topic", topic, "value", value, "atMs", atMs));
     }
 
     /** Reads up to an end marker, because hasMessageAvailable() also counts aborted messages and ignores open transactions. */
