@@ -1,11 +1,9 @@
 // `npm run bench [-- NAME...] [--json]`: starts each variant in processes of its own, measures round by round in turn,
 // and prints medians with their spread and ratios to a baseline of the same run.
-import { parseArguments } from './harness/arguments.js';
-import type { BenchArguments } from './harness/arguments.js';
+import { parseArguments, type BenchArguments } from './harness/arguments.js';
 import { BENCHMARKS } from './catalog.js';
 import { compiledCode } from './harness/compiled-code.js';
-import type { Row } from './harness/report.js';
-import { rowsOf, tableOf } from './harness/report.js';
+import { rowsOf, tableOf, type Row } from './harness/report.js';
 import { VariantProcess } from './harness/variant-process.js';
 import type { Benchmark, Measurement, Variant } from './harness/variant.js';
 

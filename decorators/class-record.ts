@@ -1,6 +1,5 @@
 // Decorator metadata, stored per class so that a subclass never changes its parent's metadata.
-import { HANDLER_CLASS } from '../src/index.js';
-import type { HandlerClassDefinition, HandlerMethod } from '../src/index.js';
+import { HANDLER_CLASS, type HandlerClassDefinition, type HandlerMethod } from '../src/index.js';
 
 const EMPTY: HandlerClassDefinition = { defaults: undefined, methods: [] };
 

@@ -1,12 +1,15 @@
 // Entry point `pulsework/inversify`. Handler bindings live in child containers, so closing the runtime leaves the
 // user's bindings intact.
-import { injectable } from 'inversify';
-import type { Container } from 'inversify';
-import { ConfigurationError, PulseworkError } from '../src/index.js';
-import type { HandlerResolver, MessageScope, ResolvableClass } from '../src/index.js';
+import { injectable, type Container } from 'inversify';
+import {
+  ConfigurationError,
+  PulseworkError,
+  type HandlerResolver,
+  type MessageScope,
+  type ResolvableClass,
+} from '../src/index.js';
 import { isWorkflowClass } from './class-record.js';
-import { childOf, isVersion6, observe, unbindAll } from './inversify-versions.js';
-import type { PlannedBinding } from './inversify-versions.js';
+import { childOf, isVersion6, observe, unbindAll, type PlannedBinding } from './inversify-versions.js';
 
 /** The token of the current `Delivery`, or of the array of deliveries in a batch handler. */
 export const DELIVERY: unique symbol = Symbol.for('pulsework.delivery');

@@ -1,8 +1,6 @@
 // Finds the decorated providers of a Nest application, and resolves them for the runtime.
-import { ContextIdFactory, ModuleRef } from '@nestjs/core';
-import type { ContextId, ModulesContainer } from '@nestjs/core';
-import { ConfigurationError } from '../src/index.js';
-import type { MessageScope, ResolvableClass } from '../src/index.js';
+import { ContextIdFactory, ModuleRef, type ContextId, type ModulesContainer } from '@nestjs/core';
+import { ConfigurationError, type MessageScope, type ResolvableClass } from '../src/index.js';
 import { isDecorated, isWorkflowClass } from './class-record.js';
 
 type Module = NonNullable<ReturnType<ModulesContainer['get']>>;

@@ -1,11 +1,15 @@
 // Entry point `pulsework/nestjs`: runs the decorated providers of a Nest application.
-import { Logger as NestLogger } from '@nestjs/common';
-import type { DynamicModule, FactoryProvider, ModuleMetadata } from '@nestjs/common';
+import { Logger as NestLogger, type DynamicModule, type FactoryProvider, type ModuleMetadata } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
-import { ConfigurationError, Runtime, RuntimeRef, consoleLogger } from '../src/index.js';
-import type { Logger, RuntimeOptions } from '../src/index.js';
-import { Workflows, WorkflowsRef } from '../src/workflow.js';
-import type { WorkflowsOptions } from '../src/workflow.js';
+import {
+  ConfigurationError,
+  Runtime,
+  RuntimeRef,
+  consoleLogger,
+  type Logger,
+  type RuntimeOptions,
+} from '../src/index.js';
+import { Workflows, WorkflowsRef, type WorkflowsOptions } from '../src/workflow.js';
 import { NestProviders } from './nestjs-providers.js';
 
 /** The options of `Runtime.start`. The logger defaults to Nest's. */

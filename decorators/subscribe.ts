@@ -1,15 +1,15 @@
 // The `@Subscribe` method decorator, which type-checks a method against its source.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { ConfigurationError } from '../src/index.js';
-import type {
-  BatchHandlerFunction,
-  BatchOptions,
-  HandlerFunction,
-  HandlerOptions,
-  PayloadOf,
-  Source,
-  SourceCodec,
-  SourcePayload,
+import {
+  ConfigurationError,
+  type BatchHandlerFunction,
+  type BatchOptions,
+  type HandlerFunction,
+  type HandlerOptions,
+  type PayloadOf,
+  type Source,
+  type SourceCodec,
+  type SourcePayload,
 } from '../src/index.js';
 import { recordMethod } from './class-record.js';
 

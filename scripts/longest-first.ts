@@ -1,7 +1,6 @@
 // The order of test files: those that are known to take long come first, so that none of them is left over at the end while
 // the other processors have nothing to do. A fresh clone has no times of its own to go by.
-import type { TestSpecification } from 'vitest/node';
-import { BaseSequencer } from 'vitest/node';
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 const LONGEST = [
   'integration/cluster.test.ts',

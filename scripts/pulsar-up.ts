@@ -1,8 +1,12 @@
 // Program behind `npm run pulsar:up`: starts the broker of this clone unless it is up, and says how to use it.
 import { missingTools } from '../test/support/servers/real-pulsar/artifacts.js';
 import { START_LIMIT_MS, isHealthy } from '../test/support/servers/real-pulsar/broker-process.js';
-import { UP_FOLDER, brokerThatIsUp, rememberAddress } from '../test/support/servers/real-pulsar/broker-up.js';
-import type { PulsarAddress } from '../test/support/servers/real-pulsar/broker-up.js';
+import {
+  UP_FOLDER,
+  brokerThatIsUp,
+  rememberAddress,
+  type PulsarAddress,
+} from '../test/support/servers/real-pulsar/broker-up.js';
 import { withFileLock } from '../test/support/servers/real-pulsar/file-lock.js';
 import { startPulsar } from '../test/support/servers/real-pulsar/real-pulsar.js';
 

@@ -1,7 +1,10 @@
 // Entry point `pulsework/embedded`: the in-process broker and its transport.
 import { memoryMetadataStore } from './stores/memory/memory-metadata-store.js';
-import { embedded as embeddedOn } from './transports/embedded/embedded-transport.js';
-import type { EmbeddedOptions, EmbeddedTransport } from './transports/embedded/embedded-transport.js';
+import {
+  embedded as embeddedOn,
+  type EmbeddedOptions,
+  type EmbeddedTransport,
+} from './transports/embedded/embedded-transport.js';
 
 export { EmbeddedBroker } from './broker/embedded-broker.js';
 export type { EmbeddedBrokerOptions } from './broker/embedded-broker.js';

@@ -1,6 +1,9 @@
 // Entry point `pulsework/file`: file-based stores. Separate so that the main entry point needs no file system.
-import { checkFileAttemptStoreOptions, FileAttemptStore } from './stores/file/file-attempt-store.js';
-import type { FileAttemptStoreOptions } from './stores/file/file-attempt-store.js';
+import {
+  checkFileAttemptStoreOptions,
+  FileAttemptStore,
+  type FileAttemptStoreOptions,
+} from './stores/file/file-attempt-store.js';
 import type { AttemptStore } from './ports/attempt-store.js';
 import { systemProcessTable } from './system/process-table.js';
 

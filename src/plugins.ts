@@ -1,6 +1,5 @@
 // Entry point `pulsework/plugins`: the built-in plugins, connected to their system dependencies.
-import type { DrainOnSignalsOptions } from './plugins/drain-on-signals.js';
-import { drainOnSignals as drainOnSignalsOf } from './plugins/drain-on-signals.js';
+import { drainOnSignals as drainOnSignalsOf, type DrainOnSignalsOptions } from './plugins/drain-on-signals.js';
 import type { Plugin } from './ports/plugin.js';
 import { systemProcessSignals } from './system/process-signals.js';
 

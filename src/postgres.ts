@@ -7,15 +7,13 @@ import { PostgresEffectStore } from './stores/postgres/postgres-effect-store.js'
 import { PostgresIdempotencyStore } from './stores/postgres/postgres-idempotency-store.js';
 import { AsyncOutbox } from './runtime/effects/outbox.js';
 import type { PostgresQuerier } from './stores/postgres/postgres-client.js';
-import type {
-  PostgresAttemptOptions,
-  PostgresOutboxOptions,
-  PostgresStoreOptions,
-} from './stores/postgres/postgres-options.js';
 import {
   resolvePostgresAttemptOptions,
   resolvePostgresOptions,
   resolvePostgresOutboxOptions,
+  type PostgresAttemptOptions,
+  type PostgresOutboxOptions,
+  type PostgresStoreOptions,
 } from './stores/postgres/postgres-options.js';
 import { PostgresOutboxStore } from './stores/postgres/postgres-outbox-store.js';
 import { PostgresWorkflowStore } from './stores/postgres/postgres-workflow-store.js';

@@ -4,26 +4,21 @@ import type { DurableBrokerStore } from './ports/broker-store.js';
 import type { EffectStore } from './ports/effect-store.js';
 import type { MetadataStore } from './ports/metadata-store.js';
 import { SqliteAttemptStore } from './stores/sqlite/sqlite-attempt-store.js';
-import type { SqliteStoreOptions } from './stores/sqlite/sqlite-broker-options.js';
-import { resolveSqliteStoreOptions } from './stores/sqlite/sqlite-broker-options.js';
+import { resolveSqliteStoreOptions, type SqliteStoreOptions } from './stores/sqlite/sqlite-broker-options.js';
 import { SqliteBrokerStore } from './stores/sqlite/sqlite-broker-store.js';
 import { SqliteEffectStore } from './stores/sqlite/sqlite-effect-store.js';
-import type { SqliteIdempotencyStore } from './stores/sqlite/sqlite-idempotency-store.js';
-import { SqliteIdempotencyKeys } from './stores/sqlite/sqlite-idempotency-store.js';
-import type { SqliteMetadataStoreOptions } from './stores/sqlite/sqlite-options.js';
-import { resolveSqliteMetadataStoreOptions } from './stores/sqlite/sqlite-options.js';
+import { SqliteIdempotencyKeys, type SqliteIdempotencyStore } from './stores/sqlite/sqlite-idempotency-store.js';
+import { resolveSqliteMetadataStoreOptions, type SqliteMetadataStoreOptions } from './stores/sqlite/sqlite-options.js';
 import { SqliteOutboxStore } from './stores/sqlite/sqlite-outbox-store.js';
 import { SqliteMetadataStore } from './stores/sqlite/sqlite-metadata-store.js';
 import type { SqliteDatabase } from './stores/sqlite/sqlite-driver.js';
-import type {
-  SqliteAttemptOptions,
-  SqliteUserDatabaseOptions,
-  SqliteTableOptions,
-} from './stores/sqlite/sqlite-table-options.js';
 import {
   resolveSqliteAttemptOptions,
   resolveSqliteUserDatabaseOptions,
   resolveSqliteTableOptions,
+  type SqliteAttemptOptions,
+  type SqliteUserDatabaseOptions,
+  type SqliteTableOptions,
 } from './stores/sqlite/sqlite-table-options.js';
 import { SqliteWorkflowStore } from './stores/sqlite/sqlite-workflow-store.js';
 import type { WorkflowStore } from './ports/workflow-store.js';

@@ -4,10 +4,8 @@ import { rmSync } from 'node:fs';
 import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { embedded } from '../../src/embedded.js';
-import type { EmbeddedSubscription, EmbeddedTransport } from '../../src/embedded.js';
-import { hours } from '../../src/index.js';
-import type { MessageId } from '../../src/index.js';
+import { embedded, type EmbeddedSubscription, type EmbeddedTransport } from '../../src/embedded.js';
+import { hours, type MessageId } from '../../src/index.js';
 import { sqliteStore } from '../../src/sqlite.js';
 import type { Benchmark, Measurement } from '../harness/variant.js';
 

@@ -1,6 +1,5 @@
 // From samples to rows, and from rows to what is printed.
-import { pairedRatios, summarize } from './statistics.js';
-import type { Summary } from './statistics.js';
+import { pairedRatios, summarize, type Summary } from './statistics.js';
 import type { Benchmark, Measurement } from './variant.js';
 
 /** One figure of one variant, as `--json` prints it. */

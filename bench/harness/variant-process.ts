@@ -1,6 +1,5 @@
 // The parent's side of a variant's process. A child that fails ends the whole run: a benchmark with holes is none.
-import type { ChildProcess } from 'node:child_process';
-import { fork } from 'node:child_process';
+import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import type { Measurement } from './variant.js';

@@ -1,10 +1,8 @@
 // What is processed in the benchmarks of throughput: the same messages, the same schema, the same handler's work for
 // the bare loop and for the runtime, and the same rule of when the time starts and ends.
 import { z } from 'zod';
-import { topic } from '../../src/index.js';
-import { embedded } from '../../src/embedded.js';
-import type { Clock, MessageProperties, SubscriptionSpec } from '../../src/index.js';
-import type { EmbeddedTransport } from '../../src/embedded.js';
+import { topic, type Clock, type MessageProperties, type SubscriptionSpec } from '../../src/index.js';
+import { embedded, type EmbeddedTransport } from '../../src/embedded.js';
 import { Stopwatch } from './stopwatch.js';
 import type { Measurement } from './variant.js';
 

@@ -1,7 +1,6 @@
 // What deliveries that wait to be redelivered cost: bytes each, everything included, and timers. The same messages lie
 // unacknowledged at the embedded broker in the baseline; what they cost there is not the runtime's.
-import type { Backoff } from '../../src/index.js';
-import { Runtime, defineHandler, minutes, retry } from '../../src/index.js';
+import { Runtime, defineHandler, minutes, retry, type Backoff } from '../../src/index.js';
 import { CountingClock } from '../harness/counting-clock.js';
 import { silentLogger } from './runtime-benchmark.js';
 import type { Benchmark, Measurement } from '../harness/variant.js';

@@ -1,9 +1,7 @@
 // What `ordering: 'key'` costs per message while nothing fails, beside the same handler without it, on Key_Shared of the
 // embedded broker: in place, as on all brokers of today, and with a broker that keeps the order of a key that failed.
-import { Runtime, defineHandler, success } from '../../src/index.js';
-import type { HandlerOptions, Outcome } from '../../src/index.js';
-import { embedded } from '../../src/embedded.js';
-import type { EmbeddedTransport } from '../../src/embedded.js';
+import { Runtime, defineHandler, success, type HandlerOptions, type Outcome } from '../../src/index.js';
+import { embedded, type EmbeddedTransport } from '../../src/embedded.js';
 import { silentLogger } from './runtime-benchmark.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import {

@@ -1,8 +1,16 @@
 // What the runtime costs per message beside the bare loop, on the same broker with the same backlog: with plain
 // handlers and with decorated ones, one message in flight and many.
 import { Handler, Subscribe } from '../../decorators/index.js';
-import { Runtime, defineHandler, success } from '../../src/index.js';
-import type { Delivery, Logger, Outcome, PayloadOf, RuntimeOptions } from '../../src/index.js';
+import {
+  Runtime,
+  defineHandler,
+  success,
+  type Delivery,
+  type Logger,
+  type Outcome,
+  type PayloadOf,
+  type RuntimeOptions,
+} from '../../src/index.js';
 import { runBareLoop } from './bare-loop.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { HandlerWork, MESSAGES, SUBSCRIPTION, backlogOf, bareSubscription, orders } from '../harness/workload.js';

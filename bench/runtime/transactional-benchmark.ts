@@ -1,8 +1,7 @@
 // What a transaction costs a handler: each message is followed by one, published and acknowledged plainly and in a transaction,
 // on the same broker with the same backlog. On the embedded broker, and over the wire on a real one.
 import { randomUUID } from 'node:crypto';
-import { Runtime, defineHandler, success, topic } from '../../src/index.js';
-import type { HandlerOptions, Transport } from '../../src/index.js';
+import { Runtime, defineHandler, success, topic, type HandlerOptions, type Transport } from '../../src/index.js';
 import { WireClient, wire } from '../../src/wire.js';
 import { silentLogger } from './runtime-benchmark.js';
 import { Stopwatch } from '../harness/stopwatch.js';

@@ -2,8 +2,14 @@
 // which one in a hundred is sampled, metrics, log lines, `currentDelivery()`. Each message has a `traceparent`. Spans and
 // metrics are compared with what the same SDK costs where it is used by hand in the handler.
 import { pino } from 'pino';
-import { Runtime, consoleLogger, defineHandler, pinoLogger } from '../../src/index.js';
-import type { ReceivedMessage, RuntimeOptions } from '../../src/index.js';
+import {
+  Runtime,
+  consoleLogger,
+  defineHandler,
+  pinoLogger,
+  type ReceivedMessage,
+  type RuntimeOptions,
+} from '../../src/index.js';
 import { runBareLoop } from '../runtime/bare-loop.js';
 import { silentLogger } from '../runtime/runtime-benchmark.js';
 import {
@@ -18,8 +24,9 @@ import {
   withTelemetry,
   withTracing,
   withTracingObserved,
+  type Handle,
+  type Order,
 } from './telemetry-handlers.js';
-import type { Handle, Order } from './telemetry-handlers.js';
 import { checkRecorded, sentWith } from './telemetry-sdk.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { HandlerWork, MESSAGES, SUBSCRIPTION, backlogOf, bareSubscription, orders } from '../harness/workload.js';

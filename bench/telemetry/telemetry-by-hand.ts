@@ -1,9 +1,7 @@
 // What somebody writes who uses OpenTelemetry's API without this package: the same spans, the same histogram and counts
 // that `openTelemetry()` makes, in the handler. Attributes that never change are made once, as there.
-import type { Histogram } from '@opentelemetry/api';
-import { ROOT_CONTEXT, SpanKind, context, metrics, propagation, trace } from '@opentelemetry/api';
-import type { Delivery, MessageProperties } from '../../src/index.js';
-import { formatMessageId } from '../../src/index.js';
+import { ROOT_CONTEXT, SpanKind, context, metrics, propagation, trace, type Histogram } from '@opentelemetry/api';
+import { formatMessageId, type Delivery, type MessageProperties } from '../../src/index.js';
 import { SUBSCRIPTION, TOPIC_NAME } from '../harness/workload.js';
 
 const HANDLER = 'charge';

@@ -1,6 +1,5 @@
 // The handlers of the benchmark of telemetry, and what is registered and given to the runtime for them.
-import type { Delivery, Outcome, PayloadOf, RuntimeOptions } from '../../src/index.js';
-import { success, topic } from '../../src/index.js';
+import { success, topic, type Delivery, type Outcome, type PayloadOf, type RuntimeOptions } from '../../src/index.js';
 import { openTelemetry } from '../../src/otel.js';
 import { InstrumentsByHand, sentByHand, tracedByHand } from './telemetry-by-hand.js';
 import { registerMetrics, registerTracing } from './telemetry-sdk.js';

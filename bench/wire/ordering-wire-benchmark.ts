@@ -1,8 +1,16 @@
 // The same over the wire on a real broker, which keeps no order of what failed: what order costs while nothing fails, and what
 // one key of 1,000 that fails all the time costs the others. Both sides of a pair read the same topic.
 import { randomUUID } from 'node:crypto';
-import { Runtime, defineHandler, fixedBackoff, retry, success, topic } from '../../src/index.js';
-import type { Ordering, Outcome } from '../../src/index.js';
+import {
+  Runtime,
+  defineHandler,
+  fixedBackoff,
+  retry,
+  success,
+  topic,
+  type Ordering,
+  type Outcome,
+} from '../../src/index.js';
 import { WireClient, wire } from '../../src/wire.js';
 import { KEYS, UNORDERED } from '../runtime/ordering-benchmark.js';
 import { silentLogger } from '../runtime/runtime-benchmark.js';

@@ -6,8 +6,7 @@ import { Stopwatch } from '../harness/stopwatch.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { prepareBroker, requiredVariable } from './wire-broker.js';
 import { JavaProgram } from './wire-java.js';
-import { WARM_UP_ROUNDS, WIRE_LOADS, newTopic } from './wire-load.js';
-import type { WireLoad } from './wire-load.js';
+import { WARM_UP_ROUNDS, WIRE_LOADS, newTopic, type WireLoad } from './wire-load.js';
 
 /** Java's default and ours. */
 const PREFETCH = 1_000;

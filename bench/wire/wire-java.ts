@@ -1,7 +1,6 @@
 // A Java program beside a benchmark: it gets a number of messages on a line and answers with two numbers on a line,
 // nanoseconds on the wall and of its processor time.
-import { spawn } from 'node:child_process';
-import type { ChildProcess } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import type { Measurement } from '../harness/variant.js';
 import { requiredVariable } from './wire-broker.js';

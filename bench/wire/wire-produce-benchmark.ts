@@ -1,13 +1,11 @@
 // Messages produced per second on a real broker, from the first publish to the last receipt, next to the Java client
 // with the same limits: 100 bytes and 1 KB, batched and one by one.
-import { WireClient } from '../../src/wire.js';
-import type { WirePublisher } from '../../src/wire.js';
+import { WireClient, type WirePublisher } from '../../src/wire.js';
 import { Stopwatch } from '../harness/stopwatch.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { prepareBroker, requiredVariable } from './wire-broker.js';
 import { JavaProgram } from './wire-java.js';
-import { WARM_UP_ROUNDS, WIRE_LOADS, newTopic } from './wire-load.js';
-import type { WireLoad } from './wire-load.js';
+import { WARM_UP_ROUNDS, WIRE_LOADS, newTopic, type WireLoad } from './wire-load.js';
 
 /** Messages that wait for receipts at a time, on both sides. */
 const OUTSTANDING = 10_000;

@@ -3,8 +3,7 @@ import type { Benchmark, Variant } from '../harness/variant.js';
 import { prepareBroker } from '../wire/wire-broker.js';
 import { handler } from './consumers.js';
 import { Round } from './round.js';
-import { codecOf, prepareBacklog, serviceUrlOf, topicOf } from './setup.js';
-import type { Backlog } from './setup.js';
+import { codecOf, prepareBacklog, serviceUrlOf, topicOf, type Backlog } from './setup.js';
 
 const JSON_HANDLER = 'handler, JSON';
 const JSON_ORDERS: Backlog = { messages: 200_000, batched: true, keyed: false };

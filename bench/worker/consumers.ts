@@ -3,8 +3,15 @@
 import { randomUUID } from 'node:crypto';
 import { createRequire } from 'node:module';
 import type * as Official from 'pulsar-client';
-import { Runtime, defineHandler, jsonCodec, success, topic } from '../../src/index.js';
-import type { HandlerOptions, Plugin } from '../../src/index.js';
+import {
+  Runtime,
+  defineHandler,
+  jsonCodec,
+  success,
+  topic,
+  type HandlerOptions,
+  type Plugin,
+} from '../../src/index.js';
 import { WireClient, wire } from '../../src/wire.js';
 import type { Round } from './round.js';
 import { Order, QUIET } from './setup.js';

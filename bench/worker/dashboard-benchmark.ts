@@ -5,11 +5,9 @@ import { get } from 'node:http';
 import { dashboard } from '../../src/dashboard.js';
 import type { Benchmark, Variant } from '../harness/variant.js';
 import { prepareBroker } from '../wire/wire-broker.js';
-import { handler } from './consumers.js';
-import type { Consume } from './consumers.js';
+import { handler, type Consume } from './consumers.js';
 import { Round } from './round.js';
-import { prepareBacklog, serviceUrlOf, topicOf } from './setup.js';
-import type { Backlog } from './setup.js';
+import { prepareBacklog, serviceUrlOf, topicOf, type Backlog } from './setup.js';
 
 /** The browser's polling interval. A round lasts at most this long, and includes one request for each view. */
 const POLL_MS = 2_000;

@@ -1,7 +1,6 @@
 // A loopback TCP relay that adds network delay. It rewrites lookup responses, so that clients keep using the relay.
 import { once } from 'node:events';
-import { connect, createServer } from 'node:net';
-import type { AddressInfo, Socket } from 'node:net';
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { WireClient } from '../../src/wire.js';
 
 /**

@@ -5,8 +5,7 @@ import { Runtime, defineHandler, success, topic } from '../../src/index.js';
 import { wire } from '../../src/wire.js';
 import type { Benchmark, Measurement } from '../harness/variant.js';
 import { prepareBroker } from '../wire/wire-broker.js';
-import { Order, QUIET, prepareBacklog, serviceUrlOf, topicOf } from './setup.js';
-import type { Backlog } from './setup.js';
+import { Order, QUIET, prepareBacklog, serviceUrlOf, topicOf, type Backlog } from './setup.js';
 
 const SMALL: Backlog = { messages: 100_000, batched: true, keyed: false };
 const LARGE: Backlog = { ...SMALL, messages: 1_000_000 };

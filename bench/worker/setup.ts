@@ -2,8 +2,7 @@
 // environment.
 import { z } from 'zod';
 import { avroCodec } from '../../src/avro.js';
-import { consoleLogger, jsonCodec } from '../../src/index.js';
-import type { Codec } from '../../src/index.js';
+import { consoleLogger, jsonCodec, type Codec } from '../../src/index.js';
 import { WireClient } from '../../src/wire.js';
 import { requiredVariable } from '../wire/wire-broker.js';
 import { newTopic } from '../wire/wire-load.js';

@@ -2,11 +2,9 @@
 import type { Benchmark, Variant } from '../harness/variant.js';
 import { prepareBroker } from '../wire/wire-broker.js';
 import { JavaProgram } from '../wire/wire-java.js';
-import { handler, officialClientProblem, officialLoop, wireLoop } from './consumers.js';
-import type { Consume } from './consumers.js';
+import { handler, officialClientProblem, officialLoop, wireLoop, type Consume } from './consumers.js';
 import { LEAD_IN_MESSAGES, ROUND_MS, Round } from './round.js';
-import { prepareBacklog, prepareLink, serviceUrlOf, topicOf } from './setup.js';
-import type { Backlog } from './setup.js';
+import { prepareBacklog, prepareLink, serviceUrlOf, topicOf, type Backlog } from './setup.js';
 
 const WIRE_LOOP = 'WireClient loop';
 const OFFICIAL_LOOP = 'official client loop';

@@ -6,10 +6,8 @@ import pg from 'pg';
 import { quantile } from '../harness/statistics.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { prepareBroker, requiredVariable } from '../wire/wire-broker.js';
-import { startDbos, startPulsework } from './chain-engines.js';
-import type { Chain, Engine } from './chain-engines.js';
-import type { Load, LoadResult } from './chain-load.js';
-import { runLoad } from './chain-load.js';
+import { startDbos, startPulsework, type Chain, type Engine } from './chain-engines.js';
+import { runLoad, type Load, type LoadResult } from './chain-load.js';
 import { fillStore } from './full-store.js';
 import { preparePostgres } from './workflow-places.js';
 

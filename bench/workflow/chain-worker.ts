@@ -1,7 +1,6 @@
 // A second worker process. Its argument is the schema, and each message from the parent is a load to run.
 import { startPulsework } from './chain-engines.js';
-import type { Load } from './chain-load.js';
-import { runLoad } from './chain-load.js';
+import { runLoad, type Load } from './chain-load.js';
 
 process.on('disconnect', () => process.exit());
 const engine = await startPulsework(String(process.argv[2]));

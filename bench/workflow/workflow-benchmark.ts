@@ -3,13 +3,11 @@
 import { z } from 'zod';
 import { embedded } from '../../src/embedded.js';
 import { Runtime } from '../../src/index.js';
-import type { WorkflowsOptions } from '../../src/workflow.js';
-import { Workflows, defineWorkflow } from '../../src/workflow.js';
+import { Workflows, defineWorkflow, type WorkflowsOptions } from '../../src/workflow.js';
 import { silentLogger } from '../runtime/runtime-benchmark.js';
 import { Stopwatch } from '../harness/stopwatch.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
-import type { PlaceName, WorkflowPlace } from './workflow-places.js';
-import { PLACES, inPlace, preparePostgres } from './workflow-places.js';
+import { PLACES, inPlace, preparePostgres, type PlaceName, type WorkflowPlace } from './workflow-places.js';
 
 /** SQLite and PostgreSQL force each write to the disk. */
 const WORKFLOWS: Readonly<Record<PlaceName, number>> = { memory: 1_000, SQLite: 300, PostgreSQL: 300 };

@@ -7,8 +7,7 @@ import { join } from 'node:path';
 import type pg from 'pg';
 import { postgresWorkflowStore } from '../../src/postgres.js';
 import { sqliteWorkflowStore } from '../../src/sqlite.js';
-import type { WorkflowStore } from '../../src/workflow.js';
-import { memoryWorkflowStore } from '../../src/workflow.js';
+import { memoryWorkflowStore, type WorkflowStore } from '../../src/workflow.js';
 import type * as PostgresSupport from '../../test/support/servers/postgres/postgres-server.js';
 import { requiredVariable } from '../wire/wire-broker.js';
 

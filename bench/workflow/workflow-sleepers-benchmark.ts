@@ -7,8 +7,7 @@ import { Workflows, defineWorkflow } from '../../src/workflow.js';
 import { CountingClock } from '../harness/counting-clock.js';
 import { silentLogger } from '../runtime/runtime-benchmark.js';
 import type { Benchmark, Measurement } from '../harness/variant.js';
-import type { PlaceName } from './workflow-places.js';
-import { PLACES, inPlace, preparePostgres } from './workflow-places.js';
+import { PLACES, inPlace, preparePostgres, type PlaceName } from './workflow-places.js';
 
 const SLEEPERS = Number(process.env['PULSEWORK_BENCH_SLEEPERS'] ?? 100_000);
 /** Code, its feedback and caches are made before anything is measured. */

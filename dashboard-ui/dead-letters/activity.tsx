@@ -4,8 +4,7 @@ import type { LetterChange } from '../../src/operations/dead-letters/browsing/ty
 import { Action } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { formatCount, plural, shortTopic } from '../frame/format.js';
-import { Badge, Card, Time } from '../frame/layout.js';
-import type { Tone } from '../frame/layout.js';
+import { Badge, Card, Time, type Tone } from '../frame/layout.js';
 import { usePoll } from '../frame/use-poll.js';
 
 const MAX_FINISHED = 3;

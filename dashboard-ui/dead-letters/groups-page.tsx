@@ -4,12 +4,10 @@ import type { LettersResponse } from '../../src/dashboard/routes/dead-letters.js
 import type { GroupPage, LetterGroup } from '../../src/operations/dead-letters/browsing/types.js';
 import { formatCount, plural, shortTopic } from '../frame/format.js';
 import { Badge, Card, Field, Loaded, PageHeader, Time } from '../frame/layout.js';
-import { href } from '../frame/router.js';
-import type { PageProps } from '../frame/router.js';
+import { href, type PageProps } from '../frame/router.js';
 import { Table } from '../frame/table.js';
 import { Activity } from './activity.js';
-import { LetterTable, NO_REASON, Nothing, Pager, Search, Status, changeQuery, usePage } from './listing.js';
-import type { Place } from './listing.js';
+import { LetterTable, NO_REASON, Nothing, Pager, Search, Status, changeQuery, usePage, type Place } from './listing.js';
 
 export function GroupsPage({ query }: PageProps): VNode {
   const place = { path: ['dead-letters'], query };

@@ -5,8 +5,7 @@ import type { IndexStatus, LetterFilter, LetterRow, Page } from '../../src/opera
 import { formatCount } from '../frame/format.js';
 import { Card, Empty, Field, Notice, Time } from '../frame/layout.js';
 import { href, navigate } from '../frame/router.js';
-import { usePoll } from '../frame/use-poll.js';
-import type { Poll } from '../frame/use-poll.js';
+import { usePoll, type Poll } from '../frame/use-poll.js';
 import { Table } from '../frame/table.js';
 
 const PAGE_SIZE = 25;

@@ -2,8 +2,7 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { messageOf } from './api.js';
-import { Notice } from './layout.js';
-import type { Tone } from './layout.js';
+import { Notice, type Tone } from './layout.js';
 import { useSession } from './session.js';
 import { Store, useStore } from './store.js';
 

@@ -1,6 +1,5 @@
 // Calls the dashboard's server.
-import { withQuery } from './router.js';
-import type { Query } from './router.js';
+import { withQuery, type Query } from './router.js';
 import { Store } from './store.js';
 import { token } from './token.js';
 

@@ -1,6 +1,5 @@
 // The building blocks of a page.
-import { Fragment } from 'preact';
-import type { ComponentChildren, VNode } from 'preact';
+import { Fragment, type ComponentChildren, type VNode } from 'preact';
 import { useLayoutEffect } from 'preact/hooks';
 import { formatAge, formatTime } from './format.js';
 import { useSession } from './session.js';

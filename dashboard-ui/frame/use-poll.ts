@@ -1,8 +1,7 @@
 // Keeps a response up to date while the tab is visible.
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { ApiError, changes, get, messageOf } from './api.js';
-import { withQuery } from './router.js';
-import type { Query } from './router.js';
+import { withQuery, type Query } from './router.js';
 
 export interface Poll<T> {
   /** The last successful response. It stays after an error. */

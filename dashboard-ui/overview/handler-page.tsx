@@ -5,14 +5,12 @@ import { Action } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { formatCount, formatDuration, formatRate } from '../frame/format.js';
 import { Loaded, Notice, PageHeader, Stat, Stats } from '../frame/layout.js';
-import { href } from '../frame/router.js';
-import type { PageProps } from '../frame/router.js';
+import { href, type PageProps } from '../frame/router.js';
 import { usePoll } from '../frame/use-poll.js';
 import { CoverageNote, SCOPES, StatusBadge, TONES, runRate, shortSource } from './figures.js';
 import { BlockedKeys, Consumers, RecentFailures, WaitingRetries } from './handler-lists.js';
 import { RetryPolicy, Settings } from './handler-policy.js';
-import { TimeChart } from './time-chart.js';
-import type { Line } from './time-chart.js';
+import { TimeChart, type Line } from './time-chart.js';
 
 const OUTCOMES: readonly Line<ActivityPoint>[] = [
   { label: 'Succeeded', color: '--good', value: ({ perSecond }) => perSecond.succeeded },

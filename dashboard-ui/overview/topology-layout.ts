@@ -1,6 +1,5 @@
 // Positions topics and handlers. Each connected group has its own layout, so that groups can wrap on the page.
-import { Graph, graphlib, layout } from '@dagrejs/dagre';
-import type { EdgeLabel, GraphLabel, NodeLabel, Point } from '@dagrejs/dagre';
+import { Graph, graphlib, layout, type EdgeLabel, type GraphLabel, type NodeLabel, type Point } from '@dagrejs/dagre';
 import type { HandlerSummary } from '../../src/operations/monitor/types.js';
 
 export type Wiring = Pick<HandlerSummary, 'name' | 'sources' | 'outputs' | 'hasRetries' | 'deadLetterTopics'>;

@@ -6,8 +6,7 @@ import { formatCount, formatRate, plural } from '../frame/format.js';
 import { Card } from '../frame/layout.js';
 import { href } from '../frame/router.js';
 import { runRate, shortSource } from './figures.js';
-import { layOut } from './topology-layout.js';
-import type { EdgeKind, Group } from './topology-layout.js';
+import { layOut, type EdgeKind, type Group } from './topology-layout.js';
 
 const EDGES: Readonly<Record<EdgeKind, string>> = { message: 'Messages', retry: 'Retries', dead: 'Dead letters' };
 

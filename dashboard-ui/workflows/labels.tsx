@@ -1,8 +1,7 @@
 // The badges, links and names that the workflow pages share.
 import type { VNode } from 'preact';
 import type { SpanRow, WorkflowRow, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
-import { Badge, Notice } from '../frame/layout.js';
-import type { Tone } from '../frame/layout.js';
+import { Badge, Notice, type Tone } from '../frame/layout.js';
 import { href } from '../frame/router.js';
 
 type State = WorkflowRow['status'] | SpanRow['state'] | SpanRow['attempts'][number]['state'];

@@ -4,10 +4,8 @@ import type { ScheduleRow, ScheduleView } from '../../src/dashboard/routes/workf
 import { Action, toast } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { Badge, Card, Empty, Facts, Loaded, Notice, PageHeader, Time } from '../frame/layout.js';
-import { href } from '../frame/router.js';
-import type { PageProps } from '../frame/router.js';
-import { Table } from '../frame/table.js';
-import type { Column } from '../frame/table.js';
+import { href, type PageProps } from '../frame/router.js';
+import { Table, type Column } from '../frame/table.js';
 import { usePoll } from '../frame/use-poll.js';
 import { Value } from '../frame/value.js';
 import { ATTRIBUTE, WorkflowLink } from './labels.js';

@@ -4,10 +4,8 @@ import { useLayoutEffect, useState } from 'preact/hooks';
 import type { WorkflowList, WorkflowRow } from '../../src/dashboard/routes/workflow-views.js';
 import { formatDuration, plural } from '../frame/format.js';
 import { Card, Empty, Field, Loaded, PageHeader, Time } from '../frame/layout.js';
-import { href, navigate } from '../frame/router.js';
-import type { PageProps } from '../frame/router.js';
-import { Table } from '../frame/table.js';
-import type { Column } from '../frame/table.js';
+import { href, navigate, type PageProps } from '../frame/router.js';
+import { Table, type Column } from '../frame/table.js';
 import { usePoll } from '../frame/use-poll.js';
 import { ATTRIBUTE, STATUS_TONES, StateBadge, WorkflowLink } from './labels.js';
 

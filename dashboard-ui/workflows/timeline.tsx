@@ -8,8 +8,7 @@ import { href, navigate } from '../frame/router.js';
 import { usePoll } from '../frame/use-poll.js';
 import { kindText } from './labels.js';
 import { SpanDetails } from './span-details.js';
-import { SCALES, TimelineChart } from './timeline-chart.js';
-import type { Scale } from './timeline-chart.js';
+import { SCALES, TimelineChart, type Scale } from './timeline-chart.js';
 
 const SUBSETS = {
   'All rows': () => true,

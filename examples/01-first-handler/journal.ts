@@ -1,7 +1,6 @@
 // A plugin that counts settlements, records the attempts of one retried and one dead-lettered order, and detects when
 // all messages are finished.
-import { compareMessageIds, formatMessageId } from 'pulsework';
-import type { Plugin, SettlementReport } from 'pulsework';
+import { compareMessageIds, formatMessageId, type Plugin, type SettlementReport } from 'pulsework';
 
 /** The settlements of one message, in order. */
 export type Journey = readonly SettlementReport[];

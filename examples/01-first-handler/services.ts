@@ -1,11 +1,9 @@
 // The handler classes. Each method receives a delivery and returns an outcome. The runtime then acknowledges, retries
 // or dead-letters the message.
-import { exponentialBackoff, on, poison, success } from 'pulsework';
-import type { Delivery, Outcome } from 'pulsework';
+import { exponentialBackoff, on, poison, success, type Delivery, type Outcome } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { books } from './books.js';
-import { deadOrders, orders, receipts } from './orders.js';
-import type { Order, Receipt } from './orders.js';
+import { deadOrders, orders, receipts, type Order, type Receipt } from './orders.js';
 import { CardDeclined, PaymentGateway } from './payment-gateway.js';
 
 // Short delays keep the example fast. In production, start with the defaults (1 s to 10 min, 10 deliveries).

@@ -1,6 +1,5 @@
 // A plugin that records each message's attempts and checks that no retry starts early.
-import type { Delivery, Outcome, Plugin, SettlementReport } from 'pulsework';
-import { formatMessageId } from 'pulsework';
+import { formatMessageId, type Delivery, type Outcome, type Plugin, type SettlementReport } from 'pulsework';
 
 export class Attempts implements Plugin {
   readonly name = 'attempts';

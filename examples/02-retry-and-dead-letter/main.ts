@@ -8,8 +8,9 @@ import {
   explain,
   success,
   topic,
+  type Delivery,
+  type SettlementReport,
 } from 'pulsework';
-import type { Delivery, SettlementReport } from 'pulsework';
 import { startFailed, topics, transport } from '../broker.js';
 import { Attempts } from './attempts.js';
 import { Billing, Mailing, mails, payments } from './services.js';

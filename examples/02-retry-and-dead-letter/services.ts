@@ -1,6 +1,5 @@
 // Two failing handlers: one maps its errors to different outcomes, and the other never succeeds.
-import { exponentialBackoff, on, poison, retryAfter, success, topic } from 'pulsework';
-import type { Delivery, Outcome } from 'pulsework';
+import { exponentialBackoff, on, poison, retryAfter, success, topic, type Delivery, type Outcome } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { z } from 'zod';
 

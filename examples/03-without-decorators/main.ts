@@ -1,7 +1,16 @@
 // A plain function as a handler, with per-key ordering. An account's bookings are applied in order even during retries,
 // while other accounts continue.
-import { Runtime, consoleLogger, defineHandler, fixedBackoff, retry, success, topic } from 'pulsework';
-import type { Delivery, Outcome } from 'pulsework';
+import {
+  Runtime,
+  consoleLogger,
+  defineHandler,
+  fixedBackoff,
+  retry,
+  success,
+  topic,
+  type Delivery,
+  type Outcome,
+} from 'pulsework';
 import { z } from 'zod';
 import { startFailed, topics, transport } from '../broker.js';
 

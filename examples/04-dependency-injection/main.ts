@@ -6,8 +6,7 @@ import { Container } from 'inversify';
 import { Runtime, consoleLogger } from 'pulsework';
 import { inversifyResolver } from 'pulsework/inversify';
 import { startFailed, topics, transport } from '../broker.js';
-import { DATABASE, Invoices, Invoicing, orders } from './services.js';
-import type { Database } from './services.js';
+import { DATABASE, Invoices, Invoicing, orders, type Database } from './services.js';
 
 const ORDERS = [
   { id: 'A-1', customer: 'Małgorzata' },

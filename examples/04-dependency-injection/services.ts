@@ -1,7 +1,6 @@
 // A handler class and its dependencies. None of them refer to the container.
 import { inject, injectable, preDestroy } from 'inversify';
-import { success, topic } from 'pulsework';
-import type { Delivery, Outcome } from 'pulsework';
+import { success, topic, type Delivery, type Outcome } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { z } from 'zod';
 

@@ -1,8 +1,16 @@
 // Runs the service with a carrier that is busy once and rejects one address. The tests are in services.test.ts.
 import { Runtime, consoleLogger } from 'pulsework';
 import { startFailed, topics, transport } from '../broker.js';
-import { AddressUnknown, CarrierBusy, Notices, Shipping, orders } from './services.js';
-import type { Carrier, Mailbox, Order } from './services.js';
+import {
+  AddressUnknown,
+  CarrierBusy,
+  Notices,
+  Shipping,
+  orders,
+  type Carrier,
+  type Mailbox,
+  type Order,
+} from './services.js';
 
 const ORDERS: readonly Order[] = [
   { id: 'A-1', address: 'Tromsø' },

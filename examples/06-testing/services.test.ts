@@ -1,10 +1,8 @@
 // Tests the service with a fake carrier, virtual time and no external broker.
 import { minutes, seconds } from 'pulsework';
-import { testRuntime } from 'pulsework/testing';
-import type { TestRuntime } from 'pulsework/testing';
+import { testRuntime, type TestRuntime } from 'pulsework/testing';
 import { expect, it } from 'vitest';
-import type { Carrier } from './services.js';
-import { AddressUnknown, CarrierBusy, Notices, Shipping, orders, parcels } from './services.js';
+import { AddressUnknown, CarrierBusy, Notices, Shipping, orders, parcels, type Carrier } from './services.js';
 
 /** Starts the service with the given carrier and collects the customer notifications. */
 async function start(book: Carrier['book']): Promise<{ service: TestRuntime; told: readonly string[] }> {

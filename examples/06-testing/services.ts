@@ -1,6 +1,16 @@
 // A small service that books parcels with a carrier and notifies customers. It contains no test-specific code.
-import { idempotent, memoryIdempotencyStore, days, on, poison, retryAfter, success, topic } from 'pulsework';
-import type { Delivery, Outcome } from 'pulsework';
+import {
+  idempotent,
+  memoryIdempotencyStore,
+  days,
+  on,
+  poison,
+  retryAfter,
+  success,
+  topic,
+  type Delivery,
+  type Outcome,
+} from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { z } from 'zod';
 

@@ -1,6 +1,5 @@
 // Per-key ordering under failure. One account fails temporarily and one fails permanently, while the others continue.
-import { Runtime, consoleLogger } from 'pulsework';
-import type { SettlementReport } from 'pulsework';
+import { Runtime, consoleLogger, type SettlementReport } from 'pulsework';
 import { startFailed, topics, transport } from '../broker.js';
 import { Ledger, bookings } from './services.js';
 

@@ -1,6 +1,5 @@
 // A ledger that must apply each account's bookings in order, even when one fails.
-import { poison, retryAfter, success, topic } from 'pulsework';
-import type { Delivery, Outcome } from 'pulsework';
+import { poison, retryAfter, success, topic, type Delivery, type Outcome } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { z } from 'zod';
 

@@ -1,7 +1,15 @@
 // A transfer publishes two bookings, and the network fails between them. Without a transaction the first booking is
 // duplicated. With `transactional`, each appears once.
-import { Runtime, consoleLogger, defineHandler, fixedBackoff, success, topic } from 'pulsework';
-import type { HandlerOptions, Plugin } from 'pulsework';
+import {
+  Runtime,
+  consoleLogger,
+  defineHandler,
+  fixedBackoff,
+  success,
+  topic,
+  type HandlerOptions,
+  type Plugin,
+} from 'pulsework';
 import { z } from 'zod';
 import { startFailed, topics, transport } from '../broker.js';
 

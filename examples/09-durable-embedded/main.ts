@@ -1,7 +1,6 @@
 // Kills a service that uses a durable embedded broker, then restarts it. Confirmed publishes and acknowledgements
 // survive.
-import { spawn } from 'node:child_process';
-import type { ChildProcess } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

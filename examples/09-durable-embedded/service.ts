@@ -1,8 +1,7 @@
 // A small service with an in-process broker that stores its messages in one file.
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Runtime, consoleLogger, success, topic } from 'pulsework';
-import type { Delivery, Outcome, Plugin } from 'pulsework';
+import { Runtime, consoleLogger, success, topic, type Delivery, type Outcome, type Plugin } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { embedded } from 'pulsework/embedded';
 import { sqliteStore } from 'pulsework/sqlite';

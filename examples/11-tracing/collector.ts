@@ -1,6 +1,5 @@
 // A minimal OpenTelemetry collector. Accepts OTLP/HTTP JSON traces on loopback and rejects malformed requests.
-import { createServer } from 'node:http';
-import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { z } from 'zod';

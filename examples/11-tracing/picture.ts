@@ -1,6 +1,5 @@
 // Draws the span tree as an SVG timeline. Failed spans are red.
-import { factsOf, isError } from './span-tree.js';
-import type { SpanNode } from './span-tree.js';
+import { factsOf, isError, type SpanNode } from './span-tree.js';
 
 const WIDTH = 960;
 const ROW = 26;

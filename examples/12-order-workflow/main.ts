@@ -6,8 +6,7 @@ import { inversifyResolver } from 'pulsework/inversify';
 import { Workflows, memoryWorkflowStore } from 'pulsework/workflow';
 import { Container } from 'inversify';
 import { startFailed, topics, transport } from '../broker.js';
-import { FulfilOrder, Payments, Stock } from './services.js';
-import type { Order } from './services.js';
+import { FulfilOrder, Payments, Stock, type Order } from './services.js';
 
 const ORDERS: readonly Order[] = [
   { id: 'A-1', item: 'lamp', amount: 40 },

@@ -1,11 +1,9 @@
 // Tests the two-week workflow in virtual time, without an external broker.
 import 'reflect-metadata';
 import { days, hours } from 'pulsework';
-import type { CrashScenario } from 'pulsework/testing';
-import { replayHistory, testWorkflow, workflowCrashes } from 'pulsework/testing';
+import { replayHistory, testWorkflow, workflowCrashes, type CrashScenario } from 'pulsework/testing';
 import { expect, it } from 'vitest';
-import type { Order, Payments, Stock } from './services.js';
-import { FulfilOrder } from './services.js';
+import { FulfilOrder, type Order, type Payments, type Stock } from './services.js';
 
 const ORDER: Order = { id: 'A-1', item: 'lamp', amount: 40 };
 const START = { id: ORDER.id, input: ORDER };

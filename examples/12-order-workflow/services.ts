@@ -1,7 +1,6 @@
 // Order fulfilment as one method. It can run for two weeks across deploys, and compensates its steps on failure.
 import { days, hours, topic } from 'pulsework';
-import type { Flow } from 'pulsework/workflow';
-import { Workflow } from 'pulsework/workflow';
+import { Workflow, type Flow } from 'pulsework/workflow';
 import { inject, injectable } from 'inversify';
 import { z } from 'zod';
 

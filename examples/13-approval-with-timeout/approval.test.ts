@@ -1,13 +1,10 @@
 // Tests the approval workflow in virtual time, and checks code changes against a saved history.
 import { readFileSync } from 'node:fs';
 import { days, hours } from 'pulsework';
-import type { CrashScenario } from 'pulsework/testing';
-import { replayHistory, testWorkflow, workflowCrashes } from 'pulsework/testing';
-import type { WorkflowDefinition } from 'pulsework/workflow';
-import { defineWorkflow } from 'pulsework/workflow';
+import { replayHistory, testWorkflow, workflowCrashes, type CrashScenario } from 'pulsework/testing';
+import { defineWorkflow, type WorkflowDefinition } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
-import type { Expense, Office } from './approval.js';
-import { expenseApproval } from './approval.js';
+import { expenseApproval, type Expense, type Office } from './approval.js';
 
 const EXPENSE: Expense = { id: 'E-1', amount: 40 };
 const START = { id: EXPENSE.id, input: EXPENSE };

@@ -1,7 +1,6 @@
 // An expense approval that asks a manager, sends a reminder, then escalates to the director. The money is held in the
 // meantime and released unless the expense is approved.
-import type { Flow } from 'pulsework/workflow';
-import { defineWorkflow } from 'pulsework/workflow';
+import { defineWorkflow, type Flow } from 'pulsework/workflow';
 import { z } from 'zod';
 
 export const Expense = z.object({ id: z.string(), amount: z.number().positive() });

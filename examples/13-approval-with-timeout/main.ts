@@ -3,8 +3,7 @@
 import { Runtime, consoleLogger } from 'pulsework';
 import { Workflows, memoryWorkflowStore } from 'pulsework/workflow';
 import { startFailed, topics, transport } from '../broker.js';
-import type { Expense } from './approval.js';
-import { expenseApproval } from './approval.js';
+import { expenseApproval, type Expense } from './approval.js';
 
 const REMIND_AFTER_MS = 750;
 

@@ -1,10 +1,8 @@
 // Tests the month-end closing in virtual time, without an external broker.
 import { minutes, poison } from 'pulsework';
-import type { CrashScenario } from 'pulsework/testing';
-import { testWorkflow, workflowCrashes } from 'pulsework/testing';
+import { testWorkflow, workflowCrashes, type CrashScenario } from 'pulsework/testing';
 import { expect, it } from 'vitest';
-import type { Books } from './closing.js';
-import { monthClosing } from './closing.js';
+import { monthClosing, type Books } from './closing.js';
 
 const accountsOf = (count: number): readonly string[] => Array.from({ length: count }, (_, n) => `acc-${n}`);
 

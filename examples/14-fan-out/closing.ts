@@ -1,8 +1,7 @@
 // A month-end closing. The parent starts a child workflow for each account and waits for all of them. It reports failed
 // accounts, and leaves the month open if most of them fail.
 import { topic } from 'pulsework';
-import type { StepOutcome } from 'pulsework/workflow';
-import { defineWorkflow } from 'pulsework/workflow';
+import { defineWorkflow, type StepOutcome } from 'pulsework/workflow';
 import { z } from 'zod';
 
 const Statement = z.object({ month: z.string(), account: z.string() });

@@ -1,10 +1,8 @@
 // Generates the same orders and faults on every run.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { minutes } from 'pulsework';
-import type { Runtime } from 'pulsework';
+import { minutes, type Runtime } from 'pulsework';
 import type { Workflows } from 'pulsework/workflow';
-import { MAX_ATTEMPTS, orders, stockChanges } from './handlers.js';
-import type { Order } from './handlers.js';
+import { MAX_ATTEMPTS, orders, stockChanges, type Order } from './handlers.js';
 import { planFault, seededRandom } from './services.js';
 import { REGIONS, REVIEW_FROM_CENTS, catalogImport, fulfilment, salesReport } from './workflows.js';
 

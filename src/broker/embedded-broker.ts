@@ -4,14 +4,15 @@ import type { MessageId } from '../core/message/message-id.js';
 import type { StoredBroker } from '../ports/broker-store.js';
 import type { Clock } from '../ports/clock.js';
 import { notSupported, producerBusy } from './base/broker-errors.js';
-import type { ConsumerSink } from './dispatch/broker-consumer.js';
-import { BrokerConsumer } from './dispatch/broker-consumer.js';
-import type { ConnectionPlace, InjectedFaults } from './clients/broker-faults.js';
-import { BrokerFaults } from './clients/broker-faults.js';
-import type { BrokerOptions, ResolvedBrokerOptions } from './base/broker-options.js';
-import { checkParts, resolveBrokerOptions } from './base/broker-options.js';
+import { BrokerConsumer, type ConsumerSink } from './dispatch/broker-consumer.js';
+import { BrokerFaults, type ConnectionPlace, type InjectedFaults } from './clients/broker-faults.js';
+import {
+  checkParts,
+  resolveBrokerOptions,
+  type BrokerOptions,
+  type ResolvedBrokerOptions,
+} from './base/broker-options.js';
 import { BrokerProducer } from './topics/broker-producer.js';
-import type { ConsumerRequest, ForceOption, ProducerRequest } from './topics/broker-requests.js';
 import {
   checkConsumerRequest,
   checkExpiry,
@@ -20,10 +21,12 @@ import {
   checkPartitions,
   checkProducerRequest,
   checkSubscriptionName,
+  type ConsumerRequest,
+  type ForceOption,
+  type ProducerRequest,
 } from './topics/broker-requests.js';
 import { BrokerLifecycle } from './broker-lifecycle.js';
-import type { BrokerStore, Stored } from './log/broker-store.js';
-import { isDurable, memoryStore } from './log/broker-store.js';
+import { isDurable, memoryStore, type BrokerStore, type Stored } from './log/broker-store.js';
 import { BrokerTopic } from './topics/broker-topic.js';
 import { ConsumerHandle } from './clients/consumer-handle.js';
 import type { EntryOrigin } from './log/entry.js';
@@ -33,12 +36,9 @@ import { ConsumerConnection } from './clients/consumer-connection.js';
 import { LedgerIds } from './log/ledger-ids.js';
 import { startMessageExpiry } from './topics/message-expiry.js';
 import { ProducerHandle } from './clients/producer-handle.js';
-import { TopicRegistry } from './topics/topic-registry.js';
-import type { TopicsChanged } from './topics/topic-registry.js';
-import type { TopicStats } from './topics/topic-stats.js';
-import { topicStats } from './topics/topic-stats.js';
-import { BrokerTransactions } from './transactions/broker-transactions.js';
-import type { BrokerTransactionOptions } from './transactions/broker-transactions.js';
+import { TopicRegistry, type TopicsChanged } from './topics/topic-registry.js';
+import { topicStats, type TopicStats } from './topics/topic-stats.js';
+import { BrokerTransactions, type BrokerTransactionOptions } from './transactions/broker-transactions.js';
 import type { PendingAckStoreProvider } from './transactions/pending-ack-store.js';
 import { Turn } from './dispatch/dispatch-turn.js';
 import { isNonPersistentName, nonPersistentSink } from './topics/non-persistent-topic.js';

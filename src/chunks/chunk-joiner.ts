@@ -4,11 +4,9 @@ import type { ReceivedMessage } from '../core/message/message.js';
 import type { EntryPosition } from '../core/message/message-id.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Chunk, ChunkLimits } from './chunk.js';
-import { ChunkedMessage } from './chunked-acks.js';
-import type { ChunkedAcks } from './chunked-acks.js';
+import { ChunkedMessage, type ChunkedAcks } from './chunked-acks.js';
 import { comparePositions, samePosition } from '../core/message/entry-order.js';
-import { IncompleteMessage } from './incomplete-message.js';
-import type { JoinedChunks } from './incomplete-message.js';
+import { IncompleteMessage, type JoinedChunks } from './incomplete-message.js';
 import type { UnreadableEntries } from './unreadable-entries.js';
 
 /** Delivering a message as unreadable is final, so it waits this many expiry periods: its producer may be reconnecting. */

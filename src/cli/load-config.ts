@@ -2,10 +2,13 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { toError } from '../core/base/errors.js';
-import { HANDLER_CLASS } from '../core/handler/handler-definition.js';
-import type { HandlerClass, HandlerClassDefinition, HandlerDefinition } from '../core/handler/handler-definition.js';
-import { defineConfig } from '../operations/config.js';
-import type { PulseworkConfig } from '../operations/config.js';
+import {
+  HANDLER_CLASS,
+  type HandlerClass,
+  type HandlerClassDefinition,
+  type HandlerDefinition,
+} from '../core/handler/handler-definition.js';
+import { defineConfig, type PulseworkConfig } from '../operations/config.js';
 import { CliError, EXIT } from './exit-codes.js';
 import type { Host } from './host.js';
 import { applicationFrames } from './output.js';

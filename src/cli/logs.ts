@@ -1,8 +1,7 @@
 // The loggers of `run` and `dev`.
 import type { ShownError } from '../core/outcome/failure-report.js';
 import type { Logger } from '../ports/logger.js';
-import { consoleLogger } from '../system/console-logger.js';
-import type { LogLevel } from '../system/console-logger.js';
+import { consoleLogger, type LogLevel } from '../system/console-logger.js';
 import type { Cli } from './cli.js';
 import { applicationFrames } from './output.js';
 

@@ -14,8 +14,7 @@ import { addRunCommand } from './commands/run.js';
 import { addTailCommand } from './commands/tail.js';
 import { addSchedulesCommand } from './commands/schedules.js';
 import { addWorkflowsCommand } from './commands/workflows.js';
-import { EXIT, EXIT_CODES_HELP, exitCodeOf } from './exit-codes.js';
-import type { ExitCode } from './exit-codes.js';
+import { EXIT, EXIT_CODES_HELP, exitCodeOf, type ExitCode } from './exit-codes.js';
 import type { Host } from './host.js';
 
 export type AddCommand = (program: Command, cli: Cli) => void;

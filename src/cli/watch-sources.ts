@@ -1,6 +1,5 @@
 // Watches a project's source files. Node's recursive watcher would also walk node_modules on Linux.
-import { lstatSync, readdirSync, watch } from 'node:fs';
-import type { FSWatcher } from 'node:fs';
+import { lstatSync, readdirSync, watch, type FSWatcher } from 'node:fs';
 import { join, relative, sep } from 'node:path';
 
 /** Other JSON files are left out, because a handler that writes one would restart itself forever. */

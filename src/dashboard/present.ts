@@ -1,6 +1,5 @@
 // Turns payloads, results and errors into redacted text of bounded length.
-import { redactText } from '../core/outcome/redaction.js';
-import type { Redact } from '../core/outcome/redaction.js';
+import { redactText, type Redact } from '../core/outcome/redaction.js';
 import type { RenderedValue } from '../operations/render-value.js';
 
 export { renderValue } from '../operations/render-value.js';

@@ -1,7 +1,6 @@
 // Serves an embedded broker on a loopback port with Pulsar's binary protocol. For development only.
 import { once } from 'node:events';
-import { createServer } from 'node:net';
-import type { AddressInfo } from 'node:net';
+import { createServer, type AddressInfo } from 'node:net';
 import type { EmbeddedBroker } from '../broker/embedded-broker.js';
 import type { Logger } from '../ports/logger.js';
 import { ClientConnection } from './client-connection.js';

@@ -1,6 +1,5 @@
 // Converts an error to the response that Pulsar clients expect for each request.
-import { PulseworkError, TransportError, toError } from '../core/base/errors.js';
-import type { ErrorCode } from '../core/base/errors.js';
+import { PulseworkError, TransportError, toError, type ErrorCode } from '../core/base/errors.js';
 import { SERVER_ERROR } from '../transports/wire/network/server-errors.js';
 import type { Command } from '../transports/wire/protocol/commands.js';
 import { encodeCommand } from '../transports/wire/protocol/frames.js';

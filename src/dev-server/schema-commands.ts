@@ -2,8 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { EmbeddedBroker } from '../broker/embedded-broker.js';
 import { TransportError } from '../core/base/errors.js';
-import type { SchemaInfo } from '../core/message/schema-info.js';
-import { schemaIdentity } from '../core/message/schema-info.js';
+import { schemaIdentity, type SchemaInfo } from '../core/message/schema-info.js';
 import { schemaData, schemaInfoOf } from '../transports/wire/cluster/topic-schema.js';
 import type { SchemaData } from '../transports/wire/protocol/schema-commands.js';
 import type { CommandHandlers, Session } from './session.js';

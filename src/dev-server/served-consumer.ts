@@ -5,8 +5,7 @@ import type { ConsumerSink, DeliveredEntry } from '../broker/dispatch/broker-con
 import type { EmbeddedBroker } from '../broker/embedded-broker.js';
 import type { ConsumerRequest } from '../broker/topics/broker-requests.js';
 import type { SubscriptionStats } from '../broker/topics/topic-stats.js';
-import type { SubscriptionType } from '../core/message/subscription-spec.js';
-import { redeliversSingly } from '../core/message/subscription-spec.js';
+import { redeliversSingly, type SubscriptionType } from '../core/message/subscription-spec.js';
 import { partitionOf } from '../core/message/topic-name.js';
 import type { CommandBody } from '../transports/wire/protocol/commands.js';
 import { messageFrame } from './entry-conversion.js';

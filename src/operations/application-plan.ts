@@ -2,14 +2,12 @@
 import { OptionChecker } from '../core/base/options.js';
 import type { HandlerDefinition } from '../core/handler/handler-definition.js';
 import { DEFAULT_NAMESPACE } from '../core/message/topic-name.js';
-import { isTopic, topic } from '../core/message/topic.js';
-import type { Topic } from '../core/message/topic.js';
+import { isTopic, topic, type Topic } from '../core/message/topic.js';
 import { ANY_TRANSPORT } from '../runtime/explain.js';
 import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
 import { planHandlers } from '../runtime/plan/start-checks.js';
 import { eventTopic } from '../workflow/events/event-message.js';
-import { defineConfig, deployedTopic } from './config.js';
-import type { PulseworkConfig } from './config.js';
+import { defineConfig, deployedTopic, type PulseworkConfig } from './config.js';
 import { WorkflowHandlers } from './workflow-handlers.js';
 
 export interface ApplicationPlan {

@@ -1,8 +1,7 @@
 // Describes an application as an AsyncAPI 3 document.
 import type { StandardJSONSchemaV1 } from '@standard-schema/spec';
 import { toError } from '../core/base/errors.js';
-import { textCodec } from '../core/message/codec.js';
-import type { Codec } from '../core/message/codec.js';
+import { textCodec, type Codec } from '../core/message/codec.js';
 import { localName } from '../core/message/topic-name.js';
 import type { PayloadReader } from '../runtime/base/payload.js';
 import type { HandlerPlan } from '../runtime/plan/handler-plan.js';

@@ -3,8 +3,7 @@ import { OptionChecker } from '../core/base/options.js';
 import { DEFAULT_NAMESPACE, namespaceProblem } from '../core/message/topic-name.js';
 import type { HealthEndpointOptions } from '../plugins/health-endpoint.js';
 import { topicResolver } from '../runtime/plan/handler-plan.js';
-import { RUNTIME_OPTION_NAMES } from '../runtime/plan/runtime-options.js';
-import type { RuntimeOptions } from '../runtime/plan/runtime-options.js';
+import { RUNTIME_OPTION_NAMES, type RuntimeOptions } from '../runtime/plan/runtime-options.js';
 import type { WireOptions } from '../transports/wire/network/wire-options.js';
 import type { WorkflowsOptions } from '../workflow/workflows-options.js';
 

@@ -1,14 +1,11 @@
 // A codec for any topic, with the schema formats whose optional packages are installed.
 import { PulseworkError } from '../core/base/errors.js';
-import { textCodec } from '../core/message/codec.js';
-import type { Codec } from '../core/message/codec.js';
+import { textCodec, type Codec } from '../core/message/codec.js';
 import { keyValueParts } from '../core/message/key-value-schema.js';
-import { autoCodec } from '../schemas/auto-codec.js';
-import type { AutoCodec } from '../schemas/auto-codec.js';
+import { autoCodec, type AutoCodec } from '../schemas/auto-codec.js';
 import { jsonFormat } from '../schemas/json-schema-codec.js';
 import { losslessJsonCodec, quoteLongFractions } from '../schemas/lossless-json-codec.js';
-import { loadedFormats, schemaCodec } from '../schemas/schema-codec.js';
-import type { SchemaFormat } from '../schemas/schema-codec.js';
+import { loadedFormats, schemaCodec, type SchemaFormat } from '../schemas/schema-codec.js';
 
 export async function installedAutoCodec(): Promise<AutoCodec> {
   return autoCodec(

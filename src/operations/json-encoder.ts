@@ -1,6 +1,5 @@
 // Converts JSON text to the payload format of a topic.
-import { bytesCodec, jsonCodec, textCodec } from '../core/message/codec.js';
-import type { Codec, EncodedPayload } from '../core/message/codec.js';
+import { bytesCodec, jsonCodec, textCodec, type Codec, type EncodedPayload } from '../core/message/codec.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
 import type { Topic } from '../core/message/topic.js';
 import { parseLossless, quoteLongFractions } from '../schemas/lossless-json-codec.js';

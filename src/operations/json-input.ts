@@ -1,7 +1,6 @@
 // Splits JSON or NDJSON input into records, keeping the exact text and the line number of each.
 import { toError } from '../core/base/errors.js';
-import { InputError, MAX_TEXT_LENGTH, readLines } from './text-lines.js';
-import type { ByteSource } from './text-lines.js';
+import { InputError, MAX_TEXT_LENGTH, readLines, type ByteSource } from './text-lines.js';
 
 export interface JsonRecord {
   /** Valid JSON, as it was written. */

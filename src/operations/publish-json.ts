@@ -9,12 +9,9 @@ import type { Topic } from '../core/message/topic.js';
 import type { Publisher, Transport } from '../ports/transport.js';
 import { Undecodable, decodePayload } from '../runtime/base/payload.js';
 import { parseLossless } from '../schemas/lossless-json-codec.js';
-import { jsonEncoder } from './json-encoder.js';
-import type { JsonEncoder } from './json-encoder.js';
-import { readJsonRecords } from './json-input.js';
-import type { JsonRecord } from './json-input.js';
-import { InputError } from './text-lines.js';
-import type { ByteSource } from './text-lines.js';
+import { jsonEncoder, type JsonEncoder } from './json-encoder.js';
+import { readJsonRecords, type JsonRecord } from './json-input.js';
+import { InputError, type ByteSource } from './text-lines.js';
 
 export interface PublishJsonOptions {
   readonly transport: Transport;

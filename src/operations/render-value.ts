@@ -1,8 +1,7 @@
 // Turns any payload or result into redacted text.
 import { isUtf8 } from 'node:buffer';
 import { types } from 'node:util';
-import { redactText } from '../core/outcome/redaction.js';
-import type { Redact } from '../core/outcome/redaction.js';
+import { redactText, type Redact } from '../core/outcome/redaction.js';
 import { NumberText, stringifyLossless } from '../schemas/lossless-json-codec.js';
 
 export interface RenderedValue {

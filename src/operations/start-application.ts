@@ -2,8 +2,7 @@
 import type { Transport } from '../ports/transport.js';
 import { Runtime } from '../runtime/runtime.js';
 import { Workflows } from '../workflow/workflows.js';
-import { defineConfig, runtimeOptionsOf } from './config.js';
-import type { PulseworkConfig } from './config.js';
+import { defineConfig, runtimeOptionsOf, type PulseworkConfig } from './config.js';
 
 export interface RunningApplication {
   readonly runtime: Runtime;

@@ -1,8 +1,7 @@
 // Reads and decodes the messages of a topic without affecting its subscriptions.
 import { isUtf8 } from 'node:buffer';
 import { TransportError, toError } from '../core/base/errors.js';
-import { decodeMessage, textCodec } from '../core/message/codec.js';
-import type { Codec } from '../core/message/codec.js';
+import { decodeMessage, textCodec, type Codec } from '../core/message/codec.js';
 import { formatMessageId } from '../core/message/message-id.js';
 import type { MessageKey, ReceivedMessage } from '../core/message/message.js';
 import { fullTopicName } from '../core/message/topic-name.js';

@@ -1,7 +1,6 @@
 // A tiny HTTP server for probes and scrapers: `/livez`, `/readyz`, `/metrics`. It reads no bodies, keeps nothing, and
 // closes with the runtime.
-import { createServer } from 'node:http';
-import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { PulseworkError, describeValue, toError } from '../core/base/errors.js';
 import { OptionChecker, seconds } from '../core/base/options.js';

@@ -1,8 +1,7 @@
 // Limits the rate of handler runs with a token bucket on the runtime's clock. Runs wait in arrival order.
 import { PulseworkError, describeValue, toError } from '../core/base/errors.js';
 import { OptionChecker } from '../core/base/options.js';
-import type { TokenRate } from '../core/base/token-bucket.js';
-import { TokenBucket } from '../core/base/token-bucket.js';
+import { TokenBucket, type TokenRate } from '../core/base/token-bucket.js';
 import type { Delivery } from '../core/handler/delivery.js';
 import type { Outcome } from '../core/outcome/outcome.js';
 import type { Clock, Timer } from '../ports/clock.js';

@@ -4,10 +4,8 @@ import { toError } from '../core/base/errors.js';
 import type { MessageId } from '../core/message/message-id.js';
 import { OptionChecker, seconds } from '../core/base/options.js';
 import type { Clock } from '../ports/clock.js';
-import { REQUEST_OPTIONS, checkRequestOptions } from './negative-ack-options.js';
-import type { NegativeAckTrackerOptions } from './negative-ack-options.js';
-import { NegativeAckTracker, dueAfter } from './negative-ack-tracker.js';
-import type { NackedMessage } from './negative-ack-tracker.js';
+import { REQUEST_OPTIONS, checkRequestOptions, type NegativeAckTrackerOptions } from './negative-ack-options.js';
+import { NegativeAckTracker, dueAfter, type NackedMessage } from './negative-ack-tracker.js';
 
 export interface AckTimeoutTrackerOptions extends Pick<
   NegativeAckTrackerOptions,

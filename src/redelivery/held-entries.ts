@@ -2,8 +2,15 @@
 // in flight (part of a redelivery request).
 import { EntryIndex, NO_SLOT, grown } from '../core/message/entry-index.js';
 import type { MessageId } from '../core/message/message-id.js';
-import type { BatchScope } from './batch-scope.js';
-import { WHOLE_ENTRY, scopeHas, scopeOf, withIndex, withoutIndex, withoutIndexesUpTo } from './batch-scope.js';
+import {
+  WHOLE_ENTRY,
+  scopeHas,
+  scopeOf,
+  withIndex,
+  withoutIndex,
+  withoutIndexesUpTo,
+  type BatchScope,
+} from './batch-scope.js';
 import { DueHeap } from './due-heap.js';
 
 /** Marks an entry that is not in flight. */

@@ -7,8 +7,7 @@ import type { EntryPosition, MessageId } from '../core/message/message-id.js';
 import { orderKeyOf } from '../core/message/message-key.js';
 import { seconds } from '../core/base/options.js';
 import type { Clock } from '../ports/clock.js';
-import type { BatchScope } from './batch-scope.js';
-import { WHOLE_ENTRY, scopeHas, scopeOf, withIndex, withoutIndex } from './batch-scope.js';
+import { WHOLE_ENTRY, scopeHas, scopeOf, withIndex, withoutIndex, type BatchScope } from './batch-scope.js';
 
 /** How long a guard outlasts the retry delay. Another consumer may handle the retry unnoticed (K-46). */
 const GUARD_AFTER_DELAY_MS = seconds(60);

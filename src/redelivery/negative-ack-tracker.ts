@@ -4,8 +4,12 @@ import { PulseworkError, containRejection, describeValue, toError } from '../cor
 import type { MessageId } from '../core/message/message-id.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import { HeldEntries } from './held-entries.js';
-import { DEFAULT_NEGATIVE_ACK_TRACKER, MAX_IDS_PER_TURN, checkOptions } from './negative-ack-options.js';
-import type { NegativeAckTrackerOptions } from './negative-ack-options.js';
+import {
+  DEFAULT_NEGATIVE_ACK_TRACKER,
+  MAX_IDS_PER_TURN,
+  checkOptions,
+  type NegativeAckTrackerOptions,
+} from './negative-ack-options.js';
 
 /** A nacked message. `redeliveryCount` comes from the broker and starts at 0 (N-09). */
 export interface NackedMessage {

@@ -2,8 +2,7 @@
 // handling each message.
 import { EntryMap } from '../core/message/entry-map.js';
 import type { ReceivedMessage } from '../core/message/message.js';
-import { compareMessageIds } from '../core/message/message-id.js';
-import type { MessageId } from '../core/message/message-id.js';
+import { compareMessageIds, type MessageId } from '../core/message/message-id.js';
 import { orderKeyOf } from '../core/message/message-key.js';
 
 /**

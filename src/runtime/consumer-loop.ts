@@ -10,8 +10,7 @@ import type { Scheduler } from './schedule/scheduler.js';
 import { SentAcknowledgement } from './settle/sent-acknowledgement.js';
 import type { Settler } from './settle/settler.js';
 import { DeliveryRecord } from './state/delivery-record.js';
-import type { Disposition } from './state/disposition.js';
-import { NOT_NOW } from './state/disposition.js';
+import { NOT_NOW, type Disposition } from './state/disposition.js';
 
 export interface ConsumerLoopOptions {
   readonly receiver: Receiver;

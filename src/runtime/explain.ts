@@ -2,19 +2,16 @@
 import { ConfigurationError, describeValue } from '../core/base/errors.js';
 import type { HandlerClass, HandlerDefinition } from '../core/handler/handler-definition.js';
 import { OptionChecker } from '../core/base/options.js';
-import type { RedeliveryPolicyOptions } from '../core/outcome/redelivery-policy.js';
-import { checkRedeliveryPolicy } from '../core/outcome/redelivery-policy.js';
+import { checkRedeliveryPolicy, type RedeliveryPolicyOptions } from '../core/outcome/redelivery-policy.js';
 import { DEFAULT_NAMESPACE, namespaceProblem } from '../core/message/topic-name.js';
 import type { AttemptStore } from '../ports/attempt-store.js';
 import type { Capability } from '../ports/transport.js';
 import type { HandlerExplanation } from './explain/explanation-types.js';
-import { explainHandler, runtimePlans } from './explain/explanation.js';
+import { explainHandler, runtimePlans, type PlannedHandlers } from './explain/explanation.js';
 import { explanationText } from './explain/explanation-text.js';
 import { topicResolver } from './plan/handler-plan.js';
 import type { Runtime } from './runtime.js';
-import type { HandlersContext } from './plan/start-checks.js';
-import { planHandlers } from './plan/start-checks.js';
-import type { PlannedHandlers } from './explain/explanation.js';
+import { planHandlers, type HandlersContext } from './plan/start-checks.js';
 
 export interface ExplainOptions {
   /** As for `Runtime.start`. @default 'public/default' */

@@ -4,8 +4,7 @@ import type { RuntimeStall, StallReporter } from '../ports/stall-slot.js';
 import type { ResolvedRuntimeOptions, RuntimeOptions } from './plan/runtime-options.js';
 import type { Publishers } from './publish/publishers.js';
 import type { TelemetryHost } from './hooks/telemetry-host.js';
-import type { HandlerResolver } from './plan/handler-classes.js';
-import { resolverOf } from './plan/handler-classes.js';
+import { resolverOf, type HandlerResolver } from './plan/handler-classes.js';
 
 export interface RuntimeExtension {
   readonly handlers: RuntimeOptions['handlers'];

@@ -11,32 +11,32 @@ import type { OutboxHealth, RuntimeControl, StallHealth, SubscriptionHealth } fr
 import type { Subscription } from '../ports/transport.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
 import { StallRegistry } from '../system/stall-registry.js';
-import type { ExtensionContext, ResolverShare, RuntimeExtension } from './extension.js';
-import { extensible, shareResolver } from './extension.js';
+import {
+  extensible,
+  shareResolver,
+  type ExtensionContext,
+  type ResolverShare,
+  type RuntimeExtension,
+} from './extension.js';
 import { startReport } from './explain/explanation-text.js';
 import type { HandlerResolver } from './plan/handler-classes.js';
 import { openSubscription } from './receive/joined-subscription.js';
 import { Dependencies } from './schedule/dependencies.js';
 import { warnAboutDestinations } from './plan/destination-warnings.js';
-import { Lifecycle, startFailed } from './base/lifecycle.js';
-import type { RuntimeState } from './base/lifecycle.js';
+import { Lifecycle, startFailed, type RuntimeState } from './base/lifecycle.js';
 import { PluginHost } from './hooks/plugin-host.js';
 import { OutboxRelay } from './publish/outbox-relay.js';
 import { PortCalls } from './base/port-calls.js';
 import { Publishers } from './publish/publishers.js';
 import type { RuntimeOptions } from './plan/runtime-options.js';
-import type { TransactionWork } from './publish/runtime-transactions.js';
-import { RuntimeTransactions } from './publish/runtime-transactions.js';
+import { RuntimeTransactions, type TransactionWork } from './publish/runtime-transactions.js';
 import { Shutdown } from './base/shutdown.js';
-import type { StartPlan } from './plan/start-checks.js';
-import { planMore, planStart } from './plan/start-checks.js';
+import { planMore, planStart, type StartPlan } from './plan/start-checks.js';
 import type { SubscriptionHandle } from './subscription-handle.js';
 import { SubscriptionRunner } from './subscription-runner.js';
 import { TelemetryHost } from './hooks/telemetry-host.js';
-import type { TopicPublisher } from './publish/topic-publisher.js';
-import { topicPublisher } from './publish/topic-publisher.js';
-import type { TopologyEntry } from './explain/topology.js';
-import { topologyOf } from './explain/topology.js';
+import { topicPublisher, type TopicPublisher } from './publish/topic-publisher.js';
+import { topologyOf, type TopologyEntry } from './explain/topology.js';
 import { explainHandler, runtimePlans } from './explain/explanation.js';
 import type { ExplanationFacts } from './explain/explanation-types.js';
 import { audienceOf } from './plan/audience.js';

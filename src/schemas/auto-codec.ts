@@ -1,15 +1,13 @@
 // Decodes each message by the schema that it was written with, like Java's AUTO_CONSUME.
 import { PulseworkError } from '../core/base/errors.js';
-import type { Codec, SchemaBinding } from '../core/message/codec.js';
-import { bytesCodec } from '../core/message/codec.js';
+import { bytesCodec, type Codec, type SchemaBinding } from '../core/message/codec.js';
 import { keyValueParts } from '../core/message/key-value-schema.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
 import { jsonFormat } from './json-schema-codec.js';
 import { pairCodec } from './key-value-codec.js';
 import { losslessJsonCodec } from './lossless-json-codec.js';
 import { PRIMITIVE_CODECS } from './primitive-codecs.js';
-import type { SchemaCodec, SchemaFormat } from './schema-codec.js';
-import { perSchema, schemaCodec } from './schema-codec.js';
+import { perSchema, schemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
 
 export interface AutoCodec extends Codec {
   readonly pulsar: SchemaBinding<unknown>;

@@ -2,8 +2,7 @@
 // ones: it rejects some names and defaults that Java and Python register, and it compiles names into code.
 import avsc from 'avsc';
 import type { AvroType } from '../core/message/avro-schema.js';
-import type { ValueBuilder } from './record-values.js';
-import { convert, toAvro } from './record-values.js';
+import { convert, toAvro, type ValueBuilder } from './record-values.js';
 import { asBuffer } from './schema-codec.js';
 
 /** An element of an array or map, as avsc sees it. */

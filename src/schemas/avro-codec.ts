@@ -2,10 +2,14 @@
 import type { StandardJSONSchemaV1 } from '@standard-schema/spec';
 import { AvroBinary } from './avro-binary.js';
 import { avroReader } from './avro-reader.js';
-import type { AvroDefinition, DeriveOptions, RecordSchema } from './record-schema.js';
-import { declaredSchema, registeredSchema } from './record-schema.js';
-import type { SchemaCodec, SchemaFormat } from './schema-codec.js';
-import { loadedFormats, schemaCodec } from './schema-codec.js';
+import {
+  declaredSchema,
+  registeredSchema,
+  type AvroDefinition,
+  type DeriveOptions,
+  type RecordSchema,
+} from './record-schema.js';
+import { loadedFormats, schemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
 
 /**
  * Creates a codec for Pulsar's AVRO schema from a validator or an Avro definition.

@@ -1,11 +1,14 @@
 // Resolves data from the writer's Avro schema to the reader's, as plain objects. As in Java, a union branch or enum symbol
 // that the reader lacks fails only the messages that use it. avsc's own resolver would reject the whole schema.
-import type { AvroField, AvroRecord, AvroType } from '../core/message/avro-schema.js';
-import { readingType, writtenField } from '../core/message/avro-schema.js';
-import type { AvroBinary, BinaryItem } from './avro-binary.js';
-import { memberName } from './avro-binary.js';
-import type { Fields } from './record-values.js';
-import { FieldError, defaultValue, mapValues } from './record-values.js';
+import {
+  readingType,
+  writtenField,
+  type AvroField,
+  type AvroRecord,
+  type AvroType,
+} from '../core/message/avro-schema.js';
+import { memberName, type AvroBinary, type BinaryItem } from './avro-binary.js';
+import { FieldError, defaultValue, mapValues, type Fields } from './record-values.js';
 import { scalarOf } from './scalar-values.js';
 
 type Read = (value: unknown) => unknown;

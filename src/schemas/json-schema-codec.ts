@@ -3,12 +3,15 @@ import type { StandardJSONSchemaV1 } from '@standard-schema/spec';
 import type { AvroType } from '../core/message/avro-schema.js';
 import { textCodec } from '../core/message/codec.js';
 import { NumberText, decodeJson, parseLossless, stringifyLossless } from './lossless-json-codec.js';
-import type { AvroDefinition, DeriveOptions, RecordSchema } from './record-schema.js';
-import { declaredSchema, registeredSchema } from './record-schema.js';
-import type { ValueBuilder } from './record-values.js';
-import { convert, fromAvro, plainRecord, toAvro } from './record-values.js';
-import type { SchemaCodec, SchemaFormat } from './schema-codec.js';
-import { schemaCodec } from './schema-codec.js';
+import {
+  declaredSchema,
+  registeredSchema,
+  type AvroDefinition,
+  type DeriveOptions,
+  type RecordSchema,
+} from './record-schema.js';
+import { convert, fromAvro, plainRecord, toAvro, type ValueBuilder } from './record-values.js';
+import { schemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
 
 /**
  * Creates a codec for Pulsar's JSON schema from a validator or an Avro definition.

@@ -3,8 +3,7 @@ import { OptionChecker } from '../core/base/options.js';
 import type { Codec, SchemaDecoder } from '../core/message/codec.js';
 import { joinPair, keyValueParts, keyValueSchema, splitPair } from '../core/message/key-value-schema.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
-import type { SchemaCodec } from './schema-codec.js';
-import { perSchema, requireType } from './schema-codec.js';
+import { perSchema, requireType, type SchemaCodec } from './schema-codec.js';
 
 /** Pulsar allows null on both sides. A null value usually marks a deleted row. */
 export interface KeyValue<K, V> {

@@ -1,7 +1,6 @@
 // JSON with integers of any size.
 import { isSafeNumber, parse } from 'lossless-json';
-import type { Codec } from '../core/message/codec.js';
-import { jsonCodec, textCodec } from '../core/message/codec.js';
+import { jsonCodec, textCodec, type Codec } from '../core/message/codec.js';
 
 /** Like `jsonCodec`, but reads integers beyond 2^53 as bigint and writes a bigint as a JSON number. */
 export const losslessJsonCodec: Codec = {

@@ -1,12 +1,22 @@
 // The codecs for Pulsar's PROTOBUF and PROTOBUF_NATIVE schemas. Both have the same payloads.
-import type { DescFile, DescMessage, JsonValue, MessageInitShape, MessageShape } from '@bufbuild/protobuf';
-import { create, createFileRegistry, fromBinary, fromJson, toBinary, toJson } from '@bufbuild/protobuf';
+import {
+  create,
+  createFileRegistry,
+  fromBinary,
+  fromJson,
+  toBinary,
+  toJson,
+  type DescFile,
+  type DescMessage,
+  type JsonValue,
+  type MessageInitShape,
+  type MessageShape,
+} from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { ConfigurationError } from '../core/base/errors.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
 import { protobufSchema } from './protobuf-schema.js';
-import type { SchemaCodec, SchemaFormat } from './schema-codec.js';
-import { loadedFormats, schemaCodec } from './schema-codec.js';
+import { loadedFormats, schemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
 
 interface NativeDefinition {
   /** In base64. */

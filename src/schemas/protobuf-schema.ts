@@ -1,7 +1,6 @@
 // Describes a Protobuf message as Java's `Schema.PROTOBUF` does: as an Avro record with the names of the generated Java
 // classes. The broker compares these records to check compatibility.
-import type { DescEnum, DescField, DescFile, DescMessage } from '@bufbuild/protobuf';
-import { ScalarType } from '@bufbuild/protobuf';
+import { ScalarType, type DescEnum, type DescField, type DescFile, type DescMessage } from '@bufbuild/protobuf';
 import { FieldDescriptorProto_Label as Label, FieldDescriptorProto_Type as FieldType } from '@bufbuild/protobuf/wkt';
 import type { SchemaInfo } from '../core/message/schema-info.js';
 

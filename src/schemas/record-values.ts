@@ -1,7 +1,6 @@
 // Checks values against an Avro type and converts them. The Avro and JSON codecs differ only in the result that they build.
 import { toError } from '../core/base/errors.js';
-import type { AvroField, AvroRecord, AvroType } from '../core/message/avro-schema.js';
-import { branchesOf } from '../core/message/avro-schema.js';
+import { branchesOf, type AvroField, type AvroRecord, type AvroType } from '../core/message/avro-schema.js';
 import { scalarOf } from './scalar-values.js';
 import { NumberText } from './lossless-json-codec.js';
 

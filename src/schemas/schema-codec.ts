@@ -1,7 +1,6 @@
 // The parts that all codecs with a Pulsar schema share.
 import type { Codec, SchemaBinding, SchemaDecoder } from '../core/message/codec.js';
-import type { SchemaInfo } from '../core/message/schema-info.js';
-import { schemaIdentity } from '../core/message/schema-info.js';
+import { schemaIdentity, type SchemaInfo } from '../core/message/schema-info.js';
 
 /** A codec that declares a schema to the broker. */
 export interface SchemaCodec<T = unknown> extends Codec<T> {

@@ -1,6 +1,5 @@
 // Spans of calls to the broker: a publish, a batch run, an acknowledgement. They end with the call.
-import type { Attributes, Context, Span } from '@opentelemetry/api';
-import { SpanStatusCode, context as contextApi } from '@opentelemetry/api';
+import { SpanStatusCode, context as contextApi, type Attributes, type Context, type Span } from '@opentelemetry/api';
 import { errorMessage } from '../core/outcome/failure-report.js';
 import type { Redact } from '../core/outcome/redaction.js';
 import { exceptionOf, readableText, typeOfError } from './failure-facts.js';

@@ -2,8 +2,7 @@
 import type { Exception } from '@opentelemetry/api';
 import { PulseworkError } from '../core/base/errors.js';
 import { cutStack, cutText, errorMessage, errorName, errorStack } from '../core/outcome/failure-report.js';
-import type { Redact } from '../core/outcome/redaction.js';
-import { redactText } from '../core/outcome/redaction.js';
+import { redactText, type Redact } from '../core/outcome/redaction.js';
 import { cutToBytes } from '../core/base/text.js';
 import type { SettlementReport } from '../ports/telemetry.js';
 

@@ -1,7 +1,15 @@
 // Reads and writes trace context in message properties. Extraction starts from the root context; otherwise every
 // message would join the trace that started the runtime.
-import type { Context, SpanContext, TextMapGetter, TextMapPropagator } from '@opentelemetry/api';
-import { ROOT_CONTEXT, defaultTextMapSetter, isSpanContextValid, trace } from '@opentelemetry/api';
+import {
+  ROOT_CONTEXT,
+  defaultTextMapSetter,
+  isSpanContextValid,
+  trace,
+  type Context,
+  type SpanContext,
+  type TextMapGetter,
+  type TextMapPropagator,
+} from '@opentelemetry/api';
 import type { MessageProperties } from '../core/message/properties.js';
 import { utf8Length } from '../core/base/text.js';
 

@@ -3,8 +3,7 @@
 import type { Attributes, BatchObservableResult, MeterProvider } from '@opentelemetry/api';
 import { VERSION } from '../core/base/version.js';
 import { HealthGauges } from './health-gauges.js';
-import type { CounterName, Instruments } from './instruments.js';
-import { makeInstruments } from './instruments.js';
+import { makeInstruments, type CounterName, type Instruments } from './instruments.js';
 
 export interface Tally {
   readonly attributes: Attributes;

@@ -2,8 +2,7 @@
 import type { MeterProvider, TextMapPropagator, TracerProvider } from '@opentelemetry/api';
 import { describeValue } from '../core/base/errors.js';
 import { OptionChecker, withoutAbsent } from '../core/base/options.js';
-import type { Redact } from '../core/outcome/redaction.js';
-import { checkRedact } from '../core/outcome/redaction.js';
+import { checkRedact, type Redact } from '../core/outcome/redaction.js';
 
 export interface OpenTelemetryOptions {
   /**

@@ -1,9 +1,7 @@
 // Implements Telemetry with OpenTelemetry. Creates spans and metrics only if it finds an SDK at startup.
-import type { Attributes } from '@opentelemetry/api';
-import { context, metrics, propagation, trace } from '@opentelemetry/api';
+import { context, metrics, propagation, trace, type Attributes } from '@opentelemetry/api';
 import { toError } from '../core/base/errors.js';
-import type { MessageId } from '../core/message/message-id.js';
-import { formatMessageId } from '../core/message/message-id.js';
+import { formatMessageId, type MessageId } from '../core/message/message-id.js';
 import type { MessageProperties } from '../core/message/properties.js';
 import { VERSION } from '../core/base/version.js';
 import type { RuntimeView } from '../ports/runtime-view.js';
@@ -25,10 +23,12 @@ import type { CallSpan } from './call-span.js';
 import { MessageCarrier } from './message-carrier.js';
 import { Metering } from './metering.js';
 import { MetricBook } from './metric-book.js';
-import type { SettlingCalls } from './observed-run.js';
-import { ObservedBatch, ObservedRun } from './observed-run.js';
-import type { OpenTelemetryOptions, ResolvedOptions } from './open-telemetry-options.js';
-import { resolveOpenTelemetryOptions } from './open-telemetry-options.js';
+import { ObservedBatch, ObservedRun, type SettlingCalls } from './observed-run.js';
+import {
+  resolveOpenTelemetryOptions,
+  type OpenTelemetryOptions,
+  type ResolvedOptions,
+} from './open-telemetry-options.js';
 import { carriesContext, makesMetrics, makesSpans } from './recording.js';
 import { DESTINATION_PARTITION_ID, MESSAGE_ID } from './semconv.js';
 import { Tracing } from './tracing.js';

@@ -1,6 +1,14 @@
 // Detects an OpenTelemetry SDK at startup, to avoid wasted work without one.
-import type { Meter, Tracer } from '@opentelemetry/api';
-import { ROOT_CONTEXT, TraceFlags, context, createContextKey, createNoopMeter, trace } from '@opentelemetry/api';
+import {
+  ROOT_CONTEXT,
+  TraceFlags,
+  context,
+  createContextKey,
+  createNoopMeter,
+  trace,
+  type Meter,
+  type Tracer,
+} from '@opentelemetry/api';
 
 /** Unsampled, so that parent-based samplers drop the probe. An always-on sampler exports one short span. */
 const PROBE_PARENT = {

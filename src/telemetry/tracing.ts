@@ -1,12 +1,21 @@
 // Creates spans for runs, batches, publishes, acknowledgements and transactions.
-import type { Attributes, Context, Link, SpanContext, Tracer } from '@opentelemetry/api';
-import { ROOT_CONTEXT, SpanKind, context as contextApi, isSpanContextValid, trace } from '@opentelemetry/api';
+import {
+  ROOT_CONTEXT,
+  SpanKind,
+  context as contextApi,
+  isSpanContextValid,
+  trace,
+  type Attributes,
+  type Context,
+  type Link,
+  type SpanContext,
+  type Tracer,
+} from '@opentelemetry/api';
 import { formatMessageId } from '../core/message/message-id.js';
 import type { MessageProperties } from '../core/message/properties.js';
 import type { BatchStart, PublishStart, RunStart, TransactionCall } from '../ports/telemetry.js';
 import { CallSpan } from './call-span.js';
-import type { MessageCarrier } from './message-carrier.js';
-import { validSpanOf } from './message-carrier.js';
+import { validSpanOf, type MessageCarrier } from './message-carrier.js';
 import type { ResolvedOptions } from './open-telemetry-options.js';
 import { OpenSpans } from './open-spans.js';
 import { ProcessSpan } from './process-span.js';

@@ -3,8 +3,7 @@ import type { Attributes, Meter } from '@opentelemetry/api';
 import type { WorkflowCount, WorkflowProgress } from '../ports/workflow-progress.js';
 import { BoundedWords } from './metric-series.js';
 import { OTHER } from './semconv.js';
-import type { WorkflowInstruments } from './workflow-instruments.js';
-import { makeWorkflowInstruments } from './workflow-instruments.js';
+import { makeWorkflowInstruments, type WorkflowInstruments } from './workflow-instruments.js';
 import * as names from './workflow-semconv.js';
 
 /** Statuses of unfinished workflows. A status with no workflows reports 0. */

@@ -1,11 +1,19 @@
 // Creates a span per activation, with a child per step attempt. Their parent context is stored with the workflow, so
 // one trace covers it across processes and restarts.
-import type { Attributes, Context, Link, Span, Tracer } from '@opentelemetry/api';
-import { SpanKind, SpanStatusCode, context as contextApi, trace } from '@opentelemetry/api';
+import {
+  SpanKind,
+  SpanStatusCode,
+  context as contextApi,
+  trace,
+  type Attributes,
+  type Context,
+  type Link,
+  type Span,
+  type Tracer,
+} from '@opentelemetry/api';
 import { cutStack } from '../core/outcome/failure-report.js';
 import type { MessageProperties } from '../core/message/properties.js';
-import type { Redact } from '../core/outcome/redaction.js';
-import { redactText } from '../core/outcome/redaction.js';
+import { redactText, type Redact } from '../core/outcome/redaction.js';
 import type { JournalError } from '../core/records/workflow-journal.js';
 import type {
   ActivationEnd,
@@ -17,8 +25,7 @@ import type {
   DirectEvent,
 } from '../ports/workflow-telemetry.js';
 import { readableText } from './failure-facts.js';
-import type { MessageCarrier } from './message-carrier.js';
-import { validSpanOf } from './message-carrier.js';
+import { validSpanOf, type MessageCarrier } from './message-carrier.js';
 import type { OpenSpans } from './open-spans.js';
 import { ATTEMPT, ERROR_TYPE } from './semconv.js';
 import * as names from './workflow-semconv.js';

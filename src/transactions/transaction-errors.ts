@@ -1,7 +1,6 @@
 // Transaction errors.
 import { TransportError } from '../core/base/errors.js';
-import type { TransactionId } from '../core/message/transaction-id.js';
-import { transactionText } from '../core/message/transaction-id.js';
+import { transactionText, type TransactionId } from '../core/message/transaction-id.js';
 
 export function transactionEnded(id: TransactionId, why: string): TransportError {
   return final('TRANSACTION_ENDED', `transaction ${transactionText(id)} is not open any more: ${why}`);

@@ -1,8 +1,7 @@
 // The services behind `WorkflowClient`. A worker has them too; `ClientMachine` provides them without a worker.
 import type { WorkflowKey, WorkflowStore, WorkflowStoreCapabilities } from '../ports/workflow-store.js';
 import { PortCalls } from '../runtime/base/port-calls.js';
-import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
-import { extenderOf } from '../runtime/extension.js';
+import { extenderOf, type ExtensionContext, type RuntimeExtension } from '../runtime/extension.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { DeclaredWorkflow } from './define/planned-workflow.js';
 import { EndWatchers } from './end-watchers.js';

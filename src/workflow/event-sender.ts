@@ -6,11 +6,9 @@ import type { WorkflowKey } from '../ports/workflow-store.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { WorkflowError, keyOf } from './define/workflow-errors.js';
 import { eventBytes, exceededLimit } from './events/event-limits.js';
-import type { EventMessage } from './events/event-message.js';
-import { eventTopic } from './events/event-message.js';
+import { eventTopic, type EventMessage } from './events/event-message.js';
 import { keyText } from './events/workflow-ids.js';
-import type { Intake } from './worker/event-intake.js';
-import { storeEvent } from './worker/event-intake.js';
+import { storeEvent, type Intake } from './worker/event-intake.js';
 import { operationOf } from './events/update-events.js';
 import type { ClientHost } from './client-host.js';
 

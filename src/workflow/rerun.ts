@@ -6,8 +6,7 @@ import type { RestoredWorkflow, WorkflowKey, WorkflowSnapshot } from '../ports/w
 import type { ClientHost } from './client-host.js';
 import { checkedStored } from './define/planned-workflow.js';
 import { invalid, notFound, storeLacks, wrongState } from './define/workflow-errors.js';
-import type { NextRun } from './replay/run-origin.js';
-import { forkedWorkflow, retriedWorkflow } from './replay/run-origin.js';
+import { forkedWorkflow, retriedWorkflow, type NextRun } from './replay/run-origin.js';
 import { awaitChildren } from './unfinished-children.js';
 
 export interface RetryWorkflowOptions {

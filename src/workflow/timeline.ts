@@ -1,7 +1,12 @@
 // Formats a journal as a timeline, with one line per event and times relative to the start of the run.
 import { durationText } from '../core/base/duration-text.js';
-import type { JournalError, JournalNote, WorkflowWait } from '../core/records/workflow-journal.js';
-import { hasEnded, noteOf } from '../core/records/workflow-journal.js';
+import {
+  hasEnded,
+  noteOf,
+  type JournalError,
+  type JournalNote,
+  type WorkflowWait,
+} from '../core/records/workflow-journal.js';
 import type { ProgressCommand, WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowRecord } from '../ports/workflow-store.js';
 import { commandText } from './replay/command.js';

@@ -1,8 +1,7 @@
 // Sends an update to a running workflow, and reads its answer from the store.
 import { PulseworkError } from '../core/base/errors.js';
 import { OptionChecker, seconds } from '../core/base/options.js';
-import type { UpdateAnswer } from '../core/records/workflow-journal.js';
-import { hasEnded } from '../core/records/workflow-journal.js';
+import { hasEnded, type UpdateAnswer } from '../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowSnapshot } from '../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
 import type { UpdateSchemas } from './define/definition.js';

@@ -1,44 +1,50 @@
 // The public workflow client. Changes are sent as events; reads go directly to the store.
-import { describeValue } from '../core/base/errors.js';
-import { PulseworkError } from '../core/base/errors.js';
+import { describeValue, PulseworkError } from '../core/base/errors.js';
 import { WORKFLOW_STATUSES, hasEnded } from '../core/records/workflow-journal.js';
 import { OptionChecker } from '../core/base/options.js';
 import type { Redact } from '../core/outcome/redaction.js';
-import type { WorkflowFilter, WorkflowKey, WorkflowRecord, WorkflowStore } from '../ports/workflow-store.js';
+import {
+  WORKFLOW_STORE_METHODS,
+  type WorkflowFilter,
+  type WorkflowKey,
+  type WorkflowRecord,
+  type WorkflowStore,
+} from '../ports/workflow-store.js';
 import { extenderOf } from '../runtime/extension.js';
-import type {
-  SignalInput,
-  SignalName,
-  UpdateInput,
-  UpdateName,
-  UpdateResult,
-  WorkflowClass,
-  WorkflowDefinition,
-  WorkflowInput,
-  WorkflowReference,
-  WorkflowResult,
+import {
+  referencedName,
+  type SignalInput,
+  type SignalName,
+  type UpdateInput,
+  type UpdateName,
+  type UpdateResult,
+  type WorkflowClass,
+  type WorkflowDefinition,
+  type WorkflowInput,
+  type WorkflowReference,
+  type WorkflowResult,
 } from './define/definition.js';
-import { referencedName } from './define/definition.js';
-import { isStringMap } from './events/event-message.js';
+import { isStringMap, type EventMessage } from './events/event-message.js';
 import { EventSender } from './event-sender.js';
 import { followed } from './follow.js';
 import { plainValue } from './define/plain-value.js';
 import { checkedValue } from './define/planned-workflow.js';
 import { uuidOf } from './replay/seeded-values.js';
 import { workflowTimeline } from './timeline.js';
-import type { ResultOptions, SignalSendOptions, HandleOf, WorkflowHandle, WorkflowHistory } from './workflow-handle.js';
-import { resultOf } from './workflow-handle.js';
-import { WORKFLOW_STORE_METHODS } from '../ports/workflow-store.js';
+import {
+  resultOf,
+  type ResultOptions,
+  type SignalSendOptions,
+  type HandleOf,
+  type WorkflowHandle,
+  type WorkflowHistory,
+} from './workflow-handle.js';
 import type { Runtime } from '../runtime/runtime.js';
-import type { ClientHost } from './client-host.js';
-import { ClientMachine, connectClientHost } from './client-host.js';
+import { ClientMachine, connectClientHost, type ClientHost } from './client-host.js';
 import { readContracts } from './define/workflow-plans.js';
-import type { EventMessage } from './events/event-message.js';
-import type { ForkOptions, RetryWorkflowOptions } from './rerun.js';
-import { fork, readWorkflow, retry } from './rerun.js';
+import { fork, readWorkflow, retry, type ForkOptions, type RetryWorkflowOptions } from './rerun.js';
 import { Schedules } from './schedules/schedules.js';
-import type { UpdateOptions } from './update.js';
-import { update } from './update.js';
+import { update, type UpdateOptions } from './update.js';
 import { invalid, keyOf, notRegistered, storeLacks, wrongState } from './define/workflow-errors.js';
 
 export interface StartOptions<In = unknown> {

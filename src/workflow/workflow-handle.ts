@@ -1,8 +1,6 @@
 // The handle used to control and inspect one workflow.
-import type { JournalEntry, WorkflowStatus } from '../core/records/workflow-journal.js';
-import { hasEnded } from '../core/records/workflow-journal.js';
-import type { ErrorCode } from '../core/base/errors.js';
-import { PulseworkError } from '../core/base/errors.js';
+import { hasEnded, type JournalEntry, type WorkflowStatus } from '../core/records/workflow-journal.js';
+import { PulseworkError, type ErrorCode } from '../core/base/errors.js';
 import { OptionChecker } from '../core/base/options.js';
 import type { WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowKey, WorkflowRecord } from '../ports/workflow-store.js';

@@ -1,19 +1,15 @@
 // Options, defaults and validation for `Workflows.start`.
 import { OptionChecker, days, seconds } from '../core/base/options.js';
-import type { Redact } from '../core/outcome/redaction.js';
-import { checkRedact } from '../core/outcome/redaction.js';
+import { checkRedact, type Redact } from '../core/outcome/redaction.js';
 import type { GlobalGuard } from '../ports/global-guard.js';
-import type { WorkflowKey, WorkflowStore } from '../ports/workflow-store.js';
-import { WORKFLOW_STORE_METHODS } from '../ports/workflow-store.js';
+import { WORKFLOW_STORE_METHODS, type WorkflowKey, type WorkflowStore } from '../ports/workflow-store.js';
 import { extenderOf } from '../runtime/extension.js';
 import type { HandlerResolver } from '../runtime/plan/handler-classes.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { Command } from './replay/command.js';
-import type { DeterminismGuard } from './define/determinism.js';
-import { DETERMINISM_GUARDS } from './define/determinism.js';
+import { DETERMINISM_GUARDS, type DeterminismGuard } from './define/determinism.js';
 import type { RunningStep } from './define/definition.js';
-import type { GivenDefinition, UnboundWorkflow } from './define/workflow-plans.js';
-import { readDefinitions } from './define/workflow-plans.js';
+import { readDefinitions, type GivenDefinition, type UnboundWorkflow } from './define/workflow-plans.js';
 
 export interface WorkflowsOptions {
   /** A running runtime. Workflow processing stops with it, and `drain()` lets running steps finish. */

@@ -7,8 +7,7 @@ import { answerOf } from './query.js';
 import type { ProgressEvent, ProgressOptions } from './worker/progress-feed.js';
 import { WorkflowMachine } from './workflow-machine.js';
 import { bindWorkflows } from './define/workflow-plans.js';
-import type { WorkflowsOptions } from './workflows-options.js';
-import { resolveWorkflowsOptions } from './workflows-options.js';
+import { resolveWorkflowsOptions, type WorkflowsOptions } from './workflows-options.js';
 
 /** Runs, controls and inspects durable workflows. Create an instance with `Workflows.start`. */
 export class Workflows extends WorkflowClient {

@@ -4,8 +4,7 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { runProgram } from '../support/process/run-node.js';
-import type { ProgramOptions, ProgramRun } from '../support/process/run-node.js';
+import { runProgram, type ProgramOptions, type ProgramRun } from '../support/process/run-node.js';
 import { ROOT, repositoryFiles, textOf } from './source-files.js';
 
 const names = readdirSync(join(ROOT, 'examples')).filter((name) => /^\d\d-/.test(name));

@@ -1,6 +1,5 @@
 // Runs every cell of the table in docs/reference/settlement.md on the embedded broker.
 import { expect, it } from 'vitest';
-import type { HandlerOptions, Outcome, SubscriptionHealth } from '../../src/index.js';
 import {
   defer,
   defineHandler,
@@ -14,10 +13,12 @@ import {
   skip,
   success,
   topic,
+  type HandlerOptions,
+  type Outcome,
+  type SubscriptionHealth,
 } from '../../src/index.js';
 import { embedded } from '../../src/embedded.js';
-import type { CountedCall } from '../../src/testing.js';
-import { FaultyTransport } from '../../src/testing.js';
+import { FaultyTransport, type CountedCall } from '../../src/testing.js';
 import { World } from '../support/fixtures/runtime-world.js';
 import { sectionOf, tableRows } from './markdown.js';
 

@@ -1,7 +1,6 @@
 // `npm run campaign -- NAME [--runs N] [--seed S] [--minutes M]`: what takes too many runs, or too long, for a test. Standard output
 // holds the report and nothing else; progress goes to standard error.
-import { helpText, parseArguments } from './arguments.js';
-import type { CampaignArguments } from './arguments.js';
+import { helpText, parseArguments, type CampaignArguments } from './arguments.js';
 import { CAMPAIGNS } from './catalog.js';
 import { runCampaign } from './run-campaign.js';
 

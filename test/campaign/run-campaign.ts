@@ -1,9 +1,7 @@
 // Runs a campaign seed by seed and tells of each violation at once, with the command that replays it. A run that throws,
 // hangs, or leaves an error that nobody handles has violated something as well.
-import { replayCommand } from './campaign.js';
-import type { Campaign, Choices, ViolatedRun } from './campaign.js';
-import { Progress } from './progress.js';
-import type { ProgressOutput } from './progress.js';
+import { replayCommand, type Campaign, type Choices, type ViolatedRun } from './campaign.js';
+import { Progress, type ProgressOutput } from './progress.js';
 
 const DEFAULT_RUN_LIMIT_MS = 60_000;
 /** After so many the campaign ends: what is broken is known, and hanging runs would take hours. */

@@ -12,8 +12,12 @@ import { SqliteAttemptStore } from '../../src/stores/sqlite/sqlite-attempt-store
 import { resolveSqliteAttemptOptions } from '../../src/stores/sqlite/sqlite-table-options.js';
 import { systemClock } from '../../src/system/system-clock.js';
 import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
-import type { AttemptMachine } from './attempt-store-cases.js';
-import { attemptStoreCases, exclusiveAttemptStoreCases, runAttemptStoreCase } from './attempt-store-cases.js';
+import {
+  attemptStoreCases,
+  exclusiveAttemptStoreCases,
+  runAttemptStoreCase,
+  type AttemptMachine,
+} from './attempt-store-cases.js';
 
 function memoryMachine(): AttemptMachine {
   const memory = new AttemptMemory();

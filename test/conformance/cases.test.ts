@@ -1,6 +1,5 @@
 // The conformance suite as data: what it covers, and that each case says what it must.
-import type { ConformanceCase } from 'pulsework/testing';
-import { ConformanceFailure, conformanceCases, missingFor } from 'pulsework/testing';
+import { ConformanceFailure, conformanceCases, missingFor, type ConformanceCase } from 'pulsework/testing';
 import { expect, it } from 'vitest';
 import { sectionOf, tableRows } from '../architecture/markdown.js';
 import { textOf } from '../architecture/source-files.js';

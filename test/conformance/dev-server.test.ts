@@ -2,13 +2,10 @@
 // unless DEV_SERVER_CONFORMANCE is "all".
 import { setTimeout as sleep } from 'node:timers/promises';
 import { deadLetterTopicName, systemClock } from 'pulsework';
-import type { ConformanceHarness } from 'pulsework/testing';
-import { conformanceCases } from 'pulsework/testing';
-import type { WireTransport } from 'pulsework/wire';
-import { wire } from 'pulsework/wire';
+import { conformanceCases, type ConformanceHarness } from 'pulsework/testing';
+import { wire, type WireTransport } from 'pulsework/wire';
 import { describe, test } from 'vitest';
-import type { DevBroker } from '../support/servers/dev-broker.js';
-import { startDevBroker } from '../support/servers/dev-broker.js';
+import { startDevBroker, type DevBroker } from '../support/servers/dev-broker.js';
 import { brokerControls } from './embedded-harness.js';
 import { readToEnd, runOnRealBroker } from './real-broker-harness.js';
 

@@ -3,14 +3,12 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { memoryOutbox } from 'pulsework/testing';
-import { sqliteEffects } from 'pulsework/sqlite';
-import type { SqliteDatabase, SqliteDatabaseClass } from 'pulsework/sqlite';
+import { sqliteEffects, type SqliteDatabase, type SqliteDatabaseClass } from 'pulsework/sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { sqliteConnection } from '../../src/stores/sqlite/sqlite-driver.js';
 import type { MemoryOutboxTransaction } from '../../src/stores/memory/memory-outbox-store.js';
 import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
-import type { EffectPlace } from './effect-store-cases.js';
-import { EFFECT_STORE_CASES } from './effect-store-cases.js';
+import { EFFECT_STORE_CASES, type EffectPlace } from './effect-store-cases.js';
 
 async function memoryPlace(): Promise<EffectPlace> {
   const lines: string[] = [];

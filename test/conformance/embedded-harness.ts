@@ -1,7 +1,6 @@
 // The parts of a conformance harness that act directly on an embedded broker.
 import { TransportError } from 'pulsework';
-import type { EmbeddedBroker } from 'pulsework/embedded';
-import { embedded } from 'pulsework/embedded';
+import { embedded, type EmbeddedBroker } from 'pulsework/embedded';
 import type { ConformanceHarness } from 'pulsework/testing';
 
 export function brokerControls(

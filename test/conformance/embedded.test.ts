@@ -1,8 +1,12 @@
 // The conformance suite on the embedded broker, in virtual time.
-import type { ConformanceHarness } from 'pulsework/testing';
-import { FakeClock, conformanceCases, missingFor, runConformanceCase } from 'pulsework/testing';
-import type { EmbeddedTransport } from 'pulsework/embedded';
-import { EmbeddedBroker, embedded, memoryMetadataStore } from 'pulsework/embedded';
+import {
+  FakeClock,
+  conformanceCases,
+  missingFor,
+  runConformanceCase,
+  type ConformanceHarness,
+} from 'pulsework/testing';
+import { EmbeddedBroker, embedded, memoryMetadataStore, type EmbeddedTransport } from 'pulsework/embedded';
 import { deadLetterTopicName } from 'pulsework';
 import { describe, test } from 'vitest';
 import { STOCK_BROKER } from '../support/fixtures/stock-broker.js';

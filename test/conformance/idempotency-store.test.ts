@@ -2,8 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { IdempotencyStore } from 'pulsework';
-import { memoryIdempotencyStore } from 'pulsework';
+import { memoryIdempotencyStore, type IdempotencyStore } from 'pulsework';
 import type { SqliteDatabase, SqliteDatabaseClass } from 'pulsework/sqlite';
 import { describe, it } from 'vitest';
 import { SqliteIdempotencyKeys } from '../../src/stores/sqlite/sqlite-idempotency-store.js';

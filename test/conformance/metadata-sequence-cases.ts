@@ -1,7 +1,6 @@
 // What every MetadataStore must hold to, continued: sequences, who hears of them, and what is refused.
 import { expect } from 'vitest';
-import type { MetadataStoreCase } from './metadata-store-case.js';
-import { bytes, heard, pathsOf, text } from './metadata-store-case.js';
+import { bytes, heard, pathsOf, text, type MetadataStoreCase } from './metadata-store-case.js';
 
 const REFUSED = { code: 'CONFIGURATION_INVALID' };
 

@@ -1,10 +1,8 @@
 // What every MetadataStore must hold to, as data: entries, ranges and indexes. The rest is in metadata-sequence-cases.ts.
-import type { IndexRange, MetadataStore } from 'pulsework/sqlite';
-import { NO_ENTRY } from 'pulsework/sqlite';
+import { NO_ENTRY, type IndexRange, type MetadataStore } from 'pulsework/sqlite';
 import { expect } from 'vitest';
 import { refusalCases, sequenceCases } from './metadata-sequence-cases.js';
-import type { MetadataStoreCase } from './metadata-store-case.js';
-import { bytes, CONFLICT, pathsOf, text } from './metadata-store-case.js';
+import { bytes, CONFLICT, pathsOf, text, type MetadataStoreCase } from './metadata-store-case.js';
 
 async function inIndex(store: MetadataStore, range: IndexRange): Promise<readonly string[]> {
   return (await store.scanIndex(range)).map(({ key, path }) => `${key} ${path}`);

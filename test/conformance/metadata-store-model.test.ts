@@ -1,7 +1,6 @@
 // Random programs of writes on every metadata store, against a plain Map: after each program all questions have the same answers.
 import fc from 'fast-check';
-import type { IndexKey, MetadataStore } from 'pulsework/sqlite';
-import { NO_ENTRY } from 'pulsework/sqlite';
+import { NO_ENTRY, type IndexKey, type MetadataStore } from 'pulsework/sqlite';
 import { describe, expect, it } from 'vitest';
 import { metadataPlaces } from '../support/fixtures/metadata-places.js';
 import { bytes, text } from './metadata-store-case.js';

@@ -1,8 +1,7 @@
 // The cases that every MetadataStore must pass, on the one in memory and on SQLite.
 import type { MetadataStore } from 'pulsework/sqlite';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { MetadataPlace } from '../support/fixtures/metadata-places.js';
-import { metadataPlaces } from '../support/fixtures/metadata-places.js';
+import { metadataPlaces, type MetadataPlace } from '../support/fixtures/metadata-places.js';
 import { metadataStoreCases } from './metadata-store-cases.js';
 
 describe.each(Object.entries(metadataPlaces))('a metadata store (%s)', (_name, newPlace) => {

@@ -9,8 +9,7 @@ import { MemoryOutboxStore } from '../../src/stores/memory/memory-outbox-store.j
 import { SqliteOutboxStore } from '../../src/stores/sqlite/sqlite-outbox-store.js';
 import { resolveSqliteUserDatabaseOptions } from '../../src/stores/sqlite/sqlite-table-options.js';
 import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
-import type { OutboxPlace } from './outbox-store-cases.js';
-import { OUTBOX_STORE_CASES } from './outbox-store-cases.js';
+import { OUTBOX_STORE_CASES, type OutboxPlace } from './outbox-store-cases.js';
 
 function memoryPlace(): OutboxPlace {
   const store = new MemoryOutboxStore(systemClock);

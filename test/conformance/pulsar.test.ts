@@ -1,9 +1,7 @@
 // The conformance suite on the adapter for the official client, with the real addon. Cases that the client cannot pass are
 // listed with the reason.
-import { conformanceCases } from 'pulsework/testing';
-import type { ConformanceCase } from 'pulsework/testing';
-import type { OfficialModule } from 'pulsework/pulsar';
-import { pulsar as pulsarTransport } from 'pulsework/pulsar';
+import { conformanceCases, type ConformanceCase } from 'pulsework/testing';
+import { pulsar as pulsarTransport, type OfficialModule } from 'pulsework/pulsar';
 import { describe, expect } from 'vitest';
 import { test } from '../support/pulsar-client/addon-test.js';
 import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';

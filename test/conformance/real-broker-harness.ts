@@ -1,12 +1,17 @@
 // The harness of the conformance suite on the shared real broker, in real time, whatever client is looked at. Batches are
 // published by the Java client.
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { EncodedMessage, MessageId, ReceivedMessage, Transport } from '../../src/index.js';
-import { deadLetterTopicName, parseMessageId, systemClock } from '../../src/index.js';
-import type { ConformanceCase, ConformanceHarness } from '../../src/testing.js';
-import { missingFor, runConformanceCase } from '../../src/testing.js';
-import type { WireTransport } from '../../src/wire.js';
-import { WireClient, wire } from '../../src/wire.js';
+import {
+  deadLetterTopicName,
+  parseMessageId,
+  systemClock,
+  type EncodedMessage,
+  type MessageId,
+  type ReceivedMessage,
+  type Transport,
+} from '../../src/index.js';
+import { missingFor, runConformanceCase, type ConformanceCase, type ConformanceHarness } from '../../src/testing.js';
+import { WireClient, wire, type WireTransport } from '../../src/wire.js';
 import { brokerBehaviour } from '../support/servers/real-pulsar/broker-behaviour.js';
 import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { AdminCallError } from '../support/servers/real-pulsar/pulsar-admin.js';

@@ -4,8 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import { workflowStoreCases } from 'pulsework/testing';
-import type { WorkflowStore } from 'pulsework/workflow';
-import { memoryWorkflowStore } from 'pulsework/workflow';
+import { memoryWorkflowStore, type WorkflowStore } from 'pulsework/workflow';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
 

@@ -2,11 +2,9 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Runtime, bytesCodec, poison, success, topic } from 'pulsework';
-import type { Codec, Outcome, Plugin } from 'pulsework';
+import { Runtime, bytesCodec, poison, success, topic, type Codec, type Outcome, type Plugin } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
-import { embedded } from 'pulsework/embedded';
-import type { EmbeddedBroker } from 'pulsework/embedded';
+import { embedded, type EmbeddedBroker } from 'pulsework/embedded';
 import { rateLimit } from 'pulsework/plugins';
 import { jsonSchemaCodec, keyValueCodec, stringCodec } from 'pulsework/schemas';
 import { sqliteWorkflowStore } from 'pulsework/sqlite';

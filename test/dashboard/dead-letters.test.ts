@@ -1,8 +1,7 @@
 // The Dead letters view in a browser, on the embedded broker.
 import { text } from 'node:stream/consumers';
 import type { Page } from 'playwright-core';
-import { poison } from 'pulsework';
-import type { Transport } from 'pulsework';
+import { poison, type Transport } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { beforeEach, expect, it } from 'vitest';
 import { MARKUP, expectAccessible, screenshots, useBrowser } from '../support/browser.js';

@@ -15,12 +15,12 @@ import {
   skip,
   success,
   topic,
+  type HandlerDefinition,
+  type Outcome,
 } from '../../src/index.js';
-import type { HandlerDefinition, Outcome } from '../../src/index.js';
 import { CachedRead } from '../../src/operations/monitor/cached-read.js';
 import { Monitor } from '../../src/operations/monitor/monitor.js';
-import { statsReader } from '../../src/operations/monitor/topic-stats.js';
-import type { ReadStats } from '../../src/operations/monitor/topic-stats.js';
+import { statsReader, type ReadStats } from '../../src/operations/monitor/topic-stats.js';
 import type { HandlerDetail, Overview } from '../../src/operations/monitor/types.js';
 import { planStart } from '../../src/runtime/plan/start-checks.js';
 import { FakeClock } from '../../src/testing.js';

@@ -5,8 +5,18 @@ import { z } from 'zod';
 import { dashboard } from '../../src/dashboard.js';
 import { serveBroker } from '../../src/dev-server/broker-server.js';
 import { embedded } from '../../src/embedded.js';
-import { Runtime, consoleLogger, defineHandler, fixedBackoff, poison, retry, success, topic } from '../../src/index.js';
-import type { HandlerDefinition, Outcome } from '../../src/index.js';
+import {
+  Runtime,
+  consoleLogger,
+  defineHandler,
+  fixedBackoff,
+  poison,
+  retry,
+  success,
+  topic,
+  type HandlerDefinition,
+  type Outcome,
+} from '../../src/index.js';
 import { wire } from '../../src/wire.js';
 import { Workflows, defineWorkflow, memoryWorkflowStore } from '../../src/workflow.js';
 import { MARKUP, expectAccessible, screenshots, useBrowser } from '../support/browser.js';

@@ -1,13 +1,10 @@
 // Starts a dashboard in a worker or through the command.
-import { Runtime, consoleLogger, defineHandler, success } from 'pulsework';
-import type { Logger } from 'pulsework';
-import { dashboard } from 'pulsework/dashboard';
-import type { Dashboard, DashboardOptions } from 'pulsework/dashboard';
+import { Runtime, consoleLogger, defineHandler, success, type Logger } from 'pulsework';
+import { dashboard, type Dashboard, type DashboardOptions } from 'pulsework/dashboard';
 import { embedded } from 'pulsework/embedded';
 import { vi } from 'vitest';
 import { closedAfterTest } from '../support/closed-after-test.js';
-import { startCli } from '../support/fixtures/run-cli.js';
-import type { CliSetup } from '../support/fixtures/run-cli.js';
+import { startCli, type CliSetup } from '../support/fixtures/run-cli.js';
 
 export const TOKEN = 'a+token/for&the=tests%';
 export const charge = defineHandler({

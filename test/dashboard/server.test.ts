@@ -1,11 +1,9 @@
 // The checks that every request passes, and the plugin's lifecycle.
 import { once } from 'node:events';
-import { request } from 'node:http';
-import type { IncomingMessage } from 'node:http';
+import { request, type IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
 import { build } from 'esbuild';
-import { dashboard } from 'pulsework/dashboard';
-import type { DashboardOptions } from 'pulsework/dashboard';
+import { dashboard, type DashboardOptions } from 'pulsework/dashboard';
 import { expect, it } from 'vitest';
 import { Access } from '../../src/dashboard/http/access.js';
 import { Api } from '../../src/dashboard/http/api.js';

@@ -1,7 +1,6 @@
 // A development broker that a test starts and stops. A proxy keeps its address reserved while it is down.
 import { once } from 'node:events';
-import { connect, createServer } from 'node:net';
-import type { AddressInfo } from 'node:net';
+import { connect, createServer, type AddressInfo } from 'node:net';
 import { pipeline } from 'node:stream';
 import { embedded } from 'pulsework/embedded';
 import { serveBroker } from '../../src/dev-server/broker-server.js';

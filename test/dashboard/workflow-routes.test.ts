@@ -11,8 +11,7 @@ import { WorkflowOperations } from '../../src/operations/workflows/workflow-oper
 import { callApi } from '../support/dashboard-api.js';
 import { startCli } from '../support/fixtures/run-cli.js';
 import { startDevBroker } from '../support/servers/dev-broker.js';
-import { openShop } from '../support/workflow/dashboard-shop.js';
-import type { Shop } from '../support/workflow/dashboard-shop.js';
+import { openShop, type Shop } from '../support/workflow/dashboard-shop.js';
 import { storeWith } from '../support/workflow/store-with.js';
 import { storedRecord } from '../support/workflow/stored-workflows.js';
 

@@ -1,14 +1,12 @@
 // `pulsework doctor` against namespaces with real policies.
 import { randomUUID } from 'node:crypto';
-import { defineHandler, success, topic } from 'pulsework';
-import type { HandlerDefinition } from 'pulsework';
+import { defineHandler, success, topic, type HandlerDefinition } from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import type { Finding } from '../../src/operations/doctor/finding.js';
 import { runCli } from '../support/fixtures/run-cli.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import type { Json } from '../support/servers/real-pulsar/pulsar-admin.js';
 
 const base = { name: 'charge', source: 'orders', subscription: 'billing', handle: () => success() };

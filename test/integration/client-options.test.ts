@@ -1,6 +1,15 @@
 // Each producer and consumer option, observed on a real broker through both clients.
-import { Runtime, defineHandler, poison, success, textCodec, topic } from 'pulsework';
-import type { HandlerOptions, ProducerOptions, Transport } from 'pulsework';
+import {
+  Runtime,
+  defineHandler,
+  poison,
+  success,
+  textCodec,
+  topic,
+  type HandlerOptions,
+  type ProducerOptions,
+  type Transport,
+} from 'pulsework';
 import { pulsar as official } from 'pulsework/pulsar';
 import { wire, wireFromEnv } from 'pulsework/wire';
 import { describe, expect, onTestFinished } from 'vitest';

@@ -5,8 +5,7 @@ import { useBrowser } from '../support/browser.js';
 import { DeadLetterWorld } from '../support/fixtures/dead-letter-world.js';
 import { LETTER_DASHBOARD_CASES, findAndRedrive } from '../support/fixtures/letter-dashboard-cases.js';
 import { LetterDashboard, storeLetter } from '../support/fixtures/letter-dashboard.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 
 const browser = useBrowser();
 

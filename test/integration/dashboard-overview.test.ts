@@ -6,11 +6,9 @@ import { Runtime, consoleLogger, defineHandler, fixedBackoff, poison, retry, suc
 import type { HandlerDetail, Overview } from '../../src/operations/monitor/types.js';
 import { wire } from '../../src/wire.js';
 import { screenshots, useBrowser } from '../support/browser.js';
-import { callApi } from '../support/dashboard-api.js';
-import type { DashboardAddress } from '../support/dashboard-api.js';
+import { callApi, type DashboardAddress } from '../support/dashboard-api.js';
 import { startCli } from '../support/fixtures/run-cli.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 
 const browser = useBrowser();
 const WAIT = { timeout: 120_000, interval: 250 };

@@ -1,14 +1,12 @@
 // Dead letter operations on real Pulsar.
 import { generateKeyPairSync } from 'node:crypto';
 import { poison, success, topic } from 'pulsework';
-import { wire } from 'pulsework/wire';
-import type { WireOptions } from 'pulsework/wire';
+import { wire, type WireOptions } from 'pulsework/wire';
 import { expect, vi } from 'vitest';
 import { DEAD_LETTER_CASES } from '../support/fixtures/dead-letter-cases.js';
 import { DeadLetterWorld, listAll, numbersOf } from '../support/fixtures/dead-letter-world.js';
 import { CLIENTS } from '../support/servers/real-pulsar/each-client.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 
 function worldOn(pulsar: SharedPulsar, source = pulsar.newTopic(), options?: Partial<WireOptions>): DeadLetterWorld {
   return new DeadLetterWorld(() => wire({ ...options, serviceUrl: pulsar.serviceUrl }), source);

@@ -4,8 +4,7 @@ import { afterAll, beforeAll, describe, expect } from 'vitest';
 import { closedAfterTest } from '../support/closed-after-test.js';
 import { test } from '../support/pulsar-client/addon-test.js';
 import { names, numbered } from '../support/received.js';
-import type { DevBroker } from '../support/servers/dev-broker.js';
-import { startDevBroker } from '../support/servers/dev-broker.js';
+import { startDevBroker, type DevBroker } from '../support/servers/dev-broker.js';
 import { CLIENTS } from '../support/servers/real-pulsar/each-client.js';
 import type { PeerReceived } from '../support/servers/real-pulsar/pulsar-peer.js';
 

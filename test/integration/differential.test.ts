@@ -2,8 +2,7 @@
 import { describe, expect } from 'vitest';
 import { replayCommand } from '../campaign/campaign.js';
 import { differenceOf, differenceText } from '../campaign/differential/differential-run.js';
-import { programFrom } from '../campaign/differential/program.js';
-import type { Program } from '../campaign/differential/program.js';
+import { programFrom, type Program } from '../campaign/differential/program.js';
 import { REGRESSIONS } from '../campaign/differential/regressions.js';
 import type { SharedPulsar } from '../support/servers/real-pulsar/shared-pulsar.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';

@@ -5,8 +5,7 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import { ROOT } from '../architecture/source-files.js';
 import { runProgram } from '../support/process/run-node.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 
 const names = readdirSync(join(ROOT, 'examples')).filter((name) => /^\d\d-/.test(name) && !name.endsWith('-postgres'));
 

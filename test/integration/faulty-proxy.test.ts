@@ -1,7 +1,6 @@
 // The proxy's faults, before a server that answers with what it gets: campaigns rely on a cut being at the byte it says.
 import { once } from 'node:events';
-import { connect, createServer } from 'node:net';
-import type { AddressInfo, Socket } from 'node:net';
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { FaultyProxy } from '../support/servers/real-pulsar/faulty-proxy.js';
 

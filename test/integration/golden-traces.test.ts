@@ -3,15 +3,12 @@
 import { readFileSync } from 'node:fs';
 import { randomUUID } from 'node:crypto';
 import { afterEach, expect, vi } from 'vitest';
-import { Runtime } from 'pulsework';
-import type { Logger } from 'pulsework';
+import { Runtime, type Logger } from 'pulsework';
 import { openTelemetry } from 'pulsework/otel';
 import { wire } from 'pulsework/wire';
-import type { TracedPlace } from '../scenario/telemetry/trace-scenarios.js';
-import { traceScenarios } from '../scenario/telemetry/trace-scenarios.js';
+import { traceScenarios, type TracedPlace } from '../scenario/telemetry/trace-scenarios.js';
 import { OtelSdk } from '../support/fixtures/otel-sdk.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { traceTree } from '../support/trace-tree.js';
 
 /** Many times what the slowest scenario takes: two waits of a second and a second request. */

@@ -4,8 +4,7 @@ import { PrometheusExporter, PrometheusSerializer } from '@opentelemetry/exporte
 import { MeterProvider } from '@opentelemetry/sdk-metrics';
 import { expect, onTestFinished, it } from 'vitest';
 import { healthEndpoint } from '../../src/plugins.js';
-import type { DashboardQuery } from '../support/dashboard-queries.js';
-import { dashboardQueries } from '../support/dashboard-queries.js';
+import { dashboardQueries, type DashboardQuery } from '../support/dashboard-queries.js';
 import { MetricsWorld } from '../support/fixtures/metrics-world.js';
 import { Prometheus, prometheusMissing } from '../support/servers/prometheus.js';
 

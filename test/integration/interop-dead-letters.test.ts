@@ -1,12 +1,20 @@
 // Dead letters between this runtime and other clients, both ways: the copy, where it came from and why, and that the
 // first origin stays when a dead letter dies again. See docs/reference/interop.md.
 import { afterEach, expect } from 'vitest';
-import { Runtime, bytesCodec, consoleLogger, defineHandler, poison, success, topic } from 'pulsework';
-import type { Delivery, Outcome } from 'pulsework';
+import {
+  Runtime,
+  bytesCodec,
+  consoleLogger,
+  defineHandler,
+  poison,
+  success,
+  topic,
+  type Delivery,
+  type Outcome,
+} from 'pulsework';
 import { wire } from 'pulsework/wire';
 import { CLIENTS } from '../support/servers/real-pulsar/each-client.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import type { PeerMessage, PulsarPeer } from '../support/servers/real-pulsar/pulsar-peer.js';
 
 const runtimes: Runtime[] = [];

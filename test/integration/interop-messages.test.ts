@@ -3,14 +3,12 @@
 import { describe, expect } from 'vitest';
 import type { EncodedMessage, ReceivedMessage } from '../../src/core/message/message.js';
 import type { Subscription } from '../../src/ports/transport.js';
-import { WireClient } from '../../src/wire.js';
-import type { WirePublisher, WirePublisherOptions, WireSchema } from '../../src/wire.js';
+import { WireClient, type WirePublisher, type WirePublisherOptions, type WireSchema } from '../../src/wire.js';
 import { openClient } from '../support/fixtures/fault-clients.js';
 import { receive } from '../support/received.js';
 import { brokerBehaviour } from '../support/servers/real-pulsar/broker-behaviour.js';
 import { CLIENTS } from '../support/servers/real-pulsar/each-client.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import type { PeerMessage, PeerReceived } from '../support/servers/real-pulsar/pulsar-peer.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 

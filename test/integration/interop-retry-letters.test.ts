@@ -11,11 +11,11 @@ import {
   retry,
   success,
   topic,
+  type Delivery,
+  type Outcome,
 } from 'pulsework';
-import type { Delivery, Outcome } from 'pulsework';
 import { wire } from 'pulsework/wire';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import type { PeerMessage, PeerReceived } from '../support/servers/real-pulsar/pulsar-peer.js';
 
 const runtimes: Runtime[] = [];

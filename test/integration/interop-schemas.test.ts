@@ -5,8 +5,19 @@ import { FieldSchema, Field_Kind, FileDescriptorProtoSchema, StructSchema } from
 import { afterAll, expect, vi } from 'vitest';
 import { z } from 'zod';
 import { avroCodec, avroFormat } from '../../src/avro.js';
-import type { Codec, HandlerOptions, Transport } from '../../src/index.js';
-import { Runtime, bytesCodec, defineHandler, fixedBackoff, jsonCodec, poison, retry, topic } from '../../src/index.js';
+import {
+  Runtime,
+  bytesCodec,
+  defineHandler,
+  fixedBackoff,
+  jsonCodec,
+  poison,
+  retry,
+  topic,
+  type Codec,
+  type HandlerOptions,
+  type Transport,
+} from '../../src/index.js';
 import { protobufCodec, protobufFormat, protobufNativeCodec } from '../../src/protobuf.js';
 import { pulsar as official } from '../../src/pulsar.js';
 import * as schemas from '../../src/schemas.js';
@@ -14,8 +25,7 @@ import { wire } from '../../src/wire.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 import { problemLog } from '../support/problem-log.js';
 import { test as base } from '../support/pulsar-client/addon-test.js';
-import { needsClient } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { needsClient, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import type { Peer } from '../support/servers/real-pulsar/peer.js';
 import { javaSchemaPeer, pythonSchemaPeer } from '../support/servers/real-pulsar/schemas/schema-peers.js';
 

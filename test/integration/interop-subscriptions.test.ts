@@ -2,12 +2,10 @@
 // order of each key over all of them. See docs/reference/interop.md.
 import { expect } from 'vitest';
 import type { Subscription } from '../../src/ports/transport.js';
-import { WireClient } from '../../src/wire.js';
-import type { WireSubscribeOptions } from '../../src/wire.js';
+import { WireClient, type WireSubscribeOptions } from '../../src/wire.js';
 import { receive, textOf } from '../support/received.js';
 import { CLIENTS } from '../support/servers/real-pulsar/each-client.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import type { PeerConsumer } from '../support/servers/real-pulsar/pulsar-peer.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 import { partialBatchCases } from './partial-batch-cases.js';

@@ -1,13 +1,10 @@
 // Topics that this client shares with Java: partitions that are added, a reader's start, and access to a topic for oneself.
 // See docs/reference/interop.md.
 import { expect } from 'vitest';
-import { parseMessageId } from '../../src/core/message/message-id.js';
-import type { MessageId } from '../../src/core/message/message-id.js';
-import { WireClient } from '../../src/wire.js';
-import type { WirePublisher, WireReader } from '../../src/wire.js';
+import { parseMessageId, type MessageId } from '../../src/core/message/message-id.js';
+import { WireClient, type WirePublisher, type WireReader } from '../../src/wire.js';
 import { eventually, names, numbered, receive, textOf, texts } from '../support/received.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 
 function clientOf({ serviceUrl }: SharedPulsar): WireClient {

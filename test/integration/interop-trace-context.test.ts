@@ -1,8 +1,7 @@
 // Traces across languages: the context that others put on messages is joined here, and the one put on here reaches them
 // as it left. See docs/reference/interop.md.
 import { afterEach, describe, expect } from 'vitest';
-import { Runtime, bytesCodec, consoleLogger, defineHandler, success, topic } from 'pulsework';
-import type { HandlerDefinition } from 'pulsework';
+import { Runtime, bytesCodec, consoleLogger, defineHandler, success, topic, type HandlerDefinition } from 'pulsework';
 import { openTelemetry } from 'pulsework/otel';
 import { wire } from 'pulsework/wire';
 import { OtelSdk } from '../support/fixtures/otel-sdk.js';

@@ -1,7 +1,18 @@
 // Workers on a real broker with batches from the Java client: retries, graceful shutdown and operator actions.
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Delivery, HandlerOptions, Outcome, Transport } from 'pulsework';
-import { Runtime, defineHandler, hours, poison, retryAfter, success, topic } from 'pulsework';
+import {
+  Runtime,
+  defineHandler,
+  hours,
+  poison,
+  retryAfter,
+  success,
+  topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+  type Transport,
+} from 'pulsework';
 import { pulsar as pulsarTransport } from 'pulsework/pulsar';
 import { wire } from 'pulsework/wire';
 import { describe, expect } from 'vitest';

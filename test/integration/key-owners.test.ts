@@ -4,8 +4,7 @@ import { describe, expect } from 'vitest';
 import { HashRing, slotOf } from '../../src/broker/dispatch/hash-ring.js';
 import { murmur3 } from '../../src/core/message/key-hash.js';
 import type { EncodedMessage, MessageKey } from '../../src/core/message/message.js';
-import type { WireConsumer } from '../../src/wire.js';
-import { WireClient } from '../../src/wire.js';
+import { WireClient, type WireConsumer } from '../../src/wire.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 import { textOf } from '../support/received.js';
 

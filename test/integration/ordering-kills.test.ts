@@ -1,7 +1,6 @@
 // The gate's share of the campaign `ordering-kills`: one of its runs.
 import { expect } from 'vitest';
-import { NO_TOTALS, runOrderingKills } from '../campaign/ordering-kills/ordering-kills-run.js';
-import type { OrderedTotals } from '../campaign/ordering-kills/ordering-kills-run.js';
+import { NO_TOTALS, runOrderingKills, type OrderedTotals } from '../campaign/ordering-kills/ordering-kills-run.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 
 /** Three kills, and two more processes that join. */

@@ -3,15 +3,13 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Runtime, TransportError, consoleLogger, topic } from 'pulsework';
-import type { Transport } from 'pulsework';
+import { Runtime, TransportError, consoleLogger, topic, type Transport } from 'pulsework';
 import { sqliteOutbox } from 'pulsework/sqlite';
 import { wire } from 'pulsework/wire';
 import { expect, onTestFinished } from 'vitest';
 import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
 import { PulsarProxy } from '../support/fakes/pulsar-proxy.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { transportWith } from '../support/fakes/transport-with.js';
 
 const KEYS = 10;

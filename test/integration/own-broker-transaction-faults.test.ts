@@ -1,6 +1,5 @@
 // A transactional handler on a real broker without deduplication commits each outgoing message once.
-import { Runtime, consoleLogger, defineHandler, success, topic } from 'pulsework';
-import type { Plugin } from 'pulsework';
+import { Runtime, consoleLogger, defineHandler, success, topic, type Plugin } from 'pulsework';
 import { WireClient, wire } from 'pulsework/wire';
 import { expect } from 'vitest';
 import { closedAfterTest } from '../support/closed-after-test.js';

@@ -2,8 +2,7 @@
 // `npm run campaign -- transaction-unloads` causes the same skips with real unloads.
 import { afterAll, afterEach, expect, vi } from 'vitest';
 import { TransactionCoordinators } from '../../src/transports/wire/cluster/transaction-coordinators.js';
-import { WireClient, tokenAuthentication } from '../../src/wire.js';
-import type { WireOptions } from '../../src/wire.js';
+import { WireClient, tokenAuthentication, type WireOptions } from '../../src/wire.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 import { receive, texts } from '../support/received.js';
 import { BrokerSecurity } from '../support/servers/real-pulsar/broker-security.js';

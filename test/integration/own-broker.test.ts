@@ -15,8 +15,10 @@ import {
   tlsAuthentication,
   tokenAuthentication,
   tokenFileAuthentication,
+  type Authentication,
+  type TlsOptions,
+  type WireOptions,
 } from '../../src/wire.js';
-import type { Authentication, TlsOptions, WireOptions } from '../../src/wire.js';
 import { CountingPublisher, consume, texts } from '../support/fixtures/fault-clients.js';
 import { ADMIN, BrokerSecurity } from '../support/servers/real-pulsar/broker-security.js';
 import { testWithBroker } from '../support/servers/real-pulsar/integration-test.js';

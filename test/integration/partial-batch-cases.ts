@@ -2,8 +2,7 @@
 // batch if the broker has batch index acknowledgement, and the whole batch otherwise.
 import { expect } from 'vitest';
 import type { Subscription } from '../../src/ports/transport.js';
-import { WireClient } from '../../src/wire.js';
-import type { WireSubscribeOptions } from '../../src/wire.js';
+import { WireClient, type WireSubscribeOptions } from '../../src/wire.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 import { brokerBehaviour } from '../support/servers/real-pulsar/broker-behaviour.js';
 import type { PulsarPeer } from '../support/servers/real-pulsar/pulsar-peer.js';

@@ -1,12 +1,10 @@
 // On a real broker, a busy or paused worker leaves messages to other workers, without duplicates or extra attempts.
 import { randomUUID } from 'node:crypto';
 import { expect, onTestFinished } from 'vitest';
-import { Runtime, defineHandler, success, topic } from '../../src/index.js';
-import type { HandlerOptions } from '../../src/index.js';
+import { Runtime, defineHandler, success, topic, type HandlerOptions } from '../../src/index.js';
 import { WireClient, wire } from '../../src/wire.js';
 import { problemLog } from '../support/problem-log.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 
 const WAIT = { timeout: 60_000, interval: 100 };
 const range = (length: number): number[] => Array.from({ length }, (_, n) => n);

@@ -1,7 +1,6 @@
 // The gate's share of the campaign `kill`: the same run, with fewer kills.
 import { expect } from 'vitest';
-import { runKills } from '../campaign/kill/kill-run.js';
-import type { KillTotals } from '../campaign/kill/kill-run.js';
+import { runKills, type KillTotals } from '../campaign/kill/kill-run.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 
 const KILLS = 2;

@@ -1,12 +1,21 @@
 // Destinations that fail on a real broker: missing and recreated topics, backlog quotas, and non-persistent sources.
 import { randomUUID } from 'node:crypto';
-import { Runtime, defineHandler, hours, poison, retryAfter, success, topic } from 'pulsework';
-import type { HandlerOptions, LogFields, Outcome } from 'pulsework';
+import {
+  Runtime,
+  defineHandler,
+  hours,
+  poison,
+  retryAfter,
+  success,
+  topic,
+  type HandlerOptions,
+  type LogFields,
+  type Outcome,
+} from 'pulsework';
 import { WireClient, wire } from 'pulsework/wire';
 import { expect } from 'vitest';
 import { closedAfterTest } from '../support/closed-after-test.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import type { Json } from '../support/servers/real-pulsar/pulsar-admin.js';
 import { receive, texts } from '../support/received.js';
 

@@ -3,8 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import type { Clock } from 'pulsework';
-import { systemClock } from 'pulsework';
+import { systemClock, type Clock } from 'pulsework';
 import { pulsar as pulsarTransport } from 'pulsework/pulsar';
 import { expect } from 'vitest';
 import type { Addon } from '../support/pulsar-client/addon.js';

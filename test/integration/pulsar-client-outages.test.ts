@@ -11,8 +11,7 @@ import { test } from '../support/pulsar-client/addon-test.js';
 import { SILENT, message, specOf, take } from '../support/pulsar-client/message-kit.js';
 import { PATIENT, observedTransport } from '../support/pulsar-client/observed-transport.js';
 import { texts } from '../support/received.js';
-import type { Script } from '../support/fakes/wire-server.js';
-import { WireServer } from '../support/fakes/wire-server.js';
+import { WireServer, type Script } from '../support/fakes/wire-server.js';
 
 /** Values of the protocol's ServerError. */
 const AUTHORIZATION_ERROR = 4;

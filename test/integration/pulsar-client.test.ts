@@ -1,7 +1,6 @@
 // The adapter for the official client against what is odd about it: each test fails when the defence it names is taken away.
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { SubscriptionState } from 'pulsework';
-import { Runtime, defineHandler, fixedBackoff, retry, success } from 'pulsework';
+import { Runtime, defineHandler, fixedBackoff, retry, success, type SubscriptionState } from 'pulsework';
 import { pulsar as pulsarTransport } from 'pulsework/pulsar';
 import { wire } from 'pulsework/wire';
 import { describe, expect } from 'vitest';

@@ -4,8 +4,7 @@ import { expect, onTestFinished } from 'vitest';
 import { Runtime, defer, defineHandler, success, topic } from '../../src/index.js';
 import { wire } from '../../src/wire.js';
 import { problemLog } from '../support/problem-log.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 
 const WAIT = { timeout: 60_000, interval: 200 };
 const MESSAGES = 60;

@@ -1,8 +1,7 @@
 // Four unloads of a topic while 600 of its messages are handled: each unload repeats a message at most once, and the
 // backlog empties. On the wire client and on the adapter for the official one.
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Transport } from 'pulsework';
-import { Runtime, defineHandler, success } from 'pulsework';
+import { Runtime, defineHandler, success, type Transport } from 'pulsework';
 import { pulsar as pulsarTransport } from 'pulsework/pulsar';
 import { wire } from 'pulsework/wire';
 import { describe, expect } from 'vitest';

@@ -11,15 +11,16 @@ import {
   retryAfter,
   success,
   topic,
+  type HandlerOptions,
+  type Outcome,
+  type ReceivedMessage,
 } from '../../src/index.js';
-import type { HandlerOptions, Outcome, ReceivedMessage } from '../../src/index.js';
 import { encodeSend } from '../../src/transports/wire/protocol/frames.js';
 import type { MessageMetadata } from '../../src/transports/wire/protocol/message-metadata.js';
 import { wire } from '../../src/wire.js';
 import { openClient } from '../support/fixtures/fault-clients.js';
 import { problemLog } from '../support/problem-log.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { RawConnection } from '../support/servers/real-pulsar/raw-connection.js';
 import { receive, textOf } from '../support/received.js';
 import { scattered } from '../support/seeded.js';

@@ -1,9 +1,7 @@
 // Who may publish to a topic beside a publisher of the wire client, on a real broker.
 import { expect } from 'vitest';
-import { WireClient } from '../../src/wire.js';
-import type { AccessMode, WirePublisher } from '../../src/wire.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { WireClient, type AccessMode, type WirePublisher } from '../../src/wire.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 
 async function publisher({ serviceUrl }: SharedPulsar, topic: string, accessMode: AccessMode): Promise<WirePublisher> {

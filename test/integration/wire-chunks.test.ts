@@ -1,8 +1,18 @@
 // Messages in chunks on a real broker, from here to here and through the runtime: asked for again, sought and settled as
 // one message.
 import { afterEach, describe, expect } from 'vitest';
-import { Runtime, bytesCodec, consoleLogger, defineHandler, poison, retry, success, topic } from 'pulsework';
-import type { Delivery, Outcome } from 'pulsework';
+import {
+  Runtime,
+  bytesCodec,
+  consoleLogger,
+  defineHandler,
+  poison,
+  retry,
+  success,
+  topic,
+  type Delivery,
+  type Outcome,
+} from 'pulsework';
 import { wire } from 'pulsework/wire';
 import {
   SIX_MB,
@@ -14,8 +24,7 @@ import {
 } from '../support/fixtures/chunked-messages.js';
 import { openClient } from '../support/fixtures/fault-clients.js';
 import { receive } from '../support/received.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 
 const runtimes: Runtime[] = [];
 afterEach(async () => {

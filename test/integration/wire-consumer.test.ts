@@ -2,12 +2,10 @@
 // clients is in interop-messages.test.ts and interop-subscriptions.test.ts.
 import { describe, expect } from 'vitest';
 import type { SubscriptionState } from '../../src/ports/transport.js';
-import { WireClient } from '../../src/wire.js';
-import type { WireConsumer, WireSubscribeOptions } from '../../src/wire.js';
+import { WireClient, type WireConsumer, type WireSubscribeOptions } from '../../src/wire.js';
 import { eventually, names, numbered, receive, receiveAll, textOf, texts } from '../support/received.js';
 import { brokerBehaviour } from '../support/servers/real-pulsar/broker-behaviour.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 
 function subscribe(

@@ -3,8 +3,7 @@
 import { expect } from 'vitest';
 import type { ReceivedMessage } from '../../src/core/message/message.js';
 import { CountingPublisher, consume, openClient, texts } from '../support/fixtures/fault-clients.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { eventually, receive, textOf } from '../support/received.js';
 
 const statsOf = async (pulsar: SharedPulsar, topic: string) => (await pulsar.admin.stats(topic)).subscriptions['s'];

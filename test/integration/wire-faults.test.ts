@@ -4,8 +4,7 @@ import fc from 'fast-check';
 import { expect } from 'vitest';
 import { asMessages, consume, texts } from '../support/fixtures/fault-clients.js';
 import { eventually } from '../support/received.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 
 /** Polls the broker's statistics until `holds`. */
 function stats(pulsar: SharedPulsar, topic: string, holds: (figures: Figures) => boolean): Promise<Figures> {

@@ -2,8 +2,7 @@
 // remains of it when the consumer closes or its connection is lost.
 import { describe, expect } from 'vitest';
 import type { ReceivedMessage } from '../../src/core/message/message.js';
-import { WireClient, exponentialBackoff } from '../../src/wire.js';
-import type { WireConsumer, WireConsumerOptions } from '../../src/wire.js';
+import { WireClient, exponentialBackoff, type WireConsumer, type WireConsumerOptions } from '../../src/wire.js';
 import { nackSchedule, offSchedule } from '../campaign/nack-schedule/nack-schedule.js';
 import { receive, receiveAll, textOf, texts } from '../support/received.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';

@@ -3,8 +3,7 @@
 import { afterEach, describe, expect, vi } from 'vitest';
 import type { OrderedNegativeAckMode, SubscriptionSpec } from '../../src/core/message/subscription-spec.js';
 import { Connection } from '../../src/transports/wire/network/connection.js';
-import { wire } from '../../src/wire.js';
-import type { WireSubscription, WireTransport } from '../../src/wire.js';
+import { wire, type WireSubscription, type WireTransport } from '../../src/wire.js';
 import { receive, texts } from '../support/received.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 

@@ -5,8 +5,7 @@ import { expect } from 'vitest';
 import type { MessageId } from '../../src/core/message/message-id.js';
 import { WireClient, wire } from '../../src/wire.js';
 import { eventually } from '../support/received.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import type { PeerReceived } from '../support/servers/real-pulsar/pulsar-peer.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 

@@ -7,8 +7,7 @@ import type { CommandBody } from '../../src/transports/wire/protocol/commands.js
 import { WireClient } from '../../src/wire.js';
 import { eventually, numbered } from '../support/received.js';
 import { brokerBehaviour } from '../support/servers/real-pulsar/broker-behaviour.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { RawConnection } from '../support/servers/real-pulsar/raw-connection.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 

@@ -1,11 +1,9 @@
 // Readers of the wire client on a real broker: where they begin and go on, and that nothing of them stays.
 import { describe, expect } from 'vitest';
 import type { MessageId } from '../../src/core/message/message-id.js';
-import { WireClient } from '../../src/wire.js';
-import type { WireReader, WireReaderOptions } from '../../src/wire.js';
+import { WireClient, type WireReader, type WireReaderOptions } from '../../src/wire.js';
 import { eventually, names, textOf } from '../support/received.js';
-import { test } from '../support/servers/real-pulsar/integration-test.js';
-import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 
 async function readerOf({ serviceUrl }: SharedPulsar, options: WireReaderOptions): Promise<WireReader> {

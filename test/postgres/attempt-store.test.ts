@@ -2,11 +2,15 @@
 import type { AttemptStore } from 'pulsework';
 import { postgresAttemptStore } from 'pulsework/postgres';
 import { describe, expect } from 'vitest';
-import type { AttemptMachine } from '../conformance/attempt-store-cases.js';
-import { A, attemptStoreCases, B, runAttemptStoreCase } from '../conformance/attempt-store-cases.js';
+import {
+  A,
+  attemptStoreCases,
+  B,
+  runAttemptStoreCase,
+  type AttemptMachine,
+} from '../conformance/attempt-store-cases.js';
 import { MortalProcess } from '../support/servers/postgres/mortal-processes.js';
-import type { PostgresPlace } from '../support/servers/postgres/postgres-test.js';
-import { test as base } from '../support/servers/postgres/postgres-test.js';
+import { test as base, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 
 function machineOn(place: PostgresPlace): AttemptMachine {
   const stores: AttemptStore[] = [];

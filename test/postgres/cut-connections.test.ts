@@ -2,8 +2,7 @@
 import { Runtime, days, defineHandler, effects, fixedBackoff, seconds, success, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { postgresEffects, postgresOutbox, postgresWorkflowStore } from 'pulsework/postgres';
-import type { StepContext } from 'pulsework/workflow';
-import { Workflows, defineWorkflow } from 'pulsework/workflow';
+import { Workflows, defineWorkflow, type StepContext } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import { consoleLogger } from '../../src/index.js';

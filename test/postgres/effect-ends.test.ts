@@ -1,13 +1,11 @@
 // Effects in PostgreSQL where the connection fails at an end of the transaction, and with settings that promise less than they do.
-import { postgresEffects, postgresOutbox } from 'pulsework/postgres';
-import type { PostgresClient, PostgresQuerier } from 'pulsework/postgres';
+import { postgresEffects, postgresOutbox, type PostgresClient, type PostgresQuerier } from 'pulsework/postgres';
 import { FakeClock } from 'pulsework/testing';
 import type pg from 'pg';
 import { describe, expect, onTestFinished } from 'vitest';
 import type { EffectStore, RecordedOutcome } from '../../src/index.js';
 import { FaultyProxy } from '../support/servers/real-pulsar/faulty-proxy.js';
-import type { PostgresPlace } from '../support/servers/postgres/postgres-test.js';
-import { test } from '../support/servers/postgres/postgres-test.js';
+import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 
 const DONE: RecordedOutcome = { version: 1, kind: 'success', messages: [] };
 const TIMES = { ttlMs: 60_000, waitMs: 5_000 };

@@ -1,12 +1,9 @@
 // Effects in PostgreSQL: the cases of all stores, and what only it has.
-import { postgresEffects, postgresIdempotencyStore } from 'pulsework/postgres';
-import type { PostgresQuerier } from 'pulsework/postgres';
+import { postgresEffects, postgresIdempotencyStore, type PostgresQuerier } from 'pulsework/postgres';
 import { describe, expect } from 'vitest';
 import type { RecordedOutcome } from '../../src/index.js';
-import { EFFECT_STORE_CASES } from '../conformance/effect-store-cases.js';
-import type { EffectPlace } from '../conformance/effect-store-cases.js';
-import type { PostgresPlace } from '../support/servers/postgres/postgres-test.js';
-import { test } from '../support/servers/postgres/postgres-test.js';
+import { EFFECT_STORE_CASES, type EffectPlace } from '../conformance/effect-store-cases.js';
+import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 
 const DONE: RecordedOutcome = { version: 1, kind: 'success', messages: [] };
 const TIMES = { ttlMs: 60_000, waitMs: 5_000 };

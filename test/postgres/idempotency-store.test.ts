@@ -6,8 +6,7 @@ import { PostgresDatabase } from '../../src/stores/postgres/postgres-database.js
 import { PostgresIdempotencyStore } from '../../src/stores/postgres/postgres-idempotency-store.js';
 import { systemClock } from '../../src/system/system-clock.js';
 import { idempotencyStoreCases } from '../conformance/idempotency-store-cases.js';
-import type { PostgresPlace } from '../support/servers/postgres/postgres-test.js';
-import { test } from '../support/servers/postgres/postgres-test.js';
+import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 
 const SKIPPED: RecordedOutcome = { version: 1, kind: 'skip', reason: 'done' };
 const LEASE = { nowMs: 0, leaseMs: 60_000 };

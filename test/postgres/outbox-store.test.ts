@@ -5,10 +5,8 @@ import type { OutboxLead } from '../../src/ports/outbox-store.js';
 import { outboxRecord } from '../../src/core/records/outbox-record.js';
 import { PostgresDatabase } from '../../src/stores/postgres/postgres-database.js';
 import { PostgresOutboxStore } from '../../src/stores/postgres/postgres-outbox-store.js';
-import { OUTBOX_STORE_CASES } from '../conformance/outbox-store-cases.js';
-import type { OutboxPlace } from '../conformance/outbox-store-cases.js';
-import type { PostgresPlace } from '../support/servers/postgres/postgres-test.js';
-import { test } from '../support/servers/postgres/postgres-test.js';
+import { OUTBOX_STORE_CASES, type OutboxPlace } from '../conformance/outbox-store-cases.js';
+import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 
 function storeIn({ pool, schema }: PostgresPlace, notifies = true): PostgresOutboxStore {
   return new PostgresOutboxStore({

@@ -1,7 +1,6 @@
 // The PostgreSQL stores behind PgBouncer, and on pools with unusual options.
 import pg from 'pg';
-import { Runtime, consoleLogger, topic } from 'pulsework';
-import type { RuntimeOptions } from 'pulsework';
+import { Runtime, consoleLogger, topic, type RuntimeOptions } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import {
   postgresAttemptStore,

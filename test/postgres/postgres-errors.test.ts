@@ -1,7 +1,6 @@
 // What fails has a name, and no secret in it.
 import { inspect } from 'node:util';
-import { postgresAttemptStore, postgresIdempotencyStore } from 'pulsework/postgres';
-import type { PostgresPool } from 'pulsework/postgres';
+import { postgresAttemptStore, postgresIdempotencyStore, type PostgresPool } from 'pulsework/postgres';
 import { expect } from 'vitest';
 import { PostgresDatabase } from '../../src/stores/postgres/postgres-database.js';
 import { systemClock } from '../../src/system/system-clock.js';

@@ -4,8 +4,7 @@ import { postgresIdempotencyStore } from 'pulsework/postgres';
 import { PostgresDatabase } from '../../src/stores/postgres/postgres-database.js';
 import { MIGRATIONS } from '../../src/stores/postgres/postgres-format.js';
 import { systemClock } from '../../src/system/system-clock.js';
-import type { PostgresPlace } from '../support/servers/postgres/postgres-test.js';
-import { test } from '../support/servers/postgres/postgres-test.js';
+import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 
 const LATER = [...MIGRATIONS, 'CREATE TABLE later (x text); INSERT INTO later SELECT key FROM idempotency'];
 const LEASE = { nowMs: 0, leaseMs: 60_000 };

@@ -1,11 +1,9 @@
 // Real processes on one PostgreSQL: they race for keys, and die by SIGKILL in the middle of their writes.
 import { expect } from 'vitest';
 import { everyKey, raceForClaims } from '../support/process/claim-race.js';
-import type { PostgresPlace } from '../support/servers/postgres/postgres-test.js';
-import { test as base } from '../support/servers/postgres/postgres-test.js';
+import { test as base, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 import { StoreProcesses } from '../support/process/store-processes.js';
-import type { StorePlace } from '../support/fixtures/store-places.js';
-import { attemptStoreAt } from '../support/fixtures/store-places.js';
+import { attemptStoreAt, type StorePlace } from '../support/fixtures/store-places.js';
 
 const test = base.extend<{ readonly processes: StoreProcesses }>({
   // oxlint-disable-next-line no-empty-pattern -- vitest reads from the parameter what a fixture needs

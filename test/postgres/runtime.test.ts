@@ -1,6 +1,5 @@
 // Runtimes whose stores are in PostgreSQL, on an embedded broker: what the stores promise reaches handlers.
-import type { Delivery } from 'pulsework';
-import { defineHandler, idempotent, minutes, Runtime, seconds, success, topic } from 'pulsework';
+import { defineHandler, idempotent, minutes, Runtime, seconds, success, topic, type Delivery } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { postgresAttemptStore, postgresIdempotencyStore } from 'pulsework/postgres';
 import { expect } from 'vitest';

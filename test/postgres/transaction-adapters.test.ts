@@ -6,13 +6,19 @@ import knex from 'knex';
 import { CamelCasePlugin, Kysely, PostgresDialect } from 'kysely';
 import postgresJs from 'postgres';
 import { bytesCodec, topic } from 'pulsework';
-import { fromDrizzle, fromKnex, fromKysely, fromPostgresJs, fromPrisma, postgresOutbox } from 'pulsework/postgres';
-import type { PostgresQuerier } from 'pulsework/postgres';
+import {
+  fromDrizzle,
+  fromKnex,
+  fromKysely,
+  fromPostgresJs,
+  fromPrisma,
+  postgresOutbox,
+  type PostgresQuerier,
+} from 'pulsework/postgres';
 import { expect } from 'vitest';
 import { messageOfOutbox } from '../../src/core/records/outbox-record.js';
 import { newPrismaClient } from '../support/fixtures/prisma-client.js';
-import { test } from '../support/servers/postgres/postgres-test.js';
-import type { PostgresPlace } from '../support/servers/postgres/postgres-test.js';
+import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 
 interface Library {
   transaction(act: (tx: PostgresQuerier, unwrapped: unknown) => Promise<void>): Promise<unknown>;

@@ -3,8 +3,7 @@ import { embedded } from 'pulsework/embedded';
 import { defineWorkflow } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
-import type { Fleet } from '../support/workflow/every-store.js';
-import { onEveryStore } from '../support/workflow/every-store.js';
+import { onEveryStore, type Fleet } from '../support/workflow/every-store.js';
 import { define } from '../support/workflow/fleet-tools.js';
 import { storeWith } from '../support/workflow/store-with.js';
 

@@ -2,8 +2,13 @@
 import { Runtime, consoleLogger, hours, poison } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { replayHistory } from 'pulsework/testing';
-import type { WorkflowStore } from 'pulsework/workflow';
-import { WorkflowClient, defineWorkflow, memoryWorkflowStore, workflowContract } from 'pulsework/workflow';
+import {
+  WorkflowClient,
+  defineWorkflow,
+  memoryWorkflowStore,
+  workflowContract,
+  type WorkflowStore,
+} from 'pulsework/workflow';
 import { expect, expectTypeOf, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { WORKFLOW_STORE_METHODS } from '../../src/ports/workflow-store.js';

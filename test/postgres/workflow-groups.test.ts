@@ -1,9 +1,7 @@
 // Concurrent workflow calls share prepared statements and commits, but never each other's failures.
-import type { PostgresPool } from 'pulsework/postgres';
-import { postgresWorkflowStore } from 'pulsework/postgres';
+import { postgresWorkflowStore, type PostgresPool } from 'pulsework/postgres';
 import { FakeClock } from 'pulsework/testing';
-import type { WorkflowKey, WorkflowStore, WorkflowWrite } from 'pulsework/workflow';
-import { memoryWorkflowStore } from 'pulsework/workflow';
+import { memoryWorkflowStore, type WorkflowKey, type WorkflowStore, type WorkflowWrite } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { lockedBegin } from '../../src/stores/postgres/workflow-groups.js';
 import { workflowKey } from '../../src/stores/postgres/workflow-rows.js';

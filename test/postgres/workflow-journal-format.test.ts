@@ -1,12 +1,10 @@
 // Histories in journal format 1 replay as they were recorded, and then continue.
 import { readFileSync } from 'node:fs';
-import type { Flow, WorkflowHistory } from 'pulsework/workflow';
-import { defineWorkflow } from 'pulsework/workflow';
+import { defineWorkflow, type Flow, type WorkflowHistory } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import { formatMarker, markedFormat } from '../../src/core/records/workflow-journal.js';
-import type { Fleet } from '../support/workflow/every-store.js';
-import { eventually, onEveryStore } from '../support/workflow/every-store.js';
+import { eventually, onEveryStore, type Fleet } from '../support/workflow/every-store.js';
 import { FORMAT_1_WORKFLOWS } from '../support/workflow/format-1-workflows.js';
 
 const file = new URL('../support/workflow/format-1-histories.json', import.meta.url);

@@ -1,12 +1,10 @@
 // Ordinary workflow code gives the right result on every store.
 import { once } from 'node:events';
 import { poison } from 'pulsework';
-import type { Flow, StepContext } from 'pulsework/workflow';
-import { Workflow, defineWorkflow } from 'pulsework/workflow';
+import { Workflow, defineWorkflow, type Flow, type StepContext } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
-import type { Fleet } from '../support/workflow/every-store.js';
-import { eventually, onEveryStore } from '../support/workflow/every-store.js';
+import { eventually, onEveryStore, type Fleet } from '../support/workflow/every-store.js';
 
 type Method = (flow: Flow, input: unknown) => Promise<unknown>;
 

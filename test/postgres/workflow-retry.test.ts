@@ -1,7 +1,6 @@
 // A retry continues where the earlier run left its signals and children, on every store.
 import { poison } from 'pulsework';
-import type { Flow } from 'pulsework/workflow';
-import { defineWorkflow } from 'pulsework/workflow';
+import { defineWorkflow, type Flow } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import { onEveryStore } from '../support/workflow/every-store.js';

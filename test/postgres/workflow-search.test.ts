@@ -1,12 +1,10 @@
 // Pages through searches on every store, and compares them with a plain filter.
 import { Runtime } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
-import { WorkflowClient } from 'pulsework/workflow';
-import type { WorkflowRecord } from 'pulsework/workflow';
+import { WorkflowClient, type WorkflowRecord } from 'pulsework/workflow';
 import { expect, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
-import type { WorkflowSearch } from '../../src/operations/workflows/workflow-operations.js';
+import { WorkflowOperations, type WorkflowSearch } from '../../src/operations/workflows/workflow-operations.js';
 import { onEveryStore } from '../support/workflow/every-store.js';
 import { FIRST_MS, storedRecord } from '../support/workflow/stored-workflows.js';
 

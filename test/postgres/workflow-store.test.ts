@@ -5,9 +5,8 @@ import { workflowStoreCases } from 'pulsework/testing';
 import type { AcquiredWorkflow, NewWorkflow, WorkflowStore, WorkflowWrite } from 'pulsework/workflow';
 import type pg from 'pg';
 import { describe, expect } from 'vitest';
-import type { PostgresPlace } from '../support/servers/postgres/postgres-test.js';
+import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 import { MortalProcess } from '../support/servers/postgres/mortal-processes.js';
-import { test } from '../support/servers/postgres/postgres-test.js';
 
 const KEY = { name: 'fulfil', id: 'A-1' };
 const NEW: NewWorkflow = { version: 1, input: null, seed: 's', attributes: {} };

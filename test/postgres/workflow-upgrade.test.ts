@@ -13,8 +13,7 @@ import { RELEASE } from '../compat/stored-data.js';
 import { test } from '../support/servers/postgres/postgres-test.js';
 import { Fleet, eventually } from '../support/workflow/every-store.js';
 import { define, publishEvent } from '../support/workflow/fleet-tools.js';
-import type { Package } from '../support/workflow/released-package.js';
-import { hasRelease, releasedPackage } from '../support/workflow/released-package.js';
+import { hasRelease, releasedPackage, type Package } from '../support/workflow/released-package.js';
 
 const IDS = Array.from({ length: 8 }, (_, n) => `w${n}`);
 const OPTIONS = { scanIntervalMs: 200 };

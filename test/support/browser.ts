@@ -4,8 +4,7 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { Browser, BrowserContext, Page } from 'playwright-core';
-import { afterAll, expect } from 'vitest';
-import type { TestContext } from 'vitest';
+import { afterAll, expect, type TestContext } from 'vitest';
 import { NO_CHROMIUM, launchChromium } from './chromium.js';
 import type { DashboardAddress } from './dashboard-api.js';
 

@@ -1,6 +1,5 @@
 // Wraps a transport and keeps book of what was delivered and what was settled, to find a delivery settled twice.
-import { formatMessageId } from '../../src/index.js';
-import type { MessageId, Subscription, Transport } from '../../src/index.js';
+import { formatMessageId, type MessageId, type Subscription, type Transport } from '../../src/index.js';
 
 export class SettlementLedger {
   readonly #deliveries = new Map<string, number>();

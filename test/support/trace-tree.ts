@@ -1,7 +1,6 @@
 // Exported spans as text that people can read and compare: one tree for each trace, in the order in which spans started.
 // What differs from run to run or from broker to broker (ids, times, stacks) is left out or numbered.
-import type { Attributes } from '@opentelemetry/api';
-import { SpanKind, SpanStatusCode } from '@opentelemetry/api';
+import { SpanKind, SpanStatusCode, type Attributes } from '@opentelemetry/api';
 import type { ReadableSpan } from '@opentelemetry/sdk-trace';
 
 export interface TraceTreeOptions {

@@ -1,8 +1,19 @@
 // Compile-time promises of @Handler and @Subscribe. Each refused method stands beside one that is taken.
 /* oxlint-disable typescript/no-unused-vars, typescript/no-unsafe-argument -- parameters are there for their types; some types are wrong on purpose */
 import { Container } from 'inversify';
-import { exponentialBackoff, minutes, on, poison, retryAfter, seconds, success, textCodec } from 'pulsework';
-import type { Delivery, HandlerResolver, Outcome } from 'pulsework';
+import {
+  exponentialBackoff,
+  minutes,
+  on,
+  poison,
+  retryAfter,
+  seconds,
+  success,
+  textCodec,
+  type Delivery,
+  type HandlerResolver,
+  type Outcome,
+} from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { inversifyResolver } from 'pulsework/inversify';
 import { images, orders, shipments, unchecked, valibotShipment, zodOrder } from './topics.js';

@@ -12,8 +12,10 @@ import {
   retry,
   success,
   textCodec,
+  type Delivery,
+  type HandlerDefinition,
+  type Outcome,
 } from 'pulsework';
-import type { Delivery, HandlerDefinition, Outcome } from 'pulsework';
 import { expectTypeOf } from 'vitest';
 import { images, orders, shipments, unchecked, valibotShipment, zodOrder } from './topics.js';
 

@@ -1,7 +1,18 @@
 // Compile-time promises of outcomes: a closed, branded union, and rules that infer the error they map.
 /* oxlint-disable typescript/no-unsafe-argument -- some types are wrong on purpose */
-import { defer, dependencyDown, fatal, on, poison, retry, retryAfter, skip, success } from 'pulsework';
-import type { ErrorRule, Outcome } from 'pulsework';
+import {
+  defer,
+  dependencyDown,
+  fatal,
+  on,
+  poison,
+  retry,
+  retryAfter,
+  skip,
+  success,
+  type ErrorRule,
+  type Outcome,
+} from 'pulsework';
 import { expectTypeOf } from 'vitest';
 import { orders } from './topics.js';
 

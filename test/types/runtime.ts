@@ -1,7 +1,6 @@
 // Compile-time promises of Runtime.start(): what it takes as handlers and as a resolver.
 import { Container } from 'inversify';
-import { Runtime, defineHandler, success } from 'pulsework';
-import type { HandlerClass } from 'pulsework';
+import { Runtime, defineHandler, success, type HandlerClass } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { inversifyResolver } from 'pulsework/inversify';
 import { Abstract, Billing, Taken } from './decorators.js';

@@ -1,7 +1,15 @@
 // Compile-time promises of topic(): publishers give what the schema takes, handlers get what it makes. Each line that
 // must not compile stands beside one that does and differs from it in one thing.
-import { bytesCodec, jsonCodec, textCodec, topic } from 'pulsework';
-import type { Codec, OutgoingMessage, PayloadOf, Topic } from 'pulsework';
+import {
+  bytesCodec,
+  jsonCodec,
+  textCodec,
+  topic,
+  type Codec,
+  type OutgoingMessage,
+  type PayloadOf,
+  type Topic,
+} from 'pulsework';
 import * as v from 'valibot';
 import { expectTypeOf } from 'vitest';
 import { z } from 'zod';

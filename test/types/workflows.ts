@@ -1,6 +1,5 @@
 // Workflows as the compiler sees them. Checked by `tsc`, never run.
-import type { Flow, WorkflowHandle, Workflows } from 'pulsework/workflow';
-import { Workflow, defineWorkflow } from 'pulsework/workflow';
+import { Workflow, defineWorkflow, type Flow, type WorkflowHandle, type Workflows } from 'pulsework/workflow';
 import { poison, retryAfter, topic } from 'pulsework';
 import { z } from 'zod';
 

@@ -1,8 +1,14 @@
 // Seeded fault injection. Decides which operations fail. ConsumerConnection applies the connection faults.
 import { TransportError } from '../../core/base/errors.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
-import type { FaultName, FaultOptions, ResolvedFault, ResolvedFaults } from './fault-options.js';
-import { FAULT_NAMES, resolveFaults } from './fault-options.js';
+import {
+  FAULT_NAMES,
+  resolveFaults,
+  type FaultName,
+  type FaultOptions,
+  type ResolvedFault,
+  type ResolvedFaults,
+} from './fault-options.js';
 
 /** The handle returned by `EmbeddedBroker.inject`. */
 export interface InjectedFaults {

@@ -3,8 +3,7 @@ import type { EntryPosition } from '../../core/message/message-id.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { AckSet } from '../../core/message/ack-set.js';
 import type { BrokerConsumer, ConsumerSink, DeliveredEntry } from '../dispatch/broker-consumer.js';
-import type { BrokerFaults, ConnectionPlace } from './broker-faults.js';
-import { injectedLoss } from './broker-faults.js';
+import { injectedLoss, type BrokerFaults, type ConnectionPlace } from './broker-faults.js';
 import type { Stored } from '../log/broker-store.js';
 
 export interface ConnectionParts {

@@ -1,15 +1,13 @@
 // The client's handle to a connected consumer. After a seek or unload disconnects it, calls fail with CONNECTION_LOST
 // and permits are ignored.
 import { PulseworkError, TransportError, describeValue } from '../../core/base/errors.js';
-import type { MessageId } from '../../core/message/message-id.js';
-import { checkMessageId, checkMessageIdList, formatMessageId } from '../../core/message/message-id.js';
+import { checkMessageId, checkMessageIdList, formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import { seeksMessage } from '../../core/message/topic-parts.js';
 import type { BrokerConsumer } from '../dispatch/broker-consumer.js';
 import type { Stored } from '../log/broker-store.js';
 import type { ConsumerConnection } from './consumer-connection.js';
 import type { BrokerTopic } from '../topics/broker-topic.js';
-import { allStored } from '../topics/topic-subscription.js';
-import type { TopicSubscription } from '../topics/topic-subscription.js';
+import { allStored, type TopicSubscription } from '../topics/topic-subscription.js';
 import type { MessagePlace } from '../log/entry.js';
 import { acknowledgedBefore } from '../transactions/pending-ack-errors.js';
 

@@ -4,8 +4,7 @@ import type { Timer } from '../../ports/clock.js';
 import type { AckSet } from '../../core/message/ack-set.js';
 import { chooseActive } from './active-consumer.js';
 import type { BrokerConsumer } from './broker-consumer.js';
-import type { DispatchContext, Dispatcher, DispatcherStats } from './dispatcher.js';
-import { NOTHING_WAITS } from './dispatcher.js';
+import { NOTHING_WAITS, type DispatchContext, type Dispatcher, type DispatcherStats } from './dispatcher.js';
 import { passedPositions } from '../base/passed-positions.js';
 import type { EntryPart } from './pending-positions.js';
 

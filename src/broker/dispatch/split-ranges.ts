@@ -1,8 +1,7 @@
 // The Key_Shared selector of brokers with `subscriptionKeySharedUseConsistentHashing=false` (K-06): the first consumer has
 // all slots, each further one takes the lower half of the largest range.
 import { TransportError } from '../../core/base/errors.js';
-import type { KeySelector } from './slots.js';
-import { RANGE_SLOTS, ceilingIndex, rangeSlotOf } from './slots.js';
+import { RANGE_SLOTS, ceilingIndex, rangeSlotOf, type KeySelector } from './slots.js';
 
 /** Starts after the previous range and ends at `end`, inclusive. */
 interface Range<Owner> {

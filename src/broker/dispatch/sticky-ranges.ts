@@ -1,7 +1,6 @@
 // The selector for sticky Key_Shared (G-09). Consumers choose their slots, and messages in unassigned slots wait.
 import { TransportError, describeValue } from '../../core/base/errors.js';
-import type { KeySelector, SlotRange } from './slots.js';
-import { RANGE_SLOTS, ceilingIndex, rangeSlotOf } from './slots.js';
+import { RANGE_SLOTS, ceilingIndex, rangeSlotOf, type KeySelector, type SlotRange } from './slots.js';
 
 interface OwnedRange<Owner> extends SlotRange {
   readonly owner: Owner;

@@ -6,8 +6,7 @@ import type { Clock } from '../../ports/clock.js';
 import { publishRefused } from '../base/broker-errors.js';
 import type { ResolvedBrokerOptions } from '../base/broker-options.js';
 import { BytePool } from '../base/byte-pool.js';
-import type { ChunkOrigin, EntryOrigin } from './entry.js';
-import { ChunkEntry, Entry, TransactionEntry } from './entry.js';
+import { ChunkEntry, Entry, TransactionEntry, type ChunkOrigin, type EntryOrigin } from './entry.js';
 import { StoredMessage } from './stored-message.js';
 
 export class EntryFactory {

@@ -1,7 +1,6 @@
 // Copies a validated message, so that the caller cannot mutate stored data.
 import type { EncodedMessage, MessageKey } from '../../core/message/message.js';
-import type { MessageProperties } from '../../core/message/properties.js';
-import { NO_PROPERTIES, copyProperties } from '../../core/message/properties.js';
+import { NO_PROPERTIES, copyProperties, type MessageProperties } from '../../core/message/properties.js';
 import type { BytePool } from '../base/byte-pool.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
 

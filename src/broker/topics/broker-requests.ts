@@ -1,11 +1,13 @@
 // Producer and consumer requests, with validation that reports all problems at once.
-import type { AccessMode } from '../../core/message/access-mode.js';
-import { ACCESS_MODES } from '../../core/message/access-mode.js';
+import { ACCESS_MODES, type AccessMode } from '../../core/message/access-mode.js';
 import { PulseworkError, describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { checkSequenceId } from '../../core/message/sequence-id.js';
-import type { InitialPosition, SubscriptionType } from '../../core/message/subscription-spec.js';
-import { SUBSCRIPTION_TYPES } from '../../core/message/subscription-spec.js';
+import {
+  SUBSCRIPTION_TYPES,
+  type InitialPosition,
+  type SubscriptionType,
+} from '../../core/message/subscription-spec.js';
 import type { ChunkOrigin, EntryOrigin } from '../log/entry.js';
 import type { SlotRange } from '../dispatch/slots.js';
 import { stickyRangeProblems } from '../dispatch/sticky-ranges.js';

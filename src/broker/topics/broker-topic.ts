@@ -4,16 +4,14 @@ import type { InitialPosition } from '../../core/message/subscription-spec.js';
 import { partitionOf } from '../../core/message/topic-name.js';
 import { notSupported, stillInUse, subscriptionNotFound, topicTerminated } from '../base/broker-errors.js';
 import type { BrokerProducer } from './broker-producer.js';
-import type { Stored } from '../log/broker-store.js';
-import { isDurable } from '../log/broker-store.js';
+import { isDurable, type Stored } from '../log/broker-store.js';
 import type { StoredTopic } from '../../ports/broker-store.js';
 import { Deduplication } from './deduplication.js';
 import type { Entry } from '../log/entry.js';
 import { gapsOf, restoreAcknowledged, restoredLedgers } from './restored-topic.js';
 import { TopicLog } from '../log/topic-log.js';
 import { TopicProducers } from './topic-producers.js';
-import type { TopicFacts } from './topic-subscription.js';
-import { TopicSubscription } from './topic-subscription.js';
+import { TopicSubscription, type TopicFacts } from './topic-subscription.js';
 import { TopicTransactions } from '../transactions/topic-transactions.js';
 import { VOLATILE_OPTIONS, VOLATILE_PLACE, isNonPersistentName, nonPersistentStore } from './non-persistent-topic.js';
 

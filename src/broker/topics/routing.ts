@@ -1,6 +1,5 @@
 // Routes messages with the Java client's default hash, so both clients send a key to the same partition.
-import { KEY_HASHES, keyText } from '../../core/message/key-hash.js';
-import type { KeyHash } from '../../core/message/key-hash.js';
+import { KEY_HASHES, keyText, type KeyHash } from '../../core/message/key-hash.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 
 /** @param turn counts up with each message; used for messages without a key. */

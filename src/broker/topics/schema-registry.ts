@@ -2,8 +2,7 @@
 import { TransportError } from '../../core/base/errors.js';
 import { parseAvro, resolutionProblems } from '../../core/message/avro-schema.js';
 import { keyValueParts } from '../../core/message/key-value-schema.js';
-import type { SchemaInfo } from '../../core/message/schema-info.js';
-import { schemaIdentity } from '../../core/message/schema-info.js';
+import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import type { StoredBroker } from '../../ports/broker-store.js';
 

@@ -4,8 +4,7 @@ import { toError } from '../../core/base/errors.js';
 import { transactionNotOpen } from './pending-ack-errors.js';
 import { transactionNotFound } from './transaction-errors.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
-import { parseTransactionKey } from './txn-paths.js';
-import type { FinalState } from './txn-paths.js';
+import { parseTransactionKey, type FinalState } from './txn-paths.js';
 import type { TransactionState } from './txn-records.js';
 
 export interface OpenTransactionsParts {

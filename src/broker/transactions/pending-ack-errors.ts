@@ -1,7 +1,6 @@
 // Errors for transactional acknowledgements, with the wire client's error codes and Pulsar's messages.
 import { PulseworkError, TransportError } from '../../core/base/errors.js';
-import type { TransactionId } from '../../core/message/transaction-id.js';
-import { transactionText } from '../../core/message/transaction-id.js';
+import { transactionText, type TransactionId } from '../../core/message/transaction-id.js';
 import { parseTransactionKey } from './txn-paths.js';
 import type { TransactionState } from './txn-records.js';
 

@@ -6,12 +6,10 @@ import type { Stored } from '../log/broker-store.js';
 import type { MessagePlace } from '../log/entry.js';
 import { ackedEntries, ackedPlace, entryParts, normalPlace, partOf, placeOf } from './acked-entries.js';
 import * as errors from './pending-ack-errors.js';
-import type { PendingAcksState } from './pending-ack-gate.js';
-import { PendingAckGate } from './pending-ack-gate.js';
+import { PendingAckGate, type PendingAcksState } from './pending-ack-gate.js';
 import type { AckedEntry, PendingAckStore, PendingAckStoreProvider, PendingAckTarget } from './pending-ack-store.js';
 import type { EntryPart } from '../dispatch/pending-positions.js';
-import { PendingState } from './pending-state.js';
-import type { PendingFacts, PendingOfTransaction } from './pending-state.js';
+import { PendingState, type PendingFacts, type PendingOfTransaction } from './pending-state.js';
 import { isEnded } from './transaction-errors.js';
 import { TransactionTurns } from './transaction-turns.js';
 

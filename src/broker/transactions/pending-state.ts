@@ -5,8 +5,7 @@ import type { Cursor } from '../log/cursor.js';
 import type { MessagePlace } from '../log/entry.js';
 import * as errors from './pending-ack-errors.js';
 import type { AckSubject, EntryId } from './pending-ack-errors.js';
-import type { EntryPart } from '../dispatch/pending-positions.js';
-import { PendingPositions } from '../dispatch/pending-positions.js';
+import { PendingPositions, type EntryPart } from '../dispatch/pending-positions.js';
 
 /** The subscription and topic state that conflict checks need. */
 export interface PendingFacts {

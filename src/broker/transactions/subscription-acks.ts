@@ -7,8 +7,7 @@ import type { TopicLog } from '../log/topic-log.js';
 import type { MessagePlace } from '../log/entry.js';
 import type { EntryId } from './pending-ack-errors.js';
 import type { PendingAckStoreProvider } from './pending-ack-store.js';
-import { PendingAcks } from './pending-acks.js';
-import type { PendingAckSubscription } from './pending-acks.js';
+import { PendingAcks, type PendingAckSubscription } from './pending-acks.js';
 
 export interface AckedTopic {
   readonly name: string;

@@ -3,8 +3,7 @@ import { toError } from '../../core/base/errors.js';
 import { noTransactions, notSupported } from '../base/broker-errors.js';
 import type { Stored } from '../log/broker-store.js';
 import { PendingCloses } from './pending-closes.js';
-import type { BufferedTopic, BufferPlaces } from './transaction-buffer.js';
-import { TransactionBuffer } from './transaction-buffer.js';
+import { TransactionBuffer, type BufferedTopic, type BufferPlaces } from './transaction-buffer.js';
 import { notOpenOnTopic } from './transaction-errors.js';
 
 export class TransactionBuffers {

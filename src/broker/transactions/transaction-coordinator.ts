@@ -3,8 +3,11 @@
 import { OptionChecker } from '../../core/base/options.js';
 import type { Clock } from '../../ports/clock.js';
 import { ActiveTransactions } from './active-transactions.js';
-import type { CoordinatorOptions, ResolvedCoordinatorOptions } from './coordinator-options.js';
-import { resolveCoordinatorOptions } from './coordinator-options.js';
+import {
+  resolveCoordinatorOptions,
+  type CoordinatorOptions,
+  type ResolvedCoordinatorOptions,
+} from './coordinator-options.js';
 import { SweepTimer } from './sweep-timer.js';
 import { endTransaction } from './transaction-ending.js';
 import {
@@ -15,14 +18,11 @@ import {
   storeFailed,
   unsupportedAction,
 } from './transaction-errors.js';
-import type { TransactionId } from '../../core/message/transaction-id.js';
-import { transactionKey } from '../../core/message/transaction-id.js';
-import { parseTransactionKey } from './txn-paths.js';
+import { transactionKey, type TransactionId } from '../../core/message/transaction-id.js';
+import { parseTransactionKey, type FinalState } from './txn-paths.js';
 import { TransactionNumbers } from './transaction-numbers.js';
-import { abortOpen, abortOverdue, collectEnded } from './transaction-sweeps.js';
-import type { SweepParts } from './transaction-sweeps.js';
+import { abortOpen, abortOverdue, collectEnded, type SweepParts } from './transaction-sweeps.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
-import type { FinalState } from './txn-paths.js';
 import type { TxnHeader } from './txn-records.js';
 
 export type TransactionAction = 'commit' | 'abort';

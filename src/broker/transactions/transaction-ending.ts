@@ -1,8 +1,7 @@
 // Ends a transaction with one deciding write, then notifies the participants. Only notifications are retried.
 import type { Clock } from '../../ports/clock.js';
 import { invalidTransition, isVersionConflict, transactionNotFound } from './transaction-errors.js';
-import type { TransactionId } from '../../core/message/transaction-id.js';
-import { transactionKey } from '../../core/message/transaction-id.js';
+import { transactionKey, type TransactionId } from '../../core/message/transaction-id.js';
 import type { StoredHeader, TxnMetadataStore } from './txn-metadata-store.js';
 import type { FinalState } from './txn-paths.js';
 import type { TransactionState, TxnHeader, TxnOp } from './txn-records.js';

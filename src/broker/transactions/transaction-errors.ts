@@ -1,9 +1,7 @@
 // Coordinator errors, with the wire client's error codes and Pulsar's messages.
 import { PulseworkError, TransportError } from '../../core/base/errors.js';
-import type { TransactionId } from '../../core/message/transaction-id.js';
-import { transactionText } from '../../core/message/transaction-id.js';
-import { parseTransactionKey } from './txn-paths.js';
-import type { FinalState } from './txn-paths.js';
+import { transactionText, type TransactionId } from '../../core/message/transaction-id.js';
+import { parseTransactionKey, type FinalState } from './txn-paths.js';
 
 /** Pulsar's TransactionNotFound (T-36). */
 export function transactionNotFound(id: TransactionId): TransportError {

@@ -1,11 +1,9 @@
 // Aborts timed-out transactions, repeats missed notifications and deletes obsolete records (T-37). Concurrent sweeps
 // are safe, because only one wins each write and notifications are idempotent.
 import { isEnded } from './transaction-errors.js';
-import { allDone, endTransaction, notifyParticipants } from './transaction-ending.js';
-import type { EndingParts } from './transaction-ending.js';
-import { parseTransactionKey } from './txn-paths.js';
+import { allDone, endTransaction, notifyParticipants, type EndingParts } from './transaction-ending.js';
+import { parseTransactionKey, type FinalState } from './txn-paths.js';
 import type { StoredHeader } from './txn-metadata-store.js';
-import type { FinalState } from './txn-paths.js';
 
 export interface SweepParts extends EndingParts {
   /** When true, the sweep stops early and leaves the remaining work to a later sweep. */

@@ -9,8 +9,17 @@ import type { IndexKey, MetadataEntry, MetadataStore, SequenceWatch } from '../.
 import { isVersionConflict } from './transaction-errors.js';
 import * as paths from './txn-paths.js';
 import type { FinalState } from './txn-paths.js';
-import { decodeRecord, encodeRecord } from './txn-records.js';
-import type { AbortedRecord, AckOp, EntryPlace, TxnEvent, TxnHeader, TxnOp, WriteOp } from './txn-records.js';
+import {
+  decodeRecord,
+  encodeRecord,
+  type AbortedRecord,
+  type AckOp,
+  type EntryPlace,
+  type TxnEvent,
+  type TxnHeader,
+  type TxnOp,
+  type WriteOp,
+} from './txn-records.js';
 
 const { TXN_INDEXES } = paths;
 

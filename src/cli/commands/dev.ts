@@ -2,8 +2,7 @@
 import { once } from 'node:events';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { Option } from 'commander';
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { portNumber } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { DEV_FOLDER, announceDevUrl, runningDevUrl } from '../dev-address.js';

@@ -2,13 +2,16 @@
 import { createReadStream, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Readable, addAbortSignal } from 'node:stream';
-import { Option } from 'commander';
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { TransportError } from '../../core/base/errors.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import { planApplication } from '../../operations/application-plan.js';
-import { publishJson } from '../../operations/publish-json.js';
-import type { PublishJsonOptions, PublishReport, RecordRange } from '../../operations/publish-json.js';
+import {
+  publishJson,
+  type PublishJsonOptions,
+  type PublishReport,
+  type RecordRange,
+} from '../../operations/publish-json.js';
 import { InputError } from '../../operations/text-lines.js';
 import { nameValue, positiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';

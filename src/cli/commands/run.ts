@@ -1,6 +1,5 @@
 // `pulsework run`: a production worker.
-import { Option } from 'commander';
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import type { PulseworkConfig } from '../../operations/config.js';
 import { startApplication } from '../../operations/start-application.js';

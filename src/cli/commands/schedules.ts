@@ -1,9 +1,11 @@
 // `pulsework schedules`: manages workflow schedules. It needs only the store; workers notice changes with their next scan.
-import type { Command } from 'commander';
-import { InvalidArgumentError, Option } from 'commander';
+import { InvalidArgumentError, Option, type Command } from 'commander';
 import { timingText } from '../../operations/workflows/descriptions.js';
-import type { ScheduleOptions } from '../../workflow/schedules/schedule-options.js';
-import { CATCH_UP_POLICIES, OVERLAP_POLICIES } from '../../workflow/schedules/schedule-options.js';
+import {
+  CATCH_UP_POLICIES,
+  OVERLAP_POLICIES,
+  type ScheduleOptions,
+} from '../../workflow/schedules/schedule-options.js';
 import type { ScheduleDescription, Schedules } from '../../workflow/schedules/schedules.js';
 import { durationMs, nameValue } from '../arguments.js';
 import type { Cli } from '../cli.js';

@@ -1,12 +1,16 @@
 // `pulsework workflows`: inspects and controls workflows through a client. It runs no workflow code.
 import { text as readText } from 'node:stream/consumers';
-import type { Command } from 'commander';
-import { Option } from 'commander';
+import { Option, type Command } from 'commander';
 import { toError } from '../../core/base/errors.js';
-import { WORKFLOW_STATUSES } from '../../core/records/workflow-journal.js';
-import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
-import { canRetry, parseValue, recordOf, retryOrResume, unfinished } from '../../operations/workflows/actions.js';
-import type { Handle } from '../../operations/workflows/actions.js';
+import { WORKFLOW_STATUSES, type WorkflowStatus } from '../../core/records/workflow-journal.js';
+import {
+  canRetry,
+  parseValue,
+  recordOf,
+  retryOrResume,
+  unfinished,
+  type Handle,
+} from '../../operations/workflows/actions.js';
 import { stateText } from '../../operations/workflows/descriptions.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { referencedName } from '../../workflow/define/definition.js';

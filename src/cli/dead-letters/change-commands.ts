@@ -1,8 +1,7 @@
 // `pulsework dead-letters redrive | purge`.
 import { createReadStream } from 'node:fs';
 import { resolve } from 'node:path';
-import { InvalidArgumentError, Option } from 'commander';
-import type { Command } from 'commander';
+import { InvalidArgumentError, Option, type Command } from 'commander';
 import { toError } from '../../core/base/errors.js';
 import { REDRIVE_ROUTES } from '../../operations/dead-letters/query.js';
 import type { DeadLetterResult, PurgeOptions, RedriveRoute } from '../../operations/dead-letters/types.js';
@@ -12,8 +11,7 @@ import { limitHeapGrowth } from '../../system/heap-growth.js';
 import { positiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
-import { countText, openDeadLetters, queryOf, withFilters } from './selection.js';
-import type { SelectionFlags } from './selection.js';
+import { countText, openDeadLetters, queryOf, withFilters, type SelectionFlags } from './selection.js';
 
 interface ChangeFlags extends SelectionFlags {
   readonly dryRun?: boolean;

@@ -8,10 +8,8 @@ import { DEAD_LETTER_PROPERTIES } from '../../core/outcome/dead-letter.js';
 import type { DeadLetter } from '../../operations/dead-letters/types.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
-import { escapeText, toJson } from '../output.js';
-import type { Output } from '../output.js';
-import { countText, openDeadLetters, queryOf, withFilters, withLocation } from './selection.js';
-import type { SelectionFlags } from './selection.js';
+import { escapeText, toJson, type Output } from '../output.js';
+import { countText, openDeadLetters, queryOf, withFilters, withLocation, type SelectionFlags } from './selection.js';
 
 const LIST_LIMIT = 50;
 const ROWS_PER_TABLE = 1_000;

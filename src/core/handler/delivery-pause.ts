@@ -1,7 +1,6 @@
 // Options of the circuit breaker that pauses delivery when most messages fail (K-53).
 import { describeValue } from '../base/errors.js';
-import type { OptionChecker } from '../base/options.js';
-import { minutes, seconds, withoutAbsent } from '../base/options.js';
+import { minutes, seconds, withoutAbsent, type OptionChecker } from '../base/options.js';
 
 /** Circuit breaker options. The defaults follow the Pulsar proposal for a delivery pause on nacks (K-53). */
 export interface DeliveryPauseOptions {

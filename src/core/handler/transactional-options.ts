@@ -1,7 +1,6 @@
 // The `transactional` handler option, which publishes and acknowledges in one transaction.
 import { describeValue } from '../base/errors.js';
-import { seconds } from '../base/options.js';
-import type { OptionChecker } from '../base/options.js';
+import { seconds, type OptionChecker } from '../base/options.js';
 
 export interface TransactionalOptions {
   /**

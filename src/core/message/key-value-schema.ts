@@ -1,6 +1,5 @@
 // The layout of Pulsar's KeyValue schemas and inline payloads.
-import type { SchemaInfo } from './schema-info.js';
-import { definitionBytes, definitionText } from './schema-info.js';
+import { definitionBytes, definitionText, type SchemaInfo } from './schema-info.js';
 
 export interface KeyValueSchemas {
   readonly key: SchemaInfo;

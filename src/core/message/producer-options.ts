@@ -1,8 +1,7 @@
 // Producer settings of a topic. They are plain data, so that a stored message can keep them until it is published.
 import { describeValue } from '../base/errors.js';
 import type { OptionChecker } from '../base/options.js';
-import { ACCESS_MODES } from './access-mode.js';
-import type { AccessMode } from './access-mode.js';
+import { ACCESS_MODES, type AccessMode } from './access-mode.js';
 
 /** Limits for combining messages into one entry. */
 export interface ProducerBatching {

@@ -1,7 +1,6 @@
 // The subscription settings that the runtime passes to a transport.
 
-import { CONSUMER_OPTION_NAMES, checkConsumerFields } from './consumer-options.js';
-import type { ConsumerOptions } from './consumer-options.js';
+import { CONSUMER_OPTION_NAMES, checkConsumerFields, type ConsumerOptions } from './consumer-options.js';
 import { describeValue } from '../base/errors.js';
 import type { OptionChecker } from '../base/options.js';
 import type { SchemaInfo } from './schema-info.js';

@@ -1,7 +1,6 @@
 // Routes calls on a multi-topic subscription to its parts, one per topic or partition. Shared by all transports.
 import { PulseworkError, describeValue } from '../base/errors.js';
-import type { MessageId } from './message-id.js';
-import { checkMessageId, checkMessageIdList } from './message-id.js';
+import { checkMessageId, checkMessageIdList, type MessageId } from './message-id.js';
 
 /** Parts by full topic name. A Map satisfies this interface. */
 export interface TopicParts<P> {

@@ -1,12 +1,10 @@
 // Topic declarations: a name, a payload schema and a codec. Shared by publishers and handlers.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import type { Codec } from './codec.js';
-import { jsonCodec } from './codec.js';
+import { jsonCodec, type Codec } from './codec.js';
 import { describeValue } from '../base/errors.js';
 import type { MessageOptions } from './message.js';
 import { OptionChecker } from '../base/options.js';
-import type { ProducerOptions } from './producer-options.js';
-import { checkProducerOptions } from './producer-options.js';
+import { checkProducerOptions, type ProducerOptions } from './producer-options.js';
 
 /** A message to publish, created by `topic(...).message(payload, options)`. */
 export interface OutgoingMessage {

@@ -7,14 +7,13 @@ import {
   errorName,
   errorStack,
   failureFingerprint,
+  type DeadLetterCause,
+  type Failure,
 } from './failure-report.js';
 import { bytesWithoutProperties, propertyBytes } from '../message/message-bytes.js';
-import type { EncodedMessage, ReceivedMessage } from '../message/message.js';
-import { republishedMessage } from '../message/message.js';
-import type { DeadLetterCause, Failure } from './failure-report.js';
+import { republishedMessage, type EncodedMessage, type ReceivedMessage } from '../message/message.js';
 import { copyProperties } from '../message/properties.js';
-import type { Redact } from './redaction.js';
-import { redactText } from './redaction.js';
+import { redactText, type Redact } from './redaction.js';
 import { cutToBytes } from '../base/text.js';
 import { VERSION } from '../base/version.js';
 

@@ -1,13 +1,11 @@
 // The outcomes that handlers return. They are data; settlement.ts decides the action. The union is branded, so both the
 // compiler and the runtime reject look-alike objects.
 import type { Backoff } from './backoff.js';
-import type { DeadLetterCause, Failure } from './failure-report.js';
+import { errorMessage, errorName, type DeadLetterCause, type Failure } from './failure-report.js';
 import { describeValue, isErrorClass, toError } from '../base/errors.js';
-import { errorMessage, errorName } from './failure-report.js';
-import type { OutgoingMessage } from '../message/topic.js';
+import { isTopic, type OutgoingMessage } from '../message/topic.js';
 import { OptionChecker, isDurationMs } from '../base/options.js';
 import { backoffHint } from './redelivery-policy.js';
-import { isTopic } from '../message/topic.js';
 
 const BRAND: unique symbol = Symbol.for('pulsework.outcome') as never;
 /** Records invalid arguments. Outcome functions never throw, because they are often called in a `catch`. */

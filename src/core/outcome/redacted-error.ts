@@ -1,7 +1,6 @@
 // Redacts an error that leaves its handler, and so can be logged without the handler's `redact` option.
 import { causeChain, errorMessage, errorStack, shownError } from './failure-report.js';
-import type { Redact } from './redaction.js';
-import { redactText } from './redaction.js';
+import { redactText, type Redact } from './redaction.js';
 
 /** Returns `error` itself if its text has nothing to redact. A copy has no custom properties except `code`. */
 export function redactedError(error: Error, redact: Redact | undefined): Error {

@@ -1,6 +1,5 @@
 // Retry limits and delays for failed deliveries.
-import type { Backoff } from './backoff.js';
-import { MAX_BACKOFF_MS, exponentialBackoff } from './backoff.js';
+import { MAX_BACKOFF_MS, exponentialBackoff, type Backoff } from './backoff.js';
 import { PulseworkError, containRejection, describeValue } from '../base/errors.js';
 import type { OptionChecker } from '../base/options.js';
 

@@ -1,10 +1,8 @@
 // Builds and reads retry letters: the original message, its attempt count and its due time. Property names match the
 // Java client (D-21), so each can read the other's letters.
-import type { EncodedMessage, ReceivedMessage } from '../message/message.js';
-import { republishedMessage } from '../message/message.js';
+import { republishedMessage, type EncodedMessage, type ReceivedMessage } from '../message/message.js';
 import { formatMessageId } from '../message/message-id.js';
-import { copyProperties } from '../message/properties.js';
-import type { MessageProperties } from '../message/properties.js';
+import { copyProperties, type MessageProperties } from '../message/properties.js';
 import { fullTopicOrSegmentName, withoutPartition } from '../message/topic-name.js';
 
 /** Metadata read from a retry letter. */

@@ -1,13 +1,11 @@
 // A pure mapping from a handler's outcome to the settlement that the Settler performs. A test compares it with the
 // table in docs/reference/settlement.md.
 import { MAX_DURATION_MS, minutes, seconds } from '../base/options.js';
-import type { Ordering, SubscriptionType } from '../message/subscription-spec.js';
-import { redeliversSingly } from '../message/subscription-spec.js';
+import { redeliversSingly, type Ordering, type SubscriptionType } from '../message/subscription-spec.js';
 import type { OutgoingMessage } from '../message/topic.js';
 import type { DeadLetterCause, Failure } from './failure-report.js';
 import type { Defer, DependencyDown, Outcome, Retry, RetryAfter, Success } from './outcome.js';
-import type { RedeliveryPolicy } from './redelivery-policy.js';
-import { redeliveryDelayMs } from './redelivery-policy.js';
+import { redeliveryDelayMs, type RedeliveryPolicy } from './redelivery-policy.js';
 
 /**
  * How a message waits for its retry.

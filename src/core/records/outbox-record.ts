@@ -2,8 +2,7 @@
 import { describeValue, PulseworkError } from '../base/errors.js';
 import { murmur3 } from '../message/key-hash.js';
 import type { EncodedMessage } from '../message/message.js';
-import type { RecordedMessage } from './recorded-outcome.js';
-import { PreparedMessage, recordedMessage, restoredMessage } from './recorded-outcome.js';
+import { PreparedMessage, recordedMessage, restoredMessage, type RecordedMessage } from './recorded-outcome.js';
 
 export interface OutboxRecord {
   /** Short or full topic name. The relaying runtime resolves it unless `headers` marks it as a full name. */

@@ -1,15 +1,20 @@
 // Converts outcomes to and from JSON-safe data. Outgoing messages are stored encoded, with their ids, so that a
 // duplicate delivery publishes identical messages.
 import { bytesCodec } from '../message/codec.js';
-import type { DeadLetterCause, Failure } from '../outcome/failure-report.js';
+import {
+  causeOf,
+  cutStack,
+  errorMessage,
+  errorName,
+  errorStack,
+  type DeadLetterCause,
+  type Failure,
+} from '../outcome/failure-report.js';
 import { PulseworkError, describeValue, isError } from '../base/errors.js';
-import { causeOf, cutStack, errorMessage, errorName, errorStack } from '../outcome/failure-report.js';
 import type { EncodedMessage, MessageKey, MessageOptions } from '../message/message.js';
-import type { OutgoingMessage, Topic } from '../message/topic.js';
-import type { Outcome, Poison, Skip, Success } from '../outcome/outcome.js';
-import { poison, skip, success } from '../outcome/outcome.js';
+import { topic, type OutgoingMessage, type Topic } from '../message/topic.js';
+import { poison, skip, success, type Outcome, type Poison, type Skip, type Success } from '../outcome/outcome.js';
 import { copyProperties } from '../message/properties.js';
-import { topic } from '../message/topic.js';
 import type { SchemaInfo } from '../message/schema-info.js';
 import type { ProducerOptions } from '../message/producer-options.js';
 

@@ -1,7 +1,6 @@
 // The workflow journal: append-only, JSON-safe entries. Replaying the workflow method against it restores the state.
 import { cutText, shownError } from '../outcome/failure-report.js';
-import type { Redact } from '../outcome/redaction.js';
-import { redactText } from '../outcome/redaction.js';
+import { redactText, type Redact } from '../outcome/redaction.js';
 import { isError } from '../base/errors.js';
 
 /**

@@ -4,8 +4,7 @@ import { ConfigurationError, toError } from '../../core/base/errors.js';
 import type { RenderedValue } from '../../operations/render-value.js';
 import type { DashboardContext } from '../context.js';
 import { presentText, renderValue } from '../present.js';
-import { HttpError } from '../route.js';
-import type { Route } from '../route.js';
+import { HttpError, type Route } from '../route.js';
 import { parameters, readBody } from './parameters.js';
 import { Previews } from './previews.js';
 

@@ -1,18 +1,15 @@
 // The HTTP server: connections, security headers and static files.
 import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { extname } from 'node:path';
 import { PulseworkError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import type { Logger } from '../../ports/logger.js';
-import { DEFAULT_HOST, DEFAULT_PORT } from '../dashboard-options.js';
-import type { DashboardOptions } from '../dashboard-options.js';
+import { DEFAULT_HOST, DEFAULT_PORT, type DashboardOptions } from '../dashboard-options.js';
 import { HttpError } from '../route.js';
 import type { Access } from './access.js';
-import { errorReply } from './api.js';
-import type { Api, Reply } from './api.js';
+import { errorReply, type Api, type Reply } from './api.js';
 import { loadAssets } from './assets.js';
 
 const SECURITY_HEADERS = {

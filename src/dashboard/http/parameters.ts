@@ -1,7 +1,6 @@
 // Reads and validates the parameters of a request.
 import type { IncomingMessage } from 'node:http';
-import { HttpError } from '../route.js';
-import type { RouteRequest } from '../route.js';
+import { HttpError, type RouteRequest } from '../route.js';
 
 type Params = RouteRequest['params'];
 

@@ -2,8 +2,7 @@
 import { createHash } from 'node:crypto';
 import { serialize } from 'node:v8';
 import type { Redact } from '../../core/outcome/redaction.js';
-import { presentValue, renderValue } from '../present.js';
-import type { PresentedValue } from '../present.js';
+import { presentValue, renderValue, type PresentedValue } from '../present.js';
 
 const MAX_PREVIEWS = 32;
 

@@ -8,11 +8,9 @@ import type {
   Page,
 } from '../../operations/dead-letters/browsing/types.js';
 import type { DashboardContext } from '../context.js';
-import { deadLettersOf } from '../dead-letter-service.js';
-import type { DeadLetterService } from '../dead-letter-service.js';
+import { deadLettersOf, type DeadLetterService } from '../dead-letter-service.js';
 import type { PresentedValue } from '../present.js';
-import { HttpError, change, read } from '../route.js';
-import type { Route, RouteRequest } from '../route.js';
+import { HttpError, change, read, type Route, type RouteRequest } from '../route.js';
 
 const MAX_PAGE_SIZE = 50;
 

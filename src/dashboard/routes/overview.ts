@@ -4,8 +4,7 @@ import { Monitor } from '../../operations/monitor/monitor.js';
 import type { SubscriptionRunner } from '../../runtime/subscription-runner.js';
 import type { DashboardContext } from '../context.js';
 import { deadLettersOf } from '../dead-letter-service.js';
-import { HttpError, change, read } from '../route.js';
-import type { Route } from '../route.js';
+import { HttpError, change, read, type Route } from '../route.js';
 import { workflowOperations } from './workflows.js';
 
 export function overviewRoutes(context: DashboardContext): Route[] {

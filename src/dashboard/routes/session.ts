@@ -1,8 +1,7 @@
 // Tells the browser which dashboard it has signed in to.
 import { VERSION } from '../../core/base/version.js';
 import type { DashboardContext } from '../context.js';
-import { read } from '../route.js';
-import type { Route } from '../route.js';
+import { read, type Route } from '../route.js';
 
 export interface Session {
   readonly readOnly: boolean;

@@ -7,8 +7,7 @@ import type { Span, SpanAttempt } from '../../operations/workflows/spans.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { revivedValue } from '../../workflow/define/plain-value.js';
 import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
-import { presentText, renderValue } from '../present.js';
-import type { PresentedValue } from '../present.js';
+import { presentText, renderValue, type PresentedValue } from '../present.js';
 import type { RouteRequest } from '../route.js';
 
 /** Only the latest attempts of a step are sent. */

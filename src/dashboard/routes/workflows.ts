@@ -1,21 +1,24 @@
 // The routes for workflows and schedules. Reads need only the store.
-import { PulseworkError } from '../../core/base/errors.js';
-import type { ErrorCode } from '../../core/base/errors.js';
+import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
-import { parseValue, recordOf, retryOrResume, unfinished } from '../../operations/workflows/actions.js';
-import type { Handle } from '../../operations/workflows/actions.js';
-import { workflowSpans } from '../../operations/workflows/spans.js';
-import type { Span } from '../../operations/workflows/spans.js';
-import { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
-import type { WorkflowSearch } from '../../operations/workflows/workflow-operations.js';
+import { parseValue, recordOf, retryOrResume, unfinished, type Handle } from '../../operations/workflows/actions.js';
+import { workflowSpans, type Span } from '../../operations/workflows/spans.js';
+import { WorkflowOperations, type WorkflowSearch } from '../../operations/workflows/workflow-operations.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import type { DashboardContext } from '../context.js';
 import { presentText } from '../present.js';
-import { HttpError, change, read } from '../route.js';
-import type { Route, RouteRequest } from '../route.js';
+import { HttpError, change, read, type Route, type RouteRequest } from '../route.js';
 import { SharedReads } from '../shared-reads.js';
-import { scheduleRow, spanRow, spanView, workflowRow, workflowView } from './workflow-views.js';
-import type { ScheduleView, TimelineView, WorkflowList } from './workflow-views.js';
+import {
+  scheduleRow,
+  spanRow,
+  spanView,
+  workflowRow,
+  workflowView,
+  type ScheduleView,
+  type TimelineView,
+  type WorkflowList,
+} from './workflow-views.js';
 
 const PAGE_SIZE = 50;
 const ATTRIBUTE_PREFIX = 'attribute.';

@@ -5,8 +5,7 @@
 import { PulseworkError, TransportError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import { comparePositions } from '../../core/message/entry-order.js';
-import { formatMessageId, parseMessageId, sameEntry } from '../../core/message/message-id.js';
-import type { MessageId } from '../../core/message/message-id.js';
+import { formatMessageId, parseMessageId, sameEntry, type MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { BacklogExtent, BrowsingSubscription, BrowsingTransport } from '../../ports/backlog-browsing.js';
 import type { Clock, Timer } from '../../ports/clock.js';

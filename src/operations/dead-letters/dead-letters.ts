@@ -2,8 +2,7 @@
 import { ConfigurationError } from '../../core/base/errors.js';
 import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
-import { planStart } from '../../runtime/plan/start-checks.js';
-import type { StartPlan } from '../../runtime/plan/start-checks.js';
+import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
 import { runtimeOptionsOf } from '../config.js';
 import { installedAutoCodec } from '../installed-codec.js';
 import { WorkflowHandlers } from '../workflow-handlers.js';
@@ -15,8 +14,7 @@ import { Redrive } from './redrive.js';
 import { Republisher } from './republisher.js';
 import { Scan } from './scan.js';
 import { StoredLetter } from './stored-letter.js';
-import { Sweep } from './sweep.js';
-import type { SweepParts } from './sweep.js';
+import { Sweep, type SweepParts } from './sweep.js';
 import type {
   DeadLetter,
   DeadLetterGroups,

@@ -1,7 +1,6 @@
 // Stands in for a handler's subscription during a redrive, and delivers only the selected letters.
 import { TransportError } from '../../core/base/errors.js';
-import { formatMessageId } from '../../core/message/message-id.js';
-import type { MessageId } from '../../core/message/message-id.js';
+import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { ReceiveQueue } from '../../core/message/receive-queue.js';
 import type { RetryLetter } from '../../core/outcome/retry-letter.js';

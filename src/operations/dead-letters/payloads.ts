@@ -1,7 +1,6 @@
 // Decodes the payloads of dead letters, and encodes edited ones.
 import { ConfigurationError, toError } from '../../core/base/errors.js';
-import { decodeMessage, jsonCodec } from '../../core/message/codec.js';
-import type { Codec, EncodedPayload } from '../../core/message/codec.js';
+import { decodeMessage, jsonCodec, type Codec, type EncodedPayload } from '../../core/message/codec.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
 import type { Transport } from '../../ports/transport.js';
 import { Undecodable, decodePayload } from '../../runtime/base/payload.js';

@@ -6,8 +6,7 @@ import type { BacklogCursor } from './backlog-cursor.js';
 import type { LocalHandlers } from './local-handlers.js';
 import { copyOf } from './republisher.js';
 import type { StoredLetter } from './stored-letter.js';
-import { Sweep } from './sweep.js';
-import type { SweepParts, Work } from './sweep.js';
+import { Sweep, type SweepParts, type Work } from './sweep.js';
 import type { DeadLetterResult, RedriveRoute } from './types.js';
 
 const NO_HANDLER =

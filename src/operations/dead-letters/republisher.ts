@@ -3,8 +3,7 @@ import { PulseworkError } from '../../core/base/errors.js';
 import type { EncodedPayload } from '../../core/message/codec.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageProperties } from '../../core/message/properties.js';
-import { SCHEMA_PROPERTY, schemaIdentity } from '../../core/message/schema-info.js';
-import type { SchemaInfo } from '../../core/message/schema-info.js';
+import { SCHEMA_PROPERTY, schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
 import type { Publisher, Transport } from '../../ports/transport.js';
 
 interface Producer {

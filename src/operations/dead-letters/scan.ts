@@ -2,8 +2,7 @@
 import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { StartPlan } from '../../runtime/plan/start-checks.js';
-import { BacklogCursor } from './backlog-cursor.js';
-import type { Entry } from './backlog-cursor.js';
+import { BacklogCursor, type Entry } from './backlog-cursor.js';
 import { matcher } from './query.js';
 import { TopicDirectory, findQueues } from './queues.js';
 import type { StoredLetter } from './stored-letter.js';

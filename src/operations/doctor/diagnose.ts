@@ -8,16 +8,12 @@ import type { ClusterInspector } from '../../transports/wire/cluster/cluster-ins
 import { HttpStatusError } from '../../transports/wire/network/broker-http.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { planApplication } from '../application-plan.js';
-import { deployedTopic, runtimeOptionsOf } from '../config.js';
-import type { PulseworkConfig } from '../config.js';
-import { finding } from './finding.js';
-import type { Finding } from './finding.js';
+import { deployedTopic, runtimeOptionsOf, type PulseworkConfig } from '../config.js';
+import { finding, type Finding } from './finding.js';
 import { retentionFindings } from './retention-checks.js';
 import { schemaFinding } from './schema-findings.js';
-import { PolicyReader } from './topic-policies.js';
-import type { TopicPolicies } from './topic-policies.js';
-import { namespaceOf, topicUses } from './topic-uses.js';
-import type { TopicUse } from './topic-uses.js';
+import { PolicyReader, type TopicPolicies } from './topic-policies.js';
+import { namespaceOf, topicUses, type TopicUse } from './topic-uses.js';
 
 const PASSED: Readonly<Record<Finding['check'], string>> = {
   connection: 'the brokers are reachable',

@@ -1,11 +1,9 @@
 // Finds the policies that would delete unprocessed messages, retries or dead letters.
 import { durationText } from '../../core/base/duration-text.js';
 import { minutes, seconds } from '../../core/base/options.js';
-import { finding } from './finding.js';
-import type { Finding } from './finding.js';
+import { finding, type Finding } from './finding.js';
 import type { TopicPolicies } from './topic-policies.js';
-import { namespaceOf } from './topic-uses.js';
-import type { TopicUse } from './topic-uses.js';
+import { namespaceOf, type TopicUse } from './topic-uses.js';
 
 export function* retentionFindings(use: TopicUse, policies: TopicPolicies): Generator<Finding> {
   const { topic, role } = use;

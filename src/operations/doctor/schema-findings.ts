@@ -2,11 +2,9 @@
 import { parseAvro, resolutionProblems } from '../../core/message/avro-schema.js';
 import type { Codec } from '../../core/message/codec.js';
 import { keyValueParts } from '../../core/message/key-value-schema.js';
-import { schemaIdentity } from '../../core/message/schema-info.js';
-import type { SchemaInfo } from '../../core/message/schema-info.js';
+import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
 import { readProblem, remedy } from '../../runtime/plan/schema-checks.js';
-import { finding } from './finding.js';
-import type { Finding } from './finding.js';
+import { finding, type Finding } from './finding.js';
 import type { TopicPolicies } from './topic-policies.js';
 import type { TopicUse } from './topic-uses.js';
 

@@ -1,12 +1,15 @@
 // The recent outcomes, latency and failures of one handler in this worker.
 import { minutes, seconds } from '../../core/base/options.js';
-import { formatMessageId } from '../../core/message/message-id.js';
-import type { MessageId } from '../../core/message/message-id.js';
+import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import type { MessageKey } from '../../core/message/message.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
 import type { Clock } from '../../ports/clock.js';
-import { NO_OUTCOMES } from '../../runtime/hooks/run-meter.js';
-import type { CountedOutcome, OutcomeCounts, RunListener } from '../../runtime/hooks/run-meter.js';
+import {
+  NO_OUTCOMES,
+  type CountedOutcome,
+  type OutcomeCounts,
+  type RunListener,
+} from '../../runtime/hooks/run-meter.js';
 import type { DeliveryRecord } from '../../runtime/state/delivery-record.js';
 import type { SubscriptionRunner } from '../../runtime/subscription-runner.js';
 import { LatencyHistogram } from './latency-histogram.js';

@@ -15,8 +15,7 @@ import { HISTORY_MS, HandlerActivity, SAMPLE_MS } from './handler-activity.js';
 import { blockedKeys, waitingRetries } from './handler-controls.js';
 import { handlerStatus } from './handler-status.js';
 import { shownText } from './shown-text.js';
-import { statsReader } from './topic-stats.js';
-import type { ReadStats } from './topic-stats.js';
+import { statsReader, type ReadStats } from './topic-stats.js';
 import type {
   Coverage,
   DeadLetterCount,

@@ -1,6 +1,5 @@
 // The checks and choices behind an operator's workflow commands.
-import { hasEnded } from '../../core/records/workflow-journal.js';
-import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
+import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { revivedValue } from '../../workflow/define/plain-value.js';
 import { notFound, wrongState } from '../../workflow/define/workflow-errors.js';

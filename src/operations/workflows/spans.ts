@@ -1,12 +1,12 @@
 // Turns a journal into spans for a graphical timeline: one for each command, and one for each other event.
-import { hasEnded } from '../../core/records/workflow-journal.js';
-import type {
-  CommandEntry,
-  CommandKind,
-  JournalEntry,
-  JournalError,
-  JournalNote,
-  StepHeartbeat,
+import {
+  hasEnded,
+  type CommandEntry,
+  type CommandKind,
+  type JournalEntry,
+  type JournalError,
+  type JournalNote,
+  type StepHeartbeat,
 } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { MAX_WAITS } from '../../workflow/worker/new-commands.js';

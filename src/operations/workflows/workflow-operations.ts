@@ -1,13 +1,11 @@
 // Finds the workflows and schedules of a runtime.
-import { redactText } from '../../core/outcome/redaction.js';
-import type { Redact } from '../../core/outcome/redaction.js';
+import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowFilter, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { notRegistered } from '../../workflow/define/workflow-errors.js';
 import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
-import { clientsOf } from '../../workflow/workflow-client.js';
-import type { AttachedClient, WorkflowClient } from '../../workflow/workflow-client.js';
+import { clientsOf, type AttachedClient, type WorkflowClient } from '../../workflow/workflow-client.js';
 
 export interface WorkflowSearch extends Pick<WorkflowFilter, 'name' | 'status' | 'attributes' | 'after' | 'limit'> {
   /** A whole id. */

@@ -2,8 +2,7 @@
 import type { DelayedDelivery } from '../../core/handler/handler-definition.js';
 import type { EncodedMessage, ReceivedMessage } from '../../core/message/message.js';
 import { copyProperties } from '../../core/message/properties.js';
-import type { SubscriptionType } from '../../core/message/subscription-spec.js';
-import { redeliversSingly } from '../../core/message/subscription-spec.js';
+import { redeliversSingly, type SubscriptionType } from '../../core/message/subscription-spec.js';
 import type { Capability } from '../../ports/transport.js';
 
 /** Carries the time where a transport cannot set it, epoch milliseconds. */

@@ -7,8 +7,7 @@ import { copyProperties, propertyProblems } from '../../core/message/properties.
 import type { Clock } from '../../ports/clock.js';
 import type { EncodedPayload } from '../../core/message/codec.js';
 import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
-import type { Audience } from './payload-encoder.js';
-import { encodePayload, publishRefused } from './payload-encoder.js';
+import { encodePayload, publishRefused, type Audience } from './payload-encoder.js';
 
 const OPTION_NAMES = [
   'key',

@@ -1,14 +1,11 @@
 // Validates and encodes an outgoing payload, and checks that it can be read back.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { PulseworkError, toError } from '../../core/base/errors.js';
-import { bytesCodec, textCodec } from '../../core/message/codec.js';
-import type { EncodedPayload } from '../../core/message/codec.js';
+import { bytesCodec, textCodec, type EncodedPayload } from '../../core/message/codec.js';
 import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
 import type { Logger } from '../../ports/logger.js';
-import type { JsonChange } from './json-changes.js';
-import { changeText, jsonChanges } from './json-changes.js';
-import type { PayloadReader } from './payload.js';
-import { Undecodable, andThen, isPromiseLike, issuesText, decodePayload } from './payload.js';
+import { changeText, jsonChanges, type JsonChange } from './json-changes.js';
+import { Undecodable, andThen, isPromiseLike, issuesText, decodePayload, type PayloadReader } from './payload.js';
 
 /** The runtime on whose behalf a message is encoded. */
 export interface Audience {

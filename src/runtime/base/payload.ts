@@ -2,8 +2,7 @@
 // schema is a program error and propagates.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { PulseworkError, containRejection, toError } from '../../core/base/errors.js';
-import type { Codec, EncodedPayload } from '../../core/message/codec.js';
-import { decodeMessage, jsonCodec } from '../../core/message/codec.js';
+import { decodeMessage, jsonCodec, type Codec, type EncodedPayload } from '../../core/message/codec.js';
 import { RoundedPayload, roundedIntegers } from './rounded-integers.js';
 
 /** How payloads of one topic are read. */

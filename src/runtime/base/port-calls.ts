@@ -3,8 +3,7 @@
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import type { Clock } from '../../ports/clock.js';
 import type { RuntimeStall, StallReporter } from '../../ports/stall-slot.js';
-import type { Deadline } from './deadlines.js';
-import { Deadlines } from './deadlines.js';
+import { Deadlines, type Deadline } from './deadlines.js';
 import { OperationStalls } from './operation-stalls.js';
 
 /** A call that takes longer is reported as a stall. */

@@ -1,6 +1,12 @@
 // Decides whether a failed publish is the fault of the message or of its destination.
-import { PulseworkError, TransportError, isError, isRefusedForGood, toError } from '../../core/base/errors.js';
-import type { ErrorCode } from '../../core/base/errors.js';
+import {
+  PulseworkError,
+  TransportError,
+  isError,
+  isRefusedForGood,
+  toError,
+  type ErrorCode,
+} from '../../core/base/errors.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import { causeOf } from '../../core/outcome/failure-report.js';
 

@@ -1,6 +1,5 @@
 // Reports one stall per topic, however many messages wait for that topic.
-import { StallSlot } from '../../ports/stall-slot.js';
-import type { RuntimeStall, StallReporter } from '../../ports/stall-slot.js';
+import { StallSlot, type RuntimeStall, type StallReporter } from '../../ports/stall-slot.js';
 
 /** Why a message cannot proceed. */
 export interface StallCause {

@@ -1,7 +1,6 @@
 // Finds the schema that a received message was written with. Each version is fetched once.
 import type { ReceivedMessage } from '../../core/message/message.js';
-import type { SchemaInfo } from '../../core/message/schema-info.js';
-import { SCHEMA_PROPERTY, isSchemaInfo } from '../../core/message/schema-info.js';
+import { SCHEMA_PROPERTY, isSchemaInfo, type SchemaInfo } from '../../core/message/schema-info.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import type { Transport } from '../../ports/transport.js';
 import type { PortCalls } from './port-calls.js';

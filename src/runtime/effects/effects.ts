@@ -4,16 +4,20 @@ import { PulseworkError, describeValue, toError, isError } from '../../core/base
 import { OptionChecker, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { PayloadOf } from '../../core/handler/handler-definition.js';
-import type { Topic } from '../../core/message/topic.js';
-import { isTopic } from '../../core/message/topic.js';
-import type { Outcome, Skip, Success } from '../../core/outcome/outcome.js';
-import { defer, isOutcome, outcomeProblem, retry } from '../../core/outcome/outcome.js';
-import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
-import { outcomeOf, recordedOutcome } from '../../core/records/recorded-outcome.js';
+import { isTopic, type Topic } from '../../core/message/topic.js';
+import {
+  defer,
+  isOutcome,
+  outcomeProblem,
+  retry,
+  type Outcome,
+  type Skip,
+  type Success,
+} from '../../core/outcome/outcome.js';
+import { outcomeOf, recordedOutcome, type RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { EffectAnswer, EffectStore, EffectTransaction } from '../../ports/effect-store.js';
 import { idempotencyKey } from './idempotency-key.js';
-import type { GuardContext } from './idempotent.js';
-import { storeOutage } from './idempotent.js';
+import { storeOutage, type GuardContext } from './idempotent.js';
 import { enterOrigin, leaveOrigin } from './transaction-origins.js';
 import { stableEffectStore } from './stable-scope.js';
 

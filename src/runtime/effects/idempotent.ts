@@ -4,9 +4,7 @@ import { PulseworkError, describeValue, isRefusedForGood, toError, isError } fro
 import { OptionChecker, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { PayloadOf } from '../../core/handler/handler-definition.js';
-import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
-import { isTopic } from '../../core/message/topic.js';
-import type { Outcome } from '../../core/outcome/outcome.js';
+import { isTopic, type OutgoingMessage, type Topic } from '../../core/message/topic.js';
 import {
   defer,
   dependencyDown,
@@ -14,10 +12,16 @@ import {
   outcomeProblem,
   publishRefused,
   success,
+  type Outcome,
 } from '../../core/outcome/outcome.js';
 import { redrivesOf } from '../../core/outcome/redrive-count.js';
-import type { FinalOutcome, PreparedMessage } from '../../core/records/recorded-outcome.js';
-import { isFinal, outcomeOf, recordedOutcome } from '../../core/records/recorded-outcome.js';
+import {
+  isFinal,
+  outcomeOf,
+  recordedOutcome,
+  type FinalOutcome,
+  type PreparedMessage,
+} from '../../core/records/recorded-outcome.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { ClaimAnswer, IdempotencyStore } from '../../ports/idempotency-store.js';
 import type { Logger } from '../../ports/logger.js';

@@ -1,10 +1,12 @@
 // Computes the retry schedule and final destination of a message that always fails.
 import { toError } from '../../core/base/errors.js';
 import type { HandlerOptions } from '../../core/handler/handler-definition.js';
-import type { RedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
-import { DEFAULT_REDELIVERY_POLICY, redeliveryDelayMs } from '../../core/outcome/redelivery-policy.js';
-import type { StrategyFacts } from '../../core/outcome/settlement.js';
-import { longestHoldMs, redeliveryStrategy } from '../../core/outcome/settlement.js';
+import {
+  DEFAULT_REDELIVERY_POLICY,
+  redeliveryDelayMs,
+  type RedeliveryPolicy,
+} from '../../core/outcome/redelivery-policy.js';
+import { longestHoldMs, redeliveryStrategy, type StrategyFacts } from '../../core/outcome/settlement.js';
 import type { SubscriptionType } from '../../core/message/subscription-spec.js';
 import { crashConsequences } from './crash-consequences.js';
 import { explanationText } from './explanation-text.js';

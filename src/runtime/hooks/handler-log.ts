@@ -1,8 +1,7 @@
 // A handler's logger. Redacts and truncates text in the same way as dead letters, and suppresses repeated lines.
 import { cutText, shownError } from '../../core/outcome/failure-report.js';
 import { isError } from '../../core/base/errors.js';
-import type { Redact } from '../../core/outcome/redaction.js';
-import { redactText } from '../../core/outcome/redaction.js';
+import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import type { Clock } from '../../ports/clock.js';
 import type { LineLevel, LogFields, Logger } from '../../ports/logger.js';
 import { LimitedLogger } from '../../system/limited-logger.js';

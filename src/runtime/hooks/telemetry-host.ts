@@ -1,8 +1,7 @@
 // Calls telemetry hooks and logs their errors. Without telemetry, every hook is a no-op.
 import { containRejection, describeValue, toError } from '../../core/base/errors.js';
 import type { MessageId } from '../../core/message/message-id.js';
-import type { MessageProperties } from '../../core/message/properties.js';
-import { areProperties, copyProperties } from '../../core/message/properties.js';
+import { areProperties, copyProperties, type MessageProperties } from '../../core/message/properties.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
 import type { RuntimeView } from '../../ports/runtime-view.js';
 import type {

@@ -1,8 +1,7 @@
 // Records each attempt in the AttemptStore before it starts, so that the count survives a crash. A message that may
 // have caused a crash runs alone.
 import { toError } from '../../core/base/errors.js';
-import type { Outcome } from '../../core/outcome/outcome.js';
-import { processDied } from '../../core/outcome/outcome.js';
+import { processDied, type Outcome } from '../../core/outcome/outcome.js';
 import { attemptKey } from '../../core/records/attempt-records.js';
 import type { AttemptRecord, AttemptStore } from '../../ports/attempt-store.js';
 import type { Clock } from '../../ports/clock.js';
@@ -11,10 +10,8 @@ import type { OperationStalls } from '../base/operation-stalls.js';
 import type { PortCalls } from '../base/port-calls.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
-import type { Disposition } from '../state/disposition.js';
-import { NOT_NOW } from '../state/disposition.js';
-import type { Pass, SuspectGate } from './crash-suspects.js';
-import { gateOf } from './crash-suspects.js';
+import { NOT_NOW, type Disposition } from '../state/disposition.js';
+import { gateOf, type Pass, type SuspectGate } from './crash-suspects.js';
 
 /** Retry interval for a failing store. Handlers cannot run until it recovers. */
 export const STORE_AGAIN_MS = 5_000;

@@ -3,8 +3,7 @@
 import type { BatchHandlerFunction, BatchLimits } from '../../core/handler/batch-handler.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { PulseworkError, containRejection, describeValue } from '../../core/base/errors.js';
-import type { Outcome } from '../../core/outcome/outcome.js';
-import { isOutcome, retry } from '../../core/outcome/outcome.js';
+import { isOutcome, retry, type Outcome } from '../../core/outcome/outcome.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { BusySlots } from './busy-slots.js';

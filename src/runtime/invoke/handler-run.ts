@@ -1,10 +1,8 @@
 // The state of one handler run and the Delivery passed to user code. The AbortController is created lazily, because few
 // handlers read `signal` and it costs more than the rest of a run.
-import type { ErrorCode } from '../../core/base/errors.js';
-import { PulseworkError } from '../../core/base/errors.js';
+import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
-import type { MessageId } from '../../core/message/message-id.js';
-import { positionText } from '../../core/message/message-id.js';
+import { positionText, type MessageId } from '../../core/message/message-id.js';
 import { shownKey } from '../../core/message/message-key.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';

@@ -1,8 +1,14 @@
 // Converts a handler's result or error to an Outcome. Errors are matched against `onError`, then `outage`, and are
 // otherwise retried. An invalid outcome fails the run.
 import { PulseworkError, containRejection, describeValue, toError } from '../../core/base/errors.js';
-import type { Outcome } from '../../core/outcome/outcome.js';
-import { dependencyDown, isOutcome, outcomeProblem, retry, undecodable } from '../../core/outcome/outcome.js';
+import {
+  dependencyDown,
+  isOutcome,
+  outcomeProblem,
+  retry,
+  undecodable,
+  type Outcome,
+} from '../../core/outcome/outcome.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import { outageBehind } from '../base/publish-failure.js';
 import { hasErrorClass } from '../../core/base/error-class.js';

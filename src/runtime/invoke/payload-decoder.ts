@@ -1,13 +1,11 @@
 // Turns the message of a delivery into the payload that its handler receives.
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { Logger } from '../../ports/logger.js';
-import type { PayloadReader } from '../base/payload.js';
-import { Undecodable, decodePayload } from '../base/payload.js';
+import { Undecodable, decodePayload, type PayloadReader } from '../base/payload.js';
 import { LOSSLESS_ADVICE, RoundedPayload, roundedDeliveries } from '../base/rounded-integers.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
-import type { HandlerRun } from './handler-run.js';
-import { RunDelivery } from './handler-run.js';
+import { RunDelivery, type HandlerRun } from './handler-run.js';
 
 export class PayloadDecoder {
   readonly #plan: HandlerPlan;

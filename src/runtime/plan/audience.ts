@@ -1,8 +1,7 @@
 // Tells the payload encoder how the handlers of a runtime read each topic.
 import { takesFrom } from '../../core/message/topic-pattern.js';
-import type { Audience } from '../base/payload-encoder.js';
+import { outboxAudiences, type Audience } from '../base/payload-encoder.js';
 import type { StartPlan } from './start-checks.js';
-import { outboxAudiences } from '../base/payload-encoder.js';
 
 /** Also attaches the result to the runtime's outbox, which encodes messages by itself. */
 export function audienceOf({ plans, fullName, options }: StartPlan): Audience {

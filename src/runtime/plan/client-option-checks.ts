@@ -2,8 +2,7 @@
 import type { OptionChecker } from '../../core/base/options.js';
 import { CONSUMER_OPTION_NAMES, checkConsumerFields } from '../../core/message/consumer-options.js';
 import { isTopic } from '../../core/message/topic.js';
-import { unsupportedOptions } from '../base/client-options.js';
-import type { OptionSupport } from '../base/client-options.js';
+import { unsupportedOptions, type OptionSupport } from '../base/client-options.js';
 
 export function checkClientOptions(
   { consumer, type, publishes }: { readonly consumer?: unknown; readonly type?: unknown; readonly publishes?: unknown },

@@ -3,8 +3,11 @@ import { checkBatchOptions } from '../../core/handler/batch-handler.js';
 import { checkDeliveryPause } from '../../core/handler/delivery-pause.js';
 import { describeValue, toError } from '../../core/base/errors.js';
 import { checkFairness } from '../../core/handler/fairness.js';
-import type { HandlerDefinition, HandlerOptions } from '../../core/handler/handler-definition.js';
-import { HANDLER_OPTION_NAMES } from '../../core/handler/handler-definition.js';
+import {
+  HANDLER_OPTION_NAMES,
+  type HandlerDefinition,
+  type HandlerOptions,
+} from '../../core/handler/handler-definition.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { checkRedact } from '../../core/outcome/redaction.js';
 import { backoffHint, checkRedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';

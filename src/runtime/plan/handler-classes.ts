@@ -1,19 +1,18 @@
 // Converts decorated classes to handler definitions and binds their methods to instances.
-import type {
-  HandlerClass,
-  HandlerClassDefinition,
-  HandlerDefinition,
-  HandlerFunction,
-  HandlerMethod,
+import {
+  HANDLER_CLASS,
+  type HandlerClass,
+  type HandlerClassDefinition,
+  type HandlerDefinition,
+  type HandlerFunction,
+  type HandlerMethod,
 } from '../../core/handler/handler-definition.js';
-import { HANDLER_CLASS } from '../../core/handler/handler-definition.js';
 import { PulseworkError, describeValue } from '../../core/base/errors.js';
 import { withoutAbsent, OptionChecker } from '../../core/base/options.js';
 import { isTopic } from '../../core/message/topic.js';
 import type { Logger } from '../../ports/logger.js';
 import type { Plugin } from '../../ports/plugin.js';
-import type { MessageScope } from './message-scope.js';
-import { RunScope } from './message-scope.js';
+import { RunScope, type MessageScope } from './message-scope.js';
 import { looksMinified, withStableKeys } from './minified-classes.js';
 
 /** The class passed to a resolver, typed so that `new handlerClass(bank)` compiles. It may be abstract. */

@@ -1,31 +1,29 @@
 // Resolves a validated handler definition into a plan with full topic names and defaults.
 import { withoutAbsent } from '../../core/base/options.js';
-import type { BatchHandlerFunction, BatchLimits } from '../../core/handler/batch-handler.js';
-import { resolveBatchOptions } from '../../core/handler/batch-handler.js';
-import type { DeliveryPausePolicy } from '../../core/handler/delivery-pause.js';
-import { resolveDeliveryPause } from '../../core/handler/delivery-pause.js';
+import { resolveBatchOptions, type BatchHandlerFunction, type BatchLimits } from '../../core/handler/batch-handler.js';
+import { resolveDeliveryPause, type DeliveryPausePolicy } from '../../core/handler/delivery-pause.js';
 import type { FairnessOptions } from '../../core/handler/fairness.js';
-import type {
-  HandlerDefinition,
-  HandlerFunction,
-  HandlerOptions,
-  OutageRule,
+import {
+  patternOf,
+  type HandlerDefinition,
+  type HandlerFunction,
+  type HandlerOptions,
+  type OutageRule,
 } from '../../core/handler/handler-definition.js';
-import { patternOf } from '../../core/handler/handler-definition.js';
-import type { TransactionalPlan } from '../../core/handler/transactional-options.js';
-import { resolveTransactional } from '../../core/handler/transactional-options.js';
-import type { Codec } from '../../core/message/codec.js';
-import { jsonCodec } from '../../core/message/codec.js';
-import type { Ordering, SubscriptionSpec } from '../../core/message/subscription-spec.js';
-import { redeliversSingly } from '../../core/message/subscription-spec.js';
+import { resolveTransactional, type TransactionalPlan } from '../../core/handler/transactional-options.js';
+import { jsonCodec, type Codec } from '../../core/message/codec.js';
+import { redeliversSingly, type Ordering, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import { deadLetterTopicName, fullTopicOrSegmentName, retryTopicName } from '../../core/message/topic-name.js';
 import { qualifiedPattern } from '../../core/message/topic-pattern.js';
 import { isTopic } from '../../core/message/topic.js';
 import type { Backoff } from '../../core/outcome/backoff.js';
 import type { ErrorRule } from '../../core/outcome/outcome.js';
 import type { Redact } from '../../core/outcome/redaction.js';
-import type { RedeliveryPolicy, RedeliveryPolicyOptions } from '../../core/outcome/redelivery-policy.js';
-import { resolveRedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
+import {
+  resolveRedeliveryPolicy,
+  type RedeliveryPolicy,
+  type RedeliveryPolicyOptions,
+} from '../../core/outcome/redelivery-policy.js';
 import type { DeadLetterChoice } from '../../core/outcome/settlement.js';
 import type { Capability } from '../../ports/transport.js';
 import { delaysInClient } from '../base/delayed-delivery.js';

@@ -1,11 +1,9 @@
 // Checks at start that a handler can read its sources and publish to its declared outputs, given their Pulsar schemas.
 import { endsWithin } from '../../core/base/ends-within.js';
 import { PulseworkError, TransportError, toError } from '../../core/base/errors.js';
-import type { Codec } from '../../core/message/codec.js';
-import { jsonCodec, textCodec } from '../../core/message/codec.js';
+import { jsonCodec, textCodec, type Codec } from '../../core/message/codec.js';
 import { keyValueParts } from '../../core/message/key-value-schema.js';
-import type { SchemaInfo } from '../../core/message/schema-info.js';
-import { schemaIdentity } from '../../core/message/schema-info.js';
+import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
 import type { Subscription, Transport } from '../../ports/transport.js';
 import type { HandlerPlan } from './handler-plan.js';
 import type { ResolvedRuntimeOptions } from './runtime-options.js';

@@ -5,14 +5,16 @@ import { OptionChecker } from '../../core/base/options.js';
 import type { Plugin } from '../../ports/plugin.js';
 import type { Transport } from '../../ports/transport.js';
 import { handlerProblems } from './handler-checks.js';
-import type { ClassHandlers } from './handler-classes.js';
-import { readHandlerClass } from './handler-classes.js';
-import type { HandlerPlan, PlanContext } from './handler-plan.js';
-import { planHandler, topicResolver } from './handler-plan.js';
+import { readHandlerClass, type ClassHandlers } from './handler-classes.js';
+import { planHandler, topicResolver, type HandlerPlan, type PlanContext } from './handler-plan.js';
 import { checkConflicts, checkLetterLoops, checkNames, checkPatternConflicts } from './plan-conflicts.js';
 import { orderPlugins } from './plugin-order.js';
-import type { ResolvedRuntimeOptions, RuntimeOptions } from './runtime-options.js';
-import { resolveRuntimeOptions, runtimeOptionProblems } from './runtime-options.js';
+import {
+  resolveRuntimeOptions,
+  runtimeOptionProblems,
+  type ResolvedRuntimeOptions,
+  type RuntimeOptions,
+} from './runtime-options.js';
 import { attachPlugins } from './handler-plugins.js';
 
 /** The validated startup configuration. */

@@ -12,8 +12,7 @@ import { StallSlot } from '../../ports/stall-slot.js';
 import { outboxObservers } from '../effects/outbox-observers.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import { OutboxLanes } from './outbox-lanes.js';
-import { OutboxSender } from './outbox-sender.js';
-import type { OutboxSenderParts } from './outbox-sender.js';
+import { OutboxSender, type OutboxSenderParts } from './outbox-sender.js';
 
 /** The interval for polling the table and for trying to become leader. A leadership lease needs at least 3 s. */
 const POLL_MS = 1_000;

@@ -3,8 +3,7 @@
 // because a producer has one row in flight and never moves past an unconfirmed row.
 import { PulseworkError, TransportError, toError } from '../../core/base/errors.js';
 import type { EncodedMessage } from '../../core/message/message.js';
-import type { OutboxMessage } from '../../core/records/outbox-record.js';
-import { messageOfOutbox, outboxLane } from '../../core/records/outbox-record.js';
+import { messageOfOutbox, outboxLane, type OutboxMessage } from '../../core/records/outbox-record.js';
 import { copyProperties } from '../../core/message/properties.js';
 import { fullTopicOrSegmentName } from '../../core/message/topic-name.js';
 import type { ClaimedRow } from '../../ports/outbox-store.js';

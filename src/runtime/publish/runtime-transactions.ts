@@ -1,11 +1,9 @@
 // Implements `runtime.transaction()` and the startup check that the broker supports transactions.
 import { exponentialBackoff } from '../../core/outcome/backoff.js';
-import { PulseworkError, TransportError, containRejection, toError } from '../../core/base/errors.js';
-import type { ErrorCode } from '../../core/base/errors.js';
+import { PulseworkError, TransportError, containRejection, toError, type ErrorCode } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { Topic } from '../../core/message/topic.js';
-import { DEFAULT_TRANSACTIONAL } from '../../core/handler/transactional-options.js';
-import type { TransactionalOptions } from '../../core/handler/transactional-options.js';
+import { DEFAULT_TRANSACTIONAL, type TransactionalOptions } from '../../core/handler/transactional-options.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Transaction } from '../../ports/transaction.js';
 import type { Transport } from '../../ports/transport.js';
@@ -13,8 +11,7 @@ import { startFailed } from '../base/lifecycle.js';
 import type { PortCalls } from '../base/port-calls.js';
 import { publishFailure, rememberOutage } from '../base/publish-failure.js';
 import type { Publishers } from './publishers.js';
-import type { TopicPublisher } from './topic-publisher.js';
-import { topicPublisher } from './topic-publisher.js';
+import { topicPublisher, type TopicPublisher } from './topic-publisher.js';
 
 export interface RuntimeTransaction {
   /**

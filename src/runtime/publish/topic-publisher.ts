@@ -2,14 +2,12 @@
 import { ConfigurationError, PulseworkError, describeValue } from '../../core/base/errors.js';
 import type { MessageOptions } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
-import type { Topic } from '../../core/message/topic.js';
-import { isTopic } from '../../core/message/topic.js';
+import { isTopic, type Topic } from '../../core/message/topic.js';
 import type { Clock } from '../../ports/clock.js';
 import type { InTransaction } from '../../ports/transaction.js';
 import { encodeMessage } from '../base/message-encoder.js';
 import type { PendingPublish } from '../state/pending-settlement.js';
-import { rememberOutage } from '../base/publish-failure.js';
-import type { PublishFailure } from '../base/publish-failure.js';
+import { rememberOutage, type PublishFailure } from '../base/publish-failure.js';
 import type { Publishers } from './publishers.js';
 
 export interface TopicPublisher<In> {

@@ -1,8 +1,7 @@
 // Reports producer batches that mix keys, once per producer. The broker routes a whole entry by its first key (K-01),
 // which breaks ordering for the other keys.
 import type { ReceivedMessage } from '../../core/message/message.js';
-import { sameEntry } from '../../core/message/message-id.js';
-import type { MessageId } from '../../core/message/message-id.js';
+import { sameEntry, type MessageId } from '../../core/message/message-id.js';
 import { orderKeyOf } from '../../core/message/message-key.js';
 import type { Logger } from '../../ports/logger.js';
 

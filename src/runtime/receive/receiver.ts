@@ -1,7 +1,6 @@
 // The first stage of the pipeline. Receives one message at a time, drops stale and duplicate messages, and delays
 // messages that arrive before their delivery time.
-import type { MessageId } from '../../core/message/message-id.js';
-import { sameEntry } from '../../core/message/message-id.js';
+import { sameEntry, type MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { redeliversSingly } from '../../core/message/subscription-spec.js';
 import type { Clock } from '../../ports/clock.js';

@@ -1,8 +1,7 @@
 // Pauses a subscription while a dependency is down. One delivery per dependency is retried as a probe, without using
 // attempts. Any outcome other than `dependencyDown` resumes the subscription gradually.
 // The probe itself may be the cause, so each failed probe is followed by a trial with a different message.
-import type { Outcome } from '../../core/outcome/outcome.js';
-import { retry } from '../../core/outcome/outcome.js';
+import { retry, type Outcome } from '../../core/outcome/outcome.js';
 import type { Dependencies, DependencyWatcher } from './dependencies.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import { OutageSuspects } from './outage-suspects.js';

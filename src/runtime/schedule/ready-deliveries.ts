@@ -1,7 +1,6 @@
 // A FIFO queue of deliveries that wait for a slot. With `fairness`, each first waits for its key's quota.
 import type { DeliveryRecord } from '../state/delivery-record.js';
-import type { FairnessParts } from './fairness.js';
-import { Fairness } from './fairness.js';
+import { Fairness, type FairnessParts } from './fairness.js';
 
 export class ReadyDeliveries {
   #records: DeliveryRecord[] = [];

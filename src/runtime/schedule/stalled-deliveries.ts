@@ -6,8 +6,7 @@ import type { StallReporter } from '../../ports/stall-slot.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { PendingSettlement } from '../state/pending-settlement.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
-import { TopicStalls } from '../base/topic-stalls.js';
-import type { StallCause } from '../base/topic-stalls.js';
+import { TopicStalls, type StallCause } from '../base/topic-stalls.js';
 
 /** Slow, because each trial during a real outage leaves one more result waiting in memory. */
 const TRIAL_INTERVAL_MS = 1_000;

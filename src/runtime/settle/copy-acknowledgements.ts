@@ -2,8 +2,7 @@
 // same connection, and an unacknowledged message keeps its key from other consumers (K-10).
 import { exponentialBackoff } from '../../core/outcome/backoff.js';
 import { isClosed, toError } from '../../core/base/errors.js';
-import type { MessageId } from '../../core/message/message-id.js';
-import { formatMessageId } from '../../core/message/message-id.js';
+import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Subscription } from '../../ports/transport.js';
 import type { DeliveryRegistry } from '../state/delivery-registry.js';

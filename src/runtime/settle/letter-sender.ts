@@ -1,8 +1,7 @@
 // Publishes dead letters and retry letters with the schema of the original message, so that typed consumers can read them.
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { copyProperties } from '../../core/message/properties.js';
-import type { SchemaInfo } from '../../core/message/schema-info.js';
-import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
+import { SCHEMA_PROPERTY, type SchemaInfo } from '../../core/message/schema-info.js';
 import type { RunObserver } from '../../ports/telemetry.js';
 import type { PublishFailure } from '../base/publish-failure.js';
 import { WriterSchemas } from '../base/writer-schemas.js';

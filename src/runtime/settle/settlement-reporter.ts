@@ -1,7 +1,6 @@
 // Reports each settlement to the log, telemetry and plugins. Observer errors do not affect the message.
 import { PulseworkError } from '../../core/base/errors.js';
-import type { MessageId } from '../../core/message/message-id.js';
-import { formatMessageId } from '../../core/message/message-id.js';
+import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
 import type { Failure } from '../../core/outcome/failure-report.js';
 import type { Settlement } from '../../core/outcome/settlement.js';

@@ -6,39 +6,33 @@ import { orderKeyOf } from '../../core/message/message-key.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
 import { exponentialBackoff } from '../../core/outcome/backoff.js';
-import type { Outcome } from '../../core/outcome/outcome.js';
-import { defer, publishRefused, retry } from '../../core/outcome/outcome.js';
+import { defer, publishRefused, retry, type Outcome } from '../../core/outcome/outcome.js';
 import { DEFAULT_REDELIVERY_POLICY } from '../../core/outcome/redelivery-policy.js';
-import type {
-  DeadLetterSettlement,
-  GiveUp,
-  Redeliver,
-  Settlement,
-  SettlementFacts,
-} from '../../core/outcome/settlement.js';
 import {
   probeDelayMs,
   settlementFor,
   settlementOfGivenUp,
   settlementOfSuccess,
+  type DeadLetterSettlement,
+  type GiveUp,
+  type Redeliver,
+  type Settlement,
+  type SettlementFacts,
 } from '../../core/outcome/settlement.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Subscription } from '../../ports/transport.js';
 import type { PortCalls } from '../base/port-calls.js';
-import type { PublishFailure } from '../base/publish-failure.js';
-import { isOutage, isPermanent, outageBehind } from '../base/publish-failure.js';
+import { isOutage, isPermanent, outageBehind, type PublishFailure } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord, FinalFailure } from '../state/delivery-record.js';
 import type { DeliveryRegistry } from '../state/delivery-registry.js';
-import type { Disposition, RunResult } from '../state/disposition.js';
-import { NOT_NOW } from '../state/disposition.js';
+import { NOT_NOW, type Disposition, type RunResult } from '../state/disposition.js';
 import { isNonPersistent } from '../state/non-persistent-messages.js';
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
 import { PendingSettlement } from '../state/pending-settlement.js';
 import type { Slots } from '../state/slots.js';
-import type { AckReceipt } from './ack-groups.js';
-import { AckGroups } from './ack-groups.js';
+import { AckGroups, type AckReceipt } from './ack-groups.js';
 import { CopyAcknowledgements } from './copy-acknowledgements.js';
 import type { DeadLetterPublisher } from './dead-letter-publisher.js';
 import type { FollowUps } from './follow-ups.js';

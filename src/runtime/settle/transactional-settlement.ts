@@ -1,7 +1,6 @@
 // Publishes outgoing messages and acknowledges their source in one transaction. A failure before the acknowledgement is
 // sent (`TransportError.sent`) retries the same outcome in a new transaction. After that, an abort causes redelivery.
-import { TransportError, containRejection, toError, isError } from '../../core/base/errors.js';
-import type { ErrorCode } from '../../core/base/errors.js';
+import { TransportError, containRejection, toError, isError, type ErrorCode } from '../../core/base/errors.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
 import { redeliversSingly } from '../../core/message/subscription-spec.js';
 import type { TransactionCall } from '../../ports/telemetry.js';

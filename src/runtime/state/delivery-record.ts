@@ -7,8 +7,7 @@ import type { Redeliver } from '../../core/outcome/settlement.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { RunObserver } from '../../ports/telemetry.js';
 import type { ArrivedMessage } from './arrived-message.js';
-import type { FailureHistory } from './failure-histories.js';
-import { NO_FAILURES, afterFailure, withUncounted } from './failure-histories.js';
+import { NO_FAILURES, afterFailure, withUncounted, type FailureHistory } from './failure-histories.js';
 import type { PendingSettlement } from './pending-settlement.js';
 
 /**

@@ -9,8 +9,7 @@ import { BatchEntry } from './batch-entry.js';
 import { DeliveryRecord } from './delivery-record.js';
 import { DuplicateFilter } from './duplicate-filter.js';
 import { FailureHistories, NO_FAILURES } from './failure-histories.js';
-import type { SuspendedDelivery } from './suspended-deliveries.js';
-import { SuspendedDeliveries } from './suspended-deliveries.js';
+import { SuspendedDeliveries, type SuspendedDelivery } from './suspended-deliveries.js';
 
 /**
  * A new record to run, or a duplicate:

@@ -1,8 +1,7 @@
 // The runtime's side of ordered nacks (PIP-493). Reports a failed message to the broker and returns later messages with
 // its key, so that none has to wait in memory. Without broker support they wait in their lane.
 import { isClosed } from '../../core/base/errors.js';
-import type { MessageId } from '../../core/message/message-id.js';
-import { sameEntry } from '../../core/message/message-id.js';
+import { sameEntry, type MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Subscription } from '../../ports/transport.js';

@@ -1,7 +1,6 @@
 // Remembers the retry state of deliveries whose connection was lost. Another consumer may own them, so they resume only
 // when redelivered to this worker.
-import type { MessageId } from '../../core/message/message-id.js';
-import { formatMessageId } from '../../core/message/message-id.js';
+import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import type { RetryState } from './delivery-record.js';
 
 export interface SuspendedDelivery {

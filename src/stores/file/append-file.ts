@@ -1,7 +1,6 @@
 // An append-only file that can be replaced atomically. A partial write is truncated before the next append. There is no
 // fsync, so data survives a process crash but not necessarily a power loss.
-import type { FileHandle } from 'node:fs/promises';
-import { open, readFile, rename, rm } from 'node:fs/promises';
+import { open, readFile, rename, rm, type FileHandle } from 'node:fs/promises';
 import { errnoOf } from './file-errors.js';
 import { FileIdentity } from '../disk/file-identity.js';
 

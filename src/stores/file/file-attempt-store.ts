@@ -1,7 +1,11 @@
 // An AttemptStore in an append-only file. Changes made during a write are batched into the next one. The file is
 // compacted when most lines are obsolete.
-import type { AttemptChange, AttemptEnd, AttemptStart } from '../../core/records/attempt-records.js';
-import { AttemptRecords } from '../../core/records/attempt-records.js';
+import {
+  AttemptRecords,
+  type AttemptChange,
+  type AttemptEnd,
+  type AttemptStart,
+} from '../../core/records/attempt-records.js';
 import { SharedOpening } from '../../core/records/shared-opening.js';
 import type { PulseworkError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
@@ -10,8 +14,7 @@ import type { ProcessTable } from '../../ports/process-table.js';
 import { AppendFile } from './append-file.js';
 import { HEADER, attemptLine, parseAttempts } from './attempt-lines.js';
 import { storeError } from './file-errors.js';
-import type { FileLock } from './file-lock.js';
-import { lockFile } from './file-lock.js';
+import { lockFile, type FileLock } from './file-lock.js';
 
 export interface FileAttemptStoreOptions {
   /**

@@ -1,8 +1,6 @@
 // The in-memory store's representation of a workflow.
-import { hasEnded } from '../../core/records/workflow-journal.js';
-import type { JournalEntry } from '../../core/records/workflow-journal.js';
-import type { WorkflowState } from '../../ports/workflow-state.js';
-import { CONSUMED_IDS_KEPT, changedState, newState } from '../../ports/workflow-state.js';
+import { hasEnded, type JournalEntry } from '../../core/records/workflow-journal.js';
+import { CONSUMED_IDS_KEPT, changedState, newState, type WorkflowState } from '../../ports/workflow-state.js';
 import type {
   InboxEvent,
   NewWorkflow,

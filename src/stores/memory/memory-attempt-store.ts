@@ -1,6 +1,5 @@
 // An in-memory AttemptStore for tests. Its AttemptMemory survives a simulated crash, but not a real one.
-import type { AttemptEnd, AttemptStart } from '../../core/records/attempt-records.js';
-import { AttemptRecords } from '../../core/records/attempt-records.js';
+import { AttemptRecords, type AttemptEnd, type AttemptStart } from '../../core/records/attempt-records.js';
 import { PulseworkError, describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../ports/attempt-store.js';

@@ -1,6 +1,5 @@
 // An in-memory OutboxStore with its own transactions. Used in tests and as the model for the SQL stores.
-import { MAX_WAITING_COUNTED, nextOutboxNumber } from '../../core/records/outbox-record.js';
-import type { OutboxRecord } from '../../core/records/outbox-record.js';
+import { MAX_WAITING_COUNTED, nextOutboxNumber, type OutboxRecord } from '../../core/records/outbox-record.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
 import { takeBytes } from '../../core/records/outbox-size.js';

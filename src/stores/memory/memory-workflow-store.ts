@@ -1,8 +1,7 @@
 // An in-memory WorkflowStore for one process. Wake times and outgoing messages are kept sorted, so sleeping workflows
 // cost only memory.
 import { PulseworkError } from '../../core/base/errors.js';
-import { hasEnded } from '../../core/records/workflow-journal.js';
-import type { JournalEntry } from '../../core/records/workflow-journal.js';
+import { hasEnded, type JournalEntry } from '../../core/records/workflow-journal.js';
 import type {
   AcquireRequest,
   AcquiredWorkflow,
@@ -27,8 +26,18 @@ import type {
 } from '../../ports/workflow-store.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
 import { endsLease, hasVersion, isStill, mayRestore } from '../../ports/workflow-state.js';
-import type { KeptSignals, KeptWorkflow, Wake } from './kept-workflow.js';
-import { changeWorkflow, compareWakes, keyText, matches, newWorkflow, recordOf, wakeOf } from './kept-workflow.js';
+import {
+  changeWorkflow,
+  compareWakes,
+  keyText,
+  matches,
+  newWorkflow,
+  recordOf,
+  wakeOf,
+  type KeptSignals,
+  type KeptWorkflow,
+  type Wake,
+} from './kept-workflow.js';
 import { OutgoingQueue } from './outgoing-queue.js';
 import { SortedList } from './sorted-list.js';
 import { leaseLost } from '../../core/records/lease-lost.js';

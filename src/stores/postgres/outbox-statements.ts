@@ -1,7 +1,6 @@
 // SQL for the outbox tables.
 import { createHash } from 'node:crypto';
-import type { OutboxRecord } from '../../core/records/outbox-record.js';
-import { MAX_WAITING_COUNTED } from '../../core/records/outbox-record.js';
+import { MAX_WAITING_COUNTED, type OutboxRecord } from '../../core/records/outbox-record.js';
 import { storedText } from '../../core/records/stored-text.js';
 import type { ClaimedRow, OutboxLead, OutboxRow, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';

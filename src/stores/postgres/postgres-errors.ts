@@ -1,7 +1,6 @@
 // Maps PostgreSQL errors to Pulsework codes. Server errors have an SQLSTATE; errors without one are connection errors
 // from the driver.
-import type { ErrorCode } from '../../core/base/errors.js';
-import { PulseworkError, toError } from '../../core/base/errors.js';
+import { PulseworkError, toError, type ErrorCode } from '../../core/base/errors.js';
 
 /** Keyed by SQLSTATE or its two-character class. */
 const CODES: Readonly<Record<string, ErrorCode>> = {

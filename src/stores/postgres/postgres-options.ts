@@ -1,7 +1,6 @@
 // Options, defaults and validation for the PostgreSQL stores.
 import { OptionChecker } from '../../core/base/options.js';
-import { CLOCK_METHODS } from '../../ports/clock.js';
-import type { Clock } from '../../ports/clock.js';
+import { CLOCK_METHODS, type Clock } from '../../ports/clock.js';
 import type { PostgresPool } from './postgres-client.js';
 import { PostgresDatabase } from './postgres-database.js';
 

@@ -34,13 +34,19 @@ import { isStill, newState } from '../../ports/workflow-state.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import type { PostgresDatabase } from './postgres-database.js';
 import { deleteStatement, restoreStatement } from './workflow-admin-statements.js';
-import type { WorkflowCall } from './workflow-calls.js';
-import { acquireCall, appendCall, eventText, keyCall, startCall, writeCall } from './workflow-calls.js';
+import {
+  acquireCall,
+  appendCall,
+  eventText,
+  keyCall,
+  startCall,
+  writeCall,
+  type WorkflowCall,
+} from './workflow-calls.js';
 import type { GroupOperation } from './workflow-group-statements.js';
 import { WorkflowGroups, lockedBegin } from './workflow-groups.js';
 import { eventsOf, recordOf, snapshotOf, takenOutgoing, workflowKey } from './workflow-rows.js';
-import type { Statement } from './workflow-statements.js';
-import { WorkflowStatements } from './workflow-statements.js';
+import { WorkflowStatements, type Statement } from './workflow-statements.js';
 import { leaseLost } from '../../core/records/lease-lost.js';
 
 /** A concurrent insert of the same key won. */

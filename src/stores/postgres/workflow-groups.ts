@@ -4,8 +4,7 @@ import { CallGroups } from './call-groups.js';
 import type { PostgresRow } from './postgres-client.js';
 import type { PostgresDatabase } from './postgres-database.js';
 import type { WorkflowCall } from './workflow-calls.js';
-import type { GroupOperation, LockedRows } from './workflow-group-statements.js';
-import { WorkflowGroupStatements } from './workflow-group-statements.js';
+import { WorkflowGroupStatements, type GroupOperation, type LockedRows } from './workflow-group-statements.js';
 
 /** A group of starts waits this long for a locked key. Then each start runs alone. */
 const GROUP_LOCK_TIMEOUT = "SET LOCAL lock_timeout = '200ms';";

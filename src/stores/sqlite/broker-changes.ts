@@ -1,10 +1,8 @@
 // Applies broker changes other than entries and acknowledgements: in memory now, on disk with the next commit.
 import type { BrokerChange } from '../../ports/broker-store.js';
 import type { Unwritten } from './commit-group.js';
-import type { KeptBroker } from './kept-broker.js';
-import { KeptTopic } from './kept-broker.js';
-import type { EntryPlace } from './cursor-state.js';
-import { CursorState } from './cursor-state.js';
+import { KeptTopic, type KeptBroker } from './kept-broker.js';
+import { CursorState, type EntryPlace } from './cursor-state.js';
 
 /** Ignores changes to unknown topics. */
 export function applyChange(change: BrokerChange, kept: KeptBroker, unwritten: Unwritten): void {

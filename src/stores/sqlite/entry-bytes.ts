@@ -1,8 +1,7 @@
 // Binary encoding of entries in a block. Numbers are little-endian; strings and bytes are length-prefixed. Later
 // versions must read existing data, so a new field needs a new flag.
 import type { EncodedMessage, MessageKey } from '../../core/message/message.js';
-import type { MessageProperties } from '../../core/message/properties.js';
-import { NO_PROPERTIES } from '../../core/message/properties.js';
+import { NO_PROPERTIES, type MessageProperties } from '../../core/message/properties.js';
 import type { StoredEntry } from '../../ports/broker-store.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
 

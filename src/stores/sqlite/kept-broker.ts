@@ -1,8 +1,7 @@
 // The broker store's in-memory index of topics, row ids and cursors, and the code that loads the file on open.
 import type { StoredBroker, StoredEntry, StoredLedger, StoredTopic } from '../../ports/broker-store.js';
 import { PulseworkError } from '../../core/base/errors.js';
-import type { BrokerStatements, LedgerRow } from './broker-statements.js';
-import { fromText } from './broker-statements.js';
+import { fromText, type BrokerStatements, type LedgerRow } from './broker-statements.js';
 import { TextPool, entriesOf } from './entry-bytes.js';
 import { CursorState } from './cursor-state.js';
 

@@ -4,10 +4,8 @@ import type { AttemptEnd, AttemptStart } from '../../core/records/attempt-record
 import { SharedOpening } from '../../core/records/shared-opening.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../ports/attempt-store.js';
 import type { ProcessTable } from '../../ports/process-table.js';
-import type { AttemptHolder, AttemptPut } from './sqlite-attempt-statements.js';
-import { SqliteAttemptStatements } from './sqlite-attempt-statements.js';
-import type { SqliteFileOptions } from './sqlite-file.js';
-import { SqliteFile } from './sqlite-file.js';
+import { SqliteAttemptStatements, type AttemptHolder, type AttemptPut } from './sqlite-attempt-statements.js';
+import { SqliteFile, type SqliteFileOptions } from './sqlite-file.js';
 
 /** Check for excess records this many times per `maxRecords` writes. */
 const CHECKS_PER_LIMIT = 100;

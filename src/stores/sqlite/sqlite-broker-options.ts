@@ -1,8 +1,7 @@
 // Options, defaults and validation for the durable broker's SQLite store.
 import { join } from 'node:path';
 import { OptionChecker } from '../../core/base/options.js';
-import { CLOCK_METHODS } from '../../ports/clock.js';
-import type { Clock } from '../../ports/clock.js';
+import { CLOCK_METHODS, type Clock } from '../../ports/clock.js';
 import type { SqliteBrokerStoreSettings } from './sqlite-broker-store.js';
 import type { SqliteDatabaseClass } from './sqlite-driver.js';
 import { DEFAULT_BUSY_TIMEOUT_MS } from './sqlite-options.js';

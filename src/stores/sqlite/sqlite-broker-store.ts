@@ -14,14 +14,11 @@ import type {
 } from '../../ports/broker-store.js';
 import type { MetadataStore } from '../../ports/metadata-store.js';
 import { applyChange } from './broker-changes.js';
-import { BrokerStatements } from './broker-statements.js';
-import type { LedgerRow } from './broker-statements.js';
+import { BrokerStatements, type LedgerRow } from './broker-statements.js';
 import { CommitGroup, Unwritten } from './commit-group.js';
-import type { KeptBroker, KeptTopic } from './kept-broker.js';
-import { readBroker } from './kept-broker.js';
+import { readBroker, type KeptBroker, type KeptTopic } from './kept-broker.js';
 import { sqliteError } from './sqlite-errors.js';
-import { SqliteFile, sharedFile } from './sqlite-file.js';
-import type { SqliteFileOptions } from './sqlite-file.js';
+import { SqliteFile, sharedFile, type SqliteFileOptions } from './sqlite-file.js';
 import { SqliteMetadataStore } from './sqlite-metadata-store.js';
 
 export interface SqliteBrokerStoreSettings extends SqliteFileOptions {

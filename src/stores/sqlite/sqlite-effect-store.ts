@@ -4,11 +4,9 @@ import { PulseworkError } from '../../core/base/errors.js';
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../ports/effect-store.js';
 import { enableDurableCommits, withBusyTimeout } from './temporary-settings.js';
-import type { SqliteConnection, SqliteDatabase } from './sqlite-driver.js';
-import { sqliteConnection } from './sqlite-driver.js';
+import { sqliteConnection, type SqliteConnection, type SqliteDatabase } from './sqlite-driver.js';
 import { isBusy, isDiskFault, quietly, sqliteError } from './sqlite-errors.js';
-import type { SqliteFileOptions } from './sqlite-file.js';
-import { SqliteFile } from './sqlite-file.js';
+import { SqliteFile, type SqliteFileOptions } from './sqlite-file.js';
 import { SqliteIdempotencyStatements } from './sqlite-idempotency-statements.js';
 import { Mutex } from './mutex.js';
 

@@ -1,7 +1,6 @@
 // Maps SQLite and file system errors to Pulsework codes. Drivers report the result code as a name, as a number, or in
 // the message.
-import type { ErrorCode } from '../../core/base/errors.js';
-import { PulseworkError, toError } from '../../core/base/errors.js';
+import { PulseworkError, toError, type ErrorCode } from '../../core/base/errors.js';
 import { FILE_SYSTEM_CODES, FILE_SYSTEM_REMEDIES } from '../../core/records/file-system-codes.js';
 
 /** The relevant primary result codes. An extended code has its primary code in the low byte. */

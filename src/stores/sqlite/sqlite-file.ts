@@ -8,11 +8,14 @@ import { FileIdentity } from '../disk/file-identity.js';
 import { findSqliteDriver } from './find-sqlite-driver.js';
 import { waitForLock, wakeLockWaiters } from './lock-waiters.js';
 import { checkJournal, enableDurableCommits, withBusyTimeout } from './temporary-settings.js';
-import type { SqliteConnection, SqliteDatabase, SqliteDatabaseClass } from './sqlite-driver.js';
-import { sqliteConnection } from './sqlite-driver.js';
+import {
+  sqliteConnection,
+  type SqliteConnection,
+  type SqliteDatabase,
+  type SqliteDatabaseClass,
+} from './sqlite-driver.js';
 import { isBusy, isDiskFault, quietly, sqliteError } from './sqlite-errors.js';
-import type { SqliteFormat } from './sqlite-format.js';
-import { fileFormat } from './sqlite-format.js';
+import { fileFormat, type SqliteFormat } from './sqlite-format.js';
 
 /** How long SQLite may block the thread on a lock: about one transaction. Longer waits yield to the event loop. */
 const BLOCKING_WAIT_MS = 20;

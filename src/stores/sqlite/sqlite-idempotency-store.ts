@@ -1,8 +1,7 @@
 // A SQLite IdempotencyStore that processes on one host can share.
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { ClaimAnswer, IdempotencyStore, LeaseTimes, RecordTimes } from '../../ports/idempotency-store.js';
-import type { SqliteFileOptions } from './sqlite-file.js';
-import { SqliteFile } from './sqlite-file.js';
+import { SqliteFile, type SqliteFileOptions } from './sqlite-file.js';
 import { SqliteIdempotencyStatements } from './sqlite-idempotency-statements.js';
 
 /** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */

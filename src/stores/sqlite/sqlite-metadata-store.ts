@@ -20,8 +20,7 @@ import type {
 } from '../../ports/metadata-store.js';
 import { MetadataStatements } from './metadata-statements.js';
 import { SequenceWatches } from './sequence-watches.js';
-import type { SqliteFileOptions, SqliteFileUse } from './sqlite-file.js';
-import { SqliteFile } from './sqlite-file.js';
+import { SqliteFile, type SqliteFileOptions, type SqliteFileUse } from './sqlite-file.js';
 
 export interface SqliteMetadataStoreSettings extends SqliteFileOptions {
   readonly pollIntervalMs: number;

@@ -1,8 +1,7 @@
 // Options, defaults and validation for the SQLite metadata store.
 import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
-import { CLOCK_METHODS } from '../../ports/clock.js';
-import type { Clock } from '../../ports/clock.js';
+import { CLOCK_METHODS, type Clock } from '../../ports/clock.js';
 import type { SqliteDatabase, SqliteDatabaseClass } from './sqlite-driver.js';
 import type { SqliteMetadataStoreSettings } from './sqlite-metadata-store.js';
 

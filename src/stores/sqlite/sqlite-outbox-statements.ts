@@ -1,6 +1,5 @@
 // SQL for the outbox tables. Call each method in a transaction.
-import type { OutboxRecord } from '../../core/records/outbox-record.js';
-import { MAX_WAITING_COUNTED, nextOutboxNumber } from '../../core/records/outbox-record.js';
+import { MAX_WAITING_COUNTED, nextOutboxNumber, type OutboxRecord } from '../../core/records/outbox-record.js';
 import { takeBytes } from '../../core/records/outbox-size.js';
 import type { ClaimedRow, OutboxLead, OutboxRow, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
 import { preparedStatements } from './prepared-statements.js';

@@ -5,12 +5,9 @@ import type { OutboxRecord } from '../../core/records/outbox-record.js';
 import { storedText } from '../../core/records/stored-text.js';
 import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
 import type { ProcessTable } from '../../ports/process-table.js';
-import type { SqliteDatabase } from './sqlite-driver.js';
-import { sqliteConnection } from './sqlite-driver.js';
-import type { SqliteFileOptions } from './sqlite-file.js';
-import { SqliteFile } from './sqlite-file.js';
-import type { SqliteLeader } from './sqlite-outbox-statements.js';
-import { SqliteOutboxStatements } from './sqlite-outbox-statements.js';
+import { sqliteConnection, type SqliteDatabase } from './sqlite-driver.js';
+import { SqliteFile, type SqliteFileOptions } from './sqlite-file.js';
+import { SqliteOutboxStatements, type SqliteLeader } from './sqlite-outbox-statements.js';
 
 /** Ten times the relay's polling interval, to tolerate short pauses. */
 const LEASE_MS = 10_000;

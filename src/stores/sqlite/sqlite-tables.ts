@@ -2,8 +2,7 @@
 // `user_version` belongs to the database's owner.
 import { PulseworkError } from '../../core/base/errors.js';
 import type { SqliteConnection } from './sqlite-driver.js';
-import { applyAdditions } from './sqlite-format.js';
-import type { Additions, SqliteFormat } from './sqlite-format.js';
+import { applyAdditions, type Additions, type SqliteFormat } from './sqlite-format.js';
 
 /** Migration n upgrades version n to n + 1. Never edit a released migration, and prefer `TABLE_ADDITIONS` to a new one. */
 export const TABLE_MIGRATIONS: readonly string[] = [

@@ -33,10 +33,8 @@ import type {
 } from '../../ports/workflow-store.js';
 import { PolledWorkflowChanges } from '../../ports/workflow-changes.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
-import type { SqliteFileOptions } from './sqlite-file.js';
-import { SqliteFile } from './sqlite-file.js';
-import type { WorkflowRow } from './workflow-statements.js';
-import { WorkflowStatements, recordOf } from './workflow-statements.js';
+import { SqliteFile, type SqliteFileOptions } from './sqlite-file.js';
+import { WorkflowStatements, recordOf, type WorkflowRow } from './workflow-statements.js';
 import { leaseLost } from '../../core/records/lease-lost.js';
 
 export class SqliteWorkflowStore implements WorkflowStore {

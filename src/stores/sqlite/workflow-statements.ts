@@ -18,8 +18,7 @@ import type {
 import type { WorkflowState } from '../../ports/workflow-state.js';
 import { preparedStatements } from './prepared-statements.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement } from './sqlite-driver.js';
-import { searchWindow } from './workflow-search.js';
-import type { SearchWindow } from './workflow-search.js';
+import { searchWindow, type SearchWindow } from './workflow-search.js';
 
 export interface WorkflowRow {
   readonly number: number;

@@ -7,8 +7,7 @@ import type { DrainReport, Runtime } from '../../runtime/runtime.js';
 import { memoryMetadataStore } from '../../stores/memory/memory-metadata-store.js';
 import { embedded } from '../../transports/embedded/embedded-transport.js';
 import { FakeClock } from './fake-clock.js';
-import type { CountedCall, Fault } from './faulty-transport.js';
-import { FaultyTransport } from './faulty-transport.js';
+import { FaultyTransport, type CountedCall, type Fault } from './faulty-transport.js';
 import { CrashableClock } from './crashable-clock.js';
 import { readTopic } from '../runtime/read-topic.js';
 

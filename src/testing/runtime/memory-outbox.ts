@@ -1,12 +1,10 @@
 // An outbox without a database: for tests of services that add messages in transactions.
 import { OptionChecker } from '../../core/base/options.js';
-import { CLOCK_METHODS } from '../../ports/clock.js';
-import type { Clock } from '../../ports/clock.js';
+import { CLOCK_METHODS, type Clock } from '../../ports/clock.js';
 import type { EffectStore } from '../../ports/effect-store.js';
 import { SyncOutbox } from '../../runtime/effects/outbox.js';
-import type { MemoryOutboxTransaction } from '../../stores/memory/memory-outbox-store.js';
+import { MemoryOutboxStore, type MemoryOutboxTransaction } from '../../stores/memory/memory-outbox-store.js';
 import { MemoryEffectStore } from '../../stores/memory/memory-effect-store.js';
-import { MemoryOutboxStore } from '../../stores/memory/memory-outbox-store.js';
 import { systemClock } from '../../system/system-clock.js';
 
 export class MemoryOutbox extends SyncOutbox<MemoryOutboxTransaction> {

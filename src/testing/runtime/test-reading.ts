@@ -1,6 +1,5 @@
 // Exposes outcomes, dead letters and messages to tests, decoded with the codecs of their handlers.
-import type { Codec, EncodedPayload } from '../../core/message/codec.js';
-import { decodeMessage, jsonCodec } from '../../core/message/codec.js';
+import { decodeMessage, jsonCodec, type Codec, type EncodedPayload } from '../../core/message/codec.js';
 import type { DeadLetterCause } from '../../core/outcome/failure-report.js';
 import { ConfigurationError } from '../../core/base/errors.js';
 import type { EncodedMessage, MessageKey } from '../../core/message/message.js';

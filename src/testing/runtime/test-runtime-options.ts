@@ -3,10 +3,8 @@ import { ConfigurationError, describeValue, toError } from '../../core/base/erro
 import { OptionChecker, withoutAbsent } from '../../core/base/options.js';
 import { takesFrom } from '../../core/message/topic-pattern.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
-import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
-import { RUNTIME_OPTION_NAMES } from '../../runtime/plan/runtime-options.js';
-import type { StartPlan } from '../../runtime/plan/start-checks.js';
-import { planStart } from '../../runtime/plan/start-checks.js';
+import { RUNTIME_OPTION_NAMES, type RuntimeOptions } from '../../runtime/plan/runtime-options.js';
+import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
 
 /**
  * The options of `Runtime.start` without transport and clock. By default nothing is logged and `random` returns 0.5.

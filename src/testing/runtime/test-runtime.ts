@@ -4,8 +4,7 @@ import { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import type { MessageOptions } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { MAX_DURATION_MS, hours, seconds } from '../../core/base/options.js';
-import type { Topic } from '../../core/message/topic.js';
-import { isTopic, topic as topicNamed } from '../../core/message/topic.js';
+import { isTopic, topic as topicNamed, type Topic } from '../../core/message/topic.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import type { Plugin } from '../../ports/plugin.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
@@ -16,10 +15,8 @@ import { consoleLogger } from '../../system/console-logger.js';
 import { memoryMetadataStore } from '../../stores/memory/memory-metadata-store.js';
 import { embedded } from '../../transports/embedded/embedded-transport.js';
 import { FakeClock } from '../faults/fake-clock.js';
-import type { TestDeadLetter, TestMessage, TestOutcome } from './test-reading.js';
-import { TestReading } from './test-reading.js';
-import type { TestRuntimeOptions } from './test-runtime-options.js';
-import { planTest } from './test-runtime-options.js';
+import { TestReading, type TestDeadLetter, type TestMessage, type TestOutcome } from './test-reading.js';
+import { planTest, type TestRuntimeOptions } from './test-runtime-options.js';
 import { TopicRecord } from './topic-record.js';
 
 /** Idle event loop turns after which the runtime counts as settled. A handler may wait for one or two. */

@@ -2,7 +2,7 @@
 import { ConfigurationError, PulseworkError, describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
-import type { HandlerResolver } from '../../runtime/plan/handler-classes.js';
+import { resolverOf, type HandlerResolver } from '../../runtime/plan/handler-classes.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { systemClock } from '../../system/system-clock.js';
 import { methodWatch } from '../../workflow/define/determinism.js';
@@ -10,9 +10,7 @@ import { Execution } from '../../workflow/replay/execution.js';
 import { resultOf } from '../../workflow/worker/workflow-end.js';
 import { WorkflowError } from '../../workflow/define/workflow-errors.js';
 import type { WorkflowHistory } from '../../workflow/workflow-handle.js';
-import type { GivenDefinition } from '../../workflow/define/workflow-plans.js';
-import { bindWorkflows, readDefinitions } from '../../workflow/define/workflow-plans.js';
-import { resolverOf } from '../../runtime/plan/handler-classes.js';
+import { bindWorkflows, readDefinitions, type GivenDefinition } from '../../workflow/define/workflow-plans.js';
 
 export interface ReplayHistoryOptions {
   /** As for `Workflows.start`. @default `new WorkflowClass()` */

@@ -1,8 +1,7 @@
 // Options of `Workflows.start` whose steps are watched, and some of them replaced.
 import type { Command } from '../../workflow/replay/command.js';
 import type { RunningStep } from '../../workflow/define/definition.js';
-import type { StepStubs, WorkflowsOptions } from '../../workflow/workflows-options.js';
-import { STEP_STUBS } from '../../workflow/workflows-options.js';
+import { STEP_STUBS, type StepStubs, type WorkflowsOptions } from '../../workflow/workflows-options.js';
 import type { StepLedger } from './step-ledger.js';
 
 export function stubbedOptions(

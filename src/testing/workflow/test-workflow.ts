@@ -3,8 +3,7 @@
 import { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import { OptionChecker, days, hours, minutes, seconds } from '../../core/base/options.js';
-import type { Topic } from '../../core/message/topic.js';
-import { isTopic } from '../../core/message/topic.js';
+import { isTopic, type Topic } from '../../core/message/topic.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { Logger } from '../../ports/logger.js';
 import type { Telemetry } from '../../ports/telemetry.js';
@@ -16,18 +15,18 @@ import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.j
 import { consoleLogger } from '../../system/console-logger.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { embedded } from '../../transports/embedded/embedded-transport.js';
-import type {
-  RunningStep,
-  SignalInput,
-  SignalName,
-  UpdateInput,
-  UpdateName,
-  UpdateResult,
-  WorkflowInput,
-  WorkflowReference,
-  WorkflowResult,
+import {
+  referencedName,
+  type RunningStep,
+  type SignalInput,
+  type SignalName,
+  type UpdateInput,
+  type UpdateName,
+  type UpdateResult,
+  type WorkflowInput,
+  type WorkflowReference,
+  type WorkflowResult,
 } from '../../workflow/define/definition.js';
-import { referencedName } from '../../workflow/define/definition.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-message.js';
 import type { DeterminismGuard } from '../../workflow/define/determinism.js';
 import { SeededValues } from '../../workflow/replay/seeded-values.js';
@@ -44,8 +43,7 @@ import { FakeClock } from '../faults/fake-clock.js';
 import { CrashableClock } from '../faults/crashable-clock.js';
 import { LastWarning, describeUnfinished } from './unfinished-workflow.js';
 import { readTopic } from '../runtime/read-topic.js';
-import type { StepRunRecord } from './step-ledger.js';
-import { StepLedger } from './step-ledger.js';
+import { StepLedger, type StepRunRecord } from './step-ledger.js';
 import { stubbedOptions } from './stubbed-workflows.js';
 
 /** Step stubs by step name. Name a compensation `undo NAME`. `undefined` is a valid result. */

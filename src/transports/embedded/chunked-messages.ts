@@ -1,7 +1,6 @@
 // Reassembles a topic's chunked messages and settles all of their entries together.
 import { DEFAULT_CHUNK_LIMITS, joinableChunk } from '../../chunks/chunk.js';
-import { ChunkJoiner } from '../../chunks/chunk-joiner.js';
-import type { ChunkVerdict } from '../../chunks/chunk-joiner.js';
+import { ChunkJoiner, type ChunkVerdict } from '../../chunks/chunk-joiner.js';
 import { ChunkedAcks, ChunkedMessage } from '../../chunks/chunked-acks.js';
 import { UnreadableEntries } from '../../chunks/unreadable-entries.js';
 import { ENTRY_PROPERTY, markUnreadable } from '../../chunks/unreadable-message.js';

@@ -1,21 +1,23 @@
 // An embedded subscription over one or more topics. They share a receive queue, which permits limit to `prefetch`.
 import { TransportError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
-import type { MessageId } from '../../core/message/message-id.js';
-import { checkMessageIdList } from '../../core/message/message-id.js';
+import { checkMessageIdList, type MessageId } from '../../core/message/message-id.js';
 import { ReceiveQueue, signalProblem } from '../../core/message/receive-queue.js';
 import { StateListener } from '../../core/message/state-listener.js';
-import type { InitialPosition, SubscriptionSpec } from '../../core/message/subscription-spec.js';
-import { redeliversSingly } from '../../core/message/subscription-spec.js';
+import { redeliversSingly, type InitialPosition, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
-import type { SeekTarget } from '../../core/message/topic-parts.js';
-import { groupedByPart, notOfSubscription, partOf, seeksMessage } from '../../core/message/topic-parts.js';
+import {
+  groupedByPart,
+  notOfSubscription,
+  partOf,
+  seeksMessage,
+  type SeekTarget,
+} from '../../core/message/topic-parts.js';
 import type { BacklogExtent } from '../../ports/backlog-browsing.js';
 import type { InTransaction } from '../../ports/transaction.js';
 import type { Subscription, SubscriptionState, TransportObserver } from '../../ports/transport.js';
 import { acknowledgingIn } from '../../transactions/acknowledging-in.js';
-import { transactionOf } from '../../transactions/open-transaction.js';
-import type { OpenTransaction } from '../../transactions/open-transaction.js';
+import { transactionOf, type OpenTransaction } from '../../transactions/open-transaction.js';
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { TopicAttachment } from './topic-attachment.js';
 import type { TopicSource } from './topic-source.js';

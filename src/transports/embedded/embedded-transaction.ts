@@ -3,8 +3,7 @@
 import type { Clock } from '../../ports/clock.js';
 import type { BrokerTransactions } from '../../broker/transactions/broker-transactions.js';
 import { ConflictingEndError, isEnded } from '../../broker/transactions/transaction-errors.js';
-import { OpenTransaction } from '../../transactions/open-transaction.js';
-import type { CoordinatorCalls } from '../../transactions/open-transaction.js';
+import { OpenTransaction, type CoordinatorCalls } from '../../transactions/open-transaction.js';
 
 export interface BeginParts {
   readonly clock: Clock;

@@ -1,12 +1,20 @@
 // The in-process transport: the Transport port on an embedded broker. Several transports may share one broker, as
 // several processes share a Pulsar.
 import type { AccessMode } from '../../core/message/access-mode.js';
-import { PRODUCER_OPTION_NAMES, checkProducerFields, resolveBatching } from '../../core/message/producer-options.js';
-import type { ProducerOptions } from '../../core/message/producer-options.js';
+import {
+  PRODUCER_OPTION_NAMES,
+  checkProducerFields,
+  resolveBatching,
+  type ProducerOptions,
+} from '../../core/message/producer-options.js';
 import { ConfigurationError, TransportError, describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
-import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
-import { SUBSCRIPTION_FIELDS, checkSubscriptionFields, sourceText } from '../../core/message/subscription-spec.js';
+import {
+  SUBSCRIPTION_FIELDS,
+  checkSubscriptionFields,
+  sourceText,
+  type SubscriptionSpec,
+} from '../../core/message/subscription-spec.js';
 import { topicPattern } from '../../core/message/topic-pattern.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
@@ -21,8 +29,7 @@ import { notSupported } from '../../broker/base/broker-errors.js';
 import type { BrokerOptions } from '../../broker/base/broker-options.js';
 import type { BrokerStore, DurableBrokerStore } from '../../broker/log/broker-store.js';
 import { EmbeddedBroker } from '../../broker/embedded-broker.js';
-import { resolveCoordinatorOptions } from '../../broker/transactions/coordinator-options.js';
-import type { CoordinatorOptions } from '../../broker/transactions/coordinator-options.js';
+import { resolveCoordinatorOptions, type CoordinatorOptions } from '../../broker/transactions/coordinator-options.js';
 import { isNonPersistentName } from '../../broker/topics/non-persistent-topic.js';
 import { checkChunking, resolvedChunkBytes } from '../../chunks/chunk-options.js';
 import { transactionsUnavailable } from '../../transactions/transaction-errors.js';
@@ -31,8 +38,7 @@ import type { OpenTransaction } from '../../transactions/open-transaction.js';
 import { beginOn } from './embedded-transaction.js';
 import { EmbeddedPublisher } from './embedded-publisher.js';
 import { EmbeddedSubscription } from './embedded-subscription.js';
-import { NamedTopics, PatternTopics } from './topic-source.js';
-import type { TopicSource } from './topic-source.js';
+import { NamedTopics, PatternTopics, type TopicSource } from './topic-source.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
 
 export interface EmbeddedPublisherOptions extends PublisherRequest {

@@ -3,8 +3,7 @@ import { isClosed, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import type { Stored } from '../../ports/broker-store.js';
 import type { Clock, Timer } from '../../ports/clock.js';
-import { StallSlot } from '../../ports/stall-slot.js';
-import type { StallReporter } from '../../ports/stall-slot.js';
+import { StallSlot, type StallReporter } from '../../ports/stall-slot.js';
 
 /** A service that is not ready may get no requests, so no write would ever show that the disk has recovered. */
 const FORGET_AFTER_MS = seconds(60);

@@ -9,8 +9,7 @@ import type { SubscriptionState, TransportObserver } from '../../ports/transport
 import type { ConsumerRequest } from '../../broker/topics/broker-requests.js';
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { ChunkedMessages } from './chunked-messages.js';
-import { TopicLink } from './topic-link.js';
-import type { LinkOwner } from './topic-link.js';
+import { TopicLink, type LinkOwner } from './topic-link.js';
 import { inMicrotask } from '../../core/base/microtask.js';
 
 /** The delay between reconnect attempts when another consumer took over the subscription after a disconnect. */

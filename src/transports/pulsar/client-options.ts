@@ -1,7 +1,6 @@
 // Translates producer and consumer options to the settings of `pulsar-client`.
 import type { ConsumerOptions } from '../../core/message/consumer-options.js';
-import { resolveBatching } from '../../core/message/producer-options.js';
-import type { ProducerOptions } from '../../core/message/producer-options.js';
+import { resolveBatching, type ProducerOptions } from '../../core/message/producer-options.js';
 import { MAX_INT32 } from './pulsar-options.js';
 
 const COMPRESSION = { none: 'None', lz4: 'LZ4', zlib: 'Zlib', zstd: 'ZSTD', snappy: 'SNAPPY' } as const;

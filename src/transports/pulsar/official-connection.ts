@@ -7,15 +7,15 @@ import { TransportReports } from '../../system/transport-reports.js';
 import { ClientLog } from './client-log.js';
 import { createClient, hasTokenSupplier } from './create-client.js';
 import { hold, holdFirst, release } from './held-objects.js';
-import type {
-  OfficialClient,
-  OfficialConsumer,
-  OfficialConsumerConfig,
-  OfficialModule,
-  OfficialProducer,
-  OfficialProducerConfig,
+import {
+  loadOfficialModule,
+  type OfficialClient,
+  type OfficialConsumer,
+  type OfficialConsumerConfig,
+  type OfficialModule,
+  type OfficialProducer,
+  type OfficialProducerConfig,
 } from './official-client.js';
-import { loadOfficialModule } from './official-client.js';
 import { alreadyClosed, closeQuietly, transportError } from './official-errors.js';
 import type { ResolvedPulsarOptions } from './pulsar-options.js';
 import { releaseTokenSuppliers, safeTokenSupplier } from './token-supplier.js';

@@ -1,6 +1,5 @@
 // Translates the official client's errors, which carry only a message of the form `<prefix>: <Result>`.
-import { TransportError, toError } from '../../core/base/errors.js';
-import type { ErrorCode } from '../../core/base/errors.js';
+import { TransportError, toError, type ErrorCode } from '../../core/base/errors.js';
 
 interface Meaning {
   readonly code: ErrorCode;

@@ -1,8 +1,7 @@
 // Converts message ids between the official client and the port. The client's id is opaque, so conversion uses its
 // protobuf form. Ids are validated before deserializing, because a parse failure crashes the process.
 import { PulseworkError } from '../../core/base/errors.js';
-import type { MessageId } from '../../core/message/message-id.js';
-import { checkMessageId } from '../../core/message/message-id.js';
+import { checkMessageId, type MessageId } from '../../core/message/message-id.js';
 import type { OfficialMessageId, OfficialModule } from './official-client.js';
 
 /**

@@ -2,12 +2,10 @@
 // options, so all of them are checked here.
 import { ConfigurationError, describeValue } from '../../core/base/errors.js';
 import { OptionChecker, seconds } from '../../core/base/options.js';
-import { CLOCK_METHODS } from '../../ports/clock.js';
-import type { Clock } from '../../ports/clock.js';
+import { CLOCK_METHODS, type Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import { systemClock } from '../../system/system-clock.js';
-import type { OfficialClient, OfficialModule } from './official-client.js';
-import { missingInModule } from './official-client.js';
+import { missingInModule, type OfficialClient, type OfficialModule } from './official-client.js';
 import type { TokenSupplier } from './token-supplier.js';
 
 export type PulsarAuthentication =

@@ -2,21 +2,22 @@
 // connection can be checked. Messages are requested only while a `receive` is waiting.
 import { toError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
-import type { MessageId } from '../../core/message/message-id.js';
-import { checkMessageIdList } from '../../core/message/message-id.js';
+import { checkMessageIdList, type MessageId } from '../../core/message/message-id.js';
 import { ReceiveQueue, signalProblem } from '../../core/message/receive-queue.js';
 import { StateListener } from '../../core/message/state-listener.js';
-import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
-import { redeliversSingly } from '../../core/message/subscription-spec.js';
-import type { SeekTarget } from '../../core/message/topic-parts.js';
-import { groupedByPart, notOfSubscription, partOf, seeksMessage } from '../../core/message/topic-parts.js';
+import { redeliversSingly, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import {
+  groupedByPart,
+  notOfSubscription,
+  partOf,
+  seeksMessage,
+  type SeekTarget,
+} from '../../core/message/topic-parts.js';
 import type { Timer } from '../../ports/clock.js';
 import type { Subscription, SubscriptionState } from '../../ports/transport.js';
-import { ConsumerLink } from './consumer-link.js';
-import type { LinkOwner } from './consumer-link.js';
+import { ConsumerLink, type LinkOwner } from './consumer-link.js';
 import { closeAll, openAll } from './link-groups.js';
-import type { OfficialConnection } from './official-connection.js';
-import { PARTITION_CHECK_INTERVAL_MS } from './official-connection.js';
+import { PARTITION_CHECK_INTERVAL_MS, type OfficialConnection } from './official-connection.js';
 import { alreadyClosed, notSupported } from './official-errors.js';
 import { STALL_CHECK_INTERVAL_MS, SilenceWatch } from './silence-watch.js';
 import { MAX_INT32 } from './pulsar-options.js';

@@ -1,13 +1,15 @@
 // Implements the Transport port on `pulsar-client`. It guards against an addon that crashes on invalid arguments, can
 // lose acknowledgements, and closes objects that are garbage collected.
-import { checkProducerFields } from '../../core/message/producer-options.js';
-import type { ProducerOptions } from '../../core/message/producer-options.js';
+import { checkProducerFields, type ProducerOptions } from '../../core/message/producer-options.js';
 import type { ConsumerOptions } from '../../core/message/consumer-options.js';
 import { unsupportedByAddon } from './client-options.js';
 import { TransportError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
-import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
-import { SUBSCRIPTION_FIELDS, checkSubscriptionFields } from '../../core/message/subscription-spec.js';
+import {
+  SUBSCRIPTION_FIELDS,
+  checkSubscriptionFields,
+  type SubscriptionSpec,
+} from '../../core/message/subscription-spec.js';
 import { fullTopicName } from '../../core/message/topic-name.js';
 import type {
   Capability,
@@ -18,14 +20,12 @@ import type {
   TransportObserver,
 } from '../../ports/transport.js';
 import { safeLogger } from '../../system/safe-logger.js';
-import type { Closable } from './link-groups.js';
-import { closeAll } from './link-groups.js';
+import { closeAll, type Closable } from './link-groups.js';
 import { NEGATIVE_ACK_DELAY_MS } from './negative-ack-queue.js';
 import { OfficialConnection } from './official-connection.js';
 import { alreadyClosed, notSupported } from './official-errors.js';
 import { PulsarPublisher } from './pulsar-publisher.js';
-import type { PulsarOptions, ResolvedPulsarOptions } from './pulsar-options.js';
-import { resolvePulsarOptions } from './pulsar-options.js';
+import { resolvePulsarOptions, type PulsarOptions, type ResolvedPulsarOptions } from './pulsar-options.js';
 import { PulsarSubscription } from './pulsar-subscription.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
 import { isOfficialSchema } from './official-schema.js';

@@ -6,33 +6,29 @@ import type { TransportObserver } from '../../ports/transport.js';
 import { ClusterInspector } from './cluster/cluster-inspector.js';
 import { isTopicMissing } from './cluster/missing-topic.js';
 import { retryTransient } from './network/retry-transient.js';
-import { resolvePublisherOptions } from './producer/publisher-options.js';
-import type { WirePublisherOptions } from './producer/publisher-options.js';
+import { resolvePublisherOptions, type WirePublisherOptions } from './producer/publisher-options.js';
 import { alreadyClosed, connectionLost } from './network/server-errors.js';
 import { NamedTopics, PatternTopics } from './cluster/topic-source.js';
-import { fetchSchema } from './cluster/topic-schema.js';
-import type { TopicSchema } from './cluster/topic-schema.js';
+import { fetchSchema, type TopicSchema } from './cluster/topic-schema.js';
 import { resolveTransactionOptions } from '../../transactions/transaction-options.js';
 import { WireTransactions } from './cluster/wire-transactions.js';
 import { ConsumerDeadLetters } from './consumer/dead-letter-policy.js';
 import { WireConsumer } from './consumer/wire-consumer.js';
 import { ConsumerOrder } from './consumer/wire-consumer-order.js';
-import { resolveConsumerOptions, resolveSubscribeOptions } from './consumer/wire-consumer-options.js';
-import type {
-  OwnerSubscribeOptions,
-  ResolvedConsumer,
-  ResolvedSubscription,
-  WireConsumerOptions,
+import {
+  resolveConsumerOptions,
+  resolveSubscribeOptions,
+  type OwnerSubscribeOptions,
+  type ResolvedConsumer,
+  type ResolvedSubscription,
+  type WireConsumerOptions,
 } from './consumer/wire-consumer-options.js';
 import { ConsumerRedelivery } from './consumer/wire-consumer-redelivery.js';
-import { createWireContext } from './cluster/wire-context.js';
-import type { WireContext } from './cluster/wire-context.js';
-import { resolveWireOptions } from './network/wire-options.js';
-import type { WireOptions } from './network/wire-options.js';
+import { createWireContext, type WireContext } from './cluster/wire-context.js';
+import { resolveWireOptions, type WireOptions } from './network/wire-options.js';
 import { WirePublisher } from './producer/wire-publisher.js';
 import { WireReader } from './consumer/wire-reader.js';
-import { resolveReaderOptions } from './consumer/wire-reader-options.js';
-import type { WireReaderOptions } from './consumer/wire-reader-options.js';
+import { resolveReaderOptions, type WireReaderOptions } from './consumer/wire-reader-options.js';
 import { WireSubscription } from './consumer/wire-subscription.js';
 
 /** Pulsar's default, used until a broker reports its limit. */

@@ -2,15 +2,18 @@
 import { toError } from '../../core/base/errors.js';
 import { OptionChecker, withoutAbsent } from '../../core/base/options.js';
 import { systemEnvironment } from '../../system/environment.js';
-import { tlsAuthentication, tokenAuthentication, tokenFileAuthentication } from './authentication/authentication.js';
-import type { Authentication } from './authentication/authentication.js';
+import {
+  tlsAuthentication,
+  tokenAuthentication,
+  tokenFileAuthentication,
+  type Authentication,
+} from './authentication/authentication.js';
 import { oauth2Authentication } from './authentication/oauth2-authentication.js';
 import { readSecretFile } from './authentication/secret-text.js';
 import { parseClientUrl } from './network/service-url.js';
 import type { TlsOptions } from './network/tls-options.js';
 import type { WireOptions } from './network/wire-options.js';
-import { wire } from './wire-transport.js';
-import type { WireTransport } from './wire-transport.js';
+import { wire, type WireTransport } from './wire-transport.js';
 
 type Variable = (name: string) => string | undefined;
 

@@ -1,6 +1,5 @@
 // Adapts the wire client to the Transport port.
-import { resolveBatching } from '../../core/message/producer-options.js';
-import type { ProducerOptions } from '../../core/message/producer-options.js';
+import { resolveBatching, type ProducerOptions } from '../../core/message/producer-options.js';
 import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import type {
   Capability,

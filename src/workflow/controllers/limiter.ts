@@ -2,15 +2,29 @@
 import { minutes } from '../../core/base/options.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import type { Controller, ControllerTurn } from '../events/controller-record.js';
-import { nextPollMs } from '../events/controller-record.js';
+import { nextPollMs, type Controller, type ControllerTurn } from '../events/controller-record.js';
 import type { WorkflowLimit } from '../define/limit-options.js';
 import type { ActivationParts } from '../worker/activation-parts.js';
 import type { IntakeParts } from '../worker/event-intake.js';
-import type { LimiterCommand, Waiter } from '../limits/limit-protocol.js';
-import { LIMITER_PREFIX, TYPE_LIMITER, grantEvent, grantsIn, ticketOf } from '../limits/limit-protocol.js';
-import type { LimiterState, Permit, WaiterQueue } from '../limits/limiter-state.js';
-import { activePermit, applyCommand, freePermits, isNeeded, rateExpiryMs } from '../limits/limiter-state.js';
+import {
+  LIMITER_PREFIX,
+  TYPE_LIMITER,
+  grantEvent,
+  grantsIn,
+  ticketOf,
+  type LimiterCommand,
+  type Waiter,
+} from '../limits/limit-protocol.js';
+import {
+  activePermit,
+  applyCommand,
+  freePermits,
+  isNeeded,
+  rateExpiryMs,
+  type LimiterState,
+  type Permit,
+  type WaiterQueue,
+} from '../limits/limiter-state.js';
 import { discardPage, isEmpty, takeWaiters, writePages } from './waiter-queue.js';
 
 /** How often a limiter with waiters checks its permits, in case a workflow ended without telling it. */

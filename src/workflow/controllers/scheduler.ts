@@ -3,12 +3,9 @@ import { minutes } from '../../core/base/options.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import type { Controller, ControllerTurn } from '../events/controller-record.js';
-import { nextPollMs } from '../events/controller-record.js';
+import { nextPollMs, type Controller, type ControllerTurn } from '../events/controller-record.js';
 import type { EventMessage } from '../events/event-message.js';
-import type { IntakeParts } from '../worker/event-intake.js';
-import { storeEvent } from '../worker/event-intake.js';
-import type { ScheduleCommand, ScheduleState } from '../schedules/schedule-state.js';
+import { storeEvent, type IntakeParts } from '../worker/event-intake.js';
 import {
   MAX_QUEUED,
   SCHEDULE_ATTRIBUTE,
@@ -19,6 +16,8 @@ import {
   splitQueue,
   tickId,
   withStarts,
+  type ScheduleCommand,
+  type ScheduleState,
 } from '../schedules/schedule-state.js';
 
 type Parts = IntakeParts & { readonly leaseMs: number };

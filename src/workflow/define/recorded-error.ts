@@ -1,10 +1,8 @@
 // Stores errors from user code with their own fields and causes, and rebuilds them for the workflow method.
 import { isError } from '../../core/base/errors.js';
 import { cutText } from '../../core/outcome/failure-report.js';
-import type { Redact } from '../../core/outcome/redaction.js';
-import { redactText } from '../../core/outcome/redaction.js';
-import type { JournalError } from '../../core/records/workflow-journal.js';
-import { journalError } from '../../core/records/workflow-journal.js';
+import { redactText, type Redact } from '../../core/outcome/redaction.js';
+import { journalError, type JournalError } from '../../core/records/workflow-journal.js';
 import { plainValue, revivedValue } from './plain-value.js';
 import { WorkflowError } from './workflow-errors.js';
 

@@ -4,8 +4,7 @@ import { OptionChecker } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { PayloadOf } from '../../core/handler/handler-definition.js';
 import type { InitialPosition } from '../../core/message/subscription-spec.js';
-import type { Topic } from '../../core/message/topic.js';
-import { isTopic, topic } from '../../core/message/topic.js';
+import { isTopic, topic, type Topic } from '../../core/message/topic.js';
 
 /** The search attribute that holds the topic whose message started a workflow. */
 export const TRIGGER_ATTRIBUTE = 'pulsework.topic';

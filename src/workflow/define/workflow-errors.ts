@@ -1,7 +1,6 @@
 // Workflow errors.
 import { hasErrorClass } from '../../core/base/error-class.js';
-import { PulseworkError } from '../../core/base/errors.js';
-import type { ErrorCode } from '../../core/base/errors.js';
+import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 
 /** An error from a workflow. Use `code` to distinguish the cases. */

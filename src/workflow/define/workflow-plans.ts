@@ -2,8 +2,18 @@
 import type { HandlerClass } from '../../core/handler/handler-definition.js';
 import { ConfigurationError, PulseworkError, describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
-import type { WorkflowClass, WorkflowDefinition, WorkflowMethod, WorkflowOptions } from './definition.js';
-import { WORKFLOW_OPTION_NAMES, isContract, optionsOf, isDefinition, isWorkflowName, recordOf } from './definition.js';
+import {
+  WORKFLOW_OPTION_NAMES,
+  isContract,
+  optionsOf,
+  isDefinition,
+  isWorkflowName,
+  recordOf,
+  type WorkflowClass,
+  type WorkflowDefinition,
+  type WorkflowMethod,
+  type WorkflowOptions,
+} from './definition.js';
 import type { DeclaredWorkflow, PlannedWorkflow } from './planned-workflow.js';
 import { checkLimits } from './limit-options.js';
 import { checkTriggers } from './triggers.js';

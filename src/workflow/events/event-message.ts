@@ -2,8 +2,7 @@
 // workflow id as key.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { describeValue } from '../../core/base/errors.js';
-import type { Topic } from '../../core/message/topic.js';
-import { topic } from '../../core/message/topic.js';
+import { topic, type Topic } from '../../core/message/topic.js';
 import type { WorkflowEvent, WorkflowParent } from '../../ports/workflow-store.js';
 import { isWorkflowName } from '../define/definition.js';
 import { isJournalError, isStepDone } from '../../core/records/step-address.js';

@@ -4,17 +4,24 @@ import type { Delivery } from '../../core/handler/delivery.js';
 import { ConfigurationError, describeValue, isError } from '../../core/base/errors.js';
 import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
 import { OptionChecker, isDurationMs } from '../../core/base/options.js';
-import type { Outcome, Poison, Retry, RetryAfter, Success } from '../../core/outcome/outcome.js';
-import { poison, retry, retryAfter, success } from '../../core/outcome/outcome.js';
+import {
+  poison,
+  retry,
+  retryAfter,
+  success,
+  type Outcome,
+  type Poison,
+  type Retry,
+  type RetryAfter,
+  type Success,
+} from '../../core/outcome/outcome.js';
 import type { JournalError } from '../../core/records/workflow-journal.js';
 import { recordedError } from '../define/recorded-error.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import type { WorkflowReference } from '../define/definition.js';
-import { referencedName } from '../define/definition.js';
+import { referencedName, type WorkflowReference } from '../define/definition.js';
 import { eventTopic } from './event-message.js';
 import { plainValue } from '../define/plain-value.js';
-import type { StepAddress, StepDone } from '../../core/records/step-address.js';
-import { STEP_PROPERTY, stepAddress } from '../../core/records/step-address.js';
+import { STEP_PROPERTY, stepAddress, type StepAddress, type StepDone } from '../../core/records/step-address.js';
 import { messageIdOf } from './workflow-ids.js';
 
 type Asked = Pick<Delivery, 'properties'>;

@@ -1,7 +1,6 @@
 // Updates travel as signals with reserved names, so every store can hold them.
 import { minutes } from '../../core/base/options.js';
-import type { JournalEntry, UpdateAnswer } from '../../core/records/workflow-journal.js';
-import { noteOf } from '../../core/records/workflow-journal.js';
+import { noteOf, type JournalEntry, type UpdateAnswer } from '../../core/records/workflow-journal.js';
 import type { WorkflowEvent, WorkflowSnapshot } from '../../ports/workflow-store.js';
 
 const UPDATE_PREFIX = 'pulsework/update/';

@@ -3,15 +3,12 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { describeValue, toError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { isTopic, topic as topicNamed } from '../../core/message/topic.js';
-import { commandText } from './command.js';
-import type { Command, CommandWork } from './command.js';
-import { isWorkflowName, referencedName } from '../define/definition.js';
+import { commandText, type Command, type CommandWork } from './command.js';
+import { isWorkflowName, referencedName, type Flow, type StepOptions } from '../define/definition.js';
 import { isStringMap } from '../events/event-message.js';
-import type { Flow, StepOptions } from '../define/definition.js';
 import { plainValue, snapshot } from '../define/plain-value.js';
-import { uuidOf } from './seeded-values.js';
-import type { GivenWork } from './step-command.js';
-import { createStepWork } from './step-command.js';
+import { uuidOf, type SeededValues } from './seeded-values.js';
+import { createStepWork, type GivenWork } from './step-command.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { checkSchema } from '../define/workflow-plans.js';
 import type { PromiseScope } from '../../ports/global-guard.js';
@@ -19,7 +16,6 @@ import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import type { PlannedWorkflow } from '../define/planned-workflow.js';
 import type { KeptResults } from './kept-results.js';
 import type { UpdateHandler, Updates } from './updates.js';
-import type { SeededValues } from './seeded-values.js';
 
 /** The part of an execution that a `Flow` uses. */
 interface FlowHost {

@@ -1,23 +1,26 @@
 // Runs a workflow method against a journal. After each entry the method gets one turn to run as far as it can. Replayed
 // and new entries take the same path, so both behave alike. The activation performs the requested commands.
-import type { CommandEntry, JournalEntry, JournalNote } from '../../core/records/workflow-journal.js';
-import { markedFormat, noteOf, originOf } from '../../core/records/workflow-journal.js';
+import {
+  markedFormat,
+  noteOf,
+  originOf,
+  type CommandEntry,
+  type JournalEntry,
+  type JournalNote,
+} from '../../core/records/workflow-journal.js';
 import { toError } from '../../core/base/errors.js';
 import type { Redact } from '../../core/outcome/redaction.js';
 import type { PromiseScope } from '../../ports/global-guard.js';
 import type { WorkflowRecord, WorkflowStoreCapabilities } from '../../ports/workflow-store.js';
-import { Command, commandText } from './command.js';
-import type { CommandWork } from './command.js';
+import { Command, commandText, type CommandWork } from './command.js';
 import { Compensations, undoOf } from './compensations.js';
 import { createFlow } from './create-flow.js';
-import type { PlannedWorkflow } from '../define/planned-workflow.js';
-import { checkedStored } from '../define/planned-workflow.js';
+import { checkedStored, type PlannedWorkflow } from '../define/planned-workflow.js';
 import { KeptResults } from './kept-results.js';
 import { SearchAttributes } from './search-attributes.js';
 import { Updates } from './updates.js';
 import { SeededValues } from './seeded-values.js';
-import type { AttemptEnd, StepFacts } from './step-end.js';
-import { crashBackoffMs, entryOf } from './step-end.js';
+import { crashBackoffMs, entryOf, type AttemptEnd, type StepFacts } from './step-end.js';
 import { JOURNAL_FORMAT, JournalFormat } from './journal-format.js';
 import { rememberUnstorable, unstorableProblem } from './unstorable-results.js';
 import type { WorkflowMethod } from '../define/definition.js';

@@ -2,8 +2,7 @@
 //
 // Format 2 adds tagged values, error fields, late results and the rules that keep a cancellation from being lost. A run
 // that starts in format 2 also has its seed in its ids, and records each patch once.
-import type { JournalEntry } from '../../core/records/workflow-journal.js';
-import { formatMarker, markedFormat } from '../../core/records/workflow-journal.js';
+import { formatMarker, markedFormat, type JournalEntry } from '../../core/records/workflow-journal.js';
 import { hasTaggedValue } from '../define/plain-value.js';
 
 export const JOURNAL_FORMAT = 2;

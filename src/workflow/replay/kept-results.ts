@@ -1,9 +1,13 @@
 // Gives a retry or fork the results of its origin, in their original order. Until all are delivered, only a step that
 // was compensated may run, when its turn comes. The method therefore issues its commands in the original order too.
-import type { JournalEntry, KeptCommand, RunOrigin } from '../../core/records/workflow-journal.js';
-import { noteEntry, noteOf } from '../../core/records/workflow-journal.js';
-import type { Command } from './command.js';
-import { commandText } from './command.js';
+import {
+  noteEntry,
+  noteOf,
+  type JournalEntry,
+  type KeptCommand,
+  type RunOrigin,
+} from '../../core/records/workflow-journal.js';
+import { commandText, type Command } from './command.js';
 
 export class KeptResults {
   readonly origin: RunOrigin;

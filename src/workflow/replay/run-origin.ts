@@ -1,15 +1,17 @@
 // Decides what a retry or fork keeps of a journal. It needs no workflow code, so a client can do it.
-import type {
-  CommandEntry,
-  JournalEntry,
-  JournalError,
-  KeptCommand,
-  KeptResult,
-  UpdateRequest,
-  RunOrigin,
-  UnreadSignal,
+import {
+  noteEntry,
+  noteOf,
+  originOf,
+  type CommandEntry,
+  type JournalEntry,
+  type JournalError,
+  type KeptCommand,
+  type KeptResult,
+  type UpdateRequest,
+  type RunOrigin,
+  type UnreadSignal,
 } from '../../core/records/workflow-journal.js';
-import { noteEntry, noteOf, originOf } from '../../core/records/workflow-journal.js';
 import type { RestoredWorkflow, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { WorkflowError, keyOf } from '../define/workflow-errors.js';
 

@@ -1,13 +1,11 @@
 // Maps the end of a step attempt to a journal entry. The activation applies the entry.
 import { PulseworkError, describeValue, isError, toError } from '../../core/base/errors.js';
 import { minutes, seconds } from '../../core/base/options.js';
-import type { Outcome } from '../../core/outcome/outcome.js';
-import { dependencyDown, isOutcome, outcomeProblem } from '../../core/outcome/outcome.js';
+import { dependencyDown, isOutcome, outcomeProblem, type Outcome } from '../../core/outcome/outcome.js';
 import { redeliveryDelayMs } from '../../core/outcome/redelivery-policy.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import { outageBehind } from '../../runtime/base/publish-failure.js';
-import type { Command } from './command.js';
-import { commandText } from './command.js';
+import { commandText, type Command } from './command.js';
 import { plainValue } from '../define/plain-value.js';
 import { recordedError } from '../define/recorded-error.js';
 import { workflowCancelled } from '../define/workflow-errors.js';

@@ -3,15 +3,20 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { OptionChecker } from '../../core/base/options.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import { createRecord, sendCommand } from '../events/controller-record.js';
-import type { WorkflowInput, WorkflowReference } from '../define/definition.js';
-import { referencedName } from '../define/definition.js';
+import { referencedName, type WorkflowInput, type WorkflowReference } from '../define/definition.js';
 import { plainValue, revivedValue } from '../define/plain-value.js';
 import { checkedValue } from '../define/planned-workflow.js';
 import { WorkflowError } from '../define/workflow-errors.js';
-import type { ScheduleOptions } from './schedule-options.js';
-import { checkScheduleOptions } from './schedule-options.js';
-import type { ScheduleAction, ScheduleCommand, ScheduleState } from './schedule-state.js';
-import { NO_SCHEDULE, SCHEDULE_PREFIX, applyCommand, tickId } from './schedule-state.js';
+import { checkScheduleOptions, type ScheduleOptions } from './schedule-options.js';
+import {
+  NO_SCHEDULE,
+  SCHEDULE_PREFIX,
+  applyCommand,
+  tickId,
+  type ScheduleAction,
+  type ScheduleCommand,
+  type ScheduleState,
+} from './schedule-state.js';
 
 const SCHEDULE_RECORDS = { 'pulsework.controller': 'schedule' };
 const PAGE = 100;

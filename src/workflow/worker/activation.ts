@@ -1,7 +1,7 @@
 // An activation runs one workflow under its lease until it can only wait. It replays the journal, consumes events and
 // runs steps. Each change is persisted before anything depends on it.
 import { minutes } from '../../core/base/options.js';
-import type { JournalEntry, WorkflowWait } from '../../core/records/workflow-journal.js';
+import { journalError, noteOf, type JournalEntry, type WorkflowWait } from '../../core/records/workflow-journal.js';
 import type {
   AcquiredWorkflow,
   InboxEvent,
@@ -14,11 +14,10 @@ import type {
 import { isStill } from '../../ports/workflow-state.js';
 import { ActivationReporter } from './activation-reporter.js';
 import type { ActivationParts } from './activation-parts.js';
-import type { Command, RemoteWork } from '../replay/command.js';
+import { commandText, type Command, type RemoteWork } from '../replay/command.js';
 import { endOf } from './workflow-end.js';
 import { Execution } from '../replay/execution.js';
-import type { TakenEvent } from './inbox.js';
-import { Inbox } from './inbox.js';
+import { Inbox, type TakenEvent } from './inbox.js';
 import { InboxFreshness } from './inbox-freshness.js';
 import { Lease } from './lease.js';
 import { OutgoingRows } from './outgoing-rows.js';
@@ -42,9 +41,7 @@ import { nextAttemptMs, remoteAttempt } from './remote-steps.js';
 import { idempotencyKeyOf } from '../events/workflow-ids.js';
 import { WorkflowError, keyOf, workflowCancelled } from '../define/workflow-errors.js';
 import { answersEvent } from '../events/update-events.js';
-import { journalError, noteOf } from '../../core/records/workflow-journal.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
-import { commandText } from '../replay/command.js';
 
 /** Retry delay for an unregistered version, with a custom store that does not filter by version. */
 const POSTPONE_MS = minutes(1);

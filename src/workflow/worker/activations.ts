@@ -6,8 +6,7 @@ import type { Timer } from '../../ports/clock.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { Activation } from './activation.js';
 import type { ActivationParts } from './activation-parts.js';
-import type { ActivationSlot } from './activation-queue.js';
-import { ActivationQueue } from './activation-queue.js';
+import { ActivationQueue, type ActivationSlot } from './activation-queue.js';
 import { keyText } from '../events/workflow-ids.js';
 
 /** Maximum workflows per scan. A full page brings the next scan forward. */

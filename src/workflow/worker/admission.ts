@@ -4,12 +4,17 @@ import type { JournalEntry, WorkflowWait } from '../../core/records/workflow-jou
 import type { WorkflowEvent, WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import { createRecord, sendCommand } from '../events/controller-record.js';
 import { isLimited } from '../define/limit-options.js';
-import type { PlannedWorkflow } from '../define/planned-workflow.js';
-import { checkedStored } from '../define/planned-workflow.js';
+import { checkedStored, type PlannedWorkflow } from '../define/planned-workflow.js';
 import { diverged } from '../define/workflow-errors.js';
 import type { ActivationParts } from './activation-parts.js';
-import type { LimiterCommand } from '../limits/limit-protocol.js';
-import { LIMITER_PREFIX, TYPE_LIMITER, grantsIn, keyLimiter, ticketOf } from '../limits/limit-protocol.js';
+import {
+  LIMITER_PREFIX,
+  TYPE_LIMITER,
+  grantsIn,
+  keyLimiter,
+  ticketOf,
+  type LimiterCommand,
+} from '../limits/limit-protocol.js';
 import { newLimiterState } from '../limits/limiter-state.js';
 
 const MAX_KEY_LENGTH = 256;

@@ -6,12 +6,10 @@ import type { PublishFailure } from '../../runtime/base/publish-failure.js';
 import type { Publishers } from '../../runtime/publish/publishers.js';
 import { publishError } from '../../runtime/publish/topic-publisher.js';
 import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
-import type { EventMessage } from '../events/event-message.js';
-import { EVENT_SUBSCRIPTION, eventTopicName, parsedEvent } from '../events/event-message.js';
+import { EVENT_SUBSCRIPTION, eventTopicName, parsedEvent, type EventMessage } from '../events/event-message.js';
 import { operationOf } from '../events/update-events.js';
 import type { ActivationParts } from './activation-parts.js';
-import type { IntakeParts } from './event-intake.js';
-import { isStoreDown, storeEvent } from './event-intake.js';
+import { isStoreDown, storeEvent, type IntakeParts } from './event-intake.js';
 
 type Parts = IntakeParts & Pick<ActivationParts, 'outgoing' | 'names'>;
 

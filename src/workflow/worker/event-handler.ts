@@ -2,15 +2,17 @@
 import { toError } from '../../core/base/errors.js';
 import { hours, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
-import type { HandlerDefinition } from '../../core/handler/handler-definition.js';
-import { defineHandler } from '../../core/handler/handler-definition.js';
-import type { Outcome } from '../../core/outcome/outcome.js';
-import { defer, dependencyDown, poison, retry, success } from '../../core/outcome/outcome.js';
-import type { EventMessage } from '../events/event-message.js';
-import { EVENT_SUBSCRIPTION, eventTopic, eventTopicName, isNewerFormat } from '../events/event-message.js';
+import { defineHandler, type HandlerDefinition } from '../../core/handler/handler-definition.js';
+import { defer, dependencyDown, poison, retry, success, type Outcome } from '../../core/outcome/outcome.js';
+import {
+  EVENT_SUBSCRIPTION,
+  eventTopic,
+  eventTopicName,
+  isNewerFormat,
+  type EventMessage,
+} from '../events/event-message.js';
 import { WAKE_ONLY, markerTime } from '../events/marker-event.js';
-import type { IntakeParts } from './event-intake.js';
-import { isStoreDown, storeEvent } from './event-intake.js';
+import { isStoreDown, storeEvent, type IntakeParts } from './event-intake.js';
 
 const NEWER_FORMAT_RETRY_MS = seconds(30);
 /** Longer than a deploy. Later events of the same workflow wait behind the deferred one. */

@@ -1,6 +1,5 @@
 // Validates an event and writes it to the store. Shared by the event topic, callers and the relay.
-import type { ErrorCode } from '../../core/base/errors.js';
-import { PulseworkError, isRefusedForGood, toError } from '../../core/base/errors.js';
+import { PulseworkError, isRefusedForGood, toError, type ErrorCode } from '../../core/base/errors.js';
 import { hours } from '../../core/base/options.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { StepDone } from '../../core/records/step-address.js';
@@ -13,8 +12,7 @@ import { updateName } from '../events/update-events.js';
 import { messageIdOf } from '../events/workflow-ids.js';
 import { retriedWorkflow } from '../replay/run-origin.js';
 import { markerTime } from '../events/marker-event.js';
-import type { DeclaredWorkflow } from '../define/planned-workflow.js';
-import { checkedStored } from '../define/planned-workflow.js';
+import { checkedStored, type DeclaredWorkflow } from '../define/planned-workflow.js';
 import { WorkflowError, keyOf } from '../define/workflow-errors.js';
 
 /** How long a signal is kept if it arrives before its workflow starts. */

@@ -1,6 +1,5 @@
 // Holds a workflow's unconsumed events and selects the next one that can be applied.
-import type { JournalEntry } from '../../core/records/workflow-journal.js';
-import { noteEntry } from '../../core/records/workflow-journal.js';
+import { noteEntry, type JournalEntry } from '../../core/records/workflow-journal.js';
 import { carriedAnswers, updateName } from '../events/update-events.js';
 import type { InboxEvent } from '../../ports/workflow-store.js';
 import type { ChildEnd } from '../events/event-message.js';

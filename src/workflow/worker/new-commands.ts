@@ -1,8 +1,13 @@
 // Converts new commands to journal entries and outgoing messages, and computes their due times.
 import { toError } from '../../core/base/errors.js';
 import { hours, minutes } from '../../core/base/options.js';
-import type { CommandEntry, JournalEntry, WorkflowWait } from '../../core/records/workflow-journal.js';
-import { journalError, noteEntry } from '../../core/records/workflow-journal.js';
+import {
+  journalError,
+  noteEntry,
+  type CommandEntry,
+  type JournalEntry,
+  type WorkflowWait,
+} from '../../core/records/workflow-journal.js';
 import type { OutgoingRow, WorkflowParent } from '../../ports/workflow-store.js';
 import type { ActivationParts } from './activation-parts.js';
 import { checkedStored } from '../define/planned-workflow.js';

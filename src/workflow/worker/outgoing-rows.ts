@@ -8,14 +8,12 @@ import type { OutgoingMessage } from '../../core/message/topic.js';
 import { PreparedMessage, recordedMessage } from '../../core/records/recorded-outcome.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import { cutToBytes } from '../../core/base/text.js';
-import type { JournalError } from '../../core/records/workflow-journal.js';
-import { journalError } from '../../core/records/workflow-journal.js';
+import { journalError, type JournalError } from '../../core/records/workflow-journal.js';
 import type { Clock } from '../../ports/clock.js';
 import type { OutgoingRow, WorkflowRecord } from '../../ports/workflow-store.js';
 import { encodeMessage } from '../../runtime/base/message-encoder.js';
 import type { PublishWork } from '../replay/command.js';
-import type { ChildEnd, EventMessage } from '../events/event-message.js';
-import { eventTopicName } from '../events/event-message.js';
+import { eventTopicName, type ChildEnd, type EventMessage } from '../events/event-message.js';
 import { messageIdOf } from '../events/workflow-ids.js';
 import type { Audience } from '../../runtime/base/payload-encoder.js';
 

@@ -1,8 +1,7 @@
 // Runs one step attempt with an abort signal, timeouts and heartbeats, and reports its end once.
 import { durationText } from '../../core/base/duration-text.js';
 import type { Clock, Timer } from '../../ports/clock.js';
-import type { Command } from '../replay/command.js';
-import { commandText } from '../replay/command.js';
+import { commandText, type Command } from '../replay/command.js';
 import type { RunningStep } from '../define/definition.js';
 import { plainValue, revivedValue } from '../define/plain-value.js';
 import type { StepHeartbeats } from './step-heartbeats.js';

@@ -1,17 +1,12 @@
 // Consumes the topics in a workflow's `triggers`. A message is acknowledged once its events are stored.
 import { describeValue, toError } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
-import type { HandlerDefinition } from '../../core/handler/handler-definition.js';
-import { defineHandler } from '../../core/handler/handler-definition.js';
-import type { Outcome } from '../../core/outcome/outcome.js';
-import { dependencyDown, poison, retry, skip, success } from '../../core/outcome/outcome.js';
+import { defineHandler, type HandlerDefinition } from '../../core/handler/handler-definition.js';
+import { dependencyDown, poison, retry, skip, success, type Outcome } from '../../core/outcome/outcome.js';
 import { plainValue } from '../define/plain-value.js';
-import type { WorkflowTrigger } from '../define/triggers.js';
-import { TRIGGER_ATTRIBUTE, sharesSubscription } from '../define/triggers.js';
-import type { EventMessage } from '../events/event-message.js';
-import { eventTopicName, isStringMap } from '../events/event-message.js';
-import type { IntakeParts } from './event-intake.js';
-import { isStoreDown, storeEvent } from './event-intake.js';
+import { TRIGGER_ATTRIBUTE, sharesSubscription, type WorkflowTrigger } from '../define/triggers.js';
+import { eventTopicName, isStringMap, type EventMessage } from '../events/event-message.js';
+import { isStoreDown, storeEvent, type IntakeParts } from './event-intake.js';
 import type { TriggerLag } from './trigger-lag.js';
 
 /** Returns one handler for each subscription in the triggers. */

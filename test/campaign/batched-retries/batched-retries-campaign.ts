@@ -6,8 +6,7 @@ import { install, missingForCluster } from '../../support/servers/real-pulsar/cl
 import { sharedBroker } from '../../support/servers/real-pulsar/shared-broker.js';
 import { SharedPulsar } from '../../support/servers/real-pulsar/shared-pulsar.js';
 import type { Campaign, Choices } from '../campaign.js';
-import type { RoundOptions, RoundResult } from './round.js';
-import { Round } from './round.js';
+import { Round, type RoundOptions, type RoundResult } from './round.js';
 
 const PULSAR_VERSION = '4.0.7';
 const FAILS_EVERY = 20;

@@ -1,7 +1,6 @@
 // `broker-scale`: the steps of the embedded broker at up to a million messages, in counts that no load of the machine changes.
 import { runProgram } from '../../support/process/run-node.js';
-import type { OperationSteps } from './step-growth.js';
-import { fasterThanLog } from './step-growth.js';
+import { fasterThanLog, type OperationSteps } from './step-growth.js';
 import type { Campaign } from '../campaign.js';
 
 const SIZES = ['1000', '10000', '100000', '1000000'];

@@ -1,8 +1,7 @@
 // What the embedded broker does with many messages, each operation with the steps that it takes: for each message, or for
 // one call where a call is to cost the same however much there is.
 import { settlePromises } from '../../../src/testing/faults/fake-clock.js';
-import type { ScaleClient } from './scale-world.js';
-import { ScaleWorld, TOPIC, shuffled } from './scale-world.js';
+import { ScaleWorld, TOPIC, shuffled, type ScaleClient } from './scale-world.js';
 
 export interface ScaleOperation {
   readonly name: string;

@@ -1,8 +1,7 @@
 // An embedded broker with as many messages as one says, and clients that keep the ids of what they hold.
 import type { ConsumerSink, DeliveredEntry } from '../../../src/broker/dispatch/broker-consumer.js';
 import type { ConsumerHandle } from '../../../src/broker/clients/consumer-handle.js';
-import type { EmbeddedBrokerOptions } from '../../../src/broker/embedded-broker.js';
-import { EmbeddedBroker } from '../../../src/broker/embedded-broker.js';
+import { EmbeddedBroker, type EmbeddedBrokerOptions } from '../../../src/broker/embedded-broker.js';
 import type { EncodedMessage } from '../../../src/core/message/message.js';
 import type { MessageId } from '../../../src/core/message/message-id.js';
 import type { SubscriptionType } from '../../../src/core/message/subscription-spec.js';

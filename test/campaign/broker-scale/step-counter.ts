@@ -5,8 +5,7 @@
 // What a builtin does inside counts as nothing. On collections that grow with the backlog the broker calls those that take
 // a step (Map and Set by key, push and pop), and those that pass over all of it only where each item then has steps of its own.
 import { readFileSync } from 'node:fs';
-import type { Profiler } from 'node:inspector';
-import { Session } from 'node:inspector';
+import { Session, type Profiler } from 'node:inspector';
 import { fileURLToPath } from 'node:url';
 
 /** Bundles say where each part of them comes from. */

@@ -4,8 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { brokerClassPath, javaPrograms } from '../../support/servers/real-pulsar/artifacts.js';
 import { Peer } from '../../support/servers/real-pulsar/peer.js';
-import { INPUT, NAMESPACES, OUTPUTS, fullName, inputKey, outputsOf } from './workload.js';
-import type { Numbered } from './workload.js';
+import { INPUT, NAMESPACES, OUTPUTS, fullName, inputKey, outputsOf, type Numbered } from './workload.js';
 
 const SEND_INTERVAL_MS = 2_000;
 

@@ -5,8 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { postgresMissing } from '../../support/servers/postgres/postgres-server.js';
 import { PulsarCluster } from '../../support/servers/real-pulsar/cluster/pulsar-cluster.js';
-import { PULSAR_VERSIONS, install, missingForCluster } from '../../support/servers/real-pulsar/cluster/versions.js';
-import type { PulsarVersion } from '../../support/servers/real-pulsar/cluster/versions.js';
+import {
+  PULSAR_VERSIONS,
+  install,
+  missingForCluster,
+  type PulsarVersion,
+} from '../../support/servers/real-pulsar/cluster/versions.js';
 import type { Campaign, Choices } from '../campaign.js';
 import type { Evidence, Repair } from './evidence.js';
 import { FAULT_KINDS, planFaults } from './faults.js';

@@ -1,7 +1,6 @@
 // Checks that the workers reported every stall, stayed live and recovered.
 import type { Evidence, FaultKind, FaultRecord, HealthSample } from './evidence.js';
-import { INPUT, NAMESPACES, OUTPUTS, fullName, inputKey } from './workload.js';
-import type { Namespace, Output } from './workload.js';
+import { INPUT, NAMESPACES, OUTPUTS, fullName, inputKey, type Namespace, type Output } from './workload.js';
 
 /** The promised 10 s, plus 5 s for the sampling interval and for scheduling on a busy machine. */
 const REPORT_WITHIN_MS = 15_000;

@@ -1,7 +1,16 @@
 // Checks the stored messages for losses, wrong dead letters, duplicates and key order.
 import type { Evidence } from './evidence.js';
-import { INPUT, NAMESPACES, OUTPUTS, deduplicates, fullName, inputKey, outputsOf } from './workload.js';
-import type { Namespace, Output } from './workload.js';
+import {
+  INPUT,
+  NAMESPACES,
+  OUTPUTS,
+  deduplicates,
+  fullName,
+  inputKey,
+  outputsOf,
+  type Namespace,
+  type Output,
+} from './workload.js';
 
 const MAX_LISTED = 12;
 

@@ -6,8 +6,7 @@ import { PostgresServer } from '../../support/servers/postgres/postgres-server.j
 import type { PulsarCluster } from '../../support/servers/real-pulsar/cluster/pulsar-cluster.js';
 import { Auditor, numberOf } from './auditor.js';
 import type { Evidence, FaultRecord } from './evidence.js';
-import { inject } from './faults.js';
-import type { Fault } from './faults.js';
+import { inject, type Fault } from './faults.js';
 import { judgeMessages } from './judge-messages.js';
 import { Operator } from './operator.js';
 import { createTopics, partitionsToRead, spreadTopics, unfinishedSubscriptions } from './topics.js';

@@ -1,8 +1,7 @@
 // A worker process, written as a user would write it: public API only, and no timeout, retry or limit is configured.
 // It prints health samples to standard output and its log to standard error, and shuts down when standard input closes.
 import { once } from 'node:events';
-import { get } from 'node:http';
-import type { IncomingMessage } from 'node:http';
+import { get, type IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import pg from 'pg';
 import { Runtime, consoleLogger, days, defineHandler, effects, poison, retry, success, topic } from 'pulsework';
@@ -12,8 +11,16 @@ import { wire } from 'pulsework/wire';
 import { Workflows, defineWorkflow, stepResult } from 'pulsework/workflow';
 import { z } from 'zod';
 import type { HealthSample } from './evidence.js';
-import { INPUT, NAMESPACES, failsOnce, isPoison, outputKey, startsWorkflow } from './workload.js';
-import type { Namespace, Output } from './workload.js';
+import {
+  INPUT,
+  NAMESPACES,
+  failsOnce,
+  isPoison,
+  outputKey,
+  startsWorkflow,
+  type Namespace,
+  type Output,
+} from './workload.js';
 
 const SAMPLE_INTERVAL_MS = 1_000;
 /** The default drain deadline is 30 s. */

@@ -1,13 +1,11 @@
 // Builds the worker program, runs three copies of it and collects their health samples.
-import { spawn } from 'node:child_process';
-import type { ChildProcess } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { build } from 'esbuild';
-import type { Plugin } from 'esbuild';
+import { build, type Plugin } from 'esbuild';
 import { ROOT } from '../../architecture/source-files.js';
 import { bundledProgram } from '../../support/process/bundled-program.js';
 import type { HealthSample } from './evidence.js';

@@ -1,13 +1,17 @@
 // `conformance`: the cases of the conformance suite that take too long for the gate, over the wire on a real broker. It is one
 // of their own: they leave tens of thousands of messages behind.
-import { conformanceCases, missingFor, runConformanceCase } from '../../../src/testing.js';
-import type { ConformanceCase, ConformanceHarness } from '../../../src/testing.js';
+import {
+  conformanceCases,
+  missingFor,
+  runConformanceCase,
+  type ConformanceCase,
+  type ConformanceHarness,
+} from '../../../src/testing.js';
 import { wireHarness } from '../../conformance/real-broker-harness.js';
 import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
 import { startJavaPeer } from '../../support/servers/real-pulsar/client-peers.js';
 import type { PulsarPeer } from '../../support/servers/real-pulsar/pulsar-peer.js';
-import { startPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
-import type { RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
+import { startPulsar, type RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
 import { SharedPulsar } from '../../support/servers/real-pulsar/shared-pulsar.js';
 import type { Campaign } from '../campaign.js';
 

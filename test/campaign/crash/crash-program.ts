@@ -2,7 +2,6 @@
 // wrong, and afterwards every message is counted.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { EmbeddedBroker } from '../../../src/embedded.js';
-import type { Delivery, HandlerOptions, Outcome, Runtime } from '../../../src/index.js';
 import {
   Runtime as PulseworkRuntime,
   defer,
@@ -19,9 +18,12 @@ import {
   skip,
   success,
   topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+  type Runtime,
 } from '../../../src/index.js';
-import type { Cut } from '../../../src/testing.js';
-import { AttemptMemory, CrashWorld, FAULTS, memoryAttemptStore } from '../../../src/testing.js';
+import { AttemptMemory, CrashWorld, FAULTS, memoryAttemptStore, type Cut } from '../../../src/testing.js';
 import { settlementWindowOf } from '../settlement-window.js';
 
 export const JOBS = 'jobs';

@@ -1,6 +1,5 @@
 // `dashboard`: the first pages and the memory of a dashboard with many dead letters and workflows.
-import { spawn } from 'node:child_process';
-import type { ChildProcess } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,8 +7,7 @@ import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { launchChromium } from '../../support/chromium.js';
 import { bundledProgram } from '../../support/process/bundled-program.js';
-import { sharedBroker } from '../../support/servers/real-pulsar/shared-broker.js';
-import type { SharedBroker } from '../../support/servers/real-pulsar/shared-broker.js';
+import { sharedBroker, type SharedBroker } from '../../support/servers/real-pulsar/shared-broker.js';
 import { SharedPulsar } from '../../support/servers/real-pulsar/shared-pulsar.js';
 import type { Campaign, Choices } from '../campaign.js';
 import { Incident } from '../dead-letters/incident.js';

@@ -6,8 +6,7 @@ import { bundledProgram } from '../../support/process/bundled-program.js';
 import { sharedBroker } from '../../support/servers/real-pulsar/shared-broker.js';
 import { SharedPulsar } from '../../support/servers/real-pulsar/shared-pulsar.js';
 import type { Campaign, Choices } from '../campaign.js';
-import { Incident, fingerprintOf } from './incident.js';
-import type { Measured } from './incident.js';
+import { Incident, fingerprintOf, type Measured } from './incident.js';
 
 const MAX_MEGABYTES = 250;
 const MIN_SPEED_RATIO = 0.5;

@@ -7,10 +7,8 @@ import { promisify } from 'node:util';
 import { deadLetterMessage } from '../../../src/core/outcome/dead-letter.js';
 import type { EncodedMessage } from '../../../src/core/message/message.js';
 import { parseMessageId } from '../../../src/core/message/message-id.js';
-import { DeadLetters } from '../../../src/operations.js';
-import type { RedriveOptions } from '../../../src/operations.js';
-import { wire } from '../../../src/wire.js';
-import type { WireTransport } from '../../../src/wire.js';
+import { DeadLetters, type RedriveOptions } from '../../../src/operations.js';
+import { wire, type WireTransport } from '../../../src/wire.js';
 import type { SharedPulsar } from '../../support/servers/real-pulsar/shared-pulsar.js';
 
 const PUBLISH_WINDOW = 500;

@@ -2,8 +2,7 @@
 import { openSync, writeSync } from 'node:fs';
 import { addDeadLettersCommand } from '../../../src/cli/commands/dead-letters.js';
 import { consoleLogger, defineHandler, success } from '../../../src/index.js';
-import { DeadLetters } from '../../../src/operations.js';
-import type { RedriveOptions } from '../../../src/operations.js';
+import { DeadLetters, type RedriveOptions } from '../../../src/operations.js';
 import { wire } from '../../../src/wire.js';
 import { runCli } from '../../support/fixtures/run-cli.js';
 

@@ -1,7 +1,6 @@
 // What a differential program has seen of one subscription: what came in the step that is under way, what its consumers hold,
 // and every message that ever came, since an id may be used again.
-import type { ReceivedMessage } from 'pulsework';
-import { compareMessageIds } from 'pulsework';
+import { compareMessageIds, type ReceivedMessage } from 'pulsework';
 import { sameEntry } from '../../../src/core/message/message-id.js';
 
 export interface Arrival {

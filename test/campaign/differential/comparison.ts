@@ -2,8 +2,7 @@
 import type { Action } from './actions.js';
 import type { SeenArrival } from './arrivals.js';
 import type { SubscriptionFigures } from './differential-world.js';
-import type { Freedom } from './freedom.js';
-import { freedomOf } from './freedom.js';
+import { freedomOf, type Freedom } from './freedom.js';
 import type { Observation, SubscriptionView } from './program-run.js';
 import type { SubscriptionPlan } from './program.js';
 

@@ -1,12 +1,10 @@
 // `differential`: the same random programs on the embedded broker and on a real one, step by step. The broker is its own: hundreds
 // of topics in a row are more than the one that tests share has memory for.
 import { differenceOf, differenceText } from './differential-run.js';
-import { programFrom } from './program.js';
-import type { Program } from './program.js';
+import { programFrom, type Program } from './program.js';
 import { shrunk } from './shrink.js';
 import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
-import { startPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
-import type { RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
+import { startPulsar, type RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
 import { SharedPulsar } from '../../support/servers/real-pulsar/shared-pulsar.js';
 import type { Campaign } from '../campaign.js';
 

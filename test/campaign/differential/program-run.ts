@@ -1,9 +1,7 @@
 // A differential program on one broker, action by action. What is observed after each is a value that another broker's can be
 // compared with.
-import type { EncodedMessage } from 'pulsework';
-import { TransportError } from 'pulsework';
-import type { Action } from './actions.js';
-import { actionFor } from './actions.js';
+import { TransportError, type EncodedMessage } from 'pulsework';
+import { actionFor, type Action } from './actions.js';
 import type { SeenArrival } from './arrivals.js';
 import type { DifferentialWorld, SubscriptionFigures } from './differential-world.js';
 import { freedomOf } from './freedom.js';

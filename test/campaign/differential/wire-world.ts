@@ -3,8 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { EncodedMessage, MessageId } from 'pulsework';
 import { WireClient, WireTransport } from 'pulsework/wire';
-import { AdminCallError } from '../../support/servers/real-pulsar/pulsar-admin.js';
-import type { TopicStats } from '../../support/servers/real-pulsar/pulsar-admin.js';
+import { AdminCallError, type TopicStats } from '../../support/servers/real-pulsar/pulsar-admin.js';
 import type { SharedPulsar } from '../../support/servers/real-pulsar/shared-pulsar.js';
 import type { DifferentialWorld, SubscriptionFigures } from './differential-world.js';
 

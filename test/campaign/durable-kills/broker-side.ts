@@ -6,8 +6,7 @@ import type { DeliveredEntry } from '../../../src/broker/dispatch/broker-consume
 import type { ConsumerHandle } from '../../../src/broker/clients/consumer-handle.js';
 import { EmbeddedBroker } from '../../../src/broker/embedded-broker.js';
 import type { DurableBrokerStore } from '../../../src/ports/broker-store.js';
-import type { FakeClock } from '../../../src/testing/faults/fake-clock.js';
-import { settlePromises } from '../../../src/testing/faults/fake-clock.js';
+import { settlePromises, type FakeClock } from '../../../src/testing/faults/fake-clock.js';
 import { memoryMetadataStore } from '../../../src/testing.js';
 
 export const PRODUCER = 'shop';

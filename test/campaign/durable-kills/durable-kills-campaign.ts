@@ -1,7 +1,6 @@
 // `durable-kills`: a process with a durable embedded broker dies by `kill -9` under load, again and again: what a receipt was
 // given for is there, what was acknowledged with a receipt stays so, and the file is whole.
-import { runDurableKills } from './durable-kills.js';
-import type { DurableKillTotals } from './durable-kills.js';
+import { runDurableKills, type DurableKillTotals } from './durable-kills.js';
 import type { Campaign } from '../campaign.js';
 
 const KILLS_PER_RUN = 10;

@@ -1,7 +1,6 @@
 // A durable embedded broker whose process is killed again and again under load. After each death this process opens what is
 // left and compares it with the receipts that the dead one told of.
-import { spawn } from 'node:child_process';
-import type { ChildProcess } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';

@@ -2,10 +2,8 @@
 import { cpSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { BrokerOptions, EmbeddedTransport } from 'pulsework/embedded';
-import { embedded } from 'pulsework/embedded';
-import type { SqliteDatabase, SqliteDatabaseClass } from 'pulsework/sqlite';
-import { sqliteStore } from 'pulsework/sqlite';
+import { embedded, type BrokerOptions, type EmbeddedTransport } from 'pulsework/embedded';
+import { sqliteStore, type SqliteDatabase, type SqliteDatabaseClass } from 'pulsework/sqlite';
 import type { EncodedMessage, ReceivedMessage } from '../../../src/core/message/message.js';
 import type { MessageId } from '../../../src/core/message/message-id.js';
 import type { SubscriptionSpec } from '../../../src/core/message/subscription-spec.js';

@@ -3,11 +3,9 @@
 import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
 import { startJavaPeer } from '../../support/servers/real-pulsar/client-peers.js';
 import type { PulsarPeer } from '../../support/servers/real-pulsar/pulsar-peer.js';
-import { startPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
-import type { RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
+import { startPulsar, type RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
 import type { Campaign } from '../campaign.js';
-import { runExactlyOnce } from './exactly-once-run.js';
-import type { ExactlyOncePlan, ExactlyOnceTotals } from './exactly-once-run.js';
+import { runExactlyOnce, type ExactlyOncePlan, type ExactlyOnceTotals } from './exactly-once-run.js';
 
 const OPTIONS: readonly ExactlyOncePlan['options'][] = [
   { type: 'shared', concurrency: 16 },

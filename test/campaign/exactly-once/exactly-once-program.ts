@@ -3,8 +3,7 @@
 import { writeSync } from 'node:fs';
 import { Runtime, consoleLogger } from 'pulsework';
 import { wire } from 'pulsework/wire';
-import type { ExactlyOnceSettings } from './exactly-once-service.js';
-import { exactlyOnceHandler } from './exactly-once-service.js';
+import { exactlyOnceHandler, type ExactlyOnceSettings } from './exactly-once-service.js';
 
 const STANDARD_OUTPUT = 1;
 /** As long as a broker may be gone. */

@@ -2,8 +2,17 @@
 // of each job it makes a result and an entry in a journal, which are there once, or not at all.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { z } from 'zod';
-import type { Delivery, HandlerDefinition, HandlerOptions, Outcome } from '../../../src/index.js';
-import { defineHandler, fixedBackoff, retry, success, topic } from '../../../src/index.js';
+import {
+  defineHandler,
+  fixedBackoff,
+  retry,
+  success,
+  topic,
+  type Delivery,
+  type HandlerDefinition,
+  type HandlerOptions,
+  type Outcome,
+} from '../../../src/index.js';
 
 export const WORKERS = 'workers';
 

@@ -1,6 +1,5 @@
 // Random programs on an unkind broker: 300 messages in 12 keys, handlers that fail, wait and give up, two processes where the
 // type allows it, partitions and batches in some, ten minutes of faults and two hours of peace. Afterwards every message is counted.
-import type { Delivery, HandlerOptions, Outcome, SubscriptionType } from '../../../src/index.js';
 import {
   Runtime,
   consoleLogger,
@@ -13,10 +12,13 @@ import {
   seconds,
   success,
   topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+  type SubscriptionType,
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
-import type { FaultName, FaultOptions, TestRuntime } from '../../../src/testing.js';
-import { testRuntime } from '../../../src/testing.js';
+import { testRuntime, type FaultName, type FaultOptions, type TestRuntime } from '../../../src/testing.js';
 import { scattered } from '../../support/seeded.js';
 import { settlementWindowOf } from '../settlement-window.js';
 

@@ -1,11 +1,9 @@
 // `kill`: a service on a real broker dies by `kill -9` in the middle of its work, again and again: nothing may be lost,
 // acknowledged unhandled, or left behind.
 import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
-import { startPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
-import type { RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
+import { startPulsar, type RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
 import type { Campaign } from '../campaign.js';
-import { runKills } from './kill-run.js';
-import type { KillTotals } from './kill-run.js';
+import { runKills, type KillTotals } from './kill-run.js';
 
 const MEMORY_MB = 512;
 const KILLS_PER_RUN = 5;

@@ -1,7 +1,6 @@
 // What one run of `kill` does, as a value: all of it follows from the seed.
 import fc from 'fast-check';
-import { ENDING_KINDS } from './service-jobs.js';
-import type { Job, ServiceSettings } from './service-jobs.js';
+import { ENDING_KINDS, type Job, type ServiceSettings } from './service-jobs.js';
 
 /** So long after the process began its run number `run`; of run 0, after the process began. */
 export interface Kill {

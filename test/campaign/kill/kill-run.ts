@@ -6,11 +6,9 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { serviceFacts, serviceViolations } from './service-checks.js';
 import type { ServiceSettings } from './service-jobs.js';
-import { ServicePlace } from './service-place.js';
-import type { BrokerAddress } from './service-place.js';
+import { ServicePlace, type BrokerAddress } from './service-place.js';
 import { ServiceProcess } from './service-process.js';
-import { killPlan } from './kill-plan.js';
-import type { Kill, KillPlan } from './kill-plan.js';
+import { killPlan, type Kill, type KillPlan } from './kill-plan.js';
 
 /** Without kills between them a job fails as often; a death may add an attempt where attempts are recorded. */
 const MAX_DELIVERIES = 3;

@@ -1,8 +1,7 @@
 // What must hold once a service has worked off its jobs, however often it died: every one was done or is a dead letter that
 // says why, and its follow-ups are there. Decided on what the service told and what the broker has.
 import type { ReceivedMessage } from '../../../src/core/message/message.js';
-import type { Job } from './service-jobs.js';
-import { causeOf, followsOf } from './service-jobs.js';
+import { causeOf, followsOf, type Job } from './service-jobs.js';
 import type { ServicePlace } from './service-place.js';
 
 export interface ServiceFacts {

@@ -2,7 +2,6 @@
 // tells of each run and of each job that is done before the runtime hears of it.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { z } from 'zod';
-import type { Delivery, HandlerDefinition, HandlerOptions, Outcome } from '../../../src/index.js';
 import {
   defer,
   defineHandler,
@@ -17,8 +16,12 @@ import {
   skip,
   success,
   topic,
+  type Delivery,
+  type HandlerDefinition,
+  type HandlerOptions,
+  type Outcome,
+  type DeadLetterCause,
 } from '../../../src/index.js';
-import type { DeadLetterCause } from '../../../src/index.js';
 
 export const WORKERS = 'workers';
 

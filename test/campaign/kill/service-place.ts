@@ -3,11 +3,9 @@ import { randomUUID } from 'node:crypto';
 import type { ReceivedMessage } from '../../../src/core/message/message.js';
 import { deadLetterTopicName, retryTopicName } from '../../../src/index.js';
 import { WireClient } from '../../../src/wire.js';
-import { AdminCallError } from '../../support/servers/real-pulsar/pulsar-admin.js';
-import type { PulsarAdmin } from '../../support/servers/real-pulsar/pulsar-admin.js';
+import { AdminCallError, type PulsarAdmin } from '../../support/servers/real-pulsar/pulsar-admin.js';
 import { receive } from '../../support/received.js';
-import type { Job } from './service-jobs.js';
-import { WORKERS } from './service-jobs.js';
+import { WORKERS, type Job } from './service-jobs.js';
 
 /** For what must come; then for what may be there besides. */
 const QUIET_MS = 15_000;

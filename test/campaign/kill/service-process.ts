@@ -1,6 +1,5 @@
 // One life of the service of `service-program.ts`: what it told, how it is killed, how it ended.
-import { spawn } from 'node:child_process';
-import type { ChildProcess, ChildProcessByStdio } from 'node:child_process';
+import { spawn, type ChildProcess, type ChildProcessByStdio } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { ROOT } from '../../architecture/source-files.js';

@@ -4,8 +4,7 @@ import { writeSync } from 'node:fs';
 import { Runtime } from 'pulsework';
 import { fileAttemptStore } from 'pulsework/file';
 import { wire } from 'pulsework/wire';
-import type { ServiceSettings } from './service-jobs.js';
-import { serviceHandler } from './service-jobs.js';
+import { serviceHandler, type ServiceSettings } from './service-jobs.js';
 
 const STANDARD_OUTPUT = 1;
 const DRAIN_MS = 2_000;

@@ -4,10 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Job, ServiceSettings } from './service-jobs.js';
-import { ServicePlace } from './service-place.js';
-import type { BrokerAddress } from './service-place.js';
-import { ServiceProcess } from './service-process.js';
-import type { ServiceLife } from './service-process.js';
+import { ServicePlace, type BrokerAddress } from './service-place.js';
+import { ServiceProcess, type ServiceLife } from './service-process.js';
 
 const LOOK_AGAIN_MS = 100;
 /** Small, so that it is full within a second. */

@@ -1,6 +1,5 @@
 // Outages longer than every client timeout, on virtual time. Even seeds run with broker deduplication.
-import type { Runtime } from 'pulsework';
-import { minutes, seconds } from 'pulsework';
+import { minutes, seconds, type Runtime } from 'pulsework';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from 'pulsework/embedded';
 import { FakeClock, memoryOutbox } from 'pulsework/testing';
 import { memoryWorkflowStore } from 'pulsework/workflow';
@@ -8,8 +7,7 @@ import { readTopic } from '../../../src/testing/runtime/read-topic.js';
 import { scattered } from '../../support/seeded.js';
 import type { Campaign } from '../campaign.js';
 import { OUTAGE_KINDS, OutageNetwork } from './outage-network.js';
-import type { Route } from './outage-service.js';
-import { RETRY_DELAY_MS, ROUTES, keyOf, startWorker } from './outage-service.js';
+import { RETRY_DELAY_MS, ROUTES, keyOf, startWorker, type Route } from './outage-service.js';
 
 const REPORT_WITHIN_MS = seconds(10);
 const RECOVER_WITHIN_MS = minutes(2);

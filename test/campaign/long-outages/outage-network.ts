@@ -1,6 +1,5 @@
 // Makes the topics of an embedded broker unavailable to publishers, the way a crashed or misconfigured Pulsar broker does.
-import type { Clock, Transport } from 'pulsework';
-import { TransportError } from 'pulsework';
+import { TransportError, type Clock, type Transport } from 'pulsework';
 import type { EmbeddedTransport } from 'pulsework/embedded';
 
 /**

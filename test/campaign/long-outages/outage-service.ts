@@ -1,9 +1,19 @@
 // A worker with default options that publishes in every possible way. Route `x` reads `x-in` and writes `x-out`.
-import type { HandlerOptions, Logger, Outcome, Transport } from 'pulsework';
-import { Runtime, defineHandler, minutes, poison, retryAfter, success, topic } from 'pulsework';
+import {
+  Runtime,
+  defineHandler,
+  minutes,
+  poison,
+  retryAfter,
+  success,
+  topic,
+  type HandlerOptions,
+  type Logger,
+  type Outcome,
+  type Transport,
+} from 'pulsework';
 import type { MemoryOutbox } from 'pulsework/testing';
-import type { WorkflowStore } from 'pulsework/workflow';
-import { Workflows, defineWorkflow } from 'pulsework/workflow';
+import { Workflows, defineWorkflow, type WorkflowStore } from 'pulsework/workflow';
 import { z } from 'zod';
 import { settlementWindowOf } from '../settlement-window.js';
 

@@ -4,8 +4,7 @@ import { DEFAULT_BACKOFF } from '../../../src/core/outcome/backoff.js';
 import { WireClient } from '../../../src/wire.js';
 import { nackSchedule, offSchedule } from './nack-schedule.js';
 import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
-import { startPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
-import type { RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
+import { startPulsar, type RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
 import type { Campaign } from '../campaign.js';
 
 class NackScheduleCampaign implements Campaign {

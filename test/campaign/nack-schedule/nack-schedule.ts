@@ -1,8 +1,7 @@
 // How long a message of a real broker stays away after each of five negative acknowledgements, and whether that is the
 // doubling schedule: the gate runs it with a short minimum, the campaign with the default one.
 import type { ReceivedMessage } from '../../../src/core/message/message.js';
-import { WireClient, exponentialBackoff } from '../../../src/wire.js';
-import type { WireConsumer } from '../../../src/wire.js';
+import { WireClient, exponentialBackoff, type WireConsumer } from '../../../src/wire.js';
 import { receive } from '../../support/received.js';
 
 const NACKS = 5;

@@ -2,8 +2,20 @@
 // of its end before the runtime hears of it, and of each settlement before the runtime goes on with the key.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { z } from 'zod';
-import type { Delivery, HandlerDefinition, Outcome, Plugin } from '../../../src/index.js';
-import { defer, defineHandler, fixedBackoff, poison, retry, retryAfter, success, topic } from '../../../src/index.js';
+import {
+  defer,
+  defineHandler,
+  fixedBackoff,
+  poison,
+  retry,
+  retryAfter,
+  success,
+  topic,
+  type Delivery,
+  type HandlerDefinition,
+  type Outcome,
+  type Plugin,
+} from '../../../src/index.js';
 
 export const LEDGER = 'ledger';
 export const MAX_DELIVERIES = 3;

@@ -3,8 +3,7 @@
 import { writeSync } from 'node:fs';
 import { Runtime } from 'pulsework';
 import { wire } from 'pulsework/wire';
-import type { OrderedSettings } from './ordered-jobs.js';
-import { orderedHandler, settlementTeller } from './ordered-jobs.js';
+import { orderedHandler, settlementTeller, type OrderedSettings } from './ordered-jobs.js';
 
 const STANDARD_OUTPUT = 1;
 /** Longer than any run takes on a busy machine. */

@@ -1,11 +1,9 @@
 // `ordering-kills`: processes with `ordering: 'key'` on a real broker, which keeps no order of what failed, are killed by
 // `kill -9` in the middle of their work: no message of a key passes an earlier one, none is lost, every run ends empty.
 import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
-import { startPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
-import type { RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
+import { startPulsar, type RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
 import type { Campaign } from '../campaign.js';
-import { NO_TOTALS, runOrderingKills } from './ordering-kills-run.js';
-import type { OrderedTotals } from './ordering-kills-run.js';
+import { NO_TOTALS, runOrderingKills, type OrderedTotals } from './ordering-kills-run.js';
 
 const MEMORY_MB = 512;
 

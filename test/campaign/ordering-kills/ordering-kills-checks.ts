@@ -1,7 +1,6 @@
 // What must hold after a run of `ordering-kills`, decided on what all processes told: no message of a key starts before each
 // earlier one is acknowledged or a dead letter, none overlaps another one of its key, and none is lost.
-import type { OrderedJob } from './ordered-jobs.js';
-import { becomesDeadLetter } from './ordered-jobs.js';
+import { becomesDeadLetter, type OrderedJob } from './ordered-jobs.js';
 
 export interface OrderedEvent {
   /** By the clock that all processes share. */

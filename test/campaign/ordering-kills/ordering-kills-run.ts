@@ -6,13 +6,10 @@ import { deadLetterTopicName } from '../../../src/index.js';
 import { WireClient } from '../../../src/wire.js';
 import type { BrokerAddress } from '../kill/service-place.js';
 import { ServiceProcess } from '../kill/service-process.js';
-import { LEDGER, becomesDeadLetter } from './ordered-jobs.js';
-import type { OrderedJob, OrderedSettings } from './ordered-jobs.js';
+import { LEDGER, becomesDeadLetter, type OrderedJob, type OrderedSettings } from './ordered-jobs.js';
 import { receive } from '../../support/received.js';
-import { grouped, orderedViolations } from './ordering-kills-checks.js';
-import type { OrderedEvent } from './ordering-kills-checks.js';
-import { orderedPlan } from './ordering-kills-plan.js';
-import type { OrderedPlan, OrderedStep } from './ordering-kills-plan.js';
+import { grouped, orderedViolations, type OrderedEvent } from './ordering-kills-checks.js';
+import { orderedPlan, type OrderedPlan, type OrderedStep } from './ordering-kills-plan.js';
 
 const PROGRAM = 'test/campaign/ordering-kills/ordered-program.ts';
 const LOOK_AGAIN_MS = 20;

@@ -1,15 +1,5 @@
 // One process of the model: a runtime on a transport of its own, whose calls can be made to go wrong, and which can end from
 // one moment to the next, with its timers and all it knew.
-import type {
-  Delivery,
-  Logger,
-  Outcome,
-  ReceivedMessage,
-  Runtime,
-  Subscription,
-  SubscriptionHandle,
-} from '../../../src/index.js';
-import type { BlockedKey } from '../../../src/ports/runtime-view.js';
 import {
   Runtime as PulseworkRuntime,
   defer,
@@ -21,16 +11,21 @@ import {
   retryAfter,
   success,
   topic,
+  type Delivery,
+  type Logger,
+  type Outcome,
+  type ReceivedMessage,
+  type Runtime,
+  type Subscription,
+  type SubscriptionHandle,
 } from '../../../src/index.js';
-import type { EmbeddedBroker, EmbeddedTransport } from '../../../src/embedded.js';
-import { embedded } from '../../../src/embedded.js';
-import type { Fault, FaultPlan } from '../../../src/testing.js';
-import { FaultyTransport } from '../../../src/testing.js';
+import type { BlockedKey } from '../../../src/ports/runtime-view.js';
+import { embedded, type EmbeddedBroker, type EmbeddedTransport } from '../../../src/embedded.js';
+import { FaultyTransport, type Fault, type FaultPlan } from '../../../src/testing.js';
 import { CrashableClock } from '../../../src/testing/faults/crashable-clock.js';
 import { subscriptionWith } from '../../../src/testing/faults/subscription-with.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
-import type { Observer } from './observer.js';
-import { numberIn } from './observer.js';
+import { numberIn, type Observer } from './observer.js';
 import type { Ending, Setting } from './program.js';
 
 export const SOURCE = 'accounts';

@@ -3,8 +3,7 @@ import { EmbeddedBroker } from '../../../src/embedded.js';
 import { FakeClock } from '../../../src/testing.js';
 import { ModelProcess, SOURCE, SUBSCRIPTION } from './model-process.js';
 import { Observer } from './observer.js';
-import type { Job, Program, Step } from './program.js';
-import { isCalm } from './program.js';
+import { isCalm, type Job, type Program, type Step } from './program.js';
 
 const FULL_NAME = `persistent://public/default/${SOURCE}`;
 /** Longer than a call may take, the end of a drain, and the longest pause between repeated calls. */

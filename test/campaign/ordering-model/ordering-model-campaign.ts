@@ -2,8 +2,7 @@
 // watched from outside. The rules, with each exception, are in `test/campaign/ordering-model/ordering-model.ts`.
 import { programOf } from './generator.js';
 import { explained, runModel } from './ordering-model.js';
-import type { Mode } from './program.js';
-import { MODES } from './program.js';
+import { MODES, type Mode } from './program.js';
 import type { Campaign } from '../campaign.js';
 
 const runs = new Map<Mode, number>(MODES.map((mode) => [mode, 0]));

@@ -1,8 +1,7 @@
 // `outage`: the broker is gone for 30 s in the middle of settlements, which is too long for a test.
 import { seconds } from '../../../src/index.js';
 import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
-import { startPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
-import type { RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
+import { startPulsar, type RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
 import type { Campaign } from '../campaign.js';
 import { runOutage } from './outage-run.js';
 

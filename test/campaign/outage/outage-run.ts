@@ -1,13 +1,10 @@
 // One run of `outage`: the broker is gone for a while in the middle of settlements. Afterwards nothing is unsettled: every
 // job is done or a dead letter, its follow-ups are there, and nothing waits, here or at the broker.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Runtime } from '../../../src/index.js';
-import type { SettlementReport } from '../../../src/index.js';
-import { wire } from '../../../src/wire.js';
-import type { WireOptions } from '../../../src/wire.js';
+import { Runtime, type SettlementReport } from '../../../src/index.js';
+import { wire, type WireOptions } from '../../../src/wire.js';
 import { serviceFacts, serviceViolations } from '../kill/service-checks.js';
-import { WORKERS, serviceHandler } from '../kill/service-jobs.js';
-import type { Job } from '../kill/service-jobs.js';
+import { WORKERS, serviceHandler, type Job } from '../kill/service-jobs.js';
 import { ServicePlace } from '../kill/service-place.js';
 import type { RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
 

@@ -1,8 +1,7 @@
 // `outbox-kills`: two processes that relay an outbox in a real PostgreSQL are killed by `kill -9`: no message is lost, each key
 // keeps the order of its commits, and a broker that deduplicates (every other run) has each message once.
 import pg from 'pg';
-import { runOutboxKills } from './outbox-kills.js';
-import type { OutboxKillsTotals } from './outbox-kills.js';
+import { runOutboxKills, type OutboxKillsTotals } from './outbox-kills.js';
 import { PostgresServer, postgresMissing } from '../../support/servers/postgres/postgres-server.js';
 import type { Campaign } from '../campaign.js';
 

@@ -1,7 +1,6 @@
 // One of the processes that relay an outbox, seen from its parent, which has the broker. With the process its producers go, as
 // those of a connection do.
-import { spawn } from 'node:child_process';
-import type { ChildProcess } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import process from 'node:process';
 import type { EncodedMessage, MessageId, Publisher } from '../../../src/index.js';

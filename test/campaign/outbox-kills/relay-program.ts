@@ -2,9 +2,15 @@
 // server and the schema.
 import process from 'node:process';
 import pg from 'pg';
-import { Runtime } from '../../../src/index.js';
-import type { EncodedMessage, MessageId, Publisher, PublisherRequest, Transport } from '../../../src/index.js';
-import { TransportError } from '../../../src/index.js';
+import {
+  Runtime,
+  TransportError,
+  type EncodedMessage,
+  type MessageId,
+  type Publisher,
+  type PublisherRequest,
+  type Transport,
+} from '../../../src/index.js';
 import { postgresOutbox } from '../../../src/postgres.js';
 import type { Answer, Request } from './relay-process.js';
 

@@ -1,8 +1,11 @@
 // The table contents and the recurring operations of each PostgreSQL store.
-import { postgresAttemptStore, postgresOutbox, postgresWorkflowStore } from '../../../src/postgres.js';
-import type { PostgresPool } from '../../../src/postgres.js';
-import { IdempotencyStatements } from '../../../src/stores/postgres/idempotency-statements.js';
-import type { RunStatement } from '../../../src/stores/postgres/idempotency-statements.js';
+import {
+  postgresAttemptStore,
+  postgresOutbox,
+  postgresWorkflowStore,
+  type PostgresPool,
+} from '../../../src/postgres.js';
+import { IdempotencyStatements, type RunStatement } from '../../../src/stores/postgres/idempotency-statements.js';
 import {
   KEEP,
   LEASE,

@@ -3,8 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import { loadavg } from 'node:os';
 import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
-import { startPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
-import type { RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
+import { startPulsar, type RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
 import { earlyOrMissing, percentile, redeliveryDelays } from './redelivery-delay.js';
 import type { Campaign } from '../campaign.js';
 

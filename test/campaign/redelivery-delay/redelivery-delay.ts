@@ -10,10 +10,11 @@ import {
   success,
   systemClock,
   topic,
+  type Delivery,
+  type Subscription,
+  type Transport,
 } from '../../../src/index.js';
-import type { Delivery, Subscription, Transport } from '../../../src/index.js';
-import type { MessageId } from '../../../src/core/message/message-id.js';
-import { formatMessageId } from '../../../src/core/message/message-id.js';
+import { formatMessageId, type MessageId } from '../../../src/core/message/message-id.js';
 import { WireClient, WireTransport } from '../../../src/wire.js';
 
 /** The schedule that the handler's policy is known by. */

@@ -1,6 +1,5 @@
 // Runs a seeded workload of healthy and failing jobs on several workers, in virtual time, and records what happened.
 import { EmbeddedBroker, embedded } from '../../../src/embedded.js';
-import type { Delivery, HandlerOptions, Outcome } from '../../../src/index.js';
 import {
   Runtime,
   consoleLogger,
@@ -11,6 +10,9 @@ import {
   retry,
   success,
   topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
 } from '../../../src/index.js';
 import { FakeClock } from '../../../src/testing.js';
 import { readTopic } from '../../../src/testing/runtime/read-topic.js';

@@ -1,7 +1,6 @@
 // The invariants of retries with several workers, producer batches and rolling restarts.
 import type { Campaign } from '../campaign.js';
-import type { History, Job, Run } from './retry-program.js';
-import { BACKOFF_MS, MAX_DELIVERIES, RetryProgram, SHAPES } from './retry-program.js';
+import { BACKOFF_MS, MAX_DELIVERIES, RetryProgram, SHAPES, type History, type Job, type Run } from './retry-program.js';
 
 /** Yields the violations for one job. */
 type Rule = (job: Job, runs: readonly Run[], history: History) => Generator<string, void, undefined>;

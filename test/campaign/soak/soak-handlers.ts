@@ -1,7 +1,16 @@
 // The handlers of a soak, one of each shape: single messages with every outcome, ordered keys, batches, follow-ups, and
 // dead letters. Each tells the ledger how its jobs end.
-import type { Delivery, HandlerDefinition, Outcome } from '../../../src/index.js';
-import { defer, defineHandler, poison, retry, success, topic } from '../../../src/index.js';
+import {
+  defer,
+  defineHandler,
+  poison,
+  retry,
+  success,
+  topic,
+  type Delivery,
+  type HandlerDefinition,
+  type Outcome,
+} from '../../../src/index.js';
 import type { Job, JobLedger } from './job-ledger.js';
 
 export const SINGLES = topic<Job>('soak-singles');

@@ -1,7 +1,6 @@
 // Faults that are built in on purpose: a soak must find each of them, or it would find none that happen.
 import { metrics, trace } from '@opentelemetry/api';
-import type { Delivery } from '../../../src/index.js';
-import { hours } from '../../../src/index.js';
+import { hours, type Delivery } from '../../../src/index.js';
 import type { JobLedger } from './job-ledger.js';
 import type { SoakService } from './soak-service.js';
 import type { Leak } from './soak-settings.js';

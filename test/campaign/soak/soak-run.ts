@@ -3,14 +3,12 @@
 // open, and memory is measured.
 import { EmbeddedBroker } from '../../../src/embedded.js';
 import { CountingClock } from '../../../bench/harness/counting-clock.js';
-import type { HeapSample } from './heap-judge.js';
-import { judgeHeap, usedBytes } from './heap-judge.js';
+import { judgeHeap, usedBytes, type HeapSample } from './heap-judge.js';
 import { JobLedger } from './job-ledger.js';
 import { SUBSCRIBED } from './soak-handlers.js';
 import { SoakLeaks } from './soak-leaks.js';
 import { SoakLoad } from './soak-load.js';
-import { DUPLICATE_WINDOW_MS, SoakService } from './soak-service.js';
-import type { SoakPlace } from './soak-service.js';
+import { DUPLICATE_WINDOW_MS, SoakService, type SoakPlace } from './soak-service.js';
 import type { SoakFacts, SoakResult, SoakSettings } from './soak-settings.js';
 import { SoakTelemetry } from './soak-telemetry.js';
 

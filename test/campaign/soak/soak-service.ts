@@ -1,9 +1,7 @@
 // One service of a soak: a runtime on the shared broker with a clock of its own, so that the timers it leaves are counted
 // when it has closed, and known by weak references afterwards, so that what keeps it in memory is noticed.
-import type { Delivery, Transport } from '../../../src/index.js';
-import { Runtime, consoleLogger } from '../../../src/index.js';
-import type { EmbeddedBroker } from '../../../src/embedded.js';
-import { embedded } from '../../../src/embedded.js';
+import { Runtime, consoleLogger, type Delivery, type Transport } from '../../../src/index.js';
+import { embedded, type EmbeddedBroker } from '../../../src/embedded.js';
 import { openTelemetry } from '../../../src/otel.js';
 import { CountingClock } from '../../../bench/harness/counting-clock.js';
 import type { JobLedger } from './job-ledger.js';

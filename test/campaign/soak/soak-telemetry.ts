@@ -1,6 +1,13 @@
 // OpenTelemetry's SDK for a soak: spans are sampled and counted, metrics are read each second, callbacks are counted.
-import type { Meter, MeterOptions, MeterProvider as MeterProviderApi } from '@opentelemetry/api';
-import { context, metrics, propagation, trace } from '@opentelemetry/api';
+import {
+  context,
+  metrics,
+  propagation,
+  trace,
+  type Meter,
+  type MeterOptions,
+  type MeterProvider as MeterProviderApi,
+} from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
 import { W3CTraceContextPropagator } from '@opentelemetry/core';
 import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics';

@@ -5,8 +5,7 @@ import type { Transaction } from '../../../src/ports/transaction.js';
 import { transactionKey } from '../../../src/core/message/transaction-id.js';
 import type { MessageId } from '../../../src/core/message/message-id.js';
 import { redeliversSingly } from '../../../src/core/message/subscription-spec.js';
-import type { InputPlan } from './kills-settings.js';
-import { WORKERS } from './kills-settings.js';
+import { WORKERS, type InputPlan } from './kills-settings.js';
 
 export interface Job {
   readonly text: string;

@@ -2,16 +2,13 @@
 // some of which it aborts. What it asks for and is answered it tells, a line each, at once.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { PulseworkError } from 'pulsework';
-import { embedded } from 'pulsework/embedded';
-import type { EmbeddedTransport } from 'pulsework/embedded';
+import { embedded, type EmbeddedTransport } from 'pulsework/embedded';
 import { sqliteStore } from 'pulsework/sqlite';
 import type { Transaction } from '../../../src/ports/transaction.js';
 import type { MetadataStore } from '../../../src/ports/metadata-store.js';
 import { scattered } from '../../support/seeded.js';
-import type { Job, JobSource } from './kills-consumers.js';
-import { jobSource } from './kills-consumers.js';
-import type { InputPlan, KillsSettings } from './kills-settings.js';
-import { SWEEPS, TRANSACTION_MS, WORKERS } from './kills-settings.js';
+import { jobSource, type Job, type JobSource } from './kills-consumers.js';
+import { SWEEPS, TRANSACTION_MS, WORKERS, type InputPlan, type KillsSettings } from './kills-settings.js';
 
 const GIVE_UP_MS = 30_000;
 const LOOK_MS = 5;

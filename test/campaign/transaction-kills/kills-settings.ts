@@ -1,6 +1,9 @@
 // The random programs of `transaction-kills`, equal for equal seeds, and what a killed service and its judge have in common.
-import { SUBSCRIPTION_TYPES, redeliversSingly } from '../../../src/core/message/subscription-spec.js';
-import type { SubscriptionType } from '../../../src/core/message/subscription-spec.js';
+import {
+  SUBSCRIPTION_TYPES,
+  redeliversSingly,
+  type SubscriptionType,
+} from '../../../src/core/message/subscription-spec.js';
 import { scattered } from '../../support/seeded.js';
 
 /** One topic that jobs come from, and how they are worked off. */

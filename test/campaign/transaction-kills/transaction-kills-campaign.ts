@@ -1,8 +1,7 @@
 // `transaction-kills`: random programs with transactions on a durable embedded broker, each killed (kill -9) once or more: each
 // transaction is there as a whole or not at all, whatever was cut.
 import type { Campaign } from '../campaign.js';
-import { runTransactionKills } from './transaction-kills-run.js';
-import type { TransactionKillTotals } from './transaction-kills-run.js';
+import { runTransactionKills, type TransactionKillTotals } from './transaction-kills-run.js';
 
 const totals: TransactionKillTotals = { kills: 0, committed: 0, aborted: 0, cut: 0 };
 

@@ -8,8 +8,7 @@ import { ServiceProcess } from '../kill/service-process.js';
 import { scattered } from '../../support/seeded.js';
 import { judged } from './kills-judge.js';
 import { KillsLife } from './kills-life.js';
-import { planOf } from './kills-settings.js';
-import type { KillsPlan, KillsSettings } from './kills-settings.js';
+import { planOf, type KillsPlan, type KillsSettings } from './kills-settings.js';
 
 const PROGRAM = 'test/campaign/transaction-kills/kills-program.ts';
 const LONGEST_LIFE_MS = 20_000;

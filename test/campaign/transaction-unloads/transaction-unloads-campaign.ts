@@ -6,16 +6,18 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Runtime, consoleLogger, defineHandler, success, topic } from 'pulsework';
 import { wire } from 'pulsework/wire';
 import { PulsarCluster } from '../../support/servers/real-pulsar/cluster/pulsar-cluster.js';
-import { PULSAR_VERSIONS, missingForCluster } from '../../support/servers/real-pulsar/cluster/versions.js';
-import type { PulsarVersion } from '../../support/servers/real-pulsar/cluster/versions.js';
+import {
+  PULSAR_VERSIONS,
+  missingForCluster,
+  type PulsarVersion,
+} from '../../support/servers/real-pulsar/cluster/versions.js';
 import { scattered } from '../../support/seeded.js';
 import type { Campaign, Choices } from '../campaign.js';
 import { Auditor, numberOf } from '../cluster/auditor.js';
 import { Operator } from '../cluster/operator.js';
 import { createTopics } from '../cluster/topics.js';
 import { eventually, log, retry } from '../cluster/waiting.js';
-import { INPUT, NAMESPACES, outputKey, partitionsOf } from '../cluster/workload.js';
-import type { Numbered } from '../cluster/workload.js';
+import { INPUT, NAMESPACES, outputKey, partitionsOf, type Numbered } from '../cluster/workload.js';
 
 const SKIPPED = /endTxn error.*\n.*BrokerMetadataException/gi;
 const UNLOADS = 12;

@@ -1,9 +1,7 @@
 // Random programs for the transaction model, equal for equal seeds.
-import type { SubscriptionType } from '../../../src/core/message/subscription-spec.js';
-import { SUBSCRIPTION_TYPES } from '../../../src/core/message/subscription-spec.js';
+import { SUBSCRIPTION_TYPES, type SubscriptionType } from '../../../src/core/message/subscription-spec.js';
 import { scattered } from '../../support/seeded.js';
-import { NOTICES } from './program.js';
-import type { Act, Program, Setting, Step } from './program.js';
+import { NOTICES, type Act, type Program, type Setting, type Step } from './program.js';
 
 interface Chances {
   /** In [0, 1). */

@@ -14,8 +14,7 @@ import { ModelBrokerStore, modelMetadata } from './model-stores.js';
 import type { Observer } from './observer.js';
 import { ProcessLife } from './process-life.js';
 import type { Setting } from './program.js';
-import type { SubscriptionPlace } from './reader.js';
-import { Reader } from './reader.js';
+import { Reader, type SubscriptionPlace } from './reader.js';
 import type { StoredTopics } from './stored-topics.js';
 
 /** What all lives share. */

@@ -1,19 +1,15 @@
 // Runs one program: a broker on virtual time that dies and comes back, clients on it, and at the end everything that must be in
 // effect by then.
 import { PulseworkError } from '../../../src/core/base/errors.js';
-import type { TransactionId } from '../../../src/core/message/transaction-id.js';
-import { transactionKey } from '../../../src/core/message/transaction-id.js';
+import { transactionKey, type TransactionId } from '../../../src/core/message/transaction-id.js';
 import { memoryMetadataStore } from '../../../src/stores/memory/memory-metadata-store.js';
 import { FakeClock } from '../../../src/testing.js';
 import { settlePromises } from '../../../src/testing/faults/fake-clock.js';
 import { scattered } from '../../support/seeded.js';
-import type { Disk } from './model-broker.js';
-import { ModelBroker, topicName } from './model-broker.js';
+import { ModelBroker, topicName, type Disk } from './model-broker.js';
 import { microtasks } from './process-life.js';
-import type { Answer, Asked, Seen } from './observer.js';
-import { Observer } from './observer.js';
-import type { Act, Program } from './program.js';
-import { isCalm } from './program.js';
+import { Observer, type Answer, type Asked, type Seen } from './observer.js';
+import { isCalm, type Act, type Program } from './program.js';
 import type { Reader, SubscriptionPlace } from './reader.js';
 import { StoredTopics } from './stored-topics.js';
 

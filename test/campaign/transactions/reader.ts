@@ -5,8 +5,7 @@ import type { EmbeddedBroker } from '../../../src/embedded.js';
 import type { MessageId } from '../../../src/core/message/message-id.js';
 import type { SubscriptionType } from '../../../src/core/message/subscription-spec.js';
 import type { ProcessLife } from './process-life.js';
-import type { MessagePlace, Observer, Seen } from './observer.js';
-import { isBehind, numberIn } from './observer.js';
+import { isBehind, numberIn, type MessagePlace, type Observer, type Seen } from './observer.js';
 
 export interface SubscriptionPlace {
   /** With the topic: unique. */

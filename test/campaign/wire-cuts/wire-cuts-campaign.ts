@@ -1,8 +1,7 @@
 // `wire-cuts`: publisher and subscription of the wire on a real broker, their connections cut at random bytes.
 // The broker is its own: hundreds of topics in a row are more than the one that tests share has memory for.
 import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
-import { startPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
-import type { RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
+import { startPulsar, type RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
 import { SharedPulsar } from '../../support/servers/real-pulsar/shared-pulsar.js';
 import type { Campaign } from '../campaign.js';
 import { CutsPlace, runWireCuts } from './wire-cuts-run.js';

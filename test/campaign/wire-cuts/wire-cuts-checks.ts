@@ -1,6 +1,5 @@
 // What must hold after a run of `wire-cuts`, decided on what was published, what came, and what the broker says.
-import type { MessageId } from '../../../src/core/message/message-id.js';
-import { formatMessageId } from '../../../src/core/message/message-id.js';
+import { formatMessageId, type MessageId } from '../../../src/core/message/message-id.js';
 import type { Arrival } from '../../support/fixtures/counting-consumer.js';
 import type { CutPlan } from './wire-cuts-plan.js';
 

@@ -2,15 +2,12 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { toError } from '../../../src/core/base/errors.js';
-import { WireClient } from '../../../src/wire.js';
-import type { WirePublisher } from '../../../src/wire.js';
+import { WireClient, type WirePublisher } from '../../../src/wire.js';
 import { CountingConsumer } from '../../support/fixtures/counting-consumer.js';
 import type { FaultyProxy } from '../../support/servers/real-pulsar/faulty-proxy.js';
 import type { SharedPulsar } from '../../support/servers/real-pulsar/shared-pulsar.js';
-import { cutViolations, shareOf } from './wire-cuts-checks.js';
-import type { Published, TopicFigures } from './wire-cuts-checks.js';
-import { cutPlan } from './wire-cuts-plan.js';
-import type { CutPlan } from './wire-cuts-plan.js';
+import { cutViolations, shareOf, type Published, type TopicFigures } from './wire-cuts-checks.js';
+import { cutPlan, type CutPlan } from './wire-cuts-plan.js';
 
 const SUBSCRIPTION = 's';
 /** How long the broker's figures may be behind. */

@@ -1,8 +1,7 @@
 // The expense of example 13: two people, each with a reminder, four days in all.
 import { expenseApproval } from '../../../examples/13-approval-with-timeout/approval.js';
 import { days, hours, minutes, seconds } from '../../../src/index.js';
-import type { Story } from './story.js';
-import { LAG_MS, happenedTo, isRefused } from './story.js';
+import { LAG_MS, happenedTo, isRefused, type Story } from './story.js';
 
 const WAIT_MS = days(1);
 const ALL_WAITS_MS = 4 * WAIT_MS;

@@ -1,13 +1,11 @@
 // What must hold when a run is over, whatever went wrong in it. Each check looks at what was seen outside: the ledger, the messages,
 // and what the store has really taken.
 import { isDeepStrictEqual } from 'node:util';
-import type { JournalEntry } from '../../../src/core/records/workflow-journal.js';
-import { hasEnded } from '../../../src/core/records/workflow-journal.js';
+import { hasEnded, type JournalEntry } from '../../../src/core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../../src/ports/workflow-store.js';
 import { completedOf, finalEnds, inOrder } from '../../support/workflow/journal-ends.js';
 import type { Seen } from './office.js';
-import type { CrashProgram } from './program.js';
-import { happeningsOf } from './program.js';
+import { happeningsOf, type CrashProgram } from './program.js';
 import type { Story } from './story.js';
 import { STORIES } from './stories.js';
 

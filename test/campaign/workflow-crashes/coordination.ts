@@ -4,8 +4,18 @@ import { isDeepStrictEqual } from 'node:util';
 import { Runtime, consoleLogger, minutes, seconds, topic } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
-import type { RunningStep, WorkflowLimit, WorkflowSnapshot, WorkflowStore } from 'pulsework/workflow';
-import { WorkflowClient, Workflows, defineWorkflow, memoryWorkflowStore, signalOn, startOn } from 'pulsework/workflow';
+import {
+  WorkflowClient,
+  Workflows,
+  defineWorkflow,
+  memoryWorkflowStore,
+  signalOn,
+  startOn,
+  type RunningStep,
+  type WorkflowLimit,
+  type WorkflowSnapshot,
+  type WorkflowStore,
+} from 'pulsework/workflow';
 import { z } from 'zod';
 import type { Clock } from '../../../src/ports/clock.js';
 import type { Transport } from '../../../src/ports/transport.js';
@@ -13,8 +23,7 @@ import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
 import type { LimiterCommand } from '../../../src/workflow/limits/limit-protocol.js';
 import { scattered } from '../../support/seeded.js';
 import { storeWith } from '../../support/workflow/store-with.js';
-import type { FaultStep, WorkerPlace } from './worker.js';
-import { Worker } from './worker.js';
+import { Worker, type FaultStep, type WorkerPlace } from './worker.js';
 
 const JOBS = ['a1', 'a2', 'b1', 'a3', 'b2'];
 const TICKS = [1, 2, 3];

@@ -2,8 +2,7 @@
 import { monthClosing } from '../../../examples/14-fan-out/closing.js';
 import { hours, minutes, seconds } from '../../../src/index.js';
 import type { CrashProgram } from './program.js';
-import type { RightEnds, Story } from './story.js';
-import { happenedTo, isRefused } from './story.js';
+import { happenedTo, isRefused, type RightEnds, type Story } from './story.js';
 
 const ACCOUNTS = ['acc-1', 'acc-2'];
 

@@ -6,8 +6,7 @@ import { days, minutes, seconds } from '../../../src/index.js';
 import { scattered } from '../../support/seeded.js';
 import type { CrashProgram, Mood, Step } from './program.js';
 import { STORIES } from './stories.js';
-import { LAG_MS, STORY_NAMES } from './story.js';
-import type { StoryName } from './story.js';
+import { LAG_MS, STORY_NAMES, type StoryName } from './story.js';
 
 const START: Step = { do: 'start', atMs: seconds(1), id: 'A' };
 const signal = (value: number, atMs = seconds(20)): Step => ({ do: 'signal', atMs, id: 'A', value });

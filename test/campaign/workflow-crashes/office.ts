@@ -8,24 +8,25 @@ import { memoryWorkflowStore } from '../../../src/stores/memory/memory-workflow-
 import { FakeClock } from '../../../src/testing/faults/fake-clock.js';
 import { readTopic } from '../../../src/testing/runtime/read-topic.js';
 import { StepLedger } from '../../../src/testing/workflow/step-ledger.js';
-import { EVENT_SUBSCRIPTION, eventTopicName } from '../../../src/workflow/events/event-message.js';
-import type { EventMessage } from '../../../src/workflow/events/event-message.js';
+import { EVENT_SUBSCRIPTION, eventTopicName, type EventMessage } from '../../../src/workflow/events/event-message.js';
 import type { Command } from '../../../src/workflow/replay/command.js';
 import type { RunningStep } from '../../../src/workflow/define/definition.js';
-import type { StepStubs, WorkflowsOptions } from '../../../src/workflow/workflows-options.js';
-import { KEPT_FROM, STEP_STUBS } from '../../../src/workflow/workflows-options.js';
+import {
+  KEPT_FROM,
+  STEP_STUBS,
+  type StepStubs,
+  type WorkflowsOptions,
+} from '../../../src/workflow/workflows-options.js';
 import { Workflows } from '../../../src/workflow/workflows.js';
 import { scattered } from '../../support/seeded.js';
-import type { Effect } from './ledger.js';
-import { Ledger } from './ledger.js';
+import { Ledger, type Effect } from './ledger.js';
 import type { ProcessClock } from './process-clock.js';
 import type { CrashProgram, Happening, Mistake, Step } from './program.js';
 import { attemptOf } from './step-moods.js';
 import { STORIES } from './stories.js';
 import { isRefused } from './story.js';
 import { StoreWatch, mistaken } from './watched-store.js';
-import type { FaultStep, WorkerPlace } from './worker.js';
-import { Worker } from './worker.js';
+import { Worker, type FaultStep, type WorkerPlace } from './worker.js';
 
 /** What a process left is found by the next one, which looks so far ahead: no scan in between is needed. */
 const SCAN_MS = hours(12);

@@ -1,12 +1,10 @@
 // The order of example 12: charged, reserved, packed in time or not, and two weeks later its receipt.
 import 'reflect-metadata';
-import { FulfilOrder } from '../../../examples/12-order-workflow/services.js';
-import type { Payments, Stock } from '../../../examples/12-order-workflow/services.js';
+import { FulfilOrder, type Payments, type Stock } from '../../../examples/12-order-workflow/services.js';
 import { days, hours, minutes, seconds } from '../../../src/index.js';
 import type { Ledger } from './ledger.js';
 import type { Mistake } from './program.js';
-import type { Story } from './story.js';
-import { LAG_MS, happenedTo, isRefused } from './story.js';
+import { LAG_MS, happenedTo, isRefused, type Story } from './story.js';
 
 export const orderStory: Story = {
   workflow: 'fulfil-order',

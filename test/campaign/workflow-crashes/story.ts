@@ -2,8 +2,7 @@
 import type { GivenDefinition } from '../../../src/workflow/define/workflow-plans.js';
 import { hours } from '../../../src/index.js';
 import type { Ledger } from './ledger.js';
-import type { CrashProgram, Mistake } from './program.js';
-import { happeningsOf } from './program.js';
+import { happeningsOf, type CrashProgram, type Mistake } from './program.js';
 
 export const STORY_NAMES = ['order', 'approval', 'fan-out'] as const;
 export type StoryName = (typeof STORY_NAMES)[number];

@@ -1,8 +1,7 @@
 // One process after the other, each with what goes wrong in it: when one ends, another one takes its place a while later.
 import type { EmbeddedBroker } from '../../../src/broker/embedded-broker.js';
 import type { Transport } from '../../../src/ports/transport.js';
-import type { WorkflowStore } from '../../../src/ports/workflow-store.js';
-import { WORKFLOW_STORE_METHODS } from '../../../src/ports/workflow-store.js';
+import { WORKFLOW_STORE_METHODS, type WorkflowStore } from '../../../src/ports/workflow-store.js';
 import { FaultyTransport } from '../../../src/testing/faults/faulty-transport.js';
 import type { FakeClock } from '../../../src/testing/faults/fake-clock.js';
 import { embedded } from '../../../src/transports/embedded/embedded-transport.js';

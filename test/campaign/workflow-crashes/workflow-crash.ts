@@ -1,10 +1,8 @@
 // One run of the workflow crash campaign: a program, done and checked, and told as small as it still goes wrong.
 import { fewerSteps, smallest, usualSettings } from '../shrink.js';
 import { violationsOf } from './checks.js';
-import type { CountedBase } from './generator.js';
-import { basePrograms } from './generator.js';
-import type { Seen } from './office.js';
-import { Office } from './office.js';
+import { basePrograms, type CountedBase } from './generator.js';
+import { Office, type Seen } from './office.js';
 import type { CrashProgram, Mistake, Setting } from './program.js';
 
 export interface CrashRun {

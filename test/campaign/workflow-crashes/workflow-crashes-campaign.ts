@@ -1,7 +1,6 @@
 // `workflow-crashes`: the workflows of the three examples, in a world in which one call to broker or store goes wrong (each call, in
 // each way), and in one in which several things do. What must hold is in `test/campaign/workflow-crashes/checks.ts`.
-import type { CountedBase } from './generator.js';
-import { programOf, seedsOfAllCuts } from './generator.js';
+import { programOf, seedsOfAllCuts, type CountedBase } from './generator.js';
 import { countedBases, explained, runCrash } from './workflow-crash.js';
 import { runCoordination } from './coordination.js';
 import type { Campaign } from '../campaign.js';

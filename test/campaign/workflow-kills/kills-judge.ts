@@ -4,8 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { hasEnded } from '../../../src/core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../../src/workflow.js';
 import { completedOf, finalEnds, inOrder } from '../../support/workflow/journal-ends.js';
-import type { Effect } from './kills-plan.js';
-import { UNDOING, plannedStatements, plannedWorkflows } from './kills-plan.js';
+import { UNDOING, plannedStatements, plannedWorkflows, type Effect } from './kills-plan.js';
 import type { LedgerLines } from './ledger.js';
 
 export type EndedWorkflow = Pick<WorkflowSnapshot, 'record' | 'journal'>;

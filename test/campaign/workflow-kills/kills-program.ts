@@ -9,15 +9,12 @@ import { embedded } from '../../../src/embedded.js';
 import { postgresWorkflowStore } from '../../../src/postgres.js';
 import { sqliteStore, sqliteWorkflowStore } from '../../../src/sqlite.js';
 import { wire } from '../../../src/wire.js';
-import type { RunningStep, WorkflowStore } from '../../../src/workflow.js';
-import { Workflows } from '../../../src/workflow.js';
+import { Workflows, type RunningStep, type WorkflowStore } from '../../../src/workflow.js';
 import type { Command } from '../../../src/workflow/replay/command.js';
 import { SeededValues } from '../../../src/workflow/replay/seeded-values.js';
-import type { StepStubs, WorkflowsOptions } from '../../../src/workflow/workflows-options.js';
-import { STEP_STUBS } from '../../../src/workflow/workflows-options.js';
+import { STEP_STUBS, type StepStubs, type WorkflowsOptions } from '../../../src/workflow/workflows-options.js';
 import { Ledger } from './ledger.js';
-import type { KillsSettings, PlannedWorkflow } from './kills-plan.js';
-import { plannedWorkflows } from './kills-plan.js';
+import { plannedWorkflows, type KillsSettings, type PlannedWorkflow } from './kills-plan.js';
 import { killsDefinitions, killsHandlers } from './kills-workflows.js';
 import { writingLate } from './late-store.js';
 

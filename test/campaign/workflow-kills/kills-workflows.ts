@@ -4,14 +4,27 @@ import 'reflect-metadata';
 import { expenseApproval } from '../../../examples/13-approval-with-timeout/approval.js';
 import { FulfilOrder } from '../../../examples/12-order-workflow/services.js';
 import { monthClosing } from '../../../examples/14-fan-out/closing.js';
-import { defineHandler, exponentialBackoff, fixedBackoff, poison, success, topic } from '../../../src/index.js';
-import type { Delivery, Outcome } from '../../../src/index.js';
-import type { Flow, WorkflowDefinition } from '../../../src/workflow.js';
-import { defineWorkflow, remoteStep, stepFailure, stepResult } from '../../../src/workflow.js';
+import {
+  defineHandler,
+  exponentialBackoff,
+  fixedBackoff,
+  poison,
+  success,
+  topic,
+  type Delivery,
+  type Outcome,
+} from '../../../src/index.js';
+import {
+  defineWorkflow,
+  remoteStep,
+  stepFailure,
+  stepResult,
+  type Flow,
+  type WorkflowDefinition,
+} from '../../../src/workflow.js';
 import { z } from 'zod';
 import type { Ledger } from './ledger.js';
-import type { Mistake } from './kills-plan.js';
-import { isBroken } from './kills-plan.js';
+import { isBroken, type Mistake } from './kills-plan.js';
 
 /** Of the order's times: 48 hours are 200 ms, two weeks 1.4 s. */
 const FASTER = 864_000;

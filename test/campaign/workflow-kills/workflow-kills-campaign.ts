@@ -4,12 +4,9 @@ import { randomUUID } from 'node:crypto';
 import process from 'node:process';
 import { PostgresServer, postgresMissing } from '../../support/servers/postgres/postgres-server.js';
 import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
-import { startPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
-import type { RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
-import type { KillsSettings } from './kills-plan.js';
-import { MISTAKES } from './kills-plan.js';
-import type { WorkflowKillsTotals } from './workflow-kills.js';
-import { runWorkflowKills } from './workflow-kills.js';
+import { startPulsar, type RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
+import { MISTAKES, type KillsSettings } from './kills-plan.js';
+import { runWorkflowKills, type WorkflowKillsTotals } from './workflow-kills.js';
 import type { Campaign, Choices } from '../campaign.js';
 
 const KILLS_PER_RUN = 10;

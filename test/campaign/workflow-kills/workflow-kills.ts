@@ -7,8 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { systemClock } from '../../../src/index.js';
 import { ServiceProcess } from '../kill/service-process.js';
 import { scattered } from '../../support/seeded.js';
-import type { EndedWorkflow } from './kills-judge.js';
-import { judgedKills } from './kills-judge.js';
+import { judgedKills, type EndedWorkflow } from './kills-judge.js';
 import type { KillsSettings, Mistake } from './kills-plan.js';
 import { readLedger } from './ledger.js';
 

@@ -1,9 +1,7 @@
 // Starts a generated program directly, from a topic or from a schedule, with or without limits. None of these may
 // change what the program does.
-import type { Runtime } from 'pulsework';
-import { days, topic } from 'pulsework';
-import type { Workflows } from 'pulsework/workflow';
-import { startOn } from 'pulsework/workflow';
+import { days, topic, type Runtime } from 'pulsework';
+import { startOn, type Workflows } from 'pulsework/workflow';
 import type { Program } from './program.js';
 
 /** Options for the definition of the workflow "main". */

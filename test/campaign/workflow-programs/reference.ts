@@ -1,8 +1,7 @@
 // Runs a program once, in memory and in simulated time, by the rules in the manual. It has no journal and no replay,
 // and shares no code with the worker.
 import { setImmediate as turn } from 'node:timers/promises';
-import type { Operations, StepPlan, Value } from './interpreter.js';
-import { interpret } from './interpreter.js';
+import { interpret, type Operations, type StepPlan, type Value } from './interpreter.js';
 import type { Program } from './program.js';
 
 export interface Observed {

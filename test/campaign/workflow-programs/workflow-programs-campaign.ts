@@ -3,8 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import type { Campaign } from '../campaign.js';
 import { durableRun } from './durable-run.js';
-import type { Program } from './program.js';
-import { programs } from './program.js';
+import { programs, type Program } from './program.js';
 import { referenceOf } from './reference.js';
 
 const endings = new Map<string | undefined, number>();

@@ -3,14 +3,19 @@ import { deepStrictEqual } from 'node:assert';
 import { Runtime, consoleLogger, days, hours, minutes, poison, seconds } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
-import type { Flow } from 'pulsework/workflow';
-import { WorkflowClient, Workflows, defineWorkflow, memoryWorkflowStore, workflowContract } from 'pulsework/workflow';
+import {
+  WorkflowClient,
+  Workflows,
+  defineWorkflow,
+  memoryWorkflowStore,
+  workflowContract,
+  type Flow,
+} from 'pulsework/workflow';
 import { z } from 'zod';
 import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
 import { scattered } from '../../support/seeded.js';
 import type { Campaign } from '../campaign.js';
-import type { WorkerPlace } from '../workflow-crashes/worker.js';
-import { Worker } from '../workflow-crashes/worker.js';
+import { Worker, type WorkerPlace } from '../workflow-crashes/worker.js';
 
 const logger = consoleLogger({ level: 'silent' });
 const updates = { add: { input: z.number(), result: z.number() } };

@@ -2,8 +2,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { encodeCommand, encodeSend } from '../../../src/transports/wire/protocol/frames.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
-import type { DevBroker } from '../../support/servers/dev-broker.js';
-import { startDevBroker } from '../../support/servers/dev-broker.js';
+import { startDevBroker, type DevBroker } from '../../support/servers/dev-broker.js';
 import { RawConnection } from '../../support/servers/real-pulsar/raw-connection.js';
 
 const NOT_ALLOWED = 22;

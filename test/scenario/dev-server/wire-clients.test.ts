@@ -2,8 +2,7 @@
 import { expect, test } from 'vitest';
 import { serveBroker } from '../../../src/dev-server/broker-server.js';
 import type { ReceivedMessage } from '../../../src/index.js';
-import type { WireReader } from '../../../src/wire.js';
-import { wire } from '../../../src/wire.js';
+import { wire, type WireReader } from '../../../src/wire.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { message, numbers, publishAll, specOf, take } from '../../support/pulsar-client/message-kit.js';
 import { texts } from '../../support/received.js';

@@ -1,10 +1,20 @@
 // Messages in chunks over the embedded transport: cut by its publishers, joined by its subscriptions within limits, and
 // settled as one. What the conformance suite shows on both brokers is not here.
 import { describe, expect, it } from 'vitest';
-import { EmbeddedBroker, embedded } from '../../../src/embedded.js';
-import type { EmbeddedBrokerOptions, EmbeddedPublisherOptions } from '../../../src/embedded.js';
-import type { ReceivedMessage, SubscriptionSpec } from '../../../src/index.js';
-import { defineHandler, minutes, success, topic } from '../../../src/index.js';
+import {
+  EmbeddedBroker,
+  embedded,
+  type EmbeddedBrokerOptions,
+  type EmbeddedPublisherOptions,
+} from '../../../src/embedded.js';
+import {
+  defineHandler,
+  minutes,
+  success,
+  topic,
+  type ReceivedMessage,
+  type SubscriptionSpec,
+} from '../../../src/index.js';
 import { FakeClock, testRuntime } from '../../../src/testing.js';
 
 const TOPIC = 'persistent://public/default/t';

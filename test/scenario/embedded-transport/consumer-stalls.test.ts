@@ -1,7 +1,6 @@
 // A runtime on the embedded broker: limits of unacknowledged messages, chunks that cannot be joined, and a full disk.
 import { expect, it, onTestFinished } from 'vitest';
-import { embedded } from '../../../src/embedded.js';
-import type { EmbeddedTransport } from '../../../src/embedded.js';
+import { embedded, type EmbeddedTransport } from '../../../src/embedded.js';
 import {
   Runtime,
   bytesCodec,
@@ -12,8 +11,10 @@ import {
   seconds,
   success,
   topic,
+  type Outcome,
+  type ReceivedMessage,
+  type SubscriptionType,
 } from '../../../src/index.js';
-import type { Outcome, ReceivedMessage, SubscriptionType } from '../../../src/index.js';
 import { FakeClock } from '../../../src/testing.js';
 import { DurableWorld } from '../../campaign/durable-kills/durable-world.js';
 import { problemLog } from '../../support/problem-log.js';

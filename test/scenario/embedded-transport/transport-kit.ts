@@ -1,8 +1,13 @@
 // A transport on an embedded broker with a FakeClock, and short forms of what the tests ask of it.
 import type { EncodedMessage, ReceivedMessage } from '../../../src/core/message/message.js';
 import type { SubscriptionSpec } from '../../../src/core/message/subscription-spec.js';
-import type { EmbeddedBrokerOptions, EmbeddedTransport, SubscriptionStats } from '../../../src/embedded.js';
-import { EmbeddedBroker, embedded } from '../../../src/embedded.js';
+import {
+  EmbeddedBroker,
+  embedded,
+  type EmbeddedBrokerOptions,
+  type EmbeddedTransport,
+  type SubscriptionStats,
+} from '../../../src/embedded.js';
 import type { Publisher, Subscription } from '../../../src/ports/transport.js';
 import { FakeClock, settlePromises } from '../../../src/testing/faults/fake-clock.js';
 

@@ -11,8 +11,7 @@ import { serveBroker } from '../../../src/dev-server/broker-server.js';
 import { addDeadLettersCommand } from '../../../src/cli/commands/dead-letters.js';
 import { DEAD_LETTER_CASES } from '../../support/fixtures/dead-letter-cases.js';
 import { DeadLetterWorld, listAll, numbersOf, until } from '../../support/fixtures/dead-letter-world.js';
-import { startCli } from '../../support/fixtures/run-cli.js';
-import type { CliResult, CliSetup, RunningCli } from '../../support/fixtures/run-cli.js';
+import { startCli, type CliResult, type CliSetup, type RunningCli } from '../../support/fixtures/run-cli.js';
 
 let world: DeadLetterWorld;
 let serviceUrl: string;

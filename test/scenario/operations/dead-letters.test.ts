@@ -9,11 +9,11 @@ import {
   retry,
   success,
   topic,
+  type Delivery,
+  type Outcome,
 } from 'pulsework';
-import type { Delivery, Outcome } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
-import { embedded } from 'pulsework/embedded';
-import type { EmbeddedBroker } from 'pulsework/embedded';
+import { embedded, type EmbeddedBroker } from 'pulsework/embedded';
 import type { DeadLetterProgress } from 'pulsework/operations';
 import { beforeEach, expect, it } from 'vitest';
 import { DEAD_LETTER_CASES } from '../../support/fixtures/dead-letter-cases.js';

@@ -1,10 +1,21 @@
 // The ends of a run with effects that are hard to tell: a commit whose answer is lost, a database that is down, a success that
 // comes after its time. In virtual time, each on the last attempt: a wrong step would be a dead letter.
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { Delivery, EffectStore, HandlerOptions, Outcome } from 'pulsework';
-import { PulseworkError, defineHandler, effects, fixedBackoff, on, poison, success, topic } from 'pulsework';
-import { memoryOutbox } from 'pulsework/testing';
-import type { FakeClock, MemoryOutboxTransaction } from 'pulsework/testing';
+import {
+  PulseworkError,
+  defineHandler,
+  effects,
+  fixedBackoff,
+  on,
+  poison,
+  success,
+  topic,
+  type Delivery,
+  type EffectStore,
+  type HandlerOptions,
+  type Outcome,
+} from 'pulsework';
+import { memoryOutbox, type FakeClock, type MemoryOutboxTransaction } from 'pulsework/testing';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 interface Order {

@@ -1,10 +1,27 @@
 // Handlers with effects in virtual time: what they write, the record and the messages are committed together; a repeat finds
 // the record and is only acknowledged. With every failing call and every death of the process on the way.
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { Delivery, Outcome } from 'pulsework';
-import { Runtime, defer, defineHandler, effects, poison, retry, skip, success, topic } from 'pulsework';
-import { CrashWorld, FAULTS, memoryOutbox } from 'pulsework/testing';
-import type { Fault, MemoryOutbox, MemoryOutboxTransaction } from 'pulsework/testing';
+import {
+  Runtime,
+  defer,
+  defineHandler,
+  effects,
+  poison,
+  retry,
+  skip,
+  success,
+  topic,
+  type Delivery,
+  type Outcome,
+} from 'pulsework';
+import {
+  CrashWorld,
+  FAULTS,
+  memoryOutbox,
+  type Fault,
+  type MemoryOutbox,
+  type MemoryOutboxTransaction,
+} from 'pulsework/testing';
 import type { EffectStore } from '../../../src/index.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 

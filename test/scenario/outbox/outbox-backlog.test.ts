@@ -1,6 +1,5 @@
 // The relay's wake-ups and memory limits, in virtual time.
-import { bytesCodec, topic } from 'pulsework';
-import type { Plugin } from 'pulsework';
+import { bytesCodec, topic, type Plugin } from 'pulsework';
 import { EmbeddedBroker } from 'pulsework/embedded';
 import { expect, it } from 'vitest';
 import { worldWithOutbox } from '../../support/fixtures/outbox-world.js';

@@ -2,8 +2,7 @@
 // broker never takes waits for a person with its key and with nothing else.
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import type { MessageOptions, OutgoingMessage, Telemetry } from 'pulsework';
-import { bytesCodec, topic } from 'pulsework';
+import { bytesCodec, topic, type MessageOptions, type OutgoingMessage, type Telemetry } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { worldWithOutbox } from '../../support/fixtures/outbox-world.js';
 import { payloadOf } from '../../support/fixtures/runtime-world.js';

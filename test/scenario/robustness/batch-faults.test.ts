@@ -1,7 +1,15 @@
 // Batch handlers among plugins that misbehave, killers and drains: each delivery of a batch is settled as if it were alone.
 import { describe, expect, it } from 'vitest';
-import type { Plugin, Runtime } from '../../../src/index.js';
-import { fixedBackoff, minutes, poison, retry, seconds, success } from '../../../src/index.js';
+import {
+  fixedBackoff,
+  minutes,
+  poison,
+  retry,
+  seconds,
+  success,
+  type Plugin,
+  type Runtime,
+} from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { AttemptMemory, memoryAttemptStore } from '../../../src/testing.js';
 import { BatchWorld } from '../../support/fixtures/batch-world.js';

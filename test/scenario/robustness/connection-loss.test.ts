@@ -1,6 +1,5 @@
 // What a lost connection does to deliveries that are kept here: they may wait, they may not stop anything for ever.
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome } from '../../../src/index.js';
 import {
   TransportError,
   defer,
@@ -11,11 +10,13 @@ import {
   seconds,
   success,
   topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
-import type { CutSubscription } from '../../support/fakes/cut-transport.js';
-import { CutTransport } from '../../support/fakes/cut-transport.js';
+import { CutTransport, type CutSubscription } from '../../support/fakes/cut-transport.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
 
 let world: World;

@@ -1,15 +1,20 @@
 // Plugins, drains, starts and time limits that misbehave: nothing may hang for ever, nothing may be lost.
 import { beforeEach, describe, expect, it } from 'vitest';
-import type {
-  Delivery,
-  HandlerOptions,
-  MessageId,
-  Outcome,
-  Runtime,
-  RuntimeOptions,
-  Transport,
+import {
+  defineHandler,
+  poison,
+  retry,
+  seconds,
+  success,
+  topic,
+  type Delivery,
+  type HandlerOptions,
+  type MessageId,
+  type Outcome,
+  type Runtime,
+  type RuntimeOptions,
+  type Transport,
 } from '../../../src/index.js';
-import { defineHandler, poison, retry, seconds, success, topic } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 import { unhandledDuring } from '../../support/unhandled.js';

@@ -1,7 +1,18 @@
 // What user code can hand over or throw must not end the process, nor lose a slot of the subscription.
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome, RuntimeOptions } from '../../../src/index.js';
-import { defineHandler, on, poison, retry, seconds, success, topic } from '../../../src/index.js';
+import {
+  defineHandler,
+  on,
+  poison,
+  retry,
+  seconds,
+  success,
+  topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+  type RuntimeOptions,
+} from '../../../src/index.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 import { unhandledDuring } from '../../support/unhandled.js';
 

@@ -1,6 +1,5 @@
 // Bounds, order, attempts, clocks and names at their edges.
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome, RuntimeOptions } from '../../../src/index.js';
 import {
   Runtime,
   bytesCodec,
@@ -13,6 +12,10 @@ import {
   seconds,
   success,
   topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+  type RuntimeOptions,
 } from '../../../src/index.js';
 import { EmbeddedBroker, embedded } from '../../../src/embedded.js';
 import { FaultyTransport } from '../../../src/testing/faults/faulty-transport.js';

@@ -1,7 +1,17 @@
 // Much of everything: nothing lost, nothing settled twice, and when all is done nothing is left in memory or on timers.
 import { describe, expect, it } from 'vitest';
-import type { Outcome } from '../../../src/index.js';
-import { defer, defineHandler, poison, retry, retryAfter, seconds, skip, success, topic } from '../../../src/index.js';
+import {
+  defer,
+  defineHandler,
+  poison,
+  retry,
+  retryAfter,
+  seconds,
+  skip,
+  success,
+  topic,
+  type Outcome,
+} from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { SettlementLedger } from '../../support/settlement-ledger.js';
 import { World } from '../../support/fixtures/runtime-world.js';

@@ -1,8 +1,19 @@
 // Subscriptions that share a dependency, while it goes down and comes back, connections are cut, topics unloaded and
 // subscriptions paused: nobody waits for ever, no attempt is spent, and what is down is asked only by probes and trials.
 import { describe, expect, it } from 'vitest';
-import type { Delivery, HandlerDefinition, HandlerOptions, Outcome, Runtime } from '../../../src/index.js';
-import { defineHandler, dependencyDown, minutes, seconds, success, topic } from '../../../src/index.js';
+import {
+  defineHandler,
+  dependencyDown,
+  minutes,
+  seconds,
+  success,
+  topic,
+  type Delivery,
+  type HandlerDefinition,
+  type HandlerOptions,
+  type Outcome,
+  type Runtime,
+} from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { memoryAttemptStore } from '../../../src/testing.js';
 import { World } from '../../support/fixtures/runtime-world.js';

@@ -1,6 +1,5 @@
 // Policies in plain JavaScript: backoffs and rules for refused dead letters that throw, hang or give nonsense.
 import { describe, expect, it } from 'vitest';
-import type { HandlerOptions, Transport } from '../../../src/index.js';
 import {
   TransportError,
   defineHandler,
@@ -11,6 +10,8 @@ import {
   seconds,
   success,
   topic,
+  type HandlerOptions,
+  type Transport,
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { World } from '../../support/fixtures/runtime-world.js';

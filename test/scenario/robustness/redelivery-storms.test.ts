@@ -1,7 +1,6 @@
 // Random mixtures of everything that makes a message wait, while connections are cut, topics unloaded, subscriptions paused
 // and runtimes drained: nothing lost, no attempt too high, no loop, nothing left behind.
 import { describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome, Runtime, Transport } from '../../../src/index.js';
 import {
   TransportError,
   defer,
@@ -19,6 +18,11 @@ import {
   skip,
   success,
   topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+  type Runtime,
+  type Transport,
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { AttemptMemory, memoryAttemptStore } from '../../../src/testing.js';

@@ -1,7 +1,6 @@
 // Stores that throw, reject, hang or answer nonsense for a while: nothing is lost, no handler runs unrecorded, calls do not
 // become a flood, and a drain ends.
 import { describe, expect, it } from 'vitest';
-import type { AttemptStore, Delivery, HandlerOptions, Outcome, RuntimeOptions } from '../../../src/index.js';
 import {
   defineHandler,
   hours,
@@ -12,6 +11,11 @@ import {
   seconds,
   success,
   topic,
+  type AttemptStore,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+  type RuntimeOptions,
 } from '../../../src/index.js';
 import { memoryAttemptStore } from '../../../src/testing.js';
 import { World } from '../../support/fixtures/runtime-world.js';

@@ -1,14 +1,5 @@
 // What waits, is cut short, is asked back or comes late: each of these once lost a message, ran it twice or left something behind.
 import { beforeEach, describe, expect, it } from 'vitest';
-import type {
-  Delivery,
-  ErrorRule,
-  HandlerOptions,
-  Outcome,
-  Plugin,
-  RuntimeOptions,
-  Transport,
-} from '../../../src/index.js';
 import {
   TransportError,
   defer,
@@ -25,6 +16,13 @@ import {
   skip,
   success,
   topic,
+  type Delivery,
+  type ErrorRule,
+  type HandlerOptions,
+  type Outcome,
+  type Plugin,
+  type RuntimeOptions,
+  type Transport,
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { World } from '../../support/fixtures/runtime-world.js';

@@ -1,7 +1,16 @@
 // A run that takes longer than the ack timeout: the broker is asked for the message again, the run goes on.
 import { describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome } from '../../../src/index.js';
-import { defineHandler, fixedBackoff, retryAfter, seconds, success, topic } from '../../../src/index.js';
+import {
+  defineHandler,
+  fixedBackoff,
+  retryAfter,
+  seconds,
+  success,
+  topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+} from '../../../src/index.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 function handler(handle: (delivery: Delivery) => Outcome | Promise<Outcome>, more: Partial<HandlerOptions> = {}) {

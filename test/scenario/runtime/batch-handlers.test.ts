@@ -1,10 +1,20 @@
 // Batch handlers in a whole runtime: one call for many deliveries, and each of them settled by itself.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Delivery, Outcome } from '../../../src/index.js';
-import { defineHandler, dependencyDown, on, poison, retry, seconds, skip, success, topic } from '../../../src/index.js';
+import {
+  defineHandler,
+  dependencyDown,
+  on,
+  poison,
+  retry,
+  seconds,
+  skip,
+  success,
+  topic,
+  type Delivery,
+  type Outcome,
+} from '../../../src/index.js';
 import { Handler, Subscribe } from '../../../decorators/index.js';
-import type { Orders } from '../../support/fixtures/batch-world.js';
-import { BatchWorld, orders } from '../../support/fixtures/batch-world.js';
+import { BatchWorld, orders, type Orders } from '../../support/fixtures/batch-world.js';
 import { payloadOf } from '../../support/fixtures/runtime-world.js';
 
 const receipts = topic('receipts');

@@ -1,8 +1,7 @@
 // A batch handler that throws or times out is called again with halves of the batch, until the failing messages are alone.
 import { once } from 'node:events';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { HandlerOptions } from '../../../src/index.js';
-import { defineHandler, hours, poison, success, topic } from '../../../src/index.js';
+import { defineHandler, hours, poison, success, topic, type HandlerOptions } from '../../../src/index.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
 class RowError extends Error {}

@@ -1,7 +1,6 @@
 // Batch handlers against the clock: time limits are those of runs, not of the wait for a batch, and a drain waits for none.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Delivery, Outcome } from '../../../src/index.js';
-import { on, seconds, skip, success } from '../../../src/index.js';
+import { on, seconds, skip, success, type Delivery, type Outcome } from '../../../src/index.js';
 import { BatchWorld } from '../../support/fixtures/batch-world.js';
 
 let world: BatchWorld;

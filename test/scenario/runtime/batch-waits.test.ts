@@ -1,12 +1,10 @@
 // What happens while deliveries wait for their batch: those that may no longer start do not, and nothing is spent.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Delivery, Outcome } from '../../../src/index.js';
-import { dependencyDown, seconds, success } from '../../../src/index.js';
+import { dependencyDown, seconds, success, type Delivery, type Outcome } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { memoryAttemptStore } from '../../../src/testing.js';
 import { BatchWorld } from '../../support/fixtures/batch-world.js';
-import type { CutSubscription } from '../../support/fakes/cut-transport.js';
-import { CutTransport } from '../../support/fakes/cut-transport.js';
+import { CutTransport, type CutSubscription } from '../../support/fakes/cut-transport.js';
 
 let world: BatchWorld;
 beforeEach(() => void (world = new BatchWorld()));

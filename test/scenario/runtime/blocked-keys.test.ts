@@ -1,7 +1,18 @@
 // `onDeadLetter: 'block-key'`: a key whose message was given up waits for a person, who releases it or skips it.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome, Runtime } from '../../../src/index.js';
-import { defineHandler, minutes, poison, retryAfter, seconds, success, topic } from '../../../src/index.js';
+import {
+  defineHandler,
+  minutes,
+  poison,
+  retryAfter,
+  seconds,
+  success,
+  topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+  type Runtime,
+} from '../../../src/index.js';
 import { memoryAttemptStore } from '../../../src/testing.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 

@@ -1,8 +1,7 @@
 // A handler whose slots are all occupied by runs that do not finish is reported in the log.
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { defineHandler, hours, minutes, seconds, success } from 'pulsework';
-import type { HandlerDefinition, Outcome } from 'pulsework';
+import { defineHandler, hours, minutes, seconds, success, type HandlerDefinition, type Outcome } from 'pulsework';
 import { testRuntime } from 'pulsework/testing';
 import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { World } from '../../support/fixtures/runtime-world.js';

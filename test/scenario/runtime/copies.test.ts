@@ -2,8 +2,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { defineHandler, minutes, seconds, success, topic } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
-import type { FaultPlan } from '../../../src/testing.js';
-import { FaultyTransport } from '../../../src/testing.js';
+import { FaultyTransport, type FaultPlan } from '../../../src/testing.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
 let world: World;

@@ -2,11 +2,21 @@
 // none acknowledged without having been handled, and nothing may stay behind.
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import type { HandlerOptions, Outcome, Runtime } from '../../../src/index.js';
-import { defer, defineHandler, fixedBackoff, poison, retry, retryAfter, success, topic } from '../../../src/index.js';
+import {
+  defer,
+  defineHandler,
+  fixedBackoff,
+  poison,
+  retry,
+  retryAfter,
+  success,
+  topic,
+  type HandlerOptions,
+  type Outcome,
+  type Runtime,
+} from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
-import type { Fault } from '../../../src/testing.js';
-import { FAULTS, FaultyTransport } from '../../../src/testing.js';
+import { FAULTS, FaultyTransport, type Fault } from '../../../src/testing.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
 const jobs = topic('jobs', { payload: z.object({ id: z.string() }) });

@@ -1,10 +1,14 @@
 // A sample of the campaign `crash`: random programs of messages with every kind of ending, each cut at a random call to
 // broker or store. Nothing may be lost, acknowledged unhandled, or left behind.
 import { describe, expect, it } from 'vitest';
-import { FAULTS } from '../../../src/testing.js';
-import type { Cut } from '../../../src/testing.js';
-import type { CrashProgram } from '../../campaign/crash/crash-program.js';
-import { KINDS, crashProgram, randomCut, runCrashProgram } from '../../campaign/crash/crash-program.js';
+import { FAULTS, type Cut } from '../../../src/testing.js';
+import {
+  KINDS,
+  crashProgram,
+  randomCut,
+  runCrashProgram,
+  type CrashProgram,
+} from '../../campaign/crash/crash-program.js';
 
 const NO_CUT: Cut = { at: 0, fault: 'throws' };
 const RUNS = 100;

@@ -1,7 +1,6 @@
 // What becomes of messages that are given up: the subscription that keeps their dead letters, letters that are
 // refused for good, and handlers that chose to have none.
 import { describe, expect, it } from 'vitest';
-import type { DeadLetterRefusal, HandlerOptions, Outcome } from '../../../src/index.js';
 import {
   ConfigurationError,
   TransportError,
@@ -11,6 +10,9 @@ import {
   seconds,
   success,
   topic,
+  type DeadLetterRefusal,
+  type HandlerOptions,
+  type Outcome,
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';

@@ -1,8 +1,18 @@
 // Client-side delayed delivery: a message with a target time is never handed to a handler before it, spends no attempt
 // for waiting, and comes again when the process that kept it has gone.
 import { describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome, Transport } from '../../../src/index.js';
-import { defineHandler, hours, retryAfter, seconds, success, topic } from '../../../src/index.js';
+import {
+  defineHandler,
+  hours,
+  retryAfter,
+  seconds,
+  success,
+  topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+  type Transport,
+} from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 import { transportWith } from '../../support/fakes/transport-with.js';

@@ -1,6 +1,5 @@
 // K-53: while nearly everything fails nothing more is taken; after a delay some messages come to try.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Delivery, DeliveryPauseHealth, HandlerOptions, Outcome, Runtime } from '../../../src/index.js';
 import {
   days,
   defer,
@@ -16,6 +15,11 @@ import {
   skip,
   success,
   topic,
+  type Delivery,
+  type DeliveryPauseHealth,
+  type HandlerOptions,
+  type Outcome,
+  type Runtime,
 } from '../../../src/index.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 

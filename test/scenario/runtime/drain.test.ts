@@ -1,6 +1,18 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome } from '../../../src/index.js';
-import { defer, defineHandler, on, poison, retry, seconds, skip, success, topic } from '../../../src/index.js';
+import {
+  defer,
+  defineHandler,
+  on,
+  poison,
+  retry,
+  seconds,
+  skip,
+  success,
+  topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+} from '../../../src/index.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 const orders = topic('orders');

@@ -1,8 +1,20 @@
 // What explain() says beforehand is what happens: the schedule of a message that always fails, to the millisecond, and
 // what is left of it after the process has died.
 import { describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome, Runtime } from '../../../src/index.js';
-import { defineHandler, explain, fixedBackoff, hours, minutes, retry, seconds, topic } from '../../../src/index.js';
+import {
+  defineHandler,
+  explain,
+  fixedBackoff,
+  hours,
+  minutes,
+  retry,
+  seconds,
+  topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+  type Runtime,
+} from '../../../src/index.js';
 import { AttemptMemory, memoryAttemptStore } from '../../../src/testing.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 

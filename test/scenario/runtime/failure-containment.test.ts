@@ -1,7 +1,6 @@
 // Failing, hanging and delayed messages must reach their limit without holding up healthy messages.
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { EmbeddedBroker, embedded } from '../../../src/embedded.js';
-import type { Delivery, HandlerOptions, Outcome } from '../../../src/index.js';
 import {
   defer,
   defineHandler,
@@ -13,6 +12,9 @@ import {
   retryAfter,
   success,
   topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
 } from '../../../src/index.js';
 import { AttemptMemory, memoryAttemptStore } from '../../../src/stores/memory/memory-attempt-store.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';

@@ -1,7 +1,18 @@
 // One noisy key or tenant cannot take all of a handler: its share is limited, the others go on as if it were not there.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome, Runtime } from '../../../src/index.js';
-import { defer, defineHandler, dependencyDown, minutes, retryAfter, seconds, success } from '../../../src/index.js';
+import {
+  defer,
+  defineHandler,
+  dependencyDown,
+  minutes,
+  retryAfter,
+  seconds,
+  success,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+  type Runtime,
+} from '../../../src/index.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 let world: World;

@@ -1,7 +1,6 @@
 // What `health()` tells of a subscription: how old things are, and what waits.
 import { beforeEach, expect, it } from 'vitest';
-import type { Delivery, Outcome } from '../../../src/index.js';
-import { defineHandler, minutes, retry, seconds, topic } from '../../../src/index.js';
+import { defineHandler, minutes, retry, seconds, topic, type Delivery, type Outcome } from '../../../src/index.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 let world: World;

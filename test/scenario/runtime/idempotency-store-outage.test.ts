@@ -1,7 +1,15 @@
 // An unavailable idempotency store pauses the subscription and uses no attempts.
 import { expect, it } from 'vitest';
-import type { IdempotencyStore } from 'pulsework';
-import { days, defineHandler, idempotent, memoryIdempotencyStore, minutes, success, topic } from 'pulsework';
+import {
+  days,
+  defineHandler,
+  idempotent,
+  memoryIdempotencyStore,
+  minutes,
+  success,
+  topic,
+  type IdempotencyStore,
+} from 'pulsework';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 it.each([

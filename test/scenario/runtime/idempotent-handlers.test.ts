@@ -1,6 +1,5 @@
 // The option `idempotent` of a handler: a key that was worked on already gets the outcome of that work.
 import { describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome } from '../../../src/index.js';
 import {
   defineHandler,
   idempotent,
@@ -12,6 +11,9 @@ import {
   seconds,
   success,
   topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
 } from '../../../src/index.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 

@@ -1,9 +1,18 @@
 // Handlers of topics that are not persistent: all messages come with the place 0:0, and none of them again.
 import { describe, expect, it } from 'vitest';
-import type { HandlerDefinition, Outcome } from '../../../src/index.js';
-import { defineHandler, fixedBackoff, minutes, poison, retry, seconds, success, topic } from '../../../src/index.js';
-import type { TestRuntime } from '../../../src/testing.js';
-import { testRuntime } from '../../../src/testing.js';
+import {
+  defineHandler,
+  fixedBackoff,
+  minutes,
+  poison,
+  retry,
+  seconds,
+  success,
+  topic,
+  type HandlerDefinition,
+  type Outcome,
+} from '../../../src/index.js';
+import { testRuntime, type TestRuntime } from '../../../src/testing.js';
 
 const prices = topic<string>('non-persistent://public/default/prices');
 const alarms = topic<string>('alarms');

@@ -1,8 +1,18 @@
 // Each run that was told ends once, however its delivery leaves the process; and what health says of it meanwhile.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import type { AttemptStore, Delivery, Outcome } from '../../../src/index.js';
-import { defineHandler, minutes, poison, retry, seconds, success, topic } from '../../../src/index.js';
+import {
+  defineHandler,
+  minutes,
+  poison,
+  retry,
+  seconds,
+  success,
+  topic,
+  type AttemptStore,
+  type Delivery,
+  type Outcome,
+} from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { memoryAttemptStore } from '../../../src/testing.js';
 import { CutTransport } from '../../support/fakes/cut-transport.js';

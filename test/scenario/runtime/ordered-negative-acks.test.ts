@@ -1,7 +1,19 @@
 // PIP-493, the client's half, on the embedded broker: what the broker is asked, and what reaches the handler.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, MessageId, Outcome, Transport } from '../../../src/index.js';
-import { defer, defineHandler, minutes, retryAfter, seconds, success, topic } from '../../../src/index.js';
+import {
+  defer,
+  defineHandler,
+  minutes,
+  retryAfter,
+  seconds,
+  success,
+  topic,
+  type Delivery,
+  type HandlerOptions,
+  type MessageId,
+  type Outcome,
+  type Transport,
+} from '../../../src/index.js';
 import { EmbeddedBroker, embedded } from '../../../src/embedded.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 import { transportWith } from '../../support/fakes/transport-with.js';

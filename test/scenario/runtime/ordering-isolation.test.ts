@@ -1,8 +1,16 @@
 // One key that fails for a minute among 1,000: the other keys must not notice. In virtual time, every other message starts
 // and ends at the very moment at which it does when nothing fails, however the failed one waits.
 import { afterEach, describe, expect, it } from 'vitest';
-import { defineHandler, fixedBackoff, retry, seconds, success, topic } from '../../../src/index.js';
-import type { OrderedNegativeAckMode, Outcome } from '../../../src/index.js';
+import {
+  defineHandler,
+  fixedBackoff,
+  retry,
+  seconds,
+  success,
+  topic,
+  type OrderedNegativeAckMode,
+  type Outcome,
+} from '../../../src/index.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 const KEYS = 1_000;

@@ -3,8 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import { programOf } from '../../campaign/ordering-model/generator.js';
 import { explained, runModel } from '../../campaign/ordering-model/ordering-model.js';
-import type { Program } from '../../campaign/ordering-model/program.js';
-import { MODES } from '../../campaign/ordering-model/program.js';
+import { MODES, type Program } from '../../campaign/ordering-model/program.js';
 import { REGRESSIONS } from '../../campaign/ordering-model/regressions.js';
 
 /** Each the first of ten. */

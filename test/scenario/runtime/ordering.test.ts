@@ -1,5 +1,4 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome } from '../../../src/index.js';
 import {
   defer,
   defineHandler,
@@ -10,6 +9,9 @@ import {
   seconds,
   success,
   topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
 } from '../../../src/index.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 

@@ -1,8 +1,19 @@
 // Outage mode: a dependency that is down pauses every subscription that needs it, costs no attempt and no dead letter,
 // is probed by one delivery, and is not overrun when it is back.
 import { describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome } from '../../../src/index.js';
-import { defineHandler, dependencyDown, minutes, on, poison, seconds, success, topic } from '../../../src/index.js';
+import {
+  defineHandler,
+  dependencyDown,
+  minutes,
+  on,
+  poison,
+  seconds,
+  success,
+  topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+} from '../../../src/index.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 class BankDown extends Error {}

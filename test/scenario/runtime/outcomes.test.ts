@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import type { Delivery, HandlerOptions, Outcome } from '../../../src/index.js';
 import {
   defer,
   defineHandler,
@@ -14,6 +13,9 @@ import {
   skip,
   success,
   topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
 } from '../../../src/index.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 

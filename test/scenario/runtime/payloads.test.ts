@@ -1,7 +1,15 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import type { Delivery, HandlerOptions, Outcome } from '../../../src/index.js';
-import { defineHandler, fixedBackoff, seconds, success, topic } from '../../../src/index.js';
+import {
+  defineHandler,
+  fixedBackoff,
+  seconds,
+  success,
+  topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+} from '../../../src/index.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 const orders = topic('orders', { payload: z.object({ id: z.string() }) });

@@ -1,9 +1,26 @@
 // The ready plugins on a runtime: what a user sees of them, all of them together too.
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome, Plugin, Runtime } from '../../../src/index.js';
-import { defineHandler, poison, seconds, success, topic } from '../../../src/index.js';
-import type { AuditRecord, ProcessSignals } from '../../../src/plugins.js';
-import { auditLog, healthEndpoint, rateLimit, drainOnSignals, slowHandlerWarning } from '../../../src/plugins.js';
+import {
+  defineHandler,
+  poison,
+  seconds,
+  success,
+  topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+  type Plugin,
+  type Runtime,
+} from '../../../src/index.js';
+import {
+  auditLog,
+  healthEndpoint,
+  rateLimit,
+  drainOnSignals,
+  slowHandlerWarning,
+  type AuditRecord,
+  type ProcessSignals,
+} from '../../../src/plugins.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 let world: World;

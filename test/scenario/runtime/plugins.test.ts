@@ -1,7 +1,20 @@
 // Every hook of several plugins, in the order that docs/guides/plugins.md states, when things fail.
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome, Plugin, Runtime } from '../../../src/index.js';
-import { defineHandler, fatal, fixedBackoff, poison, retry, seconds, success, topic } from '../../../src/index.js';
+import {
+  defineHandler,
+  fatal,
+  fixedBackoff,
+  poison,
+  retry,
+  seconds,
+  success,
+  topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+  type Plugin,
+  type Runtime,
+} from '../../../src/index.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 const orders = topic('orders');

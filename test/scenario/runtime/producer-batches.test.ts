@@ -1,8 +1,20 @@
 // Retries, shutdowns and cursor resets with producer batches, on a broker that forgets partly acknowledged batches.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { EmbeddedBroker, embedded } from '../../../src/embedded.js';
-import type { Delivery, HandlerOptions, Outcome, Runtime } from '../../../src/index.js';
-import { defer, defineHandler, fatal, minutes, retry, retryAfter, success, topic } from '../../../src/index.js';
+import {
+  defer,
+  defineHandler,
+  fatal,
+  minutes,
+  retry,
+  retryAfter,
+  success,
+  topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+  type Runtime,
+} from '../../../src/index.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 let world: World;

@@ -1,16 +1,23 @@
 // Failed publishes on a deduplicating broker: nothing is lost or reordered, and a failing destination uses no attempts.
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import type {
-  ErrorCode,
-  HandlerOptions,
-  Outcome,
-  OutgoingMessage,
-  Runtime,
-  RuntimeOptions,
-  Transport,
+import {
+  TransportError,
+  defineHandler,
+  hours,
+  minutes,
+  poison,
+  retryAfter,
+  success,
+  topic,
+  type ErrorCode,
+  type HandlerOptions,
+  type Outcome,
+  type OutgoingMessage,
+  type Runtime,
+  type RuntimeOptions,
+  type Transport,
 } from 'pulsework';
-import { TransportError, defineHandler, hours, minutes, poison, retryAfter, success, topic } from 'pulsework';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from 'pulsework/embedded';
 import { memoryOutbox } from 'pulsework/testing';
 import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';

@@ -1,7 +1,15 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import type { MessageOptions, Plugin, PublishRequest } from '../../../src/index.js';
-import { defineHandler, retry, seconds, success, topic } from '../../../src/index.js';
+import {
+  defineHandler,
+  retry,
+  seconds,
+  success,
+  topic,
+  type MessageOptions,
+  type Plugin,
+  type PublishRequest,
+} from '../../../src/index.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
 const orders = topic('orders', { payload: z.object({ id: z.string() }) });

@@ -2,7 +2,6 @@
 // dead-lettered, no delivery is settled twice, and keys keep their order where nothing fails.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Delivery, Outcome, Runtime, SubscriptionType } from '../../../src/index.js';
 import {
   defer,
   defineHandler,
@@ -12,6 +11,10 @@ import {
   retryAfter,
   success,
   topic,
+  type Delivery,
+  type Outcome,
+  type Runtime,
+  type SubscriptionType,
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { World } from '../../support/fixtures/runtime-world.js';

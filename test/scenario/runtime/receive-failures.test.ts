@@ -1,7 +1,16 @@
 // When `receive` itself fails: it is said and tried again, and the retry letters of a handler never hold its own messages up.
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Subscription, Transport } from '../../../src/index.js';
-import { TransportError, defineHandler, minutes, retryAfter, seconds, success, topic } from '../../../src/index.js';
+import {
+  TransportError,
+  defineHandler,
+  minutes,
+  retryAfter,
+  seconds,
+  success,
+  topic,
+  type Subscription,
+  type Transport,
+} from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 import { transportWith } from '../../support/fakes/transport-with.js';

@@ -1,7 +1,6 @@
 // Attempts with an AttemptStore: true across the death of processes, and a message that kills its process becomes a
 // dead letter while its neighbours do not.
 import { describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome } from '../../../src/index.js';
 import {
   Runtime,
   defer,
@@ -13,6 +12,9 @@ import {
   seconds,
   success,
   topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { AttemptMemory, FakeClock, memoryAttemptStore } from '../../../src/testing.js';

@@ -1,7 +1,6 @@
 // The strategy `republish`: long waits go to the retry letter topic and come back from it, attempt, due time and
 // original properties carried along.
 import { describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome } from '../../../src/index.js';
 import {
   ConfigurationError,
   TransportError,
@@ -16,6 +15,9 @@ import {
   seconds,
   success,
   topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';

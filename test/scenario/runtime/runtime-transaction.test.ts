@@ -1,7 +1,14 @@
 // `runtime.transaction`: what a function publishes counts together, or not at all.
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Runtime, RuntimeTransaction, Transport } from '../../../src/index.js';
-import { defineHandler, seconds, success, topic } from '../../../src/index.js';
+import {
+  defineHandler,
+  seconds,
+  success,
+  topic,
+  type Runtime,
+  type RuntimeTransaction,
+  type Transport,
+} from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';

@@ -1,7 +1,21 @@
 // Finished deliveries wait for their broker receipts in a bounded window, without a concurrency slot.
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { Clock, HandlerOptions, MessageId, Outcome, Runtime, RuntimeOptions, Transport } from 'pulsework';
-import { TransportError, defineHandler, minutes, retry, seconds, success, topic } from 'pulsework';
+import {
+  TransportError,
+  defineHandler,
+  minutes,
+  retry,
+  seconds,
+  success,
+  topic,
+  type Clock,
+  type HandlerOptions,
+  type MessageId,
+  type Outcome,
+  type Runtime,
+  type RuntimeOptions,
+  type Transport,
+} from 'pulsework';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from 'pulsework/embedded';
 import { subscriptionWith } from '../../../src/testing/faults/subscription-with.js';
 import { transportWith } from '../../support/fakes/transport-with.js';

@@ -1,7 +1,6 @@
 // Random programs (seeded) over fairness, order and the delivery pause together, with failures, deferrals, outages, lost
 // connections and pauses of an operator: every message comes to its end, in the order of its key, within its tenant's share.
 import { expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome } from '../../../src/index.js';
 import {
   defer,
   defineHandler,
@@ -14,6 +13,9 @@ import {
   retryAfter,
   seconds,
   success,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
 } from '../../../src/index.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 import { scattered } from '../../support/seeded.js';

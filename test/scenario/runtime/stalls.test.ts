@@ -1,8 +1,19 @@
 // Whatever stops progress shows in the log, health and readiness within 10 s, and so does the recovery.
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import type { RuntimeOptions, Subscription, SubscriptionState, Transport } from 'pulsework';
-import { defineHandler, effects, idempotent, memoryIdempotencyStore, retryAfter, success, topic } from 'pulsework';
+import {
+  defineHandler,
+  effects,
+  idempotent,
+  memoryIdempotencyStore,
+  retryAfter,
+  success,
+  topic,
+  type RuntimeOptions,
+  type Subscription,
+  type SubscriptionState,
+  type Transport,
+} from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { healthEndpoint } from 'pulsework/plugins';
 import { memoryAttemptStore, memoryOutbox } from 'pulsework/testing';

@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import type { HandlerClass, HandlerDefinition, Plugin, RuntimeOptions } from '../../../src/index.js';
 import {
   ConfigurationError,
   PulseworkError,
@@ -10,6 +9,10 @@ import {
   memoryIdempotencyStore,
   success,
   topic,
+  type HandlerClass,
+  type HandlerDefinition,
+  type Plugin,
+  type RuntimeOptions,
 } from '../../../src/index.js';
 import { Handler, Subscribe } from '../../../decorators/index.js';
 import { embedded } from '../../../src/embedded.js';

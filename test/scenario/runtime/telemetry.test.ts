@@ -2,7 +2,6 @@
 // change what happens to a message.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import type { BatchObserver, Delivery, Outcome, RunObserver, Telemetry } from '../../../src/index.js';
 import {
   currentDelivery,
   defineHandler,
@@ -15,6 +14,11 @@ import {
   skip,
   success,
   topic,
+  type BatchObserver,
+  type Delivery,
+  type Outcome,
+  type RunObserver,
+  type Telemetry,
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { RecordingTelemetry } from '../../../src/testing.js';

@@ -2,10 +2,19 @@
 // message all results are there, once, or it was never done; none is lost, none is left behind.
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import type { HandlerOptions, Outcome } from '../../../src/index.js';
-import { Runtime, defineHandler, fixedBackoff, minutes, poison, retry, success, topic } from '../../../src/index.js';
-import type { Cut, Fault } from '../../../src/testing.js';
-import { CrashWorld, FAULTS } from '../../../src/testing.js';
+import {
+  Runtime,
+  defineHandler,
+  fixedBackoff,
+  minutes,
+  poison,
+  retry,
+  success,
+  topic,
+  type HandlerOptions,
+  type Outcome,
+} from '../../../src/index.js';
+import { CrashWorld, FAULTS, type Cut, type Fault } from '../../../src/testing.js';
 import { payloadOf } from '../../support/fixtures/runtime-world.js';
 
 const jobs = topic('jobs', { payload: z.object({ id: z.string() }) });

@@ -1,8 +1,18 @@
 // `transactional`: what a success carries and the acknowledgement are one transaction. The transport is scripted: each test
 // says which call goes wrong, and looks at what was asked of the broker, in order.
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { HandlerOptions, Outcome } from '../../../src/index.js';
-import { defineHandler, fixedBackoff, poison, retry, seconds, skip, success, topic } from '../../../src/index.js';
+import {
+  defineHandler,
+  fixedBackoff,
+  poison,
+  retry,
+  seconds,
+  skip,
+  success,
+  topic,
+  type HandlerOptions,
+  type Outcome,
+} from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 import { ScriptedTransactions, answerLost, fails, hangs, notSent } from '../../support/fakes/scripted-transactions.js';

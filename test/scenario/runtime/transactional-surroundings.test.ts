@@ -4,7 +4,6 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Delivery, HandlerOptions, Outcome, RuntimeOptions } from '../../../src/index.js';
 import {
   defineHandler,
   explain,
@@ -15,6 +14,10 @@ import {
   seconds,
   success,
   topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+  type RuntimeOptions,
 } from '../../../src/index.js';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from '../../../src/embedded.js';
 import { sqliteStore } from '../../../src/sqlite.js';

@@ -1,8 +1,17 @@
 // A commit whose end stays unknown: the message is asked for and nothing else is done about it, whatever copies are here
 // already; what was acknowledged before its connection was lost comes over the next one.
 import { beforeEach, describe, expect, it } from 'vitest';
-import { TransportError, defineHandler, seconds, success, topic } from '../../../src/index.js';
-import type { Delivery, HandlerOptions, SubscriptionType, Transport } from '../../../src/index.js';
+import {
+  TransportError,
+  defineHandler,
+  seconds,
+  success,
+  topic,
+  type Delivery,
+  type HandlerOptions,
+  type SubscriptionType,
+  type Transport,
+} from '../../../src/index.js';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from '../../../src/embedded.js';
 import { readTopic } from '../../../src/testing/runtime/read-topic.js';
 import { CutTransport } from '../../support/fakes/cut-transport.js';

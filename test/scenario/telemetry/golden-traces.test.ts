@@ -7,8 +7,7 @@ import { openTelemetry } from '../../../src/otel.js';
 import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 import { traceTree } from '../../support/trace-tree.js';
-import type { TracedPlace } from './trace-scenarios.js';
-import { traceScenarios } from './trace-scenarios.js';
+import { traceScenarios, type TracedPlace } from './trace-scenarios.js';
 
 afterEach(() => {
   OtelSdk.unregister();

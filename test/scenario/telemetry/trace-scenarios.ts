@@ -2,15 +2,6 @@
 // same ones run in virtual time and on a real broker, where they take a few seconds.
 import { SpanKind, trace } from '@opentelemetry/api';
 import { z } from 'zod';
-import type {
-  BatchOutcome,
-  Delivery,
-  HandlerOptions,
-  Outcome,
-  Runtime,
-  RuntimeOptions,
-  Topic,
-} from '../../../src/index.js';
 import {
   defineHandler,
   fixedBackoff,
@@ -21,6 +12,13 @@ import {
   success,
   textCodec,
   topic,
+  type BatchOutcome,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+  type Runtime,
+  type RuntimeOptions,
+  type Topic,
 } from '../../../src/index.js';
 
 export interface TracedPlace {

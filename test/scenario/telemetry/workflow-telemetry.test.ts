@@ -1,12 +1,9 @@
 // What is counted and measured of workflows, whose context their messages carry, and that telemetry changes nothing.
 import { context, trace } from '@opentelemetry/api';
-import { consoleLogger, days, fixedBackoff, hours, minutes, seconds } from 'pulsework';
-import type { Telemetry } from 'pulsework';
+import { consoleLogger, days, fixedBackoff, hours, minutes, seconds, type Telemetry } from 'pulsework';
 import { openTelemetry } from 'pulsework/otel';
-import type { TestWorkflowOptions } from 'pulsework/testing';
-import { testWorkflow } from 'pulsework/testing';
-import type { Flow } from 'pulsework/workflow';
-import { defineWorkflow } from 'pulsework/workflow';
+import { testWorkflow, type TestWorkflowOptions } from 'pulsework/testing';
+import { defineWorkflow, type Flow } from 'pulsework/workflow';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
 import { OtelSdk } from '../../support/fixtures/otel-sdk.js';

@@ -1,7 +1,6 @@
 // What traces of workflows are taken of that need no time to pass: the same in virtual time and on a real broker.
 import { defineHandler } from 'pulsework';
-import type { Flow } from 'pulsework/workflow';
-import { defineWorkflow, stepResult } from 'pulsework/workflow';
+import { defineWorkflow, stepResult, type Flow } from 'pulsework/workflow';
 import { z } from 'zod';
 
 export const defineJob = (name: string, run: (flow: Flow) => Promise<unknown>) =>

@@ -1,10 +1,8 @@
 // The gate's share of the campaign `workflow-crashes`, and the proof that its checks see what they are there for: each mistake that
 // is built in on purpose is told.
 import { beforeAll, expect, it } from 'vitest';
-import type { CountedBase } from '../../campaign/workflow-crashes/generator.js';
-import { programOf, seedsOfAllCuts } from '../../campaign/workflow-crashes/generator.js';
-import type { Mistake } from '../../campaign/workflow-crashes/program.js';
-import { MISTAKES } from '../../campaign/workflow-crashes/program.js';
+import { programOf, seedsOfAllCuts, type CountedBase } from '../../campaign/workflow-crashes/generator.js';
+import { MISTAKES, type Mistake } from '../../campaign/workflow-crashes/program.js';
 import { countedBases, explained, runCrash } from '../../campaign/workflow-crashes/workflow-crash.js';
 
 const RUNS = 100;

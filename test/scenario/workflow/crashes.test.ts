@@ -1,8 +1,7 @@
 // The world cut at every call that an order's workflow makes to the broker and to the store, in every way: it ends right, and
 // no step runs again whose end was recorded.
 import { fixedBackoff, minutes, seconds } from 'pulsework';
-import type { CrashScenario, CrashedRun } from 'pulsework/testing';
-import { FAULTS, workflowCrashes } from 'pulsework/testing';
+import { FAULTS, workflowCrashes, type CrashScenario, type CrashedRun } from 'pulsework/testing';
 import { defineWorkflow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';

@@ -2,8 +2,7 @@
 import { Runtime, consoleLogger, minutes, seconds } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock, testWorkflow } from 'pulsework/testing';
-import type { Flow, WorkflowDefinition } from 'pulsework/workflow';
-import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
+import { Workflows, defineWorkflow, memoryWorkflowStore, type Flow, type WorkflowDefinition } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 

@@ -3,8 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { Runtime, consoleLogger, minutes } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { replayHistory, testWorkflow } from 'pulsework/testing';
-import type { Flow, WorkflowsOptions } from 'pulsework/workflow';
-import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
+import { Workflows, defineWorkflow, memoryWorkflowStore, type Flow, type WorkflowsOptions } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 

@@ -1,8 +1,7 @@
 // The code of a workflow against its journal: what is caught, what it says, and how it goes on.
 import { minutes, seconds } from 'pulsework';
 import { replayHistory, testWorkflow } from 'pulsework/testing';
-import type { Flow } from 'pulsework/workflow';
-import { defineWorkflow } from 'pulsework/workflow';
+import { defineWorkflow, type Flow } from 'pulsework/workflow';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { z } from 'zod';

@@ -1,11 +1,9 @@
 // Methods that go on without ever waiting, and faults in the middle of what they do: what was done is written down, and whoever
 // wants the workflow to end is heard.
-import type { Logger } from 'pulsework';
-import { Runtime, consoleLogger, minutes, seconds, topic } from 'pulsework';
+import { Runtime, consoleLogger, minutes, seconds, topic, type Logger } from 'pulsework';
 import { FakeClock, testWorkflow } from 'pulsework/testing';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
-import type { Flow } from 'pulsework/workflow';
-import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
+import { Workflows, defineWorkflow, memoryWorkflowStore, type Flow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { storeWith } from '../../support/workflow/store-with.js';

@@ -1,8 +1,7 @@
 // What else a method can ask for: signals, races, children, values that look random, beginning anew.
 import { days, hours, minutes, seconds, topic } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
-import type { Flow } from 'pulsework/workflow';
-import { defineWorkflow } from 'pulsework/workflow';
+import { defineWorkflow, type Flow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 

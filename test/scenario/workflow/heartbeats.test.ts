@@ -1,8 +1,7 @@
 // Step heartbeats, in virtual time.
 import { seconds } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
-import type { RunningStep } from 'pulsework/workflow';
-import { workflowTimeline } from 'pulsework/workflow';
+import { workflowTimeline, type RunningStep } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { define } from '../../support/workflow/fleet-tools.js';
 

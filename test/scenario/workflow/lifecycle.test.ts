@@ -1,9 +1,13 @@
 // `Workflows.start` overlapping with other starts and with every kind of shutdown.
-import { defineHandler, fatal, topic } from 'pulsework';
-import type { RuntimeOptions } from 'pulsework';
+import { defineHandler, fatal, topic, type RuntimeOptions } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
-import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
-import type { WorkflowStore, WorkflowsOptions } from 'pulsework/workflow';
+import {
+  Workflows,
+  defineWorkflow,
+  memoryWorkflowStore,
+  type WorkflowStore,
+  type WorkflowsOptions,
+} from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { transportWith } from '../../support/fakes/transport-with.js';

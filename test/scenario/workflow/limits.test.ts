@@ -1,9 +1,7 @@
 // Limits on concurrency and rate, in virtual time.
 import { minutes, seconds } from 'pulsework';
-import type { WorkflowTest } from 'pulsework/testing';
-import { testWorkflow } from 'pulsework/testing';
-import type { WorkflowLimits } from 'pulsework/workflow';
-import { defineWorkflow, workflowTimeline } from 'pulsework/workflow';
+import { testWorkflow, type WorkflowTest } from 'pulsework/testing';
+import { defineWorkflow, workflowTimeline, type WorkflowLimits } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 

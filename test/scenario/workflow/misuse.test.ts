@@ -3,8 +3,7 @@
 import { Runtime, minutes, seconds, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { testWorkflow } from 'pulsework/testing';
-import type { Flow } from 'pulsework/workflow';
-import { Workflows, defineWorkflow, memoryWorkflowStore, stepFailure } from 'pulsework/workflow';
+import { Workflows, defineWorkflow, memoryWorkflowStore, stepFailure, type Flow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 

@@ -1,9 +1,7 @@
 // What a test is told of a workflow that does not end: what it waits for, who has to bring that, and what was warned of.
 import { days, defineHandler, poison, success, topic } from 'pulsework';
-import { testWorkflow } from 'pulsework/testing';
-import type { TestWorkflowOptions, WorkflowTest } from 'pulsework/testing';
-import type { Flow, WorkflowDefinition } from 'pulsework/workflow';
-import { defineWorkflow } from 'pulsework/workflow';
+import { testWorkflow, type TestWorkflowOptions, type WorkflowTest } from 'pulsework/testing';
+import { defineWorkflow, type Flow, type WorkflowDefinition } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 

@@ -2,8 +2,7 @@
 // reminders, a subscription of years, a fan-out, a person against a deadline, a cancellation in the middle of work.
 import { days, fixedBackoff, hours, minutes, poison, seconds } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
-import type { Flow } from 'pulsework/workflow';
-import { defineWorkflow } from 'pulsework/workflow';
+import { defineWorkflow, type Flow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 

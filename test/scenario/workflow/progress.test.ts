@@ -1,8 +1,7 @@
 // What listeners are told of workflows: in order, after it was recorded, and without holding anything up.
 import { hours, minutes, seconds } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
-import type { ProgressEvent, WorkflowProgress } from 'pulsework/workflow';
-import { defineWorkflow } from 'pulsework/workflow';
+import { defineWorkflow, type ProgressEvent, type WorkflowProgress } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { orderWorkflow, shop } from './order-workflow.js';

@@ -4,8 +4,7 @@ import { once } from 'node:events';
 import { promisify } from 'node:util';
 import { hours, poison } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
-import type { Flow, StepContext } from 'pulsework/workflow';
-import { defineWorkflow } from 'pulsework/workflow';
+import { defineWorkflow, type Flow, type StepContext } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 

@@ -1,7 +1,6 @@
 // Publish plugins apply to workflow events, whether the store or the broker carries them.
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { Plugin, PublishRequest } from 'pulsework';
-import { Runtime, consoleLogger } from 'pulsework';
+import { Runtime, consoleLogger, type Plugin, type PublishRequest } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it, onTestFinished, vi } from 'vitest';

@@ -1,5 +1,4 @@
 // How the answer of a handler that does a step gets to the workflow: in which transaction, to which topic, and again after a failure.
-import type { HandlerDefinition } from 'pulsework';
 import {
   Runtime,
   consoleLogger,
@@ -10,10 +9,16 @@ import {
   memoryIdempotencyStore,
   success,
   systemClock,
+  type HandlerDefinition,
 } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
-import { memoryOutbox, testRuntime, testWorkflow } from 'pulsework/testing';
-import type { MemoryOutbox, MemoryOutboxTransaction } from 'pulsework/testing';
+import {
+  memoryOutbox,
+  testRuntime,
+  testWorkflow,
+  type MemoryOutbox,
+  type MemoryOutboxTransaction,
+} from 'pulsework/testing';
 import {
   Workflows,
   memoryWorkflowStore,
@@ -24,8 +29,7 @@ import {
 } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { STEP_PROPERTY } from '../../../src/core/records/step-address.js';
-import type { Charge } from '../../support/workflow/charging.js';
-import { INPUT, Order, START, charger, charges } from '../../support/workflow/charging.js';
+import { INPUT, Order, START, charger, charges, type Charge } from '../../support/workflow/charging.js';
 
 it('a transactional handler answers in the transaction of its acknowledgement', async () => {
   const handler = defineHandler({

@@ -1,8 +1,7 @@
 // The world cut at every call that a workflow and the handler of its steps make, in every way: each step has one end, and what was
 // done in a workflow that failed is undone.
 import { defineHandler, fixedBackoff, seconds, topic } from 'pulsework';
-import type { CrashScenario, CrashedRun } from 'pulsework/testing';
-import { FAULTS, workflowCrashes } from 'pulsework/testing';
+import { FAULTS, workflowCrashes, type CrashScenario, type CrashedRun } from 'pulsework/testing';
 import { defineWorkflow, remoteStep, stepFailure, stepResult } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';

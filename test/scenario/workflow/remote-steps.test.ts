@@ -1,7 +1,6 @@
 // Steps that a handler does: what it gets, what its answers make of the step, and what becomes of it when nobody answers, when the
 // workflow is cancelled, or when code and journal do not agree on where the work is done.
-import type { Delivery } from 'pulsework';
-import { defineHandler, minutes, poison, retry, seconds, success, topic } from 'pulsework';
+import { defineHandler, minutes, poison, retry, seconds, success, topic, type Delivery } from 'pulsework';
 import { replayHistory, testWorkflow } from 'pulsework/testing';
 import { remoteStep, stepFailure, stepResult, workflowEvents } from 'pulsework/workflow';
 import { expect, it } from 'vitest';

@@ -2,8 +2,7 @@
 import { days, minutes, poison, retryAfter, topic } from 'pulsework';
 import { openTelemetry } from 'pulsework/otel';
 import { testWorkflow } from 'pulsework/testing';
-import type { WorkflowContext } from 'pulsework/workflow';
-import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
+import { Workflows, defineWorkflow, memoryWorkflowStore, type WorkflowContext } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { workflowRetriesCampaign } from '../../campaign/workflow-retries/workflow-retries-campaign.js';

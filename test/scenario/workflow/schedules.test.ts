@@ -1,7 +1,6 @@
 // Schedules in virtual time.
 import { days, hours, minutes, seconds } from 'pulsework';
-import type { WorkflowTest } from 'pulsework/testing';
-import { testWorkflow } from 'pulsework/testing';
+import { testWorkflow, type WorkflowTest } from 'pulsework/testing';
 import { defineWorkflow, scheduledTime, workflowTimeline } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';

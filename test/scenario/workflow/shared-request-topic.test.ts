@@ -1,6 +1,16 @@
 // A dead letter from a second subscription on a remote step's topic must not overtake the real reply.
-import { defineHandler, minutes, poison, retryAfter, seconds, success, topic } from 'pulsework';
-import type { Delivery, HandlerOptions, Outcome } from 'pulsework';
+import {
+  defineHandler,
+  minutes,
+  poison,
+  retryAfter,
+  seconds,
+  success,
+  topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+} from 'pulsework';
 import { memoryWorkflowStore, stepResult, workflowEvents } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';

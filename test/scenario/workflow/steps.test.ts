@@ -11,10 +11,8 @@ import {
   seconds,
   success,
 } from 'pulsework';
-import { testWorkflow } from 'pulsework/testing';
-import type { WorkflowTest } from 'pulsework/testing';
-import type { Flow, StepContext, StepOptions } from 'pulsework/workflow';
-import { WorkflowError, defineWorkflow } from 'pulsework/workflow';
+import { testWorkflow, type WorkflowTest } from 'pulsework/testing';
+import { WorkflowError, defineWorkflow, type Flow, type StepContext, type StepOptions } from 'pulsework/workflow';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
 

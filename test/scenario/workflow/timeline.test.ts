@@ -1,10 +1,8 @@
 // Journals printed as timelines equal what is written down in `expected/`. After an intended change:
 // npx vitest run --project framework test/scenario/workflow/timeline.test.ts -u
 import { days, defer, fixedBackoff, hours, minutes, seconds } from 'pulsework';
-import type { WorkflowTest } from 'pulsework/testing';
-import { testWorkflow } from 'pulsework/testing';
-import type { Flow, WorkflowHistory } from 'pulsework/workflow';
-import { defineWorkflow, workflowTimeline } from 'pulsework/workflow';
+import { testWorkflow, type WorkflowTest } from 'pulsework/testing';
+import { defineWorkflow, workflowTimeline, type Flow, type WorkflowHistory } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 

@@ -1,7 +1,6 @@
 // Starting and signalling workflows from topics, in virtual time.
 import { hours, minutes, topic } from 'pulsework';
-import type { WorkflowTest } from 'pulsework/testing';
-import { testWorkflow } from 'pulsework/testing';
+import { testWorkflow, type WorkflowTest } from 'pulsework/testing';
 import { defineWorkflow, signalOn, startOn, workflowTimeline } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';

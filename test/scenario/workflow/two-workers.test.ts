@@ -1,11 +1,9 @@
 // Two processes with one broker and one store: who works on what, what the other one hears of it, and what a process that was cut
 // off may still do.
-import type { Clock } from 'pulsework';
-import { Runtime, consoleLogger, minutes, seconds } from 'pulsework';
+import { Runtime, consoleLogger, minutes, seconds, type Clock } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
-import type { WorkflowDefinition } from 'pulsework/workflow';
-import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
+import { Workflows, defineWorkflow, memoryWorkflowStore, type WorkflowDefinition } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { seeded } from '../../support/seeded.js';

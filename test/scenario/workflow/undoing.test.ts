@@ -1,8 +1,7 @@
 // Failure, cancellation and termination: what is undone, in which order, and what becomes of what runs meanwhile.
 import { fixedBackoff, hours, minutes, seconds } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
-import type { Flow } from 'pulsework/workflow';
-import { defineWorkflow } from 'pulsework/workflow';
+import { defineWorkflow, type Flow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 

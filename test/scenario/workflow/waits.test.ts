@@ -2,8 +2,7 @@
 import { Runtime } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { testWorkflow } from 'pulsework/testing';
-import type { Flow } from 'pulsework/workflow';
-import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
+import { Workflows, defineWorkflow, memoryWorkflowStore, type Flow } from 'pulsework/workflow';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 

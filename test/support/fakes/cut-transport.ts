@@ -1,8 +1,7 @@
 // A transport whose connection can be cut and comes back: what was unsettled is delivered again over the next
 // connection, uncounted, with a higher connection number; calls made meanwhile are CONNECTION_LOST.
-import { TransportError } from '../../../src/index.js';
+import { TransportError, type MessageId, type Subscription, type Transport } from '../../../src/index.js';
 import type { ReceivedMessage } from '../../../src/core/message/message.js';
-import type { MessageId, Subscription, Transport } from '../../../src/index.js';
 
 type Report = Parameters<Subscription['onState']>[0];
 

@@ -1,8 +1,7 @@
 // An outbox in memory whose store calls go wrong with those to the broker: what CrashWorld cuts.
 import type { OutboxLead, OutboxStore } from '../../../src/ports/outbox-store.js';
 import { SyncOutbox } from '../../../src/runtime/effects/outbox.js';
-import type { MemoryOutboxTransaction } from '../../../src/stores/memory/memory-outbox-store.js';
-import type { MemoryOutboxStore } from '../../../src/stores/memory/memory-outbox-store.js';
+import type { MemoryOutboxTransaction, MemoryOutboxStore } from '../../../src/stores/memory/memory-outbox-store.js';
 import type { Clock } from '../../../src/index.js';
 
 type Cut = <S extends object>(store: S, methods: readonly (keyof S)[]) => S;

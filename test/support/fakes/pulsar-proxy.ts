@@ -1,7 +1,6 @@
 // A stand-in for Pulsar's proxy before a real broker: a connection whose CONNECT names no broker is for lookups and goes
 // to the one it was started for, any other one to the broker that it names.
-import { connect, createServer } from 'node:net';
-import type { AddressInfo, Server, Socket } from 'node:net';
+import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { once } from 'node:events';
 import { FrameReader } from '../../../src/transports/wire/protocol/frame-reader.js';
 import { decodeFrame, encodeCommand } from '../../../src/transports/wire/protocol/frames.js';

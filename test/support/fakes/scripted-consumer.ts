@@ -5,12 +5,9 @@ import type { CommandBody, CommandName } from '../../../src/transports/wire/prot
 import { encodeSend } from '../../../src/transports/wire/protocol/frames.js';
 import type { MessageMetadata } from '../../../src/transports/wire/protocol/message-metadata.js';
 import type { Subscription } from '../../../src/ports/transport.js';
-import type { WireConsumerOptions } from '../../../src/wire.js';
-import { WireClient } from '../../../src/wire.js';
-import type { WireOptions } from '../../../src/wire.js';
+import { WireClient, type WireConsumerOptions, type WireOptions } from '../../../src/wire.js';
 import { closedAfterTest } from '../closed-after-test.js';
-import { WireServer, messageFrame, sectionOf } from './wire-server.js';
-import type { Script } from './wire-server.js';
+import { WireServer, messageFrame, sectionOf, type Script } from './wire-server.js';
 
 export const TOPIC = 'persistent://public/default/t';
 export const never = new AbortController().signal;

@@ -1,8 +1,14 @@
 // A transport whose transactions are played here, call by call: what a broker may answer to each of them can be said
 // beforehand, and what was asked of it is written down. What is committed reaches the embedded broker in one turn.
-import { TransportError } from '../../../src/index.js';
-import type { ErrorCode, MessageId, Publisher, Subscription, Transport } from '../../../src/index.js';
-import { formatMessageId } from '../../../src/index.js';
+import {
+  TransportError,
+  formatMessageId,
+  type ErrorCode,
+  type MessageId,
+  type Publisher,
+  type Subscription,
+  type Transport,
+} from '../../../src/index.js';
 import type { InTransaction, Transaction } from '../../../src/ports/transaction.js';
 import { subscriptionWith } from '../../../src/testing/faults/subscription-with.js';
 import { transportWith } from './transport-with.js';

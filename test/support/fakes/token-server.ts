@@ -1,8 +1,7 @@
 // A stand-in for a server that gives OAuth2 tokens, on a port of this machine: its tokens are JWTs that a Pulsar broker
 // with the same secret accepts. What it answers can be changed while it runs.
 import { createHmac } from 'node:crypto';
-import { createServer } from 'node:http';
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 
 export interface TokenAnswer {

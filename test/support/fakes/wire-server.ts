@@ -1,9 +1,7 @@
 // A scripted server for cases that a real broker does not produce on demand: it listens on a free port of this machine,
 // keeps every command it gets, and answers as the test says. What is not scripted is answered as a plain broker would.
-import { createServer } from 'node:net';
-import { createServer as createTlsServer } from 'node:tls';
-import type { TlsOptions as TlsServerOptions } from 'node:tls';
-import type { AddressInfo, Socket } from 'node:net';
+import { createServer, type AddressInfo, type Socket } from 'node:net';
+import { createServer as createTlsServer, type TlsOptions as TlsServerOptions } from 'node:tls';
 import { FakeClock } from '../../../src/testing/faults/fake-clock.js';
 import type { Command, CommandBody, CommandName } from '../../../src/transports/wire/protocol/commands.js';
 import { FrameReader } from '../../../src/transports/wire/protocol/frame-reader.js';

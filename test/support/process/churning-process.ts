@@ -2,8 +2,7 @@
 // end or delete before it is asked for: whatever it told to run and to nothing else was running when it died.
 // Arguments: the place of the store as JSON, the path to tell to, and after how many steps to say `enough` on standard output.
 import { openSync, writeSync } from 'node:fs';
-import type { StorePlace } from '../fixtures/store-places.js';
-import { attemptStoreAt } from '../fixtures/store-places.js';
+import { attemptStoreAt, type StorePlace } from '../fixtures/store-places.js';
 
 const LANES = 8;
 const [place = '', tellTo = '', steps = ''] = process.argv.slice(2);

@@ -1,8 +1,7 @@
 // Two real processes that race for the same idempotency keys.
 import { once } from 'node:events';
 import type { ChildProcess } from 'node:child_process';
-import type { StorePlace } from '../fixtures/store-places.js';
-import { idempotencyStoreAt } from '../fixtures/store-places.js';
+import { idempotencyStoreAt, type StorePlace } from '../fixtures/store-places.js';
 import type { StoreProcesses } from './store-processes.js';
 
 /** Keys that nobody has claimed, and behind them as many whose lease has ended. */

@@ -1,8 +1,7 @@
 // A process that claims idempotency keys in a race with others: all of them at once, in the same order, when it is told to go.
 // Arguments: the place of the store as JSON, its name, how many keys there are, and with how many it is content.
 import { once } from 'node:events';
-import type { StorePlace } from '../fixtures/store-places.js';
-import { idempotencyStoreAt } from '../fixtures/store-places.js';
+import { idempotencyStoreAt, type StorePlace } from '../fixtures/store-places.js';
 
 const AT_ONCE = 16;
 const [place = '', name = '', keys = '', enough = ''] = process.argv.slice(2);

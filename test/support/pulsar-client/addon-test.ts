@@ -1,8 +1,7 @@
 // `test` with the real `pulsar-client` as the fixture `module`. Without the addon such a test is skipped, unless
 // PULSEWORK_PULSAR_CLIENT is set: then it fails.
 import { test as base } from '../servers/real-pulsar/integration-test.js';
-import type { Addon } from './addon.js';
-import { loadAddon } from './addon.js';
+import { loadAddon, type Addon } from './addon.js';
 
 export const test = base.extend<{ readonly module: Addon }>({
   module: async ({ skip }, use) => {

@@ -1,7 +1,6 @@
 // A transport whose log lines and current stalls a test can read.
 import type { LogFields, Stall } from 'pulsework';
-import type { PulsarOptions } from 'pulsework/pulsar';
-import { pulsar } from 'pulsework/pulsar';
+import { pulsar, type PulsarOptions } from 'pulsework/pulsar';
 import { onTestFinished } from 'vitest';
 import { SILENT } from './message-kit.js';
 

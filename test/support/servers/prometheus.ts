@@ -1,7 +1,6 @@
 // A real Prometheus of a test's own: scrapes one address each second, keeps its data in a temporary folder, ends with the
 // test.
-import { spawn, spawnSync } from 'node:child_process';
-import type { ChildProcess } from 'node:child_process';
+import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

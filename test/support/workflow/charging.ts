@@ -1,8 +1,6 @@
 // A workflow with one step that a handler does: a charge, told of by its id.
-import type { Delivery, Outcome } from 'pulsework';
-import { defineHandler, fixedBackoff, minutes, seconds, topic } from 'pulsework';
-import type { Flow } from 'pulsework/workflow';
-import { defineWorkflow, workflowEvents } from 'pulsework/workflow';
+import { defineHandler, fixedBackoff, minutes, seconds, topic, type Delivery, type Outcome } from 'pulsework';
+import { defineWorkflow, workflowEvents, type Flow } from 'pulsework/workflow';
 import { z } from 'zod';
 
 export const Charge = z.object({ orderId: z.string(), amount: z.number() });

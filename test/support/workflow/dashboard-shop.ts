@@ -1,13 +1,10 @@
 // A worker with a dashboard, and workflows that fail until a test repairs them.
 import type { Page } from 'playwright-core';
-import { Runtime, consoleLogger, fixedBackoff, poison } from 'pulsework';
-import type { RuntimeOptions } from 'pulsework';
+import { Runtime, consoleLogger, fixedBackoff, poison, type RuntimeOptions } from 'pulsework';
 import { dashboard } from 'pulsework/dashboard';
 import { embedded } from 'pulsework/embedded';
-import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
-import type { WorkflowsOptions } from 'pulsework/workflow';
-import { expect } from 'vitest';
-import type { TestContext } from 'vitest';
+import { Workflows, defineWorkflow, memoryWorkflowStore, type WorkflowsOptions } from 'pulsework/workflow';
+import { expect, type TestContext } from 'vitest';
 import { z } from 'zod';
 
 type ShopOptions = Partial<Pick<RuntimeOptions, 'transport' | 'namespace'> & WorkflowsOptions & { readOnly: boolean }>;

@@ -2,13 +2,17 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { RuntimeOptions } from 'pulsework';
-import { Runtime } from 'pulsework';
+import { Runtime, type RuntimeOptions } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { sqliteWorkflowStore } from 'pulsework/sqlite';
-import type { WorkflowHandle, WorkflowStore, WorkflowsOptions } from 'pulsework/workflow';
-import { Workflows, memoryWorkflowStore } from 'pulsework/workflow';
+import {
+  Workflows,
+  memoryWorkflowStore,
+  type WorkflowHandle,
+  type WorkflowStore,
+  type WorkflowsOptions,
+} from 'pulsework/workflow';
 import { describe, expect } from 'vitest';
 import { systemClock } from '../../../src/system/system-clock.js';
 import { test } from '../servers/postgres/postgres-test.js';

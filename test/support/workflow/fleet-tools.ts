@@ -1,8 +1,7 @@
 // Small tools for tests of workflow workers.
 import { PulseworkError, hours } from 'pulsework';
 import type { EmbeddedBroker } from 'pulsework/embedded';
-import type { Flow, WorkflowStore } from 'pulsework/workflow';
-import { defineWorkflow } from 'pulsework/workflow';
+import { defineWorkflow, type Flow, type WorkflowStore } from 'pulsework/workflow';
 import { z } from 'zod';
 import { WORKFLOW_STORE_METHODS } from '../../../src/ports/workflow-store.js';
 import { storeWith } from './store-with.js';

@@ -1,8 +1,7 @@
 // What must hold of two workers that a network has parted, on every store.
 import { expect } from 'vitest';
 import type { WorkflowStore } from 'pulsework/workflow';
-import type { ComesBack, Partition } from './partition.js';
-import { partWorkers } from './partition.js';
+import { partWorkers, type ComesBack, type Partition } from './partition.js';
 
 /** Whether writes of the worker that was parted come to the store afterwards. */
 const COMES_LATE: Readonly<Record<Partition, boolean>> = { fails: false, held: true, stands: true };

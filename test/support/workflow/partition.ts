@@ -1,12 +1,17 @@
 // Two workers, one workflow, and a network that parts one of them from the store while its step runs: the other one takes over, and
 // then the first comes back. What it still writes is under an older epoch, and no store may take it.
-import type { Clock } from 'pulsework';
-import { Runtime, consoleLogger, seconds } from 'pulsework';
-import type { EmbeddedTransport } from 'pulsework/embedded';
-import { EmbeddedBroker, embedded } from 'pulsework/embedded';
+import { Runtime, consoleLogger, seconds, type Clock } from 'pulsework';
+import { EmbeddedBroker, embedded, type EmbeddedTransport } from 'pulsework/embedded';
 import { FakeClock, settlePromises } from 'pulsework/testing';
-import type { JournalEntry, WorkflowKey, WorkflowRecord, WorkflowStore, WorkflowWrite } from 'pulsework/workflow';
-import { Workflows, defineWorkflow } from 'pulsework/workflow';
+import {
+  Workflows,
+  defineWorkflow,
+  type JournalEntry,
+  type WorkflowKey,
+  type WorkflowRecord,
+  type WorkflowStore,
+  type WorkflowWrite,
+} from 'pulsework/workflow';
 import { z } from 'zod';
 import { seeded } from '../seeded.js';
 import { StandingClock } from './standing-clock.js';

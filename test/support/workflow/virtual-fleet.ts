@@ -1,10 +1,8 @@
 // Runs workers in virtual time on a real database. The clock stands still while a store call is in progress.
-import type { RuntimeOptions } from 'pulsework';
-import { Runtime } from 'pulsework';
+import { Runtime, type RuntimeOptions } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
-import type { WorkflowStore, WorkflowsOptions } from 'pulsework/workflow';
-import { Workflows } from 'pulsework/workflow';
+import { Workflows, type WorkflowStore, type WorkflowsOptions } from 'pulsework/workflow';
 import { WORKFLOW_STORE_METHODS } from '../../../src/ports/workflow-store.js';
 import { onEveryStore } from './every-store.js';
 import { storeWith } from './store-with.js';

@@ -2,8 +2,7 @@
 import type { ConsumerSink, DeliveredEntry } from '../../../src/broker/dispatch/broker-consumer.js';
 import type { ConsumerHandle } from '../../../src/broker/clients/consumer-handle.js';
 import type { ConsumerRequest } from '../../../src/broker/topics/broker-requests.js';
-import type { EmbeddedBrokerOptions } from '../../../src/broker/embedded-broker.js';
-import { EmbeddedBroker } from '../../../src/broker/embedded-broker.js';
+import { EmbeddedBroker, type EmbeddedBrokerOptions } from '../../../src/broker/embedded-broker.js';
 import type { SubscriptionStats } from '../../../src/broker/topics/topic-stats.js';
 import type { EncodedMessage } from '../../../src/core/message/message.js';
 import type { MessageId } from '../../../src/core/message/message-id.js';

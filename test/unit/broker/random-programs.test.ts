@@ -5,8 +5,7 @@ import { describe, expect, it } from 'vitest';
 import type { ConsumerSink, DeliveredEntry } from '../../../src/broker/dispatch/broker-consumer.js';
 import type { ConsumerHandle } from '../../../src/broker/clients/consumer-handle.js';
 import { EmbeddedBroker } from '../../../src/broker/embedded-broker.js';
-import type { MessageId } from '../../../src/core/message/message-id.js';
-import { formatMessageId } from '../../../src/core/message/message-id.js';
+import { formatMessageId, type MessageId } from '../../../src/core/message/message-id.js';
 import type { SubscriptionType } from '../../../src/core/message/subscription-spec.js';
 import { FakeClock, settlePromises } from '../../../src/testing/faults/fake-clock.js';
 

@@ -3,8 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import { runProgram } from '../../support/process/run-node.js';
 import { SCALE_OPERATIONS } from '../../campaign/broker-scale/scale-operations.js';
-import type { OperationSteps } from '../../campaign/broker-scale/step-growth.js';
-import { fasterThanLog } from '../../campaign/broker-scale/step-growth.js';
+import { fasterThanLog, type OperationSteps } from '../../campaign/broker-scale/step-growth.js';
 
 const MANY_MS = 120_000;
 const BYTES_PER_MESSAGE = 300;

@@ -5,8 +5,7 @@ import { differences } from '../../campaign/differential/comparison.js';
 import { onEmbedded } from '../../campaign/differential/differential-run.js';
 import { freedomOf } from '../../campaign/differential/freedom.js';
 import type { Observation, SubscriptionView } from '../../campaign/differential/program-run.js';
-import type { Step, SubscriptionPlan } from '../../campaign/differential/program.js';
-import { programFrom } from '../../campaign/differential/program.js';
+import { programFrom, type Step, type SubscriptionPlan } from '../../campaign/differential/program.js';
 import { shrunk } from '../../campaign/differential/shrink.js';
 
 const TOPIC = 'persistent://public/default/t';

@@ -1,7 +1,6 @@
 // What counts as a heap that grows.
 import { describe, expect, it } from 'vitest';
-import { judgeHeap } from '../../campaign/soak/heap-judge.js';
-import type { HeapSample } from '../../campaign/soak/heap-judge.js';
+import { judgeHeap, type HeapSample } from '../../campaign/soak/heap-judge.js';
 
 const LIMITS = { warmUpShare: 0.2, maxGrowth: 0.05, slackBytes: 0 };
 

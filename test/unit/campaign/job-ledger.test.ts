@@ -1,7 +1,6 @@
 // Which messages are lost, end wrongly, or run out of order.
 import { describe, expect, it } from 'vitest';
-import type { Job, JobKind } from '../../campaign/soak/job-ledger.js';
-import { JobLedger } from '../../campaign/soak/job-ledger.js';
+import { JobLedger, type Job, type JobKind } from '../../campaign/soak/job-ledger.js';
 
 function job(id: number, kind: JobKind, more: Partial<Job> = {}): Job {
   return { id, kind, takesMs: 0, dueMs: 0, ...more };

@@ -1,10 +1,12 @@
 // What `ordering-kills` calls a violation: each rule on facts that break it and it alone.
 import { expect, it } from 'vitest';
-import { orderedViolations } from '../../campaign/ordering-kills/ordering-kills-checks.js';
-import type { OrderedEvent, OrderedFacts } from '../../campaign/ordering-kills/ordering-kills-checks.js';
+import {
+  orderedViolations,
+  type OrderedEvent,
+  type OrderedFacts,
+} from '../../campaign/ordering-kills/ordering-kills-checks.js';
 import { orderedPlan } from '../../campaign/ordering-kills/ordering-kills-plan.js';
-import { JOB_KINDS } from '../../campaign/ordering-kills/ordered-jobs.js';
-import type { OrderedJob } from '../../campaign/ordering-kills/ordered-jobs.js';
+import { JOB_KINDS, type OrderedJob } from '../../campaign/ordering-kills/ordered-jobs.js';
 
 const JOBS: readonly OrderedJob[] = [
   { n: 0, key: 'a', kind: 'plain', takesMs: 1 },

@@ -3,8 +3,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { Entry } from '../../../src/broker/log/entry.js';
 import { programOf } from '../../campaign/ordering-model/generator.js';
 import { Observer } from '../../campaign/ordering-model/observer.js';
-import type { Ending, Program } from '../../campaign/ordering-model/program.js';
-import { MODES, isCalm } from '../../campaign/ordering-model/program.js';
+import { MODES, isCalm, type Ending, type Program } from '../../campaign/ordering-model/program.js';
 import { shrunk } from '../../campaign/ordering-model/shrink.js';
 
 const TOPIC = 'persistent://public/default/accounts';

@@ -1,8 +1,7 @@
 // What a killed service must not leave behind: each rule on facts that break it and it alone.
 import { expect, it } from 'vitest';
 import type { ReceivedMessage } from '../../../src/core/message/message.js';
-import type { ServiceFacts } from '../../campaign/kill/service-checks.js';
-import { serviceViolations } from '../../campaign/kill/service-checks.js';
+import { serviceViolations, type ServiceFacts } from '../../campaign/kill/service-checks.js';
 import type { Job } from '../../campaign/kill/service-jobs.js';
 
 const JOBS: readonly Job[] = ['plain', 'follow', 'hopeless'].map((kind) => ({ id: kind, kind, takesMs: 0 }));

@@ -1,10 +1,8 @@
 // That the transaction model sees what it is to see: faults built in on purpose are found in few programs, each by its rule.
 import { describe, expect, it } from 'vitest';
-import { BREAKAGES } from '../../campaign/transactions/breakages.js';
-import type { Breakage } from '../../campaign/transactions/breakages.js';
+import { BREAKAGES, type Breakage } from '../../campaign/transactions/breakages.js';
 import { programOf } from '../../campaign/transactions/generator.js';
-import { NOTICES, isCalm } from '../../campaign/transactions/program.js';
-import type { Program } from '../../campaign/transactions/program.js';
+import { NOTICES, isCalm, type Program } from '../../campaign/transactions/program.js';
 import { shrunk } from '../../campaign/transactions/shrink.js';
 import { runModel } from '../../campaign/transactions/transaction-model.js';
 

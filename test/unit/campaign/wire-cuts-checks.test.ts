@@ -1,10 +1,8 @@
 // What `wire-cuts` calls a violation: each rule on facts that break it and it alone.
 import { expect, it } from 'vitest';
 import type { MessageId } from '../../../src/core/message/message-id.js';
-import { cutViolations } from '../../campaign/wire-cuts/wire-cuts-checks.js';
-import type { CutFacts } from '../../campaign/wire-cuts/wire-cuts-checks.js';
-import { cutPlan } from '../../campaign/wire-cuts/wire-cuts-plan.js';
-import type { CutPlan } from '../../campaign/wire-cuts/wire-cuts-plan.js';
+import { cutViolations, type CutFacts } from '../../campaign/wire-cuts/wire-cuts-checks.js';
+import { cutPlan, type CutPlan } from '../../campaign/wire-cuts/wire-cuts-plan.js';
 
 const PLAN: CutPlan = { ...cutPlan(1), type: 'exclusive', partitions: 0, deduplicates: true, prefetch: 10 };
 const id = (entryId: number): MessageId => ({

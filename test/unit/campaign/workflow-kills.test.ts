@@ -1,8 +1,7 @@
 // The checks of `workflow-kills`, on ends and ledgers that are made up: each finds what it is for.
 import { expect, it } from 'vitest';
 import type { JournalEntry } from '../../../src/workflow.js';
-import type { EndedWorkflow } from '../../campaign/workflow-kills/kills-judge.js';
-import { judgedKills } from '../../campaign/workflow-kills/kills-judge.js';
+import { judgedKills, type EndedWorkflow } from '../../campaign/workflow-kills/kills-judge.js';
 import type { Effect } from '../../campaign/workflow-kills/kills-plan.js';
 
 /** `w0` is an order that completes. */

@@ -1,16 +1,13 @@
 // The commands write the same JSON as the application, and show JSON as it is stored.
-import { Runtime, bytesCodec, defineHandler, poison, topic } from 'pulsework';
-import type { Codec } from 'pulsework';
+import { Runtime, bytesCodec, defineHandler, poison, topic, type Codec } from 'pulsework';
 import { tailTopic } from 'pulsework/operations';
 import { jsonSchemaCodec, keyValueCodec, stringCodec } from 'pulsework/schemas';
-import { wire } from 'pulsework/wire';
-import type { WireTransport } from 'pulsework/wire';
+import { wire, type WireTransport } from 'pulsework/wire';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { z } from 'zod';
 import type { SchemaInfo } from '../../../src/core/message/schema-info.js';
 import { runCli } from '../../support/fixtures/run-cli.js';
-import { startDevBroker } from '../../support/servers/dev-broker.js';
-import type { DevBroker } from '../../support/servers/dev-broker.js';
+import { startDevBroker, type DevBroker } from '../../support/servers/dev-broker.js';
 
 const User = z.object({
   id: z.int(),

@@ -1,7 +1,6 @@
 import { PassThrough } from 'node:stream';
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt';
-import { defineHandler, success, topic } from 'pulsework';
-import type { Codec } from 'pulsework';
+import { defineHandler, success, topic, type Codec } from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
 import { protobufNativeCodec } from 'pulsework/protobuf';
 import { keyValueCodec, stringCodec } from 'pulsework/schemas';
@@ -9,8 +8,7 @@ import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import type { Topic } from '../../../src/core/message/topic.js';
 import { runCli, startCli } from '../../support/fixtures/run-cli.js';
-import { startDevBroker } from '../../support/servers/dev-broker.js';
-import type { DevBroker } from '../../support/servers/dev-broker.js';
+import { startDevBroker, type DevBroker } from '../../support/servers/dev-broker.js';
 
 let dev: DevBroker;
 let env: Record<string, string>;

@@ -1,6 +1,15 @@
 // What decorators leave on a class: the runtime reads this record and nothing else.
-import { HANDLER_CLASS, defineHandler, on, poison, skip, success, topic } from 'pulsework';
-import type { HandlerClassDefinition, Outcome } from 'pulsework';
+import {
+  HANDLER_CLASS,
+  defineHandler,
+  on,
+  poison,
+  skip,
+  success,
+  topic,
+  type HandlerClassDefinition,
+  type Outcome,
+} from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { expect, it } from 'vitest';
 

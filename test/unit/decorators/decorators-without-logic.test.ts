@@ -14,8 +14,11 @@ import {
   success,
   textCodec,
   topic,
+  type Delivery,
+  type HandlerDefinition,
+  type HandlerOptions,
+  type Outcome,
 } from 'pulsework';
-import type { Delivery, HandlerDefinition, HandlerOptions, Outcome } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { expect, it } from 'vitest';
 import { z } from 'zod';

@@ -1,6 +1,5 @@
 // Plugins that are attached to one class, method or handler.
-import { defineHandler, success } from 'pulsework';
-import type { Outcome, Plugin } from 'pulsework';
+import { defineHandler, success, type Outcome, type Plugin } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { testRuntime } from 'pulsework/testing';
 import { expect, it } from 'vitest';

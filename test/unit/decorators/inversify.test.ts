@@ -1,7 +1,6 @@
 // Handler classes made by a real inversify container: what is bound, resolved, deactivated and left alone.
 import { Container, inject, injectable, preDestroy } from 'inversify';
-import { ConfigurationError, PulseworkError, success } from 'pulsework';
-import type { Outcome } from 'pulsework';
+import { ConfigurationError, PulseworkError, success, type Outcome } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { inversifyResolver } from 'pulsework/inversify';
 import { expect, it } from 'vitest';

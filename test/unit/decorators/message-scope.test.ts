@@ -1,11 +1,9 @@
 // Handler classes with an instance per message, in Inversify 8 and with a custom resolver.
 import { Container, inject, injectable, preDestroy } from 'inversify';
-import { consoleLogger, success } from 'pulsework';
-import type { Delivery, Outcome } from 'pulsework';
+import { consoleLogger, success, type Delivery, type Outcome } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { DELIVERY, inversifyResolver } from 'pulsework/inversify';
-import { testRuntime } from 'pulsework/testing';
-import type { TestRuntimeOptions } from 'pulsework/testing';
+import { testRuntime, type TestRuntimeOptions } from 'pulsework/testing';
 import { beforeEach, expect, it } from 'vitest';
 
 let events: string[];

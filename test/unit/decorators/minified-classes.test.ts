@@ -1,7 +1,16 @@
 // Idempotency keys across releases that rename a handler class.
 import Database from 'libsql';
-import { days, defineHandler, effects, idempotent, memoryIdempotencyStore, success } from 'pulsework';
-import type { Delivery, Outcome, RuntimeOptions } from 'pulsework';
+import {
+  days,
+  defineHandler,
+  effects,
+  idempotent,
+  memoryIdempotencyStore,
+  success,
+  type Delivery,
+  type Outcome,
+  type RuntimeOptions,
+} from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { sqliteEffects } from 'pulsework/sqlite';
 import { testRuntime } from 'pulsework/testing';

@@ -1,7 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { seconds } from '../../../src/index.js';
-import type { AuditRecord } from '../../../src/plugins.js';
-import { auditLog } from '../../../src/plugins.js';
+import { auditLog, type AuditRecord } from '../../../src/plugins.js';
 import { Control, problemsOf, report } from './plugin-kit.js';
 
 let control: Control;

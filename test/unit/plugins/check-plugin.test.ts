@@ -1,11 +1,9 @@
 // The check of plugins finds what is wrong with one, and finds nothing where nothing is.
 import { expect, it } from 'vitest';
-import type { Delivery, Outcome, Plugin } from '../../../src/index.js';
+import { skip, success, type Delivery, type Outcome, type Plugin } from '../../../src/index.js';
 import { toError } from '../../../src/core/base/errors.js';
-import { skip, success } from '../../../src/index.js';
 import { auditLog, healthEndpoint, rateLimit, drainOnSignals, slowHandlerWarning } from '../../../src/plugins.js';
-import type { PluginCheckOptions } from '../../../src/testing.js';
-import { checkPlugin } from '../../../src/testing.js';
+import { checkPlugin, type PluginCheckOptions } from '../../../src/testing.js';
 import { HandlerTiming } from '../../../examples/05-plugin/handler-timing.js';
 import { OutcomeCounter } from '../../../examples/05-plugin/outcome-counter.js';
 import { unhandledDuring } from '../../support/unhandled.js';

@@ -1,7 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { PulseworkError } from '../../../src/core/base/errors.js';
-import type { ProcessSignals } from '../../../src/plugins.js';
-import { drainOnSignals } from '../../../src/plugins.js';
+import { drainOnSignals, type ProcessSignals } from '../../../src/plugins.js';
 import { Control, problemsOf } from './plugin-kit.js';
 
 class SignalSource implements ProcessSignals {

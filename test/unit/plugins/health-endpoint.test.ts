@@ -1,10 +1,8 @@
 // Real sockets on loopback: what a server does with them is what is tested.
 import { request as httpRequest } from 'node:http';
-import { createServer, connect } from 'node:net';
-import type { AddressInfo, Socket } from 'node:net';
+import { createServer, connect, type AddressInfo, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { HealthEndpoint, HealthEndpointOptions } from '../../../src/plugins.js';
-import { healthEndpoint } from '../../../src/plugins.js';
+import { healthEndpoint, type HealthEndpoint, type HealthEndpointOptions } from '../../../src/plugins.js';
 import { Control, health, problemsOf } from './plugin-kit.js';
 
 let control: Control;

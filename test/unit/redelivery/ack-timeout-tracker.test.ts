@@ -1,10 +1,8 @@
 import { describe, expect, it, vi } from 'vitest';
 import { exponentialBackoff } from '../../../src/core/outcome/backoff.js';
 import { ConfigurationError } from '../../../src/core/base/errors.js';
-import type { MessageId } from '../../../src/core/message/message-id.js';
-import { formatMessageId } from '../../../src/core/message/message-id.js';
-import { AckTimeoutTracker } from '../../../src/redelivery/ack-timeout-tracker.js';
-import type { AckTimeoutTrackerOptions } from '../../../src/redelivery/ack-timeout-tracker.js';
+import { formatMessageId, type MessageId } from '../../../src/core/message/message-id.js';
+import { AckTimeoutTracker, type AckTimeoutTrackerOptions } from '../../../src/redelivery/ack-timeout-tracker.js';
 import { FakeClock } from '../../../src/testing/faults/fake-clock.js';
 import { idOf, raise, refused } from './held-ids.js';
 

@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest';
-import type { BatchScope } from '../../../src/redelivery/batch-scope.js';
 import {
   WHOLE_ENTRY,
   scopeHas,
@@ -7,6 +6,7 @@ import {
   withIndex,
   withoutIndex,
   withoutIndexesUpTo,
+  type BatchScope,
 } from '../../../src/redelivery/batch-scope.js';
 
 const scope = (...indexes: number[]): BatchScope => {

@@ -1,6 +1,5 @@
 // Ids and requests for the tests of the NegativeAckTracker.
-import type { MessageId } from '../../../src/core/message/message-id.js';
-import { formatMessageId } from '../../../src/core/message/message-id.js';
+import { formatMessageId, type MessageId } from '../../../src/core/message/message-id.js';
 import { NegativeAckTracker } from '../../../src/redelivery/negative-ack-tracker.js';
 import type { NegativeAckTrackerOptions } from '../../../src/redelivery/negative-ack-options.js';
 import { FakeClock } from '../../../src/testing/faults/fake-clock.js';

@@ -2,8 +2,7 @@
 // same times.
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { MessageId } from '../../../src/core/message/message-id.js';
-import { compareMessageIds, sameEntry, sameMessageId } from '../../../src/core/message/message-id.js';
+import { compareMessageIds, sameEntry, sameMessageId, type MessageId } from '../../../src/core/message/message-id.js';
 import { TrackerBench, idOf } from './held-ids.js';
 
 type Step =

@@ -1,8 +1,7 @@
 // Who may be handled now (K-51, K-52), told by hand what happens to the messages.
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { ReceivedMessage } from '../../../src/core/message/message.js';
-import { OrderedAdmission } from '../../../src/redelivery/ordered-admission.js';
-import type { Admission, ReturnReason } from '../../../src/redelivery/ordered-admission.js';
+import { OrderedAdmission, type Admission, type ReturnReason } from '../../../src/redelivery/ordered-admission.js';
 import { TOPIC, message } from './admission-kit.js';
 
 const admitted: Admission = { outcome: 'admitted' };

@@ -2,7 +2,6 @@
 import { createHash } from 'node:crypto';
 import { expect, expectTypeOf, it, vi } from 'vitest';
 import { z } from 'zod';
-import type { HandlerOptions, Topic } from '../../../src/index.js';
 import {
   bytesCodec,
   defineHandler,
@@ -12,6 +11,8 @@ import {
   success,
   textCodec,
   topic,
+  type HandlerOptions,
+  type Topic,
 } from '../../../src/index.js';
 import { losslessJsonCodec } from '../../../src/schemas.js';
 import { memoryOutbox, testRuntime } from '../../../src/testing.js';

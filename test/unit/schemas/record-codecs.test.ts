@@ -4,7 +4,6 @@ import * as v from 'valibot';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { avroCodec, avroFormat } from '../../../src/avro.js';
-import type { SchemaCodec } from '../../../src/schemas.js';
 import {
   autoCodec,
   int8Codec,
@@ -13,6 +12,7 @@ import {
   keyValueCodec,
   losslessJsonCodec,
   stringCodec,
+  type SchemaCodec,
 } from '../../../src/schemas.js';
 
 const NAMED = { name: 'shop.Order' };

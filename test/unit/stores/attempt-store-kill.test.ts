@@ -2,8 +2,7 @@
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { StoreProcesses } from '../../support/process/store-processes.js';
-import type { StorePlace } from '../../support/fixtures/store-places.js';
-import { attemptStoreAt } from '../../support/fixtures/store-places.js';
+import { attemptStoreAt, type StorePlace } from '../../support/fixtures/store-places.js';
 
 let processes: StoreProcesses;
 beforeEach(() => void (processes = new StoreProcesses()));

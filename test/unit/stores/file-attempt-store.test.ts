@@ -1,12 +1,10 @@
 // What only the store in a file has: its text, its writes, its lock, and disks that fail.
 import { spawnSync } from 'node:child_process';
-import type { FileHandle } from 'node:fs/promises';
-import { mkdir, mkdtemp, open, readFile, readdir, rm, rmdir, stat, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, open, readFile, readdir, rm, rmdir, stat, writeFile, type FileHandle } from 'node:fs/promises';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { AttemptStore } from 'pulsework';
-import type { FileAttemptStoreOptions } from 'pulsework/file';
-import { fileAttemptStore } from 'pulsework/file';
+import { fileAttemptStore, type FileAttemptStoreOptions } from 'pulsework/file';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 
 let folder: string;

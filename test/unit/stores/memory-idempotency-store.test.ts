@@ -1,6 +1,5 @@
 // The limits of the idempotency store in memory.
-import { memoryIdempotencyStore } from 'pulsework';
-import type { MemoryIdempotencyStore, RecordedOutcome } from 'pulsework';
+import { memoryIdempotencyStore, type MemoryIdempotencyStore, type RecordedOutcome } from 'pulsework';
 import { expect, it } from 'vitest';
 
 const LEASE = { leaseMs: 1_000 };

@@ -1,8 +1,7 @@
 // A process that works on a metadata store in a SQLite file, for tests of two processes and of sudden death.
 // Arguments: what to do, the path of the file, then what that needs.
 import { openSync, writeSync } from 'node:fs';
-import type { MetadataStore } from 'pulsework/sqlite';
-import { sqliteMetadataStore } from 'pulsework/sqlite';
+import { sqliteMetadataStore, type MetadataStore } from 'pulsework/sqlite';
 
 const LANES = 8;
 const [doing = '', path = '', ...rest] = process.argv.slice(2);

@@ -6,8 +6,7 @@ import Database from 'libsql';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { embedded } from '../../../src/embedded.js';
 import { fileAttemptStore } from '../../../src/file.js';
-import { topic } from '../../../src/index.js';
-import type { AttemptStore } from '../../../src/index.js';
+import { topic, type AttemptStore } from '../../../src/index.js';
 import {
   sqliteAttemptStore,
   sqliteEffects,

@@ -1,14 +1,18 @@
 // The place of a durable broker: who may open it, what is refused by name, what an older version left, and what a call says
 // before and after.
-import { spawn, spawnSync } from 'node:child_process';
-import type { ChildProcess } from 'node:child_process';
+import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
-import type { DurableBrokerStore, SqliteDatabase } from 'pulsework/sqlite';
-import { NO_ENTRY, sqliteMetadataStore, sqliteStore } from 'pulsework/sqlite';
+import {
+  NO_ENTRY,
+  sqliteMetadataStore,
+  sqliteStore,
+  type DurableBrokerStore,
+  type SqliteDatabase,
+} from 'pulsework/sqlite';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { MIGRATIONS } from '../../../src/stores/sqlite/sqlite-format.js';
 import { systemClock } from '../../../src/system/system-clock.js';

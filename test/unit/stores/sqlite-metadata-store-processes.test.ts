@@ -1,13 +1,11 @@
 // A metadata store in a SQLite file and several real processes: at once, one by one after deaths, and where writing ends.
-import { spawn, spawnSync } from 'node:child_process';
-import type { ChildProcess } from 'node:child_process';
+import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
-import type { MetadataStore } from 'pulsework/sqlite';
-import { sqliteMetadataStore } from 'pulsework/sqlite';
+import { sqliteMetadataStore, type MetadataStore } from 'pulsework/sqlite';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ROOT } from '../../architecture/source-files.js';
 import { bundledProgram } from '../../support/process/bundled-program.js';

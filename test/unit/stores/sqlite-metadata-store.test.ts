@@ -2,8 +2,13 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { MetadataStore, SqliteDatabase, SqliteDatabaseClass, SqliteMetadataStoreOptions } from 'pulsework/sqlite';
-import { sqliteMetadataStore } from 'pulsework/sqlite';
+import {
+  sqliteMetadataStore,
+  type MetadataStore,
+  type SqliteDatabase,
+  type SqliteDatabaseClass,
+  type SqliteMetadataStoreOptions,
+} from 'pulsework/sqlite';
 import { FakeClock } from 'pulsework/testing';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { SqliteFile } from '../../../src/stores/sqlite/sqlite-file.js';

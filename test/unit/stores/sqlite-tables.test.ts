@@ -3,8 +3,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { SqliteDatabase } from 'pulsework/sqlite';
-import { sqliteAttemptStore, sqliteIdempotencyStore, sqliteMetadataStore } from 'pulsework/sqlite';
+import { sqliteAttemptStore, sqliteIdempotencyStore, sqliteMetadataStore, type SqliteDatabase } from 'pulsework/sqlite';
 import type { RecordedOutcome } from 'pulsework';
 import { FakeClock } from 'pulsework/testing';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';

@@ -3,8 +3,7 @@ import Database from 'libsql';
 import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { WorkflowFilter } from '../../../src/ports/workflow-store.js';
-import { sqliteConnection } from '../../../src/stores/sqlite/sqlite-driver.js';
-import type { SqliteStatement } from '../../../src/stores/sqlite/sqlite-driver.js';
+import { sqliteConnection, type SqliteStatement } from '../../../src/stores/sqlite/sqlite-driver.js';
 import { searchWindow } from '../../../src/stores/sqlite/workflow-search.js';
 import { FIRST_MS, storedRecord } from '../../support/workflow/stored-workflows.js';
 

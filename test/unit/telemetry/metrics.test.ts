@@ -2,12 +2,10 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Histogram } from '@opentelemetry/sdk-metrics';
 import { copyProperties } from '../../../src/core/message/properties.js';
-import type { OpenTelemetryOptions } from '../../../src/otel.js';
-import { openTelemetry } from '../../../src/otel.js';
+import { openTelemetry, type OpenTelemetryOptions } from '../../../src/otel.js';
 import type { OutboxHealth } from '../../../src/ports/runtime-view.js';
 import type { Telemetry } from '../../../src/ports/telemetry.js';
-import type { Point } from '../../support/fixtures/otel-sdk.js';
-import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
+import { OtelSdk, type Point } from '../../support/fixtures/otel-sdk.js';
 import { RuntimeStub, TOPIC, health, settled, startRun } from './telemetry-kit.js';
 
 interface Started {

@@ -1,13 +1,11 @@
 // The span of a publish, and the context it puts on the message.
 import { SpanKind, SpanStatusCode, context, trace } from '@opentelemetry/api';
 import { suppressTracing } from '@opentelemetry/core';
-import { AlwaysOffSampler } from '@opentelemetry/sdk-trace';
-import type { Sampler } from '@opentelemetry/sdk-trace';
+import { AlwaysOffSampler, type Sampler } from '@opentelemetry/sdk-trace';
 import { afterEach, describe, expect, it } from 'vitest';
 import { copyProperties } from '../../../src/core/message/properties.js';
 import { TransportError } from '../../../src/core/base/errors.js';
-import type { OpenTelemetryOptions } from '../../../src/otel.js';
-import { openTelemetry } from '../../../src/otel.js';
+import { openTelemetry, type OpenTelemetryOptions } from '../../../src/otel.js';
 import type { PublishKind, PublishObserver, RunObserver, Telemetry } from '../../../src/ports/telemetry.js';
 import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 import { CREATION, RuntimeStub, TOPIC, TRACE, TRACEPARENT, runStart, settled, startRun } from './telemetry-kit.js';

@@ -1,12 +1,10 @@
 // The span of a run: where it belongs, what it says, when it ends.
 import { SpanKind, SpanStatusCode, context, propagation, trace } from '@opentelemetry/api';
-import { AlwaysOffSampler, SamplingDecision } from '@opentelemetry/sdk-trace';
-import type { Sampler } from '@opentelemetry/sdk-trace';
+import { AlwaysOffSampler, SamplingDecision, type Sampler } from '@opentelemetry/sdk-trace';
 import { afterEach, describe, expect, it } from 'vitest';
 import { PulseworkError } from '../../../src/core/base/errors.js';
 import { copyProperties } from '../../../src/core/message/properties.js';
-import type { OpenTelemetryOptions } from '../../../src/otel.js';
-import { openTelemetry } from '../../../src/otel.js';
+import { openTelemetry, type OpenTelemetryOptions } from '../../../src/otel.js';
 import type { SettlementReport, Telemetry } from '../../../src/ports/telemetry.js';
 import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 import { CREATION, RuntimeStub, TOPIC, TRACE, TRACEPARENT, runStart, settled, startRun } from './telemetry-kit.js';

@@ -1,10 +1,8 @@
 // What is found out at start, and what that costs: without an SDK nothing is made for any message.
-import type { Tracer, TracerProvider } from '@opentelemetry/api';
-import { context, metrics, propagation, trace } from '@opentelemetry/api';
+import { context, metrics, propagation, trace, type Tracer, type TracerProvider } from '@opentelemetry/api';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { ConfigurationError } from '../../../src/core/base/errors.js';
-import type { OpenTelemetryOptions } from '../../../src/otel.js';
-import { openTelemetry } from '../../../src/otel.js';
+import { openTelemetry, type OpenTelemetryOptions } from '../../../src/otel.js';
 import type { Telemetry } from '../../../src/ports/telemetry.js';
 import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 import { RuntimeStub, TOPIC, runStart, settled, startRun } from './telemetry-kit.js';

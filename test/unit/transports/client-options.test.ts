@@ -1,6 +1,13 @@
 // Producer and consumer options on the embedded broker, and the checks at start.
-import { Runtime, defineHandler, success, topic } from 'pulsework';
-import type { HandlerOptions, ProducerOptions, Transport } from 'pulsework';
+import {
+  Runtime,
+  defineHandler,
+  success,
+  topic,
+  type HandlerOptions,
+  type ProducerOptions,
+  type Transport,
+} from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { pulsar } from 'pulsework/pulsar';
 import { wire } from 'pulsework/wire';

@@ -1,9 +1,7 @@
 // The `checkPlugin` cases. The environment detects general violations, so each case checks only its own scenario.
 import type { Delivery } from '../../../core/handler/delivery.js';
-import type { Outcome } from '../../../core/outcome/outcome.js';
-import { defer, poison, retry, skip, success } from '../../../core/outcome/outcome.js';
-import type { PluginWorld } from './plugin-world.js';
-import { outbox } from './plugin-world.js';
+import { defer, poison, retry, skip, success, type Outcome } from '../../../core/outcome/outcome.js';
+import { outbox, type PluginWorld } from './plugin-world.js';
 
 export interface PluginCase {
   /** A unique description of the scenario, used as the prefix of problem messages. */

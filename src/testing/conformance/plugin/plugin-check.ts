@@ -5,10 +5,8 @@ import type { Plugin } from '../../../ports/plugin.js';
 import { orderPlugins } from '../../../runtime/plan/plugin-order.js';
 import { processActivity } from '../../../system/process-activity.js';
 import { settlePromises } from '../../faults/fake-clock.js';
-import type { PluginCase } from './plugin-cases.js';
-import { pluginCases } from './plugin-cases.js';
-import type { PluginCheckOptions } from './plugin-world.js';
-import { NeverEnded, PluginWorld } from './plugin-world.js';
+import { pluginCases, type PluginCase } from './plugin-cases.js';
+import { NeverEnded, PluginWorld, type PluginCheckOptions } from './plugin-world.js';
 
 /** A real leak shows on every run. Repeating filters out unrelated activity in the process. */
 const LEAK_ROUNDS = 3;

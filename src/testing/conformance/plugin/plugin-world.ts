@@ -2,8 +2,7 @@
 import { fixedBackoff } from '../../../core/outcome/backoff.js';
 import { textCodec } from '../../../core/message/codec.js';
 import type { BatchHandlerFunction } from '../../../core/handler/batch-handler.js';
-import type { HandlerFunction } from '../../../core/handler/handler-definition.js';
-import { defineHandler } from '../../../core/handler/handler-definition.js';
+import { defineHandler, type HandlerFunction } from '../../../core/handler/handler-definition.js';
 import { topic } from '../../../core/message/topic.js';
 import { EmbeddedBroker } from '../../../broker/embedded-broker.js';
 import type { Plugin } from '../../../ports/plugin.js';

@@ -1,10 +1,8 @@
 // Wraps every hook of a plugin and records contract violations.
 import type { Delivery } from '../../../core/handler/delivery.js';
-import { isOutcome } from '../../../core/outcome/outcome.js';
-import type { Outcome } from '../../../core/outcome/outcome.js';
+import { isOutcome, type Outcome } from '../../../core/outcome/outcome.js';
 import type { Plugin, PublishRequest } from '../../../ports/plugin.js';
-import type { Ended } from './watched-call.js';
-import { WatchedCall, shown } from './watched-call.js';
+import { WatchedCall, shown, type Ended } from './watched-call.js';
 
 export interface Watch {
   /** Reports a problem. May be called repeatedly with the same message. */

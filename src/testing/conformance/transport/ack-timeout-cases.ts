@@ -2,14 +2,18 @@
 import { fixedBackoff } from '../../../core/outcome/backoff.js';
 import type { Delivery } from '../../../core/handler/delivery.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
-import type { Outcome } from '../../../core/outcome/outcome.js';
-import { success } from '../../../core/outcome/outcome.js';
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { success, type Outcome } from '../../../core/outcome/outcome.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, expectTrue, textsOf } from './expectations.js';
-import type { WatchedHandlerOptions } from './watched-handler.js';
-import { SUBSCRIPTION, WatchedHandler, expectSettled, gate, json } from './watched-handler.js';
+import {
+  SUBSCRIPTION,
+  WatchedHandler,
+  expectSettled,
+  gate,
+  json,
+  type WatchedHandlerOptions,
+} from './watched-handler.js';
 
 const MULTI = ['shared', 'key-shared'] as const;
 /** The minimum ack timeout. */

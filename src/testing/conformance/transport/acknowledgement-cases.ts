@@ -1,7 +1,6 @@
 // Acknowledgement of single messages, one by one and cumulative.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import { expectEqual, expectRefused, textsOf } from './expectations.js';
 import { takeFromAny } from './test-subscription.js';
 

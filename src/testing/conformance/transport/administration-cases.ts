@@ -1,9 +1,7 @@
 // Cases for topic administration: termination, added partitions, expiry and deduplication.
 import type { EncodedMessage } from '../../../core/message/message.js';
-import { compareMessageIds } from '../../../core/message/message-id.js';
-import type { MessageId } from '../../../core/message/message-id.js';
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { compareMessageIds, type MessageId } from '../../../core/message/message-id.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, expectRefused, expectTrue, textsOf } from './expectations.js';
 import type { TestSubscription } from './test-subscription.js';

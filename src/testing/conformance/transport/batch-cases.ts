@@ -1,7 +1,6 @@
 // Producer batches: several messages in one entry, acknowledged one by one, redelivered together.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import { countsOf, expectEqual } from './expectations.js';
 
 const TEXTS = ['0', '1', '2', '3', '4', '5', '6', '7', '8', '9'] as const;

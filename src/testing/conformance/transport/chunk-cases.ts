@@ -1,13 +1,10 @@
 // Cases for chunked messages, which span several broker entries.
 import { fixedBackoff } from '../../../core/outcome/backoff.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
-import { sameMessageId } from '../../../core/message/message-id.js';
-import type { MessageId } from '../../../core/message/message-id.js';
+import { sameMessageId, type MessageId } from '../../../core/message/message-id.js';
 import { poison, retry, success } from '../../../core/outcome/outcome.js';
-import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import type { SubscriptionType } from '../../../core/message/subscription-spec.js';
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { SUBSCRIPTION_TYPES, type SubscriptionType } from '../../../core/message/subscription-spec.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { countsOf, expectEqual, expectTrue, textOf, textsOf } from './expectations.js';
 import { takeFromAny } from './test-subscription.js';

@@ -1,10 +1,8 @@
 // Cases for client-side delays: delivery is never early, does not count as an attempt and survives a worker exit.
 import { retry, success } from '../../../core/outcome/outcome.js';
-import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import type { SubscriptionType } from '../../../core/message/subscription-spec.js';
+import { SUBSCRIPTION_TYPES, type SubscriptionType } from '../../../core/message/subscription-spec.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import { expectEqual, expectTrue } from './expectations.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-handler.js';
 

@@ -2,8 +2,7 @@
 import type { SubscriptionType } from '../../../core/message/subscription-spec.js';
 import type { Capability } from '../../../ports/transport.js';
 import type { ConformanceWorld } from './conformance-world.js';
-import type { ConformanceHarness, HarnessAbility, OptionalMember } from './conformance-harness.js';
-import { MEMBER_OF } from './conformance-harness.js';
+import { MEMBER_OF, type ConformanceHarness, type HarnessAbility, type OptionalMember } from './conformance-harness.js';
 
 /** A numbered rule from docs/internals/broker-semantics.md, such as `A-15: acknowledging again is no error`. */
 export type ConformanceRule = `${'N' | 'A' | 'D' | 'K' | 'Y' | 'T' | 'S' | 'G'}-${number}: ${string}`;

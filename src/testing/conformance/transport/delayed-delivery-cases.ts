@@ -1,6 +1,5 @@
 // Delayed delivery by the broker.
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import { countsOf, expectEqual, textOf } from './expectations.js';
 
 const DELAY_MS = 1_500;

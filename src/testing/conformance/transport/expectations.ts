@@ -1,6 +1,5 @@
 // The assertions of the conformance suite: few, without a test runner, with messages that show both sides.
-import { PulseworkError, describeValue } from '../../../core/base/errors.js';
-import type { ErrorCode } from '../../../core/base/errors.js';
+import { PulseworkError, describeValue, type ErrorCode } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 
 /** Thrown when a transport fails a conformance case. */

@@ -3,8 +3,7 @@ import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { ConformanceCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { countsOf, expectEqual, expectTrue, textOf, textsOf } from './expectations.js';
-import type { TestSubscription } from './test-subscription.js';
-import { takeFromAny } from './test-subscription.js';
+import { takeFromAny, type TestSubscription } from './test-subscription.js';
 
 const keys = (count: number): string[] => Array.from({ length: count }, (_, i) => `key-${i}`);
 

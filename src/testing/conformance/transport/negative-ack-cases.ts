@@ -2,8 +2,7 @@
 import { exponentialBackoff, fixedBackoff } from '../../../core/outcome/backoff.js';
 import { retry, retryAfter, success } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import { countsOf, expectEqual, expectTrue } from './expectations.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-handler.js';
 

@@ -1,7 +1,6 @@
 // Cases for initial positions, consumer admission and retention without consumers.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import { countsOf, expectRefused, expectTrue } from './expectations.js';
 
 const forEachType: readonly ConformanceCase[] = forTypes(

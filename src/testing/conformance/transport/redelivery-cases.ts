@@ -1,6 +1,5 @@
 // Redelivery of single messages on Shared and Key_Shared: order, counts when they grow and when they reset.
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import { countsOf, expectEqual, expectTrue, textOf, textsOf } from './expectations.js';
 import { takeFromAny } from './test-subscription.js';
 

@@ -1,7 +1,6 @@
 // Cases for broker restarts.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import type { ConformanceCase, RealTimeLimit } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { forTypes, type ConformanceCase, type RealTimeLimit } from './conformance-case.js';
 import { countsOf, expectEqual, expectTrue, textsOf } from './expectations.js';
 
 const realTime: RealTimeLimit = { only: 'campaign', reason: 'restarts the broker that other cases share' };

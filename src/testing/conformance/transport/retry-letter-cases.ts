@@ -1,16 +1,13 @@
 // Cases for retry topics.
 import { fixedBackoff } from '../../../core/outcome/backoff.js';
 import { formatMessageId } from '../../../core/message/message-id.js';
-import type { Outcome } from '../../../core/outcome/outcome.js';
-import { retry, success } from '../../../core/outcome/outcome.js';
+import { retry, success, type Outcome } from '../../../core/outcome/outcome.js';
 import { retryTopicName } from '../../../core/message/topic-name.js';
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, expectTrue, textOf, textsOf } from './expectations.js';
 import { WatchedCalls } from './watched-calls.js';
-import { SUBSCRIPTION, WatchedHandler, json } from './watched-handler.js';
-import type { Handle, WatchedHandlerOptions } from './watched-handler.js';
+import { SUBSCRIPTION, WatchedHandler, json, type Handle, type WatchedHandlerOptions } from './watched-handler.js';
 
 const DELAY_MS = 700;
 

@@ -1,12 +1,10 @@
 // The runtime on top of a transport: the promises that a user relies on, seen from a handler.
 import { fixedBackoff } from '../../../core/outcome/backoff.js';
 import type { Delivery } from '../../../core/handler/delivery.js';
-import type { Outcome } from '../../../core/outcome/outcome.js';
-import { defer, poison, retry, success } from '../../../core/outcome/outcome.js';
+import { defer, poison, retry, success, type Outcome } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
 import { topic as declareTopic } from '../../../core/message/topic.js';
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import { expectEqual, expectTrue, textsOf } from './expectations.js';
 import { drain, expectSettled, json, startHandler } from './watched-handler.js';
 

@@ -1,7 +1,6 @@
 // Seek: by id, by time, to both ends, with several consumers and on several topics.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import { countsOf, expectEqual, expectRefused, textsOf } from './expectations.js';
 import { takeFromAny } from './test-subscription.js';
 

@@ -1,15 +1,13 @@
 // Cases for settlement: invalid handler results, minimum delays, duplicates and startup validation.
 import type { Delivery } from '../../../core/handler/delivery.js';
 import type { HandlerOptions } from '../../../core/handler/handler-definition.js';
-import type { Outcome } from '../../../core/outcome/outcome.js';
-import { poison, retryAfter, success } from '../../../core/outcome/outcome.js';
+import { poison, retryAfter, success, type Outcome } from '../../../core/outcome/outcome.js';
 import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
 import { deadLetterTopicName } from '../../../core/message/topic-name.js';
 import { topic as declareTopic } from '../../../core/message/topic.js';
 import type { IdempotencyStore } from '../../../ports/idempotency-store.js';
 import { idempotent } from '../../../runtime/effects/idempotent.js';
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import { expectEqual, expectRefused, expectTrue, textsOf } from './expectations.js';
 import { WatchedCalls } from './watched-calls.js';
 import { SUBSCRIPTION, WatchedHandler, expectSettled, json, startHandler } from './watched-handler.js';

@@ -1,11 +1,9 @@
 // Exclusive and Failover: redelivery is a rewind, nothing is counted, and on Failover others stand by.
 import type { SubscriptionState } from '../../../ports/transport.js';
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { countsOf, expectEqual, textsOf } from './expectations.js';
-import type { TestSubscription } from './test-subscription.js';
-import { takeFromAny } from './test-subscription.js';
+import { takeFromAny, type TestSubscription } from './test-subscription.js';
 
 const rewinds: readonly ConformanceCase[] = forTypes(
   ['exclusive', 'failover'],

@@ -1,7 +1,6 @@
 // Cases for transactional publishes: atomic visibility, ordering, failures and timeouts.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import { expectEqual, expectRefused, textsOf } from './expectations.js';
 
 const NEEDS = ['transactions'] as const;

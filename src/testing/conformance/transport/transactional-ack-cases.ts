@@ -1,8 +1,7 @@
 // Cases for transactional acknowledgements, alone and combined with publishes.
 import { TransportError } from '../../../core/base/errors.js';
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import { countsOf, expectEqual, expectRefused, textsOf } from './expectations.js';
 
 const NEEDS = ['transactions'] as const;

@@ -5,8 +5,7 @@ import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
 import { topic } from '../../../core/message/topic.js';
 import type { Transport } from '../../../ports/transport.js';
 import { subscriptionWith } from '../../faults/subscription-with.js';
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import { expectEqual, textsOf } from './expectations.js';
 import { SUBSCRIPTION, WatchedHandler, gate, json } from './watched-handler.js';
 

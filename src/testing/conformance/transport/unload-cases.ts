@@ -2,11 +2,9 @@
 import { fixedBackoff } from '../../../core/outcome/backoff.js';
 import type { HandlerOptions } from '../../../core/handler/handler-definition.js';
 import { retry, success } from '../../../core/outcome/outcome.js';
-import type { SubscriptionType } from '../../../core/message/subscription-spec.js';
-import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
+import { SUBSCRIPTION_TYPES, type SubscriptionType } from '../../../core/message/subscription-spec.js';
 import type { SubscriptionState } from '../../../ports/transport.js';
-import type { ConformanceCase } from './conformance-case.js';
-import { forTypes } from './conformance-case.js';
+import { forTypes, type ConformanceCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { countsOf, expectEqual, expectTrue, textsOf } from './expectations.js';
 import { WatchedCalls } from './watched-calls.js';

@@ -1,11 +1,9 @@
 // Runs one handler on the subscription `billing` and records its runs.
 import { fixedBackoff } from '../../../core/outcome/backoff.js';
 import type { Delivery } from '../../../core/handler/delivery.js';
-import { defineHandler } from '../../../core/handler/handler-definition.js';
-import type { HandlerOptions } from '../../../core/handler/handler-definition.js';
+import { defineHandler, type HandlerOptions } from '../../../core/handler/handler-definition.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
-import type { Outcome } from '../../../core/outcome/outcome.js';
-import { success } from '../../../core/outcome/outcome.js';
+import { success, type Outcome } from '../../../core/outcome/outcome.js';
 import type { Transport } from '../../../ports/transport.js';
 import { Runtime } from '../../../runtime/runtime.js';
 import type { ConformanceWorld } from './conformance-world.js';

@@ -2,8 +2,7 @@
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import { CONSUMED_IDS_KEPT } from '../../../ports/workflow-state.js';
 import type { AcquiredWorkflow } from '../../../ports/workflow-store.js';
-import type { WorkflowStoreCase } from './workflow-store-case.js';
-import { KEEP, KEY, LEASE, NEW, begun, entry, signal, writeOf } from './workflow-store-case.js';
+import { KEEP, KEY, LEASE, NEW, begun, entry, signal, writeOf, type WorkflowStoreCase } from './workflow-store-case.js';
 import { equal, expectThat, rejectsWith } from './workflow-store-expectations.js';
 import { LEASE_CASES } from './workflow-store-lease-cases.js';
 import { OPTIONAL_CASES } from './workflow-store-optional-cases.js';

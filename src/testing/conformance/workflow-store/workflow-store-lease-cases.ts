@@ -1,6 +1,5 @@
 // Workflow store cases for leases, wake-ups and outgoing messages.
-import type { WorkflowStoreCase } from './workflow-store-case.js';
-import { KEEP, KEY, LEASE, NEW, begun, entry, signal, writeOf } from './workflow-store-case.js';
+import { KEEP, KEY, LEASE, NEW, begun, entry, signal, writeOf, type WorkflowStoreCase } from './workflow-store-case.js';
 import { equal, expectThat, rejectsWith } from './workflow-store-expectations.js';
 
 const DUE = { names: ['fulfil'], beforeMs: 0, limit: 10 };

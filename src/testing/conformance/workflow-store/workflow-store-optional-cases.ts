@@ -1,8 +1,7 @@
 // Conformance cases for the optional members of WorkflowStore. A store without the member passes its case.
 import { newState } from '../../../ports/workflow-state.js';
 import type { WorkflowEvent } from '../../../ports/workflow-store.js';
-import type { WorkflowStoreCase } from './workflow-store-case.js';
-import { KEY, LEASE, NEW, begun, entry, writeOf } from './workflow-store-case.js';
+import { KEY, LEASE, NEW, begun, entry, writeOf, type WorkflowStoreCase } from './workflow-store-case.js';
 import { equal, expectThat, rejectsWith } from './workflow-store-expectations.js';
 
 const FAILED = {

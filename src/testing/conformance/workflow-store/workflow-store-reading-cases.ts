@@ -1,6 +1,5 @@
 // Workflow store cases for queries and retention.
-import type { WorkflowStoreCase } from './workflow-store-case.js';
-import { KEEP, KEY, LEASE, NEW, begun, entry, signal, writeOf } from './workflow-store-case.js';
+import { KEEP, KEY, LEASE, NEW, begun, entry, signal, writeOf, type WorkflowStoreCase } from './workflow-store-case.js';
 import { equal } from './workflow-store-expectations.js';
 
 export const READING_CASES: readonly WorkflowStoreCase[] = [

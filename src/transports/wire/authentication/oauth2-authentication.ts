@@ -5,8 +5,12 @@ import { causeChain, errorMessage } from '../../../core/outcome/failure-report.j
 import type { HttpAnswer, HttpRequest } from '../../../ports/http.js';
 import type { Authentication } from './authentication.js';
 import { withoutSecrets } from './credentials.js';
-import { problemOfUrl, resolveOAuth2Options } from './oauth2-options.js';
-import type { OAuth2Options, ResolvedOAuth2Options } from './oauth2-options.js';
+import {
+  problemOfUrl,
+  resolveOAuth2Options,
+  type OAuth2Options,
+  type ResolvedOAuth2Options,
+} from './oauth2-options.js';
 import { SharedRequest } from './shared-request.js';
 
 /** Far larger than any token or discovery document. */

@@ -1,8 +1,7 @@
 // OAuth2 options and validation. Error messages never include a value that may be secret.
 import { ConfigurationError } from '../../../core/base/errors.js';
 import { OptionChecker, seconds } from '../../../core/base/options.js';
-import { CLOCK_METHODS } from '../../../ports/clock.js';
-import type { Clock } from '../../../ports/clock.js';
+import { CLOCK_METHODS, type Clock } from '../../../ports/clock.js';
 import type { HttpFetch } from '../../../ports/http.js';
 import { systemClock } from '../../../system/system-clock.js';
 import { systemHttp } from '../../../system/system-http.js';

@@ -1,7 +1,6 @@
 // Options shared by producers and consumers: metadata properties and discovery intervals.
 import { describeValue } from '../../../core/base/errors.js';
-import { minutes } from '../../../core/base/options.js';
-import type { OptionChecker } from '../../../core/base/options.js';
+import { minutes, type OptionChecker } from '../../../core/base/options.js';
 import type { KeyValue } from '../protocol/message-metadata.js';
 
 /** Matches the Java client's autoUpdatePartitionsInterval and patternAutoDiscoveryPeriod. */

@@ -4,8 +4,7 @@ import { TransportError, toError } from '../../../core/base/errors.js';
 import type { Timer } from '../../../ports/clock.js';
 import type { StallSlot } from '../../../ports/stall-slot.js';
 import type { Connection } from '../network/connection.js';
-import { isFinal, reconnectWaits, retryTransient } from '../network/retry-transient.js';
-import type { RetryOptions } from '../network/retry-transient.js';
+import { isFinal, reconnectWaits, retryTransient, type RetryOptions } from '../network/retry-transient.js';
 import { alreadyClosed, connectionLost } from '../network/server-errors.js';
 
 export interface AttachmentParts {

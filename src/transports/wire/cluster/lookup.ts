@@ -5,11 +5,9 @@ import { ConcurrencyLimit } from './concurrency-limit.js';
 import type { BrokerAddress, Connection } from '../network/connection.js';
 import type { ConnectionPool } from '../network/connection-pool.js';
 import type { Command, CommandBody } from '../protocol/commands.js';
-import { retryTransient } from '../network/retry-transient.js';
-import type { RetryOptions } from '../network/retry-transient.js';
+import { retryTransient, type RetryOptions } from '../network/retry-transient.js';
 import { connectionLost, serverError } from '../network/server-errors.js';
-import { advertisedHost, hostPortText } from '../network/service-url.js';
-import type { HostPort } from '../network/service-url.js';
+import { advertisedHost, hostPortText, type HostPort } from '../network/service-url.js';
 
 type LookupBody = Omit<CommandBody<'LOOKUP'>, 'requestId'>;
 

@@ -4,8 +4,7 @@ import type { OptionChecker } from '../../../core/base/options.js';
 import type { Connection } from '../network/connection.js';
 import type { SchemaData } from '../protocol/schema-commands.js';
 import { SERVER_ERROR, connectionLost, serverError } from '../network/server-errors.js';
-import type { SchemaInfo } from '../../../core/message/schema-info.js';
-import { definitionBytes, definitionText, isSchemaInfo } from '../../../core/message/schema-info.js';
+import { definitionBytes, definitionText, isSchemaInfo, type SchemaInfo } from '../../../core/message/schema-info.js';
 import { parseAvro } from '../../../core/message/avro-schema.js';
 
 /** Indexed by the protocol's schema type. */

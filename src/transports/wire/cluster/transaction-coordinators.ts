@@ -1,13 +1,11 @@
 // Finds and calls transaction coordinators. A coordinator can move like a topic, and is then looked up again.
 import { TransportError } from '../../../core/base/errors.js';
-import type { TransactionId } from '../../../core/message/transaction-id.js';
-import { transactionText } from '../../../core/message/transaction-id.js';
+import { transactionText, type TransactionId } from '../../../core/message/transaction-id.js';
 import type { Connection } from '../network/connection.js';
 import type { Command } from '../protocol/commands.js';
 import { retryTransient } from '../network/retry-transient.js';
 import { connectionLost } from '../network/server-errors.js';
-import { TRANSACTION_ACTIONS, transactionBits } from '../protocol/transaction-commands.js';
-import type { TransactionAction } from '../protocol/transaction-commands.js';
+import { TRANSACTION_ACTIONS, transactionBits, type TransactionAction } from '../protocol/transaction-commands.js';
 import type { CoordinatorCalls } from '../../../transactions/open-transaction.js';
 import { outcomeUnknown, transactionsUnavailable } from '../../../transactions/transaction-errors.js';
 import type { WireContext } from './wire-context.js';

@@ -1,13 +1,10 @@
 // Sends a transaction's outcome to the current owner of a partition or subscription. Receiving it twice changes nothing.
 import { TransportError, toError } from '../../../core/base/errors.js';
-import type { TransactionId } from '../../../core/message/transaction-id.js';
-import { transactionText } from '../../../core/message/transaction-id.js';
+import { transactionText, type TransactionId } from '../../../core/message/transaction-id.js';
 import { StallSlot } from '../../../ports/stall-slot.js';
 import type { Connection } from '../network/connection.js';
-import { retryTransient } from '../network/retry-transient.js';
-import type { RetryOptions } from '../network/retry-transient.js';
-import { TRANSACTION_ACTIONS, transactionBits } from '../protocol/transaction-commands.js';
-import type { TransactionAction } from '../protocol/transaction-commands.js';
+import { retryTransient, type RetryOptions } from '../network/retry-transient.js';
+import { TRANSACTION_ACTIONS, transactionBits, type TransactionAction } from '../protocol/transaction-commands.js';
 import type { WireContext } from './wire-context.js';
 
 export interface Participant {

@@ -5,17 +5,14 @@
 import { TransportError, containRejection } from '../../../core/base/errors.js';
 import { minutes } from '../../../core/base/options.js';
 import type { TransactionId } from '../../../core/message/transaction-id.js';
-import { OpenTransaction } from '../../../transactions/open-transaction.js';
-import type { CoordinatorCalls } from '../../../transactions/open-transaction.js';
-import { isFinal, retryTransient } from '../network/retry-transient.js';
-import type { RetryOptions } from '../network/retry-transient.js';
+import { OpenTransaction, type CoordinatorCalls } from '../../../transactions/open-transaction.js';
+import { isFinal, retryTransient, type RetryOptions } from '../network/retry-transient.js';
 import { alreadyClosed } from '../network/server-errors.js';
 import type { TransactionAction } from '../protocol/transaction-commands.js';
 import { SecondAborts } from './second-aborts.js';
 import { TransactionCoordinators, isEnded } from './transaction-coordinators.js';
 import { TransactionGuards } from './transaction-guards.js';
-import { TransactionParticipants } from './transaction-participants.js';
-import type { Participant } from './transaction-participants.js';
+import { TransactionParticipants, type Participant } from './transaction-participants.js';
 import type { WireContext } from './wire-context.js';
 
 /** How long an outcome is repeated and guarded. A topic needs about a minute to recover from a broker crash. */

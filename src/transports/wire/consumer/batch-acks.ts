@@ -4,8 +4,7 @@
 import { comparePositions } from '../../../core/message/entry-order.js';
 import { PulseworkError } from '../../../core/base/errors.js';
 import { EntryMap } from '../../../core/message/entry-map.js';
-import type { EntryPosition, MessageId } from '../../../core/message/message-id.js';
-import { formatMessageId } from '../../../core/message/message-id.js';
+import { formatMessageId, type EntryPosition, type MessageId } from '../../../core/message/message-id.js';
 import type { SeekTarget } from '../../../core/message/topic-parts.js';
 import { AckSet, MAX_BATCH_SIZE } from '../../../core/message/ack-set.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';

@@ -2,12 +2,10 @@
 // acknowledged. If it is due for redelivery instead, it is published to the dead letter topic.
 import type { OptionChecker } from '../../../core/base/options.js';
 import { EntryMap } from '../../../core/message/entry-map.js';
-import type { MessageId } from '../../../core/message/message-id.js';
-import { formatMessageId } from '../../../core/message/message-id.js';
+import { formatMessageId, type MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { copyProperties } from '../../../core/message/properties.js';
-import type { SubscriptionType } from '../../../core/message/subscription-spec.js';
-import { redeliversSingly } from '../../../core/message/subscription-spec.js';
+import { redeliversSingly, type SubscriptionType } from '../../../core/message/subscription-spec.js';
 import { deadLetterTopicName, fullTopicName, withoutPartition } from '../../../core/message/topic-name.js';
 import type { Publisher } from '../../../ports/transport.js';
 

@@ -1,7 +1,6 @@
 // Maps message ids to the units that the broker settles: an entry, part of a batch, or the chunks of a message.
 import type { EntryPosition, MessageId } from '../../../core/message/message-id.js';
-import { BatchAcks, idDataOf } from './batch-acks.js';
-import type { AckItem as BatchAckItem } from './batch-acks.js';
+import { BatchAcks, idDataOf, type AckItem as BatchAckItem } from './batch-acks.js';
 import { ChunkedAcks, ChunkedMessage } from '../../../chunks/chunked-acks.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
 import type { SeekTarget } from '../../../core/message/topic-parts.js';

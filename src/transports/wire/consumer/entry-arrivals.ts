@@ -2,10 +2,8 @@
 // receive queue holds too many decompressed bytes.
 import type { MessageCrypto } from '../encryption/message-crypto.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
-import { decodeArrival } from './entry-decoder.js';
-import type { Arrival, DecodedEntry } from './entry-decoder.js';
-import { EntryIntake } from './entry-intake.js';
-import type { EntryIntakeParts, Verdict } from './entry-intake.js';
+import { decodeArrival, type Arrival, type DecodedEntry } from './entry-decoder.js';
+import { EntryIntake, type EntryIntakeParts, type Verdict } from './entry-intake.js';
 import { Fifo } from '../producer/fifo.js';
 import type { CommandBody } from '../protocol/commands.js';
 

@@ -4,17 +4,14 @@ import { toError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
 import { AckSet, MAX_BATCH_SIZE } from '../../../core/message/ack-set.js';
-import type { Chunk } from '../../../chunks/chunk.js';
+import { joinableChunk, type Chunk } from '../../../chunks/chunk.js';
 import { ENTRY_PROPERTY, markUnreadable } from '../../../chunks/unreadable-message.js';
 import { copyOf, keyOf, propertiesOf, timeOf } from '../protocol/message-fields.js';
-import { decodeBatch } from '../protocol/batch.js';
-import type { BatchedMessage } from '../protocol/batch.js';
+import { decodeBatch, type BatchedMessage } from '../protocol/batch.js';
 import type { CommandBody } from '../protocol/commands.js';
 import { decompress, loadCodec, loadedCodec } from '../protocol/compression.js';
-import { VALIDATION_ERRORS, decodeEntry } from '../protocol/frames.js';
-import type { Entry } from '../protocol/frames.js';
+import { VALIDATION_ERRORS, decodeEntry, type Entry } from '../protocol/frames.js';
 import { WireFormatError } from '../protocol/wire-format-error.js';
-import { joinableChunk } from '../../../chunks/chunk.js';
 
 export type DecodedEntry =
   | {

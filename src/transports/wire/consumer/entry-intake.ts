@@ -2,21 +2,25 @@
 // undelivered data are discarded.
 import { PulseworkError } from '../../../core/base/errors.js';
 import type { SubscriptionSpec } from '../../../core/message/subscription-spec.js';
-import { StallSlot } from '../../../ports/stall-slot.js';
-import type { StallReporter } from '../../../ports/stall-slot.js';
+import { StallSlot, type StallReporter } from '../../../ports/stall-slot.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { Logger } from '../../../ports/logger.js';
 import type { ChunkLimits } from '../../../chunks/chunk.js';
-import { ChunkJoiner } from '../../../chunks/chunk-joiner.js';
-import type { ChunkVerdict } from '../../../chunks/chunk-joiner.js';
+import { ChunkJoiner, type ChunkVerdict } from '../../../chunks/chunk-joiner.js';
 import { ChunkedMessage } from '../../../chunks/chunked-acks.js';
 import { UnreadableEntries } from '../../../chunks/unreadable-entries.js';
 import type { BatchEntry } from './batch-acks.js';
 import type { EntryAcks } from './entry-acks.js';
-import { decodeJoined, inexactReason, unreadableMessage, withStoredPayload } from './entry-decoder.js';
-import type { Arrival, DecodedEntry } from './entry-decoder.js';
+import {
+  decodeJoined,
+  inexactReason,
+  unreadableMessage,
+  withStoredPayload,
+  type Arrival,
+  type DecodedEntry,
+} from './entry-decoder.js';
 import { SuspectEntries } from './suspect-entries.js';
 
 export type Verdict =

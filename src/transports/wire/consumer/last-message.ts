@@ -1,6 +1,5 @@
 // Requests a topic's last message id and the subscription's mark-delete position.
-import { checkMessageId } from '../../../core/message/message-id.js';
-import type { EntryPosition, MessageId } from '../../../core/message/message-id.js';
+import { checkMessageId, type EntryPosition, type MessageId } from '../../../core/message/message-id.js';
 import type { Connection } from '../network/connection.js';
 import { connectionLost } from '../network/server-errors.js';
 

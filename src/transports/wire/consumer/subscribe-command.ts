@@ -1,7 +1,10 @@
 // Builds a consumer's SUBSCRIBE command.
 import { shownProperties } from '../cluster/attachment-options.js';
-import type { SubscriptionSpec, SubscriptionType } from '../../../core/message/subscription-spec.js';
-import { redeliversSingly } from '../../../core/message/subscription-spec.js';
+import {
+  redeliversSingly,
+  type SubscriptionSpec,
+  type SubscriptionType,
+} from '../../../core/message/subscription-spec.js';
 import type { CommandBody } from '../protocol/commands.js';
 import type { ChunkLimits } from '../../../chunks/chunk.js';
 import type { KeyValue, MessageIdData } from '../protocol/message-metadata.js';

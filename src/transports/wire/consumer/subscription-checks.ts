@@ -1,7 +1,10 @@
 // Validates subscription options and reports all problems before a broker is contacted.
 import { OptionChecker } from '../../../core/base/options.js';
-import { SUBSCRIPTION_FIELDS, checkSubscriptionFields } from '../../../core/message/subscription-spec.js';
-import type { SubscriptionSpec } from '../../../core/message/subscription-spec.js';
+import {
+  SUBSCRIPTION_FIELDS,
+  checkSubscriptionFields,
+  type SubscriptionSpec,
+} from '../../../core/message/subscription-spec.js';
 
 const NOTHING = {
   subscription: undefined,

@@ -12,18 +12,18 @@ import type {
 import { fullTopicName } from '../../../core/message/topic-name.js';
 import { MIN_ACK_TIMEOUT_MS } from '../../../redelivery/ack-timeout-tracker.js';
 import { checkShownProperties, checkUpdateMs, shownProperties, updateMs } from '../cluster/attachment-options.js';
-import { DEFAULT_CHUNK_LIMITS } from '../../../chunks/chunk.js';
-import type { ChunkLimits } from '../../../chunks/chunk.js';
-import type { DeadLetterPolicy } from './dead-letter-policy.js';
-import { checkDeadLetterPolicy } from './dead-letter-policy.js';
+import { DEFAULT_CHUNK_LIMITS, type ChunkLimits } from '../../../chunks/chunk.js';
+import { checkDeadLetterPolicy, type DeadLetterPolicy } from './dead-letter-policy.js';
 import type { ConsumerSpec } from './subscribe-command.js';
-import { checkSubscriptionSpec } from './subscription-checks.js';
+import { checkSubscriptionSpec, type FurtherOptions } from './subscription-checks.js';
 import type { ResolvedWireOptions } from '../network/wire-options.js';
-import type { FurtherOptions } from './subscription-checks.js';
-import { PATTERN_DOMAINS, topicPattern } from '../../../core/message/topic-pattern.js';
-import type { PatternDomain, TopicPattern } from '../../../core/message/topic-pattern.js';
-import { checkSchema, schemaData } from '../cluster/topic-schema.js';
-import type { WireSchema } from '../cluster/topic-schema.js';
+import {
+  PATTERN_DOMAINS,
+  topicPattern,
+  type PatternDomain,
+  type TopicPattern,
+} from '../../../core/message/topic-pattern.js';
+import { checkSchema, schemaData, type WireSchema } from '../cluster/topic-schema.js';
 import type { Intervals } from '../cluster/topic-source.js';
 import type { SchemaInfo } from '../../../core/message/schema-info.js';
 

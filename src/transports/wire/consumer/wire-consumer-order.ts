@@ -1,14 +1,11 @@
 // Keeps key order on a wire consumer (PIP-493). Reports failures to the broker immediately, returns later messages of a
 // failed key, and provides admission checks for applications with their own queues.
 import type { ReceivedMessage } from '../../../core/message/message.js';
-import type { MessageId } from '../../../core/message/message-id.js';
-import { sameEntry } from '../../../core/message/message-id.js';
+import { sameEntry, type MessageId } from '../../../core/message/message-id.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { SubscriptionState } from '../../../ports/transport.js';
-import { KeyGuards } from '../../../redelivery/key-guards.js';
-import type { KeyedMessage } from '../../../redelivery/key-guards.js';
-import { OrderedAdmission } from '../../../redelivery/ordered-admission.js';
-import type { Admission } from '../../../redelivery/ordered-admission.js';
+import { KeyGuards, type KeyedMessage } from '../../../redelivery/key-guards.js';
+import { OrderedAdmission, type Admission } from '../../../redelivery/ordered-admission.js';
 import type { ConsumerRedelivery } from './wire-consumer-redelivery.js';
 import type { MessageWatch, WireSubscription } from './wire-subscription.js';
 

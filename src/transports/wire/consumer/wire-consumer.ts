@@ -2,8 +2,7 @@
 // runtime manages its own delays and uses `WireSubscription` directly.
 import { PulseworkError, notSent } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
-import { checkMessageId } from '../../../core/message/message-id.js';
-import type { MessageId } from '../../../core/message/message-id.js';
+import { checkMessageId, type MessageId } from '../../../core/message/message-id.js';
 import { StateListener } from '../../../core/message/state-listener.js';
 import type { Subscription, SubscriptionState } from '../../../ports/transport.js';
 import type { Admission } from '../../../redelivery/ordered-admission.js';

@@ -1,7 +1,6 @@
 // Reader options, defaults and validation.
 import { ConfigurationError, describeValue } from '../../../core/base/errors.js';
-import { checkMessageId } from '../../../core/message/message-id.js';
-import type { MessageId } from '../../../core/message/message-id.js';
+import { checkMessageId, type MessageId } from '../../../core/message/message-id.js';
 import { OptionChecker } from '../../../core/base/options.js';
 import type { SubscriptionSpec } from '../../../core/message/subscription-spec.js';
 import { fullTopicName, partitionOf } from '../../../core/message/topic-name.js';

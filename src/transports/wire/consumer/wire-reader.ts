@@ -1,7 +1,6 @@
 // Reads a topic without a durable cursor. After a reconnect it resumes from the last message it returned.
 import { ConfigurationError } from '../../../core/base/errors.js';
-import { compareMessageIds, sameEntry } from '../../../core/message/message-id.js';
-import type { MessageId } from '../../../core/message/message-id.js';
+import { compareMessageIds, sameEntry, type MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { LastMessage } from './last-message.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';

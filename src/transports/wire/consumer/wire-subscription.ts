@@ -1,8 +1,7 @@
 // Implements the Subscription port with one consumer per topic or partition and a shared receive queue.
 import { PulseworkError, TransportError, toError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
-import type { MessageId } from '../../../core/message/message-id.js';
-import { checkMessageIdList } from '../../../core/message/message-id.js';
+import { checkMessageIdList, type MessageId } from '../../../core/message/message-id.js';
 import { ReceiveQueue, signalProblem } from '../../../core/message/receive-queue.js';
 import { StateListener } from '../../../core/message/state-listener.js';
 import { redeliversSingly } from '../../../core/message/subscription-spec.js';
@@ -10,22 +9,24 @@ import type { Subscription, SubscriptionState } from '../../../ports/transport.j
 import { MAX_BATCH_SIZE } from '../../../core/message/ack-set.js';
 import { FlowControl } from './flow-control.js';
 import type { LastMessage } from './last-message.js';
-import type { SeekTarget } from '../../../core/message/topic-parts.js';
-import { groupedByPart, notOfSubscription, partOf, seeksMessage } from '../../../core/message/topic-parts.js';
+import {
+  groupedByPart,
+  notOfSubscription,
+  partOf,
+  seeksMessage,
+  type SeekTarget,
+} from '../../../core/message/topic-parts.js';
 import { alreadyClosed } from '../network/server-errors.js';
 import type { ConsumerSpec } from './subscribe-command.js';
 import { SuspensionLog } from './ordered-negative-ack.js';
 import type { BacklogExtent } from '../../../ports/backlog-browsing.js';
 import { StallSlot } from '../../../ports/stall-slot.js';
-import { TopicConsumer } from './topic-consumer.js';
-import type { ConsumerOwner } from './topic-consumer.js';
-import { TopicConsumers } from './topic-consumers.js';
-import type { TopicConsumersParts } from './topic-consumers.js';
+import { TopicConsumer, type ConsumerOwner } from './topic-consumer.js';
+import { TopicConsumers, type TopicConsumersParts } from './topic-consumers.js';
 import type { TopicSource } from '../cluster/topic-source.js';
 import { acknowledgingIn } from '../../../transactions/acknowledging-in.js';
-import { transactionOf } from '../../../transactions/open-transaction.js';
+import { transactionOf, type OpenTransaction } from '../../../transactions/open-transaction.js';
 import type { InTransaction } from '../../../ports/transaction.js';
-import type { OpenTransaction } from '../../../transactions/open-transaction.js';
 import type { WireContext } from '../cluster/wire-context.js';
 
 /** Dependencies and initial state of a subscription. */

@@ -1,6 +1,5 @@
 // Parses and validates the named keys for end-to-end encryption.
-import { createPrivateKey, createPublicKey } from 'node:crypto';
-import type { KeyObject } from 'node:crypto';
+import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
 import type { OptionChecker } from '../../../core/base/options.js';
 import { pemText } from '../authentication/secret-text.js';
 import { wrapKey } from './key-wrapping.js';

@@ -1,6 +1,14 @@
 // Wraps a data key for one recipient as the Java client does: RSA-OAEP with SHA-1, or Bouncy Castle's default ECIES.
-import { createECDH, createHash, createHmac, privateDecrypt, publicEncrypt, timingSafeEqual } from 'node:crypto';
-import type { ECDH, KeyObject } from 'node:crypto';
+import {
+  createECDH,
+  createHash,
+  createHmac,
+  privateDecrypt,
+  publicEncrypt,
+  timingSafeEqual,
+  type ECDH,
+  type KeyObject,
+} from 'node:crypto';
 
 const MAC_KEY_BYTES = 16;
 const SHA1_BYTES = 20;

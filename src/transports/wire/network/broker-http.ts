@@ -1,6 +1,5 @@
 // GET requests to a broker's HTTP API, with the client's credentials and TLS settings.
-import { get as httpGet } from 'node:http';
-import type { IncomingMessage } from 'node:http';
+import { get as httpGet, type IncomingMessage } from 'node:http';
 import { get as httpsGet } from 'node:https';
 import { json } from 'node:stream/consumers';
 import { credentialsOf } from '../authentication/credentials.js';

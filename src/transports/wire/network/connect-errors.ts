@@ -1,6 +1,5 @@
 // Classifies socket errors by their Node or OpenSSL code, never by their text. Certificate errors are permanent.
-import { TransportError, isError } from '../../../core/base/errors.js';
-import type { ErrorCode } from '../../../core/base/errors.js';
+import { TransportError, isError, type ErrorCode } from '../../../core/base/errors.js';
 import { connectionLost } from './server-errors.js';
 import type { ResolvedTls } from './tls-options.js';
 

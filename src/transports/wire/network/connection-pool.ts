@@ -1,18 +1,15 @@
 // One connection per broker, shared by all producers and consumers of a client and removed when it closes.
 import { setMaxListeners } from 'node:events';
-import { connect as connectPlain } from 'node:net';
-import type { Socket } from 'node:net';
+import { connect as connectPlain, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { TransportError, isClosed, toError } from '../../../core/base/errors.js';
 import { socketError, tlsHandshakeError } from './connect-errors.js';
 import { Connection } from './connection.js';
-import { HostRotation } from './host-rotation.js';
-import type { ReachOptions } from './host-rotation.js';
+import { HostRotation, type ReachOptions } from './host-rotation.js';
 import { HttpDiscovery } from './http-discovery.js';
 import { isFinal } from './retry-transient.js';
 import { alreadyClosed, connectionLost } from './server-errors.js';
-import { hostPortText } from './service-url.js';
-import type { HostPort } from './service-url.js';
+import { hostPortText, type HostPort } from './service-url.js';
 import { tlsConnection } from './tls-options.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 

@@ -1,10 +1,8 @@
 // Several hosts that stand for one service. A random host is asked first, and the next one when a host fails or is slow.
 // The host that answered is asked first from then on.
-import { TransportError, toError } from '../../../core/base/errors.js';
-import type { ErrorCode } from '../../../core/base/errors.js';
+import { TransportError, toError, type ErrorCode } from '../../../core/base/errors.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
-import { hostPortText } from './service-url.js';
-import type { HostPort } from './service-url.js';
+import { hostPortText, type HostPort } from './service-url.js';
 
 /** Client-side errors, which another host cannot fix. */
 const CLIENT_SIDE_CODES: readonly ErrorCode[] = ['ALREADY_CLOSED', 'CREDENTIALS_UNAVAILABLE'];

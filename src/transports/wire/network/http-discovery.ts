@@ -3,8 +3,7 @@ import { PulseworkError, TransportError, toError } from '../../../core/base/erro
 import { HttpStatusError, getJson, topicPath } from './broker-http.js';
 import { socketError, tlsHandshakeError } from './connect-errors.js';
 import { alreadyClosed, connectionLost } from './server-errors.js';
-import { advertisedHost, hostPortText } from './service-url.js';
-import type { HostPort } from './service-url.js';
+import { advertisedHost, hostPortText, type HostPort } from './service-url.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 
 const MAX_NAMES = 32;

@@ -1,6 +1,5 @@
 // Maps the broker's error numbers to error codes and retriability.
-import { TransportError } from '../../../core/base/errors.js';
-import type { ErrorCode } from '../../../core/base/errors.js';
+import { TransportError, type ErrorCode } from '../../../core/base/errors.js';
 
 interface Meaning {
   readonly name: string;

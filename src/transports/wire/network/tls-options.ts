@@ -1,6 +1,5 @@
 // TLS options, their validation, and the secure context shared by a client's connections.
-import { createSecureContext } from 'node:tls';
-import type { ConnectionOptions, SecureContext, SecureContextOptions } from 'node:tls';
+import { createSecureContext, type ConnectionOptions, type SecureContext, type SecureContextOptions } from 'node:tls';
 import { isIP } from 'node:net';
 import { toError } from '../../../core/base/errors.js';
 import type { OptionChecker } from '../../../core/base/options.js';

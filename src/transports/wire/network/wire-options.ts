@@ -1,8 +1,7 @@
 // Wire client options, defaults and validation.
 import { ConfigurationError, describeValue } from '../../../core/base/errors.js';
 import { OptionChecker, minutes, seconds } from '../../../core/base/options.js';
-import { CLOCK_METHODS } from '../../../ports/clock.js';
-import type { Clock } from '../../../ports/clock.js';
+import { CLOCK_METHODS, type Clock } from '../../../ports/clock.js';
 import type { Logger } from '../../../ports/logger.js';
 import { systemEnvironment } from '../../../system/environment.js';
 import type { LimitedLogger } from '../../../system/limited-logger.js';
@@ -10,10 +9,8 @@ import { systemClock } from '../../../system/system-clock.js';
 import type { Authentication } from '../authentication/authentication.js';
 import { resolveKeyRing } from '../encryption/key-ring.js';
 import { MessageCrypto } from '../encryption/message-crypto.js';
-import { parseClientUrl } from './service-url.js';
-import type { ServiceUrl } from './service-url.js';
-import { resolveTls } from './tls-options.js';
-import type { ResolvedTls, TlsOptions } from './tls-options.js';
+import { parseClientUrl, type ServiceUrl } from './service-url.js';
+import { resolveTls, type ResolvedTls, type TlsOptions } from './tls-options.js';
 import { limitedLog } from './wire-log.js';
 
 export interface WireOptions {

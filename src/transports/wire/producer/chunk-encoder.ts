@@ -1,8 +1,7 @@
 // Splits a large message into chunks that fit the broker's limit. Every chunk carries the full metadata.
 import { MAX_CHUNKED_BYTES, MAX_CHUNKS, chunkUuid } from '../../../chunks/chunk.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
-import { compressed, sendFrame, singleMetadata, transactionFields } from './entry-encoder.js';
-import type { EntryOrigin } from './entry-encoder.js';
+import { compressed, sendFrame, singleMetadata, transactionFields, type EntryOrigin } from './entry-encoder.js';
 import { sectionBytesOf } from '../protocol/frames.js';
 
 /**

@@ -3,8 +3,7 @@
 import type { EncodedMessage } from '../../../core/message/message.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import { messageFieldsOf } from '../protocol/message-fields.js';
-import { ownCopy, sizeOf } from './pending-message.js';
-import type { PendingMessage } from './pending-message.js';
+import { ownCopy, sizeOf, type PendingMessage } from './pending-message.js';
 import { PendingReceipts } from './pending-receipts.js';
 import { BatchWriter, decodeBatch } from '../protocol/batch.js';
 import type { OpenTransaction } from '../../../transactions/open-transaction.js';

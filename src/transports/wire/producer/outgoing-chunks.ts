@@ -1,7 +1,6 @@
 // Tracks the chunks of an outgoing message, which counts as stored once every chunk has a receipt.
 import { chunkedPlace } from '../../../chunks/chunk.js';
-import { chunkFramesOf } from './chunk-encoder.js';
-import type { ChunkSizes } from './chunk-encoder.js';
+import { chunkFramesOf, type ChunkSizes } from './chunk-encoder.js';
 import type { EntryOrigin } from './entry-encoder.js';
 import type { OutgoingBatch } from './outgoing-batch.js';
 import type { PendingEntry } from './pending-entries.js';

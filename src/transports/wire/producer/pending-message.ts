@@ -2,8 +2,7 @@
 // over a limit wait in order.
 import type { EncodedMessage } from '../../../core/message/message.js';
 import type { MessageId } from '../../../core/message/message-id.js';
-import type { MessageProperties } from '../../../core/message/properties.js';
-import { NO_PROPERTIES, copyProperties } from '../../../core/message/properties.js';
+import { NO_PROPERTIES, copyProperties, type MessageProperties } from '../../../core/message/properties.js';
 import type { Clock } from '../../../ports/clock.js';
 import { Fifo } from './fifo.js';
 import type { PendingReceipts } from './pending-receipts.js';

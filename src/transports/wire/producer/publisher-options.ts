@@ -1,6 +1,10 @@
 // Publisher options, defaults and validation. Defaults match the Java client unless noted.
-import { checkBatching, checkProducerFields, replicationTargets } from '../../../core/message/producer-options.js';
-import type { ResolvedBatching } from '../../../core/message/producer-options.js';
+import {
+  checkBatching,
+  checkProducerFields,
+  replicationTargets,
+  type ResolvedBatching,
+} from '../../../core/message/producer-options.js';
 import type { KeyHash } from '../../../core/message/key-hash.js';
 import type { AccessMode } from '../../../core/message/access-mode.js';
 import { ConfigurationError } from '../../../core/base/errors.js';
@@ -10,8 +14,7 @@ import { checkChunking, resolvedChunkBytes } from '../../../chunks/chunk-options
 import { checkShownProperties, checkUpdateMs, shownProperties, updateMs } from '../cluster/attachment-options.js';
 import type { Compression, KeyValue } from '../protocol/message-metadata.js';
 import type { SchemaData } from '../protocol/schema-commands.js';
-import { checkSchema, schemaData } from '../cluster/topic-schema.js';
-import type { WireSchema } from '../cluster/topic-schema.js';
+import { checkSchema, schemaData, type WireSchema } from '../cluster/topic-schema.js';
 import type { SchemaInfo } from '../../../core/message/schema-info.js';
 
 /** Controls how messages published close together are combined into one entry. */

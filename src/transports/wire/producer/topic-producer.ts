@@ -1,19 +1,16 @@
 // The producer of one topic or partition. After each reconnect it resends unconfirmed entries unchanged and in order.
 // Transactional entries are never resent.
-import { TransportError, toError } from '../../../core/base/errors.js';
-import type { ErrorCode } from '../../../core/base/errors.js';
+import { TransportError, toError, type ErrorCode } from '../../../core/base/errors.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import { partitionOf } from '../../../core/message/topic-name.js';
 import { StallSlot } from '../../../ports/stall-slot.js';
 import { Attachment } from '../cluster/attachment.js';
 import { Batcher } from './batcher.js';
 import type { BrokerAddress, Connection, ProducerSide } from '../network/connection.js';
-import { entryOf } from './entry-encoder.js';
-import type { EntryOrigin } from './entry-encoder.js';
+import { entryOf, type EntryOrigin } from './entry-encoder.js';
 import type { OutgoingBatch } from './outgoing-batch.js';
 import { chunkEntriesOf } from './outgoing-chunks.js';
-import { PendingEntries } from './pending-entries.js';
-import type { PendingEntry } from './pending-entries.js';
+import { PendingEntries, type PendingEntry } from './pending-entries.js';
 import type { PendingMessage } from './pending-message.js';
 import type { EntryPlace, PendingReceipts } from './pending-receipts.js';
 import type { CommandBody } from '../protocol/commands.js';
@@ -28,8 +25,7 @@ import {
   sendTimedOut,
   storedOutOfReach,
 } from './publish-errors.js';
-import { ACCESS_MODE_NUMBERS } from './publisher-options.js';
-import type { ResolvedPublisherOptions } from './publisher-options.js';
+import { ACCESS_MODE_NUMBERS, type ResolvedPublisherOptions } from './publisher-options.js';
 import { SendTimeout } from './send-timeout.js';
 import {
   SERVER_ERROR,

@@ -3,8 +3,7 @@
 import { containRejection } from '../../../core/base/errors.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import { Fifo } from './fifo.js';
-import { ownCopy } from './pending-message.js';
-import type { PendingMessage } from './pending-message.js';
+import { ownCopy, type PendingMessage } from './pending-message.js';
 
 export interface TransactionGateParts {
   /** Full name, with its partition. */

@@ -1,7 +1,6 @@
 // The batch format: several messages in one entry, each with its own metadata before its payload.
 import type { EncodedMessage } from '../../../core/message/message.js';
-import { SINGLE_MESSAGE_METADATA } from './message-metadata.js';
-import type { SingleMessageMetadata } from './message-metadata.js';
+import { SINGLE_MESSAGE_METADATA, type SingleMessageMetadata } from './message-metadata.js';
 import { ProtoWriter } from './proto-writer.js';
 import { readSingleMessage, writeSingleMessage } from './single-message.js';
 import { WireFormatError } from './wire-format-error.js';

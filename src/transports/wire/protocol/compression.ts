@@ -3,8 +3,7 @@
 import { constants, deflateSync, inflateSync } from 'node:zlib';
 import * as zlib from 'node:zlib';
 import { compressLz4, decompressLz4 } from './lz4.js';
-import { COMPRESSION_NUMBERS } from './message-metadata.js';
-import type { Compression } from './message-metadata.js';
+import { COMPRESSION_NUMBERS, type Compression } from './message-metadata.js';
 import { WireFormatError } from './wire-format-error.js';
 
 export interface CompressionCodec {

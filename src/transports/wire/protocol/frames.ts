@@ -1,12 +1,10 @@
 // Encodes and decodes frames. SEND and MESSAGE use the payload layout.
 //   simple:  u32 size, u32 command size, command
 //   payload: the same, then [u16 0x0e02, u32 size, broker's metadata] [u16 0x0e01, u32 CRC-32C] u32 size, metadata, payload
-import { COMMANDS, commandNamed } from './commands.js';
-import type { Command, CommandBody, CommandName } from './commands.js';
+import { COMMANDS, commandNamed, type Command, type CommandBody, type CommandName } from './commands.js';
 import { crc32c } from './crc32c.js';
 import { frameMemory } from './frame-memory.js';
-import { BROKER_ENTRY_METADATA, MESSAGE_METADATA } from './message-metadata.js';
-import type { MessageMetadata } from './message-metadata.js';
+import { BROKER_ENTRY_METADATA, MESSAGE_METADATA, type MessageMetadata } from './message-metadata.js';
 import type { MessageType } from './message-type.js';
 import { ProtoReader } from './proto-reader.js';
 import { ProtoWriter } from './proto-writer.js';

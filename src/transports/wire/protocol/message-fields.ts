@@ -1,7 +1,6 @@
 // Converts entry metadata or per-message batch metadata to message fields.
 import type { EncodedMessage, MessageKey } from '../../../core/message/message.js';
-import type { MessageProperties } from '../../../core/message/properties.js';
-import { NO_PROPERTIES } from '../../../core/message/properties.js';
+import { NO_PROPERTIES, type MessageProperties } from '../../../core/message/properties.js';
 import type { KeyValue, SingleMessageMetadata } from './message-metadata.js';
 
 type MessageFields = Pick<EncodedMessage, 'key' | 'orderingKey' | 'properties' | 'eventTimeMs'>;

@@ -11,8 +11,8 @@ import {
   required,
   string,
   uint32,
+  type Decoded,
 } from './message-type.js';
-import type { Decoded } from './message-type.js';
 
 export const KEY_VALUE = messageType('KeyValue', { key: required(1, string), value: required(2, string) });
 export type KeyValue = Decoded<typeof KEY_VALUE>;

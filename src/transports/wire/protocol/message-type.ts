@@ -1,7 +1,6 @@
 // Table-driven protobuf: one field table yields the TypeScript type, encoder and decoder. It supports only the proto2
 // types that Pulsar uses, and is on the per-message hot path.
-import { ProtoReader } from './proto-reader.js';
-import type { WireType } from './proto-reader.js';
+import { ProtoReader, type WireType } from './proto-reader.js';
 import type { ProtoWriter } from './proto-writer.js';
 import { WireFormatError } from './wire-format-error.js';
 

@@ -1,7 +1,6 @@
 // The Schema message and the schema commands.
 import { KEY_VALUE } from './message-metadata.js';
-import { bytes, int32, messageType, optional, repeated, required, string } from './message-type.js';
-import type { Decoded } from './message-type.js';
+import { bytes, int32, messageType, optional, repeated, required, string, type Decoded } from './message-type.js';
 import { requestId } from './request-id.js';
 
 export const SCHEMA = messageType('Schema', {

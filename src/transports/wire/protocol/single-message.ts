@@ -2,8 +2,7 @@
 // would dominate the cost of `publish`. Field numbers must match that table.
 import { keyText } from '../../../core/message/key-hash.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
-import { KEY_VALUE, SINGLE_MESSAGE_METADATA } from './message-metadata.js';
-import type { KeyValue, SingleMessageMetadata } from './message-metadata.js';
+import { KEY_VALUE, SINGLE_MESSAGE_METADATA, type KeyValue, type SingleMessageMetadata } from './message-metadata.js';
 import { ProtoReader } from './proto-reader.js';
 import type { ProtoWriter } from './proto-writer.js';
 import { WireFormatError } from './wire-format-error.js';

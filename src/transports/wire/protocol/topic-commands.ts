@@ -1,6 +1,19 @@
 // Producer and consumer commands.
-import { bits64, bool, bytes, double, int32, long, messageType, nearestLong } from './message-type.js';
-import { optional, repeated, required, string, uint32 } from './message-type.js';
+import {
+  bits64,
+  bool,
+  bytes,
+  double,
+  int32,
+  long,
+  messageType,
+  nearestLong,
+  optional,
+  repeated,
+  required,
+  string,
+  uint32,
+} from './message-type.js';
 import { KEY_VALUE, MESSAGE_ID_DATA } from './message-metadata.js';
 import { SCHEMA } from './schema-commands.js';
 import { requestId } from './request-id.js';

@@ -1,7 +1,6 @@
 // A real PostgreSQL for tests: fresh data in a temporary folder, one port of this machine only. Ends with the process that
 // started it, however that ends.
-import { spawn, spawnSync } from 'node:child_process';
-import type { ChildProcess } from 'node:child_process';
+import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { chownSync, existsSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs';

@@ -2,8 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import pg from 'pg';
 import { expect, inject, test as base } from 'vitest';
-import { requirePostgres } from './required-postgres.js';
-import type { ProvidedPostgres } from './required-postgres.js';
+import { requirePostgres, type ProvidedPostgres } from './required-postgres.js';
 
 export interface PostgresFixtures {
   readonly postgres: PostgresPlace;

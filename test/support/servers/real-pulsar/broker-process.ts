@@ -1,6 +1,5 @@
 // One Java process of a test Pulsar: a standalone broker or a cluster node. Starts it, waits until it is ready and stops it.
-import { spawn } from 'node:child_process';
-import type { ChildProcess } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readFileSync, statSync } from 'node:fs';
 import { delimiter } from 'node:path';
 import { once } from 'node:events';

@@ -1,7 +1,6 @@
 // A TCP proxy in this process that misbehaves on request: delays, cuts at a byte, changes or loses bytes, freezes, refuses.
 // It stands in front of a broker whose lookups answer with the proxy's address, so clients need no option for it.
-import { createServer, connect } from 'node:net';
-import type { AddressInfo, Server, Socket } from 'node:net';
+import { createServer, connect, type AddressInfo, type Server, type Socket } from 'node:net';
 import { once } from 'node:events';
 import { ProxiedStream } from './proxied-stream.js';
 

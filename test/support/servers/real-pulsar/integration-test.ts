@@ -4,10 +4,8 @@ import { closedAfterTest } from '../../closed-after-test.js';
 import { pythonMissing, startJavaPeer, startPythonPeer } from './client-peers.js';
 import type { FaultyProxy } from './faulty-proxy.js';
 import type { PulsarPeer } from './pulsar-peer.js';
-import { requireBroker } from './required-broker.js';
-import type { ProvidedPulsar } from './required-broker.js';
-import { startPulsar } from './real-pulsar.js';
-import type { PulsarOptions, RealPulsar } from './real-pulsar.js';
+import { requireBroker, type ProvidedPulsar } from './required-broker.js';
+import { startPulsar, type PulsarOptions, type RealPulsar } from './real-pulsar.js';
 import { SharedPulsar } from './shared-pulsar.js';
 
 export type { SharedPulsar } from './shared-pulsar.js';

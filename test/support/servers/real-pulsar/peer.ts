@@ -1,7 +1,6 @@
 // The tests' side of an outside client: a subprocess that speaks JSON lines on standard input and output. Requests have
 // numbers and run at the same time; the peer ends when its standard input does, so none is left behind.
-import { spawn } from 'node:child_process';
-import type { ChildProcess } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -1,6 +1,5 @@
 // A connection to a broker that says what a test tells it to, wrong things too: for what brokers do that a client relies on.
-import { connect } from 'node:net';
-import type { Socket } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import type { Command, CommandBody, CommandName } from '../../../../src/transports/wire/protocol/commands.js';
 import { FrameReader } from '../../../../src/transports/wire/protocol/frame-reader.js';
 import { decodeFrame, encodeCommand } from '../../../../src/transports/wire/protocol/frames.js';

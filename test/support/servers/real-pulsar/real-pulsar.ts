@@ -4,10 +4,8 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { brokerClassPath, javaPrograms } from './artifacts.js';
 import { BrokerFolder, removeLeftBehind } from './broker-folder.js';
-import { BrokerProcess, BrokerStartError } from './broker-process.js';
-import type { BrokerLaunch } from './broker-process.js';
-import { brokerSettings } from './broker-settings.js';
-import type { BrokerPorts, BrokerSettingsOptions, ProxyPorts } from './broker-settings.js';
+import { BrokerProcess, BrokerStartError, type BrokerLaunch } from './broker-process.js';
+import { brokerSettings, type BrokerPorts, type BrokerSettingsOptions, type ProxyPorts } from './broker-settings.js';
 import { freePorts } from './free-ports.js';
 import { PulsarAdmin } from './pulsar-admin.js';
 

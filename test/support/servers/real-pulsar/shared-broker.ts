@@ -2,8 +2,7 @@
 // Looked for in this order: PULSAR_URL, the broker of `npm run pulsar:up`, one started for this run.
 import { missingTools } from './artifacts.js';
 import { isHealthy } from './broker-process.js';
-import { brokerThatIsUp } from './broker-up.js';
-import type { PulsarAddress } from './broker-up.js';
+import { brokerThatIsUp, type PulsarAddress } from './broker-up.js';
 import { startPulsar } from './real-pulsar.js';
 
 export interface SharedBroker {

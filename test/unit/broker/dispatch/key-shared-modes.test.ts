@@ -1,7 +1,6 @@
 // Slots of ranges used here (K-04): A has 63438, B 27274, C 65163, key1 293.
 import { describe, expect, it } from 'vitest';
-import type { SlotRange } from '../../../../src/broker/dispatch/slots.js';
-import { rangeSlotOf } from '../../../../src/broker/dispatch/slots.js';
+import { rangeSlotOf, type SlotRange } from '../../../../src/broker/dispatch/slots.js';
 import { SplitRanges } from '../../../../src/broker/dispatch/split-ranges.js';
 import { murmur3 } from '../../../../src/core/message/key-hash.js';
 import { TestBroker } from '../broker-kit.js';

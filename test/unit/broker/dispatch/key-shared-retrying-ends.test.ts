@@ -5,8 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { RetryingHashes } from '../../../../src/broker/dispatch/retrying-hashes.js';
 import { seconds } from '../../../../src/core/base/options.js';
 import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
-import type { TestClient } from '../broker-kit.js';
-import { TestBroker } from '../broker-kit.js';
+import { TestBroker, type TestClient } from '../broker-kit.js';
 
 /** Both are held by c2, and 1@A failed. */
 async function failing(): Promise<{ test: TestBroker; c1: TestClient; c2: TestClient }> {

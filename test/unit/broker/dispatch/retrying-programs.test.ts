@@ -2,8 +2,7 @@
 // colliding keys and batches, against a plain list of what failed.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { ProgramOptions, Step, StepKind } from './retrying-program.js';
-import { RetryingProgram } from './retrying-program.js';
+import { RetryingProgram, type ProgramOptions, type Step, type StepKind } from './retrying-program.js';
 
 const KINDS: readonly StepKind[] = [
   ...(['publish', 'publish', 'publish', 'publish', 'batch', 'acknowledge', 'acknowledge', 'acknowledge'] as const),

@@ -2,8 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { BrokerStore } from '../../../../src/broker/log/broker-store.js';
 import { SUBSCRIPTION_TYPES } from '../../../../src/core/message/subscription-spec.js';
 import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
-import type { TestClient } from '../broker-kit.js';
-import { TestBroker, message } from '../broker-kit.js';
+import { TestBroker, message, type TestClient } from '../broker-kit.js';
 
 const topic = 'non-persistent://public/default/n';
 

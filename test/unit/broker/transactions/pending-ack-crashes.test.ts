@@ -5,10 +5,8 @@ import type { TransactionState } from '../../../../src/broker/transactions/txn-r
 import { LoggedPendingAckStore } from '../../../../src/broker/transactions/logged-pending-ack-store.js';
 import { memoryPendingAckLogs } from './memory-pending-ack-logs.js';
 import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
-import type { Crash } from './crash-point.js';
-import { CrashPoint } from './crash-point.js';
-import type { PendingWorld } from './pending-ack-kit.js';
-import { A, B, C, pendingAcksOf, places, SEGMENT, TestSubscription } from './pending-ack-kit.js';
+import { CrashPoint, type Crash } from './crash-point.js';
+import { A, B, C, pendingAcksOf, places, SEGMENT, TestSubscription, type PendingWorld } from './pending-ack-kit.js';
 import { SegmentWorld } from './segment-world.js';
 
 const UP_TO = '1_4';

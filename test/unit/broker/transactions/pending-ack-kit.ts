@@ -7,8 +7,7 @@ import type {
   PendingAckStore,
   PendingAckStoreProvider,
 } from '../../../../src/broker/transactions/pending-ack-store.js';
-import { PendingAcks } from '../../../../src/broker/transactions/pending-acks.js';
-import type { PendingAckSubscription } from '../../../../src/broker/transactions/pending-acks.js';
+import { PendingAcks, type PendingAckSubscription } from '../../../../src/broker/transactions/pending-acks.js';
 import type { EntryPart } from '../../../../src/broker/dispatch/pending-positions.js';
 import { LoggedPendingAckStore } from '../../../../src/broker/transactions/logged-pending-ack-store.js';
 import { FakeClock } from '../../../../src/testing/faults/fake-clock.js';

@@ -6,8 +6,7 @@ import type { MessagePlace } from '../../../../src/broker/log/entry.js';
 import { LoggedPendingAckStore } from '../../../../src/broker/transactions/logged-pending-ack-store.js';
 import { memoryPendingAckLogs } from './memory-pending-ack-logs.js';
 import { PulseworkError } from '../../../../src/core/base/errors.js';
-import type { PendingWorld } from './pending-ack-kit.js';
-import { pendingAcksOf, placeText, SEGMENT, TestSubscription } from './pending-ack-kit.js';
+import { pendingAcksOf, placeText, SEGMENT, TestSubscription, type PendingWorld } from './pending-ack-kit.js';
 import { SegmentWorld, untold } from './segment-world.js';
 
 const END = 9;

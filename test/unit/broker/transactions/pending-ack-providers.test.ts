@@ -4,8 +4,16 @@ import { LoggedPendingAckStore } from '../../../../src/broker/transactions/logge
 import type { PendingAckLogs } from '../../../../src/broker/transactions/pending-ack-log.js';
 import { memoryPendingAckLogs } from './memory-pending-ack-logs.js';
 import { DispatchingPendingAckStoreProvider } from '../../../../src/broker/transactions/pending-ack-providers.js';
-import type { PendingWorld } from './pending-ack-kit.js';
-import { A, B, pendingAcksOf, places, SEGMENT, TestSubscription, withheld } from './pending-ack-kit.js';
+import {
+  A,
+  B,
+  pendingAcksOf,
+  places,
+  SEGMENT,
+  TestSubscription,
+  withheld,
+  type PendingWorld,
+} from './pending-ack-kit.js';
 import { SegmentWorld } from './segment-world.js';
 
 const TOPIC = 'persistent://public/default/orders';

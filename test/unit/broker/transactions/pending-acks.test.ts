@@ -3,8 +3,17 @@ import { describe, expect, it } from 'vitest';
 import type { PendingAckStore } from '../../../../src/broker/transactions/pending-ack-store.js';
 import { PulseworkError, TransportError } from '../../../../src/core/base/errors.js';
 import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
-import type { PendingWorld } from './pending-ack-kit.js';
-import { A, B, C, loggedWorld, pendingAcksOf, places, TestSubscription, withheld } from './pending-ack-kit.js';
+import {
+  A,
+  B,
+  C,
+  loggedWorld,
+  pendingAcksOf,
+  places,
+  TestSubscription,
+  withheld,
+  type PendingWorld,
+} from './pending-ack-kit.js';
 
 const SUBJECT = '[persistent://public/default/orders][s] Transaction:';
 

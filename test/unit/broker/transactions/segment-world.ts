@@ -1,15 +1,13 @@
 // A segment's subscription whose pending acknowledgements are in a metadata store in memory, next to whoever begins and ends
 // transactions there.
 import { MetadataPendingAckStore } from '../../../../src/broker/transactions/metadata-pending-ack-store.js';
-import { parseTransactionKey } from '../../../../src/broker/transactions/txn-paths.js';
+import { parseTransactionKey, type FinalState } from '../../../../src/broker/transactions/txn-paths.js';
 import { endTransaction } from '../../../../src/broker/transactions/transaction-ending.js';
 import { TxnMetadataStore } from '../../../../src/broker/transactions/txn-metadata-store.js';
-import type { FinalState } from '../../../../src/broker/transactions/txn-paths.js';
 import type { MetadataStore } from '../../../../src/ports/metadata-store.js';
 import { memoryMetadataStore } from '../../../../src/stores/memory/memory-metadata-store.js';
 import { FakeClock } from '../../../../src/testing/faults/fake-clock.js';
-import type { PendingWorld, TestEntries } from './pending-ack-kit.js';
-import { pendingAcksOf, SEGMENT, TestSubscription } from './pending-ack-kit.js';
+import { pendingAcksOf, SEGMENT, TestSubscription, type PendingWorld, type TestEntries } from './pending-ack-kit.js';
 
 export interface Participant extends PendingWorld {
   readonly store: MetadataPendingAckStore;

@@ -4,14 +4,12 @@ import { describe, expect, it } from 'vitest';
 import type { MetadataStore } from '../../../../src/ports/metadata-store.js';
 import type { BrokerTransactions } from '../../../../src/broker/transactions/broker-transactions.js';
 import { TxnMetadataStore } from '../../../../src/broker/transactions/txn-metadata-store.js';
-import type { TransactionId } from '../../../../src/core/message/transaction-id.js';
-import { transactionKey } from '../../../../src/core/message/transaction-id.js';
+import { transactionKey, type TransactionId } from '../../../../src/core/message/transaction-id.js';
 import { minutes } from '../../../../src/core/base/options.js';
 import { memoryMetadataStore } from '../../../../src/stores/memory/memory-metadata-store.js';
 import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import type { ProducerHandle } from '../../../../src/broker/clients/producer-handle.js';
-import type { TestClient } from '../broker-kit.js';
-import { TOPIC, TestBroker, message } from '../broker-kit.js';
+import { TOPIC, TestBroker, message, type TestClient } from '../broker-kit.js';
 import { changed, untold } from './segment-world.js';
 
 class World {

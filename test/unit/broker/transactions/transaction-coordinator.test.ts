@@ -4,10 +4,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { TransactionCoordinator } from '../../../../src/broker/transactions/transaction-coordinator.js';
 import { transactionKey } from '../../../../src/core/message/transaction-id.js';
 import { TransactionNumbers } from '../../../../src/broker/transactions/transaction-numbers.js';
-import type { MetadataPlace } from '../../../support/fixtures/metadata-places.js';
-import { metadataPlaces } from '../../../support/fixtures/metadata-places.js';
-import type { World } from './transaction-kit.js';
-import { SEGMENT, WRITE, ackOn, faultyStore, worldOf } from './transaction-kit.js';
+import { metadataPlaces, type MetadataPlace } from '../../../support/fixtures/metadata-places.js';
+import { SEGMENT, WRITE, ackOn, faultyStore, worldOf, type World } from './transaction-kit.js';
 
 const TIMEOUT = { timeoutMs: 60_000 };
 

@@ -3,15 +3,13 @@
 import type { MetadataStore } from 'pulsework/sqlite';
 import { describe, expect, it } from 'vitest';
 import type { TransactionCoordinator } from '../../../../src/broker/transactions/transaction-coordinator.js';
-import type { TransactionId } from '../../../../src/core/message/transaction-id.js';
-import { transactionKey } from '../../../../src/core/message/transaction-id.js';
+import { transactionKey, type TransactionId } from '../../../../src/core/message/transaction-id.js';
 import type { TxnHeader } from '../../../../src/broker/transactions/txn-records.js';
 import { TransportError } from '../../../../src/core/base/errors.js';
 import { days, minutes } from '../../../../src/core/base/options.js';
 import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import { memoryMetadataStore } from '../../../../src/stores/memory/memory-metadata-store.js';
-import type { StoreFault, World } from './transaction-kit.js';
-import { Participant, faultyStore, worldOf } from './transaction-kit.js';
+import { Participant, faultyStore, worldOf, type StoreFault, type World } from './transaction-kit.js';
 
 type Kind = Exclude<StoreFault['kind'], 'wait'>;
 type Outcome = 'COMMITTED' | 'ABORTED';

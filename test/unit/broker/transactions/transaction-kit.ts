@@ -1,8 +1,10 @@
 // What tests of transactions are made of: a store that fails, stalls or dies at a chosen call, and a participant that does
 // no more than the rules ask of one.
 import type { MetadataStore, SequenceWatch } from 'pulsework/sqlite';
-import { TransactionCoordinator } from '../../../../src/broker/transactions/transaction-coordinator.js';
-import type { CoordinatorParts } from '../../../../src/broker/transactions/transaction-coordinator.js';
+import {
+  TransactionCoordinator,
+  type CoordinatorParts,
+} from '../../../../src/broker/transactions/transaction-coordinator.js';
 import { TxnMetadataStore } from '../../../../src/broker/transactions/txn-metadata-store.js';
 import type { FinalState } from '../../../../src/broker/transactions/txn-paths.js';
 import type { AckOp, TransactionState, WriteOp } from '../../../../src/broker/transactions/txn-records.js';

@@ -6,13 +6,11 @@ import type {
   TransactionAction,
   TransactionCoordinator,
 } from '../../../../src/broker/transactions/transaction-coordinator.js';
-import type { TransactionId } from '../../../../src/core/message/transaction-id.js';
-import { transactionKey } from '../../../../src/core/message/transaction-id.js';
+import { transactionKey, type TransactionId } from '../../../../src/core/message/transaction-id.js';
 import { days, minutes } from '../../../../src/core/base/options.js';
 import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import { memoryMetadataStore } from '../../../../src/stores/memory/memory-metadata-store.js';
-import type { World } from './transaction-kit.js';
-import { Participant, faultyStore, worldOf } from './transaction-kit.js';
+import { Participant, faultyStore, worldOf, type World } from './transaction-kit.js';
 
 const ACTIONS = ['commit', 'abort'] as const;
 const RETENTION_MS = 1_000;

@@ -4,12 +4,10 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { minutes, seconds } from '../../../../src/core/base/options.js';
 import { SweepTimer } from '../../../../src/broker/transactions/sweep-timer.js';
 import type { TransactionCoordinator } from '../../../../src/broker/transactions/transaction-coordinator.js';
-import type { TransactionId } from '../../../../src/core/message/transaction-id.js';
-import { transactionKey } from '../../../../src/core/message/transaction-id.js';
+import { transactionKey, type TransactionId } from '../../../../src/core/message/transaction-id.js';
 import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import { memoryMetadataStore } from '../../../../src/stores/memory/memory-metadata-store.js';
-import type { World } from './transaction-kit.js';
-import { Participant, WRITE, ackOn, faultyStore, worldOf } from './transaction-kit.js';
+import { Participant, WRITE, ackOn, faultyStore, worldOf, type World } from './transaction-kit.js';
 
 const HOUR = { timeoutMs: minutes(60) };
 

@@ -3,8 +3,7 @@ import { MetadataPendingAckStore } from '../../../../src/broker/transactions/met
 import type { PendingAckStoreProvider } from '../../../../src/broker/transactions/pending-ack-store.js';
 import type { EmbeddedBrokerOptions } from '../../../../src/broker/embedded-broker.js';
 import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
-import type { TestClient } from '../broker-kit.js';
-import { TestBroker } from '../broker-kit.js';
+import { TestBroker, type TestClient } from '../broker-kit.js';
 import { A, B } from './pending-ack-kit.js';
 import { SegmentWorld } from './segment-world.js';
 

@@ -7,8 +7,7 @@ import { MetadataPendingAckStore } from '../../../../src/broker/transactions/met
 import { PulseworkError } from '../../../../src/core/base/errors.js';
 import type { SubscriptionType } from '../../../../src/core/message/subscription-spec.js';
 import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
-import type { TestClient } from '../broker-kit.js';
-import { TestBroker, TOPIC } from '../broker-kit.js';
+import { TestBroker, TOPIC, type TestClient } from '../broker-kit.js';
 import { SegmentWorld } from './segment-world.js';
 
 const KINDS = [

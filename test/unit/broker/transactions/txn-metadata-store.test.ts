@@ -6,8 +6,7 @@ import * as paths from '../../../../src/broker/transactions/txn-paths.js';
 import type { AckOp, TxnHeader, WriteOp } from '../../../../src/broker/transactions/txn-records.js';
 import { transactionKey } from '../../../../src/core/message/transaction-id.js';
 import { parseTransactionKey } from '../../../../src/broker/transactions/txn-paths.js';
-import type { MetadataPlace } from '../../../support/fixtures/metadata-places.js';
-import { metadataPlaces } from '../../../support/fixtures/metadata-places.js';
+import { metadataPlaces, type MetadataPlace } from '../../../support/fixtures/metadata-places.js';
 
 const SEGMENT = 'segment://shop/eu/orders/0000-7fff-3';
 const ENCODED = 'segment%3A%2F%2Fshop%2Feu%2Forders%2F0000-7fff-3';

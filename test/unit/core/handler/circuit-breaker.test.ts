@@ -2,11 +2,12 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CircuitBreaker, failedOf } from '../../../../src/core/handler/circuit-breaker.js';
-import type { DeliveryPauseOptions, DeliveryPausePolicy } from '../../../../src/core/handler/delivery-pause.js';
 import {
   DEFAULT_DELIVERY_PAUSE,
   checkDeliveryPause,
   resolveDeliveryPause,
+  type DeliveryPauseOptions,
+  type DeliveryPausePolicy,
 } from '../../../../src/core/handler/delivery-pause.js';
 import { OptionChecker } from '../../../../src/core/base/options.js';
 import {
@@ -18,8 +19,8 @@ import {
   retryAfter,
   skip,
   success,
+  type Outcome,
 } from '../../../../src/core/outcome/outcome.js';
-import type { Outcome } from '../../../../src/core/outcome/outcome.js';
 import { settlementFor } from '../../../../src/core/outcome/settlement.js';
 import { settlementFacts } from '../../../support/fixtures/settlement-facts.js';
 

@@ -1,6 +1,5 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { MessageId } from '../../../../src/core/message/message-id.js';
 import {
   checkMessageId,
   compareMessageIds,
@@ -8,6 +7,7 @@ import {
   parseMessageId,
   sameEntry,
   sameMessageId,
+  type MessageId,
 } from '../../../../src/core/message/message-id.js';
 
 const plain: MessageId = { ledgerId: 7, entryId: 3, partition: -1, batchIndex: -1, batchSize: 0, topic: 't' };

@@ -1,7 +1,11 @@
 // Which topics a pattern means, and what of it a broker may be asked.
 import { describe, expect, it } from 'vitest';
-import { takesFrom, topicPattern } from '../../../../src/core/message/topic-pattern.js';
-import type { PatternDomain, TopicPattern } from '../../../../src/core/message/topic-pattern.js';
+import {
+  takesFrom,
+  topicPattern,
+  type PatternDomain,
+  type TopicPattern,
+} from '../../../../src/core/message/topic-pattern.js';
 
 function patternOf(pattern: string | RegExp, domain?: PatternDomain): TopicPattern {
   const parsed = topicPattern(pattern, 'billing', domain);

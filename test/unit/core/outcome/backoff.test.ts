@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { ExponentialBackoffOptions } from '../../../../src/core/outcome/backoff.js';
 import {
   DEFAULT_BACKOFF,
   exponentialBackoff,
   fixedBackoff,
   steppedBackoff,
+  type ExponentialBackoffOptions,
 } from '../../../../src/core/outcome/backoff.js';
 import { ConfigurationError } from '../../../../src/core/base/errors.js';
 import { minutes, seconds } from '../../../../src/core/base/options.js';

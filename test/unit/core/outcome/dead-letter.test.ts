@@ -1,6 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type { DeadLetterFacts } from '../../../../src/core/outcome/dead-letter.js';
-import { DEAD_LETTER_VERSION, deadLetterMessage } from '../../../../src/core/outcome/dead-letter.js';
+import {
+  DEAD_LETTER_VERSION,
+  deadLetterMessage,
+  type DeadLetterFacts,
+} from '../../../../src/core/outcome/dead-letter.js';
 import type { ReceivedMessage } from '../../../../src/core/message/message.js';
 import type { MessageProperties } from '../../../../src/core/message/properties.js';
 import { utf8Length } from '../../../../src/core/base/text.js';

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { ConfigurationError } from '../../../../src/core/base/errors.js';
-import type { Outcome } from '../../../../src/core/outcome/outcome.js';
 import {
   defer,
   dependencyDown,
@@ -15,6 +14,7 @@ import {
   skip,
   success,
   undecodable,
+  type Outcome,
 } from '../../../../src/core/outcome/outcome.js';
 import { topic } from '../../../../src/core/message/topic.js';
 import { hostileError } from '../hostile-errors.js';

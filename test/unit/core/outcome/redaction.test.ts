@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { OptionChecker } from '../../../../src/core/base/options.js';
-import type { Redact } from '../../../../src/core/outcome/redaction.js';
-import { checkRedact, redactText } from '../../../../src/core/outcome/redaction.js';
+import { checkRedact, redactText, type Redact } from '../../../../src/core/outcome/redaction.js';
 
 const TEXT = 'card 4111111111111111, then card 4222222222222222';
 

@@ -1,6 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
 import { fixedBackoff } from '../../../../src/core/outcome/backoff.js';
-import type { Outcome } from '../../../../src/core/outcome/outcome.js';
 import {
   defer,
   dependencyDown,
@@ -13,11 +12,16 @@ import {
   skip,
   success,
   undecodable,
+  type Outcome,
 } from '../../../../src/core/outcome/outcome.js';
-import type { Settlement, SettlementFacts } from '../../../../src/core/outcome/settlement.js';
-import { probeDelayMs, redeliveryStrategy, settlementFor } from '../../../../src/core/outcome/settlement.js';
-import type { Ordering } from '../../../../src/core/message/subscription-spec.js';
-import { SUBSCRIPTION_TYPES } from '../../../../src/core/message/subscription-spec.js';
+import {
+  probeDelayMs,
+  redeliveryStrategy,
+  settlementFor,
+  type Settlement,
+  type SettlementFacts,
+} from '../../../../src/core/outcome/settlement.js';
+import { SUBSCRIPTION_TYPES, type Ordering } from '../../../../src/core/message/subscription-spec.js';
 import { topic } from '../../../../src/core/message/topic.js';
 import { settlementFacts } from '../../../support/fixtures/settlement-facts.js';
 

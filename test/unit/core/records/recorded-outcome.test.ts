@@ -1,12 +1,15 @@
 // Outcomes as a store keeps them: what comes back after JSON is what was recorded.
-import { poison, skip, success } from 'pulsework';
-import type { OutgoingMessage, RecordedOutcome } from 'pulsework';
+import { poison, skip, success, type OutgoingMessage, type RecordedOutcome } from 'pulsework';
 import { describe, expect, it } from 'vitest';
 import { causeChain } from '../../../../src/core/outcome/failure-report.js';
 import { isTopic } from '../../../../src/core/message/topic.js';
 import { outcomeProblem } from '../../../../src/core/outcome/outcome.js';
-import type { FinalOutcome } from '../../../../src/core/records/recorded-outcome.js';
-import { PreparedMessage, outcomeOf, recordedOutcome } from '../../../../src/core/records/recorded-outcome.js';
+import {
+  PreparedMessage,
+  outcomeOf,
+  recordedOutcome,
+  type FinalOutcome,
+} from '../../../../src/core/records/recorded-outcome.js';
 
 function throughJson(outcome: FinalOutcome, messages: readonly PreparedMessage[] = []): FinalOutcome {
   return outcomeOf(JSON.parse(JSON.stringify(recordedOutcome(outcome, messages))) as RecordedOutcome);

@@ -1,6 +1,5 @@
 // Time limits of one length: each expires after its time, whatever the clock of the machine is set to meanwhile.
-import type { Clock } from 'pulsework';
-import { hours, seconds } from 'pulsework';
+import { hours, seconds, type Clock } from 'pulsework';
 import { FakeClock } from 'pulsework/testing';
 import { expect, it } from 'vitest';
 import { Deadlines } from '../../../../src/runtime/base/deadlines.js';

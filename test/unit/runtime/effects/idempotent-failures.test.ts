@@ -1,6 +1,5 @@
 // idempotent() where things go wrong: a lease that ends too early, and a store that fails at each call.
-import type { Outcome } from 'pulsework';
-import { idempotent, memoryIdempotencyStore, retry, skip, success } from 'pulsework';
+import { idempotent, memoryIdempotencyStore, retry, skip, success, type Outcome } from 'pulsework';
 import { settlePromises } from 'pulsework/testing';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { PortCalls } from '../../../../src/runtime/base/port-calls.js';

@@ -1,6 +1,13 @@
 // What the tests of idempotent() share: a store, a clock, what was logged, and runs on behalf of several processes.
-import type { Delivery, IdempotencyStore, LogFields, Outcome, OutgoingMessage } from 'pulsework';
-import { idempotent, memoryIdempotencyStore } from 'pulsework';
+import {
+  idempotent,
+  memoryIdempotencyStore,
+  type Delivery,
+  type IdempotencyStore,
+  type LogFields,
+  type Outcome,
+  type OutgoingMessage,
+} from 'pulsework';
 import { FakeClock } from 'pulsework/testing';
 import { expect } from 'vitest';
 import { PreparedMessage } from '../../../../src/core/records/recorded-outcome.js';

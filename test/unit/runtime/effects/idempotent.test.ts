@@ -1,6 +1,5 @@
 // idempotent(): one piece of work per key, whoever comes and whatever dies on the way.
 import { getEventListeners } from 'node:events';
-import type { Outcome } from 'pulsework';
 import {
   PulseworkError,
   defer,
@@ -14,11 +13,11 @@ import {
   skip,
   success,
   topic,
+  type Outcome,
 } from 'pulsework';
 import { settlePromises } from 'pulsework/testing';
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Order } from './idempotent-kit.js';
-import { IdempotencyWorld, LEASE_MS, TTL_MS, messagesOf, slowRun } from './idempotent-kit.js';
+import { IdempotencyWorld, LEASE_MS, TTL_MS, messagesOf, slowRun, type Order } from './idempotent-kit.js';
 
 const receipts = topic('receipts');
 

@@ -1,7 +1,16 @@
 // explain() of handlers of topics that are not persistent: no broker keeps a message of theirs.
 import { describe, expect, it } from 'vitest';
-import type { HandlerDefinition, HandlerExplanation, HandlerOptions } from '../../../../src/index.js';
-import { defineHandler, explain, fixedBackoff, seconds, success, topic } from '../../../../src/index.js';
+import {
+  defineHandler,
+  explain,
+  fixedBackoff,
+  seconds,
+  success,
+  topic,
+  type HandlerDefinition,
+  type HandlerExplanation,
+  type HandlerOptions,
+} from '../../../../src/index.js';
 
 const fleeting = 'non-persistent://public/default/ticks';
 

@@ -1,6 +1,5 @@
 // explain(): the words for several kinds of handlers. That they are true is test/scenario/runtime/explained-schedule.test.ts.
 import { describe, expect, it } from 'vitest';
-import type { HandlerExplanation, HandlerOptions } from '../../../../src/index.js';
 import {
   ConfigurationError,
   defineHandler,
@@ -14,6 +13,8 @@ import {
   steppedBackoff,
   success,
   topic,
+  type HandlerExplanation,
+  type HandlerOptions,
 } from '../../../../src/index.js';
 import { memoryAttemptStore } from '../../../../src/testing.js';
 import { World } from '../../../support/fixtures/runtime-world.js';

@@ -1,7 +1,14 @@
 // The line per handler that a runtime logs at start.
 import { describe, expect, it } from 'vitest';
-import type { HandlerOptions } from '../../../../src/index.js';
-import { defineHandler, exponentialBackoff, hours, minutes, success, topic } from '../../../../src/index.js';
+import {
+  defineHandler,
+  exponentialBackoff,
+  hours,
+  minutes,
+  success,
+  topic,
+  type HandlerOptions,
+} from '../../../../src/index.js';
 import { World } from '../../../support/fixtures/runtime-world.js';
 
 describe('the start-up report', () => {

@@ -2,8 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { HandlerLog } from '../../../../src/runtime/hooks/handler-log.js';
 import { FakeClock } from '../../../../src/testing.js';
-import type { LogFields } from '../../../../src/index.js';
-import { seconds } from '../../../../src/index.js';
+import { seconds, type LogFields } from '../../../../src/index.js';
 
 class Lines {
   readonly clock = new FakeClock();

@@ -1,7 +1,6 @@
 // When batches start and what is in them; what each delivery gets of the answer.
 import { FakeClock } from 'pulsework/testing';
-import { poison, retry, skip, success, topic } from 'pulsework';
-import type { BatchOptions, Delivery, Outcome } from 'pulsework';
+import { poison, retry, skip, success, topic, type BatchOptions, type Delivery, type Outcome } from 'pulsework';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { resolveBatchOptions } from '../../../../src/core/handler/batch-handler.js';

@@ -2,8 +2,7 @@
 import { FakeClock, memoryAttemptStore } from 'pulsework/testing';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Pass } from '../../../../src/runtime/invoke/crash-suspects.js';
-import { SuspectGate, gateOf } from '../../../../src/runtime/invoke/crash-suspects.js';
+import { SuspectGate, gateOf, type Pass } from '../../../../src/runtime/invoke/crash-suspects.js';
 
 /** Runs on a clock: what started and ended when, in order. */
 class Runs {

@@ -1,7 +1,6 @@
 // Handlers that take their topics by pattern: what is refused before anything is opened, and what is known of them then.
 import { describe, expect, it } from 'vitest';
-import { ConfigurationError, defineHandler, explain, success } from '../../../../src/index.js';
-import type { HandlerOptions } from '../../../../src/index.js';
+import { ConfigurationError, defineHandler, explain, success, type HandlerOptions } from '../../../../src/index.js';
 
 const handle = () => success();
 const handler = (pattern: RegExp, options: HandlerOptions & { name?: string; subscription?: string } = {}) =>

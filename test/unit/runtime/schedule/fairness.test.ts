@@ -1,8 +1,7 @@
 // The shares of keys by themselves: who has its turn, what is remembered of a key, and that no timer outlives its need.
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { FairnessOptions } from '../../../../src/core/handler/fairness.js';
-import { checkFairness } from '../../../../src/core/handler/fairness.js';
+import { checkFairness, type FairnessOptions } from '../../../../src/core/handler/fairness.js';
 import { OptionChecker } from '../../../../src/core/base/options.js';
 import { DeliveryRecord } from '../../../../src/runtime/state/delivery-record.js';
 import { NO_FAILURES } from '../../../../src/runtime/state/failure-histories.js';

@@ -1,7 +1,6 @@
 // The public test kit: what `testRuntime` gives a test of handlers.
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import type { Delivery, Outcome } from '../../../../src/index.js';
 import {
   consoleLogger,
   defer,
@@ -18,9 +17,10 @@ import {
   success,
   textCodec,
   topic,
+  type Delivery,
+  type Outcome,
 } from '../../../../src/index.js';
-import type { TestRuntime } from '../../../../src/testing.js';
-import { memoryAttemptStore, testRuntime } from '../../../../src/testing.js';
+import { memoryAttemptStore, testRuntime, type TestRuntime } from '../../../../src/testing.js';
 
 const orders = topic('orders', { payload: z.object({ id: z.string() }) });
 const receipts = topic('receipts');

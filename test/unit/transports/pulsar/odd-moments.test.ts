@@ -1,7 +1,6 @@
 // The adapter at moments that a real client passes by: arrivals while the connection is not what it was, seeks that fail,
 // closes that meet other calls.
-import type { Outcome, SubscriptionState } from 'pulsework';
-import { Runtime, defineHandler, fixedBackoff, retry, success } from 'pulsework';
+import { Runtime, defineHandler, fixedBackoff, retry, success, type Outcome, type SubscriptionState } from 'pulsework';
 import { pulsar } from 'pulsework/pulsar';
 import { FakeClock } from 'pulsework/testing';
 import { expect, it, onTestFinished } from 'vitest';

@@ -1,6 +1,5 @@
 // Message ids of the official client, read from their serialized form, and made where none is at hand.
-import { PulseworkError } from 'pulsework';
-import type { MessageId } from 'pulsework';
+import { PulseworkError, type MessageId } from 'pulsework';
 import { expect, it } from 'vitest';
 import type { OfficialModule } from '../../../../src/transports/pulsar/official-client.js';
 import { UNKNOWN_BATCH_SIZE, officialIdOf, portIdOf } from '../../../../src/transports/pulsar/official-ids.js';

@@ -1,9 +1,7 @@
 // Options of the adapter, and what is said when the package or its addon is missing.
 import type * as RealModule from 'pulsar-client';
-import { PulseworkError } from 'pulsework';
-import type { SubscriptionSpec } from 'pulsework';
-import { pulsar } from 'pulsework/pulsar';
-import type { OfficialClient, OfficialModule, PulsarOptions } from 'pulsework/pulsar';
+import { PulseworkError, type SubscriptionSpec } from 'pulsework';
+import { pulsar, type OfficialClient, type OfficialModule, type PulsarOptions } from 'pulsework/pulsar';
 import { expect, it } from 'vitest';
 import { safeTokenSupplier } from '../../../../src/transports/pulsar/token-supplier.js';
 import { loadOfficialModule } from '../../../../src/transports/pulsar/official-client.js';

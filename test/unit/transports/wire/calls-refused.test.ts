@@ -1,7 +1,6 @@
 // Calls that make no sense, as JavaScript or `any` let through: refused by code and name, and nothing was done.
 import { describe, expect, it } from 'vitest';
-import type { WireConsumer, WireOptions } from '../../../../src/wire.js';
-import { WireClient } from '../../../../src/wire.js';
+import { WireClient, type WireConsumer, type WireOptions } from '../../../../src/wire.js';
 import { never, section, startClient, startSubscription, textOf } from '../../../support/fakes/scripted-consumer.js';
 
 const ID_INVALID = { code: 'MESSAGE_ID_INVALID' };

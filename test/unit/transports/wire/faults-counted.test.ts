@@ -1,8 +1,7 @@
 // Faults that a real broker does not produce on demand: every message is counted, and none is lost or confused.
 import { expect, it } from 'vitest';
 import { TOPIC, receiveTexts, section, startClient } from '../../../support/fakes/scripted-consumer.js';
-import { messageFrame } from '../../../support/fakes/wire-server.js';
-import type { Script } from '../../../support/fakes/wire-server.js';
+import { messageFrame, type Script } from '../../../support/fakes/wire-server.js';
 
 const hello = { payload: Buffer.from('hello'), properties: {} };
 /** 20 redirects and the first lookup. */

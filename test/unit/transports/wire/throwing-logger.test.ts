@@ -1,8 +1,7 @@
 // A logger that fails costs its lines and nothing else: what was lost is attached again, and no rejection is left over.
 import { expect, it } from 'vitest';
 import { TOPIC, never, section, startClient, textOf } from '../../../support/fakes/scripted-consumer.js';
-import { messageFrame } from '../../../support/fakes/wire-server.js';
-import type { Script } from '../../../support/fakes/wire-server.js';
+import { messageFrame, type Script } from '../../../support/fakes/wire-server.js';
 import type { RequestId } from '../../../../src/transports/wire/protocol/request-id.js';
 
 const SERVICE_NOT_READY = 6;

@@ -5,8 +5,7 @@ import type { SubscriptionState } from '../../../../src/ports/transport.js';
 import { WireClient } from '../../../../src/wire.js';
 import { encodeSend } from '../../../../src/transports/wire/protocol/frames.js';
 import type { WireOptions } from '../../../../src/transports/wire/network/wire-options.js';
-import { SocketClock, WireServer, messageFrame, sectionOf } from '../../../support/fakes/wire-server.js';
-import type { Script } from '../../../support/fakes/wire-server.js';
+import { SocketClock, WireServer, messageFrame, sectionOf, type Script } from '../../../support/fakes/wire-server.js';
 import { closedAfterTest } from '../../../support/closed-after-test.js';
 
 const TOPIC = 'persistent://public/default/t';

@@ -1,7 +1,6 @@
 // What the relay of workflows' messages has in hand, and whom it holds up, while the broker takes none or not all.
 import { FakeClock } from 'pulsework/testing';
-import type { OutgoingRequest, OutgoingRow, WorkflowStore } from 'pulsework/workflow';
-import { memoryWorkflowStore } from 'pulsework/workflow';
+import { memoryWorkflowStore, type OutgoingRequest, type OutgoingRow, type WorkflowStore } from 'pulsework/workflow';
 import { beforeEach, expect, it } from 'vitest';
 import type { MessageId } from '../../../../src/core/message/message-id.js';
 import type { PendingPublish } from '../../../../src/runtime/state/pending-settlement.js';

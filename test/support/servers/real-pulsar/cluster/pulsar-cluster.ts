@@ -1,11 +1,9 @@
 // A Pulsar cluster on loopback: two brokers, ZooKeeper and one bookie. It ends with the process that started it.
 import { removeLeftBehind } from '../broker-folder.js';
 import { freePorts } from '../free-ports.js';
-import { AdminCallError } from '../pulsar-admin.js';
-import type { Json, PulsarAdmin } from '../pulsar-admin.js';
+import { AdminCallError, type Json, type PulsarAdmin } from '../pulsar-admin.js';
 import { CLUSTER_NAME, ClusterBroker, ClusterNode } from './cluster-node.js';
-import { install } from './versions.js';
-import type { PulsarVersion } from './versions.js';
+import { install, type PulsarVersion } from './versions.js';
 
 const LOOKUP_TIMEOUT_MS = 60_000;
 

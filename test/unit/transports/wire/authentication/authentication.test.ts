@@ -3,11 +3,15 @@
 import { inspect } from 'node:util';
 import { afterEach, describe, expect, it } from 'vitest';
 import { TransportError } from '../../../../../src/index.js';
-import { basicAuthentication, tlsAuthentication, tokenAuthentication } from '../../../../../src/wire.js';
-import type { Authentication, BasicAuthenticationOptions } from '../../../../../src/wire.js';
+import {
+  basicAuthentication,
+  tlsAuthentication,
+  tokenAuthentication,
+  type Authentication,
+  type BasicAuthenticationOptions,
+} from '../../../../../src/wire.js';
 import { TOPIC, startClient } from '../../../../support/fakes/scripted-consumer.js';
-import type { Script } from '../../../../support/fakes/wire-server.js';
-import { SocketClock } from '../../../../support/fakes/wire-server.js';
+import { SocketClock, type Script } from '../../../../support/fakes/wire-server.js';
 
 const SECRET = 'hunter2-secret';
 /** What any of the tests below must never have written or thrown. */

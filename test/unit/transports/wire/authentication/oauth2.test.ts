@@ -2,11 +2,9 @@
 import { inspect } from 'node:util';
 import { afterEach, describe, expect, it } from 'vitest';
 import { FakeClock } from '../../../../../src/testing.js';
-import { oauth2Authentication } from '../../../../../src/wire.js';
-import type { OAuth2Options } from '../../../../../src/wire.js';
+import { oauth2Authentication, type OAuth2Options } from '../../../../../src/wire.js';
 import { TOPIC, startClient, startSubscription } from '../../../../support/fakes/scripted-consumer.js';
-import { TokenServer } from '../../../../support/fakes/token-server.js';
-import type { TokenAnswer } from '../../../../support/fakes/token-server.js';
+import { TokenServer, type TokenAnswer } from '../../../../support/fakes/token-server.js';
 
 const SECRET = 's3cret/+value';
 const HOUR = 3_600;

@@ -1,7 +1,6 @@
 // How often a broker is asked again by what it keeps sending away.
 import { expect, it } from 'vitest';
-import type { Peer, Script } from '../../../../support/fakes/wire-server.js';
-import { SocketClock } from '../../../../support/fakes/wire-server.js';
+import { SocketClock, type Peer, type Script } from '../../../../support/fakes/wire-server.js';
 import { section, startSubscription } from '../../../../support/fakes/scripted-consumer.js';
 
 const CALM = { keepAliveMs: 3_600_000, reconnectMinMs: 100, reconnectMaxMs: 10_000 };

@@ -2,8 +2,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { WireOptions } from '../../../../../src/wire.js';
 import { startClient } from '../../../../support/fakes/scripted-consumer.js';
-import { SocketClock } from '../../../../support/fakes/wire-server.js';
-import type { Script } from '../../../../support/fakes/wire-server.js';
+import { SocketClock, type Script } from '../../../../support/fakes/wire-server.js';
 
 const TOPIC = 'persistent://public/default/t';
 const partition = (index: number): string => `${TOPIC}-partition-${index}`;

@@ -1,13 +1,11 @@
 // A cluster with transactions, on a scripted server.
 import { expect, vi } from 'vitest';
 import { days } from '../../../../../src/core/base/options.js';
-import { decodeEntry } from '../../../../../src/transports/wire/protocol/frames.js';
-import type { Entry } from '../../../../../src/transports/wire/protocol/frames.js';
+import { decodeEntry, type Entry } from '../../../../../src/transports/wire/protocol/frames.js';
 import type { CommandBody, CommandName } from '../../../../../src/transports/wire/protocol/commands.js';
 import type { WireConsumerOptions, WireOptions } from '../../../../../src/wire.js';
 import { startClient, startSubscription } from '../../../../support/fakes/scripted-consumer.js';
-import { SocketClock } from '../../../../support/fakes/wire-server.js';
-import type { Peer, Script, WireServer } from '../../../../support/fakes/wire-server.js';
+import { SocketClock, type Peer, type Script, type WireServer } from '../../../../support/fakes/wire-server.js';
 import type { RequestId } from '../../../../../src/transports/wire/protocol/request-id.js';
 
 export const COORDINATORS = 'persistent://pulsar/system/transaction_coordinator_assign';

@@ -4,8 +4,7 @@ import { Runtime, consoleLogger, defineHandler, success, topic } from '../../../
 import { WireClient, wire } from '../../../../../src/wire.js';
 import { closedAfterTest } from '../../../../support/closed-after-test.js';
 import { TestAuthority } from '../../../../support/fixtures/test-certificates.js';
-import { SocketClock, WireServer } from '../../../../support/fakes/wire-server.js';
-import type { Script } from '../../../../support/fakes/wire-server.js';
+import { SocketClock, WireServer, type Script } from '../../../../support/fakes/wire-server.js';
 import { cluster } from './transaction-kit.js';
 
 const SERVICE_NOT_READY = 6;

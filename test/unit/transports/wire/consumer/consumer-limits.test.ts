@@ -11,8 +11,7 @@ import {
   startClient,
   startSubscription,
 } from '../../../../support/fakes/scripted-consumer.js';
-import type { Script } from '../../../../support/fakes/wire-server.js';
-import { sectionOf } from '../../../../support/fakes/wire-server.js';
+import { sectionOf, type Script } from '../../../../support/fakes/wire-server.js';
 import { start } from './wire-consumer-kit.js';
 
 function compressed(size: number): Buffer {

@@ -4,8 +4,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { SubscriptionState } from '../../../../../src/ports/transport.js';
 import type { CommandName } from '../../../../../src/transports/wire/protocol/commands.js';
 import { startClient } from '../../../../support/fakes/scripted-consumer.js';
-import { SocketClock, WireServer, connectedWith } from '../../../../support/fakes/wire-server.js';
-import type { Script } from '../../../../support/fakes/wire-server.js';
+import { SocketClock, WireServer, connectedWith, type Script } from '../../../../support/fakes/wire-server.js';
 
 const TOPIC = 'persistent://public/default/t';
 const [FIRST, SECOND] = [`${TOPIC}-partition-0`, `${TOPIC}-partition-1`];

@@ -3,8 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import type { OrderedNegativeAckMode, SubscriptionSpec } from '../../../../../src/core/message/subscription-spec.js';
 import { encodeCommand } from '../../../../../src/transports/wire/protocol/frames.js';
-import type { WireOptions } from '../../../../../src/wire.js';
-import { wire } from '../../../../../src/wire.js';
+import { wire, type WireOptions } from '../../../../../src/wire.js';
 import {
   ScriptedTopic,
   TOPIC,
@@ -15,8 +14,7 @@ import {
   startClient,
   textOf,
 } from '../../../../support/fakes/scripted-consumer.js';
-import { connectedWith } from '../../../../support/fakes/wire-server.js';
-import type { Script } from '../../../../support/fakes/wire-server.js';
+import { connectedWith, type Script } from '../../../../support/fakes/wire-server.js';
 
 type Wanted = Partial<Omit<SubscriptionSpec, 'pattern'>>;
 

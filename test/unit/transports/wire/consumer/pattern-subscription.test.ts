@@ -1,10 +1,8 @@
 // A subscription by pattern against a scripted server: what is told, what is asked, and what comes between the two.
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { SubscriptionState } from '../../../../../src/ports/transport.js';
-import type { Script } from '../../../../support/fakes/wire-server.js';
-import { SocketClock } from '../../../../support/fakes/wire-server.js';
+import { SocketClock, messageFrame, type Script } from '../../../../support/fakes/wire-server.js';
 import { never, section, startClient } from '../../../../support/fakes/scripted-consumer.js';
-import { messageFrame } from '../../../../support/fakes/wire-server.js';
 import type { WireConsumerOptions, WireOptions } from '../../../../../src/wire.js';
 
 const PREFIX = 'persistent://public/default/';

@@ -2,8 +2,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { MessageId } from '../../../../../src/core/message/message-id.js';
 import { batchSection, never, section, startClient, textOf } from '../../../../support/fakes/scripted-consumer.js';
-import { messageFrame } from '../../../../support/fakes/wire-server.js';
-import type { Peer, Script, WireServer } from '../../../../support/fakes/wire-server.js';
+import { messageFrame, type Peer, type Script, type WireServer } from '../../../../support/fakes/wire-server.js';
 import type { WireReaderOptions } from '../../../../../src/wire.js';
 
 const TOPIC = 'persistent://public/default/t';

@@ -4,8 +4,7 @@ import type { ReceivedMessage } from '../../../../../src/core/message/message.js
 import { days } from '../../../../../src/core/base/options.js';
 import type { WireConsumerOptions } from '../../../../../src/wire.js';
 import { never, section, startSubscription } from '../../../../support/fakes/scripted-consumer.js';
-import { SocketClock } from '../../../../support/fakes/wire-server.js';
-import type { Script, WireServer } from '../../../../support/fakes/wire-server.js';
+import { SocketClock, type Script, type WireServer } from '../../../../support/fakes/wire-server.js';
 
 /** What a request for everything looks like in `after`: it names no entries. */
 export const everything = [[]];

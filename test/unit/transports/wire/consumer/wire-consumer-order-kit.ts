@@ -6,8 +6,7 @@ import type { CommandBody } from '../../../../../src/transports/wire/protocol/co
 import { encodeSend } from '../../../../../src/transports/wire/protocol/frames.js';
 import type { WireConsumer, WireConsumerOptions, WireOptions } from '../../../../../src/wire.js';
 import { never, section, startSubscription, textOf } from '../../../../support/fakes/scripted-consumer.js';
-import { SocketClock, connectedWith, sectionOf } from '../../../../support/fakes/wire-server.js';
-import type { Script } from '../../../../support/fakes/wire-server.js';
+import { SocketClock, connectedWith, sectionOf, type Script } from '../../../../support/fakes/wire-server.js';
 
 export const keepsOrder = connectedWith({ supportsKeyOrderedNegativeAck: true });
 export const cannotKeepOrder = connectedWith({ supportsTopicWatchers: true });

@@ -1,8 +1,7 @@
 // The order of keys on the wire client's own consumers (PIP-493), from their view: what the broker is told, what is
 // received and what goes back.
 import { describe, expect, it } from 'vitest';
-import { exponentialBackoff } from '../../../../../src/wire.js';
-import type { WireConsumerOptions, WireOptions } from '../../../../../src/wire.js';
+import { exponentialBackoff, type WireConsumerOptions, type WireOptions } from '../../../../../src/wire.js';
 import { TOPIC, section, startClient, textOf } from '../../../../support/fakes/scripted-consumer.js';
 import type { Script } from '../../../../support/fakes/wire-server.js';
 import { cannotKeepOrder, keepsOrder, keyedBatch, start, take, takeAll } from './wire-consumer-order-kit.js';

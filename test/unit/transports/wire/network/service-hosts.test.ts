@@ -1,12 +1,9 @@
 // Service URLs with several hosts, and Pulsar proxies: which host is asked, and where producers and consumers connect.
-import { createServer } from 'node:net';
-import type { AddressInfo } from 'node:net';
+import { createServer, type AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import { WireClient } from '../../../../../src/wire.js';
-import type { WireOptions } from '../../../../../src/wire.js';
+import { WireClient, type WireOptions } from '../../../../../src/wire.js';
 import { FaultyProxy } from '../../../../support/servers/real-pulsar/faulty-proxy.js';
-import { SocketClock, WireServer } from '../../../../support/fakes/wire-server.js';
-import type { Script } from '../../../../support/fakes/wire-server.js';
+import { SocketClock, WireServer, type Script } from '../../../../support/fakes/wire-server.js';
 
 const TOPIC = 'persistent://public/default/t';
 /** The first host of the list is asked first, or the second one of two. */

@@ -1,12 +1,9 @@
 // TLS against a scripted server: whose certificates are accepted, on both sides, and what is said of those that are not.
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
 import { socketError } from '../../../../../src/transports/wire/network/connect-errors.js';
-import type { TlsOptions, WireOptions } from '../../../../../src/wire.js';
-import { WireClient, tlsAuthentication } from '../../../../../src/wire.js';
-import { TestAuthority } from '../../../../support/fixtures/test-certificates.js';
-import type { IdentityOptions } from '../../../../support/fixtures/test-certificates.js';
-import { WireServer } from '../../../../support/fakes/wire-server.js';
-import type { ServerIdentity } from '../../../../support/fakes/wire-server.js';
+import { WireClient, tlsAuthentication, type TlsOptions, type WireOptions } from '../../../../../src/wire.js';
+import { TestAuthority, type IdentityOptions } from '../../../../support/fixtures/test-certificates.js';
+import { WireServer, type ServerIdentity } from '../../../../support/fakes/wire-server.js';
 
 const authority = new TestAuthority();
 const stranger = new TestAuthority();

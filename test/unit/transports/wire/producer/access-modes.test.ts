@@ -1,8 +1,7 @@
 // Exclusive producers, migrated topics and what the broker shows of producers, against a scripted server.
 import { describe, expect, it, vi } from 'vitest';
 import { startClient } from '../../../../support/fakes/scripted-consumer.js';
-import { SocketClock, WireServer } from '../../../../support/fakes/wire-server.js';
-import type { Script } from '../../../../support/fakes/wire-server.js';
+import { SocketClock, WireServer, type Script } from '../../../../support/fakes/wire-server.js';
 
 const TOPIC = 'persistent://public/default/t';
 const FENCED = 25;

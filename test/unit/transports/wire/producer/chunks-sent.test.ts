@@ -1,13 +1,10 @@
 // Messages in chunks, as a publisher sends them to a scripted server: how they are cut, their receipts, refusals and losses.
 import { describe, expect, it, vi } from 'vitest';
-import { decodeEntry } from '../../../../../src/transports/wire/protocol/frames.js';
-import type { Entry } from '../../../../../src/transports/wire/protocol/frames.js';
+import { decodeEntry, type Entry } from '../../../../../src/transports/wire/protocol/frames.js';
 import { decompress, loadCodec } from '../../../../../src/transports/wire/protocol/compression.js';
-import type { WireOptions, WirePublisherOptions } from '../../../../../src/wire.js';
-import { WireClient } from '../../../../../src/wire.js';
+import { WireClient, type WireOptions, type WirePublisherOptions } from '../../../../../src/wire.js';
 import { seeded } from '../../../../support/seeded.js';
-import { SocketClock, WireServer } from '../../../../support/fakes/wire-server.js';
-import type { Peer, Script } from '../../../../support/fakes/wire-server.js';
+import { SocketClock, WireServer, type Peer, type Script } from '../../../../support/fakes/wire-server.js';
 import { PATIENCE_MS } from '../consumer/wire-consumer-kit.js';
 import { closedAfterTest } from '../../../../support/closed-after-test.js';
 

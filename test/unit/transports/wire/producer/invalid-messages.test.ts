@@ -2,8 +2,7 @@
 // publishers of the whole client. That all transports say the same of them is in test/scenario/messages-refused.test.ts.
 import { describe, expect, it } from 'vitest';
 import type { EncodedMessage } from '../../../../../src/core/message/message.js';
-import type { WirePublisherOptions } from '../../../../../src/wire.js';
-import { WireClient } from '../../../../../src/wire.js';
+import { WireClient, type WirePublisherOptions } from '../../../../../src/wire.js';
 import { WireServer } from '../../../../support/fakes/wire-server.js';
 import { WRONG_MESSAGES } from '../../../../support/fixtures/wrong-messages.js';
 import { closedAfterTest } from '../../../../support/closed-after-test.js';

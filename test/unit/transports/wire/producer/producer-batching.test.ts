@@ -12,13 +12,15 @@ import {
 } from '../../../../../src/transports/wire/producer/entry-encoder.js';
 import { OutgoingBatch } from '../../../../../src/transports/wire/producer/outgoing-batch.js';
 import { MessageRouting } from '../../../../../src/transports/wire/producer/message-routing.js';
-import { PublishCapacity, sizeOf } from '../../../../../src/transports/wire/producer/pending-message.js';
+import {
+  PublishCapacity,
+  sizeOf,
+  type PendingMessage,
+} from '../../../../../src/transports/wire/producer/pending-message.js';
 import { PendingBytes } from '../../../../../src/transports/wire/cluster/wire-context.js';
-import type { PendingMessage } from '../../../../../src/transports/wire/producer/pending-message.js';
 import { decodeBatch } from '../../../../../src/transports/wire/protocol/batch.js';
 import { decompress, loadCodec } from '../../../../../src/transports/wire/protocol/compression.js';
-import { decodeEntry, decodeFrame } from '../../../../../src/transports/wire/protocol/frames.js';
-import type { Entry } from '../../../../../src/transports/wire/protocol/frames.js';
+import { decodeEntry, decodeFrame, type Entry } from '../../../../../src/transports/wire/protocol/frames.js';
 import { COMPRESSION_NUMBERS } from '../../../../../src/transports/wire/protocol/message-metadata.js';
 import type { ResolvedBatching } from '../../../../../src/core/message/producer-options.js';
 

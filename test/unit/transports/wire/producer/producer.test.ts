@@ -1,11 +1,9 @@
 // The publisher against a scripted server: registration, receipts, refusals and losses that a real broker does not
 // produce on demand.
 import { describe, expect, it } from 'vitest';
-import type { WirePublisherOptions } from '../../../../../src/wire.js';
-import { WireClient } from '../../../../../src/wire.js';
+import { WireClient, type WirePublisherOptions } from '../../../../../src/wire.js';
 import type { WireOptions } from '../../../../../src/transports/wire/network/wire-options.js';
-import { SocketClock, WireServer } from '../../../../support/fakes/wire-server.js';
-import type { Peer, Script } from '../../../../support/fakes/wire-server.js';
+import { SocketClock, WireServer, type Peer, type Script } from '../../../../support/fakes/wire-server.js';
 import { closedAfterTest } from '../../../../support/closed-after-test.js';
 
 const TOPIC = 'persistent://public/default/t';

@@ -4,10 +4,8 @@ import { TransportError } from '../../../../../src/core/base/errors.js';
 import { PendingReceipts } from '../../../../../src/transports/wire/producer/pending-receipts.js';
 import { frameMemory, freeFrameMemory } from '../../../../../src/transports/wire/protocol/frame-memory.js';
 import { SERVER_ERROR } from '../../../../../src/transports/wire/network/server-errors.js';
-import type { WirePublisherOptions } from '../../../../../src/wire.js';
-import { WireClient } from '../../../../../src/wire.js';
-import { WireServer } from '../../../../support/fakes/wire-server.js';
-import type { Script } from '../../../../support/fakes/wire-server.js';
+import { WireClient, type WirePublisherOptions } from '../../../../../src/wire.js';
+import { WireServer, type Script } from '../../../../support/fakes/wire-server.js';
 import { closedAfterTest } from '../../../../support/closed-after-test.js';
 
 const place = { ledgerId: 7, entryId: 3, partition: 2, topic: 't' };
