@@ -3,15 +3,21 @@ import type { AttemptStore } from './ports/attempt-store.js';
 import type { DurableBrokerStore } from './ports/broker-store.js';
 import type { EffectStore } from './ports/effect-store.js';
 import type { MetadataStore } from './ports/metadata-store.js';
-import { SqliteAttemptStore } from './stores/sqlite/sqlite-attempt-store.js';
-import { resolveSqliteStoreOptions, type SqliteStoreOptions } from './stores/sqlite/sqlite-broker-options.js';
-import { SqliteBrokerStore } from './stores/sqlite/sqlite-broker-store.js';
-import { SqliteEffectStore } from './stores/sqlite/sqlite-effect-store.js';
-import { SqliteIdempotencyKeys, type SqliteIdempotencyStore } from './stores/sqlite/sqlite-idempotency-store.js';
-import { resolveSqliteMetadataStoreOptions, type SqliteMetadataStoreOptions } from './stores/sqlite/sqlite-options.js';
-import { SqliteOutboxStore } from './stores/sqlite/sqlite-outbox-store.js';
-import { SqliteMetadataStore } from './stores/sqlite/sqlite-metadata-store.js';
-import type { SqliteDatabase } from './stores/sqlite/sqlite-driver.js';
+import { SqliteAttemptStore } from './stores/sqlite/application/sqlite-attempt-store.js';
+import { resolveSqliteStoreOptions, type SqliteStoreOptions } from './stores/sqlite/broker/sqlite-broker-options.js';
+import { SqliteBrokerStore } from './stores/sqlite/broker/sqlite-broker-store.js';
+import { SqliteEffectStore } from './stores/sqlite/application/sqlite-effect-store.js';
+import {
+  SqliteIdempotencyKeys,
+  type SqliteIdempotencyStore,
+} from './stores/sqlite/application/sqlite-idempotency-store.js';
+import {
+  resolveSqliteMetadataStoreOptions,
+  type SqliteMetadataStoreOptions,
+} from './stores/sqlite/broker/sqlite-metadata-options.js';
+import { SqliteOutboxStore } from './stores/sqlite/application/sqlite-outbox-store.js';
+import { SqliteMetadataStore } from './stores/sqlite/broker/sqlite-metadata-store.js';
+import type { SqliteDatabase } from './stores/sqlite/database/sqlite-driver.js';
 import {
   resolveSqliteAttemptOptions,
   resolveSqliteUserDatabaseOptions,
@@ -19,23 +25,23 @@ import {
   type SqliteAttemptOptions,
   type SqliteUserDatabaseOptions,
   type SqliteTableOptions,
-} from './stores/sqlite/sqlite-table-options.js';
-import { SqliteWorkflowStore } from './stores/sqlite/sqlite-workflow-store.js';
+} from './stores/sqlite/application/sqlite-table-options.js';
+import { SqliteWorkflowStore } from './stores/sqlite/application/sqlite-workflow-store.js';
 import type { WorkflowStore } from './ports/workflow-store.js';
 import { SyncOutbox } from './runtime/effects/outbox.js';
 import { systemProcessTable } from './system/process-table.js';
 import { systemClock } from './system/system-clock.js';
 
 export { NO_ENTRY } from './core/records/metadata-rules.js';
-export type { SqliteStoreOptions } from './stores/sqlite/sqlite-broker-options.js';
-export type { SqliteDatabase, SqliteDatabaseClass } from './stores/sqlite/sqlite-driver.js';
-export type { SqliteIdempotencyStore } from './stores/sqlite/sqlite-idempotency-store.js';
-export type { SqliteMetadataStoreOptions } from './stores/sqlite/sqlite-options.js';
+export type { SqliteStoreOptions } from './stores/sqlite/broker/sqlite-broker-options.js';
+export type { SqliteDatabase, SqliteDatabaseClass } from './stores/sqlite/database/sqlite-driver.js';
+export type { SqliteIdempotencyStore } from './stores/sqlite/application/sqlite-idempotency-store.js';
+export type { SqliteMetadataStoreOptions } from './stores/sqlite/broker/sqlite-metadata-options.js';
 export type {
   SqliteAttemptOptions,
   SqliteUserDatabaseOptions,
   SqliteTableOptions,
-} from './stores/sqlite/sqlite-table-options.js';
+} from './stores/sqlite/application/sqlite-table-options.js';
 export type { SyncOutbox } from './runtime/effects/outbox.js';
 export type {
   BrokerChange,

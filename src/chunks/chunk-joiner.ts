@@ -5,7 +5,7 @@ import type { EntryPosition } from '../core/message/message-id.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Chunk, ChunkLimits } from './chunk.js';
 import { ChunkedMessage, type ChunkedAcks } from './chunked-acks.js';
-import { comparePositions, samePosition } from '../core/message/entry-order.js';
+import { comparePositions, samePosition } from '../core/client/entry-order.js';
 import { IncompleteMessage, type JoinedChunks } from './incomplete-message.js';
 import type { UnreadableEntries } from './unreadable-entries.js';
 

@@ -1,7 +1,7 @@
 // Tracks the entries of reassembled messages, because acknowledgement and redelivery must list every chunk. They are
 // kept until the broker confirms, so that a lost acknowledgement can be repeated unchanged.
-import { EntryMap } from '../core/message/entry-map.js';
-import { comparePositions, samePosition } from '../core/message/entry-order.js';
+import { EntryMap } from '../core/client/entry-map.js';
+import { comparePositions, samePosition } from '../core/client/entry-order.js';
 import type { EntryPosition, MessageId } from '../core/message/message-id.js';
 
 /** Limits the remembered messages that are acknowledged or belong to earlier registrations. */

@@ -2,7 +2,7 @@
 import type { ReceivedMessage } from '../core/message/message.js';
 import type { EntryPosition } from '../core/message/message-id.js';
 import type { Chunk } from './chunk.js';
-import { comparePositions, samePosition } from '../core/message/entry-order.js';
+import { comparePositions, samePosition } from '../core/client/entry-order.js';
 import { CHUNKS_PROPERTY, markUnreadable } from './unreadable-message.js';
 
 interface Part {

@@ -1,5 +1,5 @@
 // Unreadable entries that a consumer leaves at the broker. They are logged, and no cumulative acknowledgement may cover them.
-import { comparePositions, samePosition } from '../core/message/entry-order.js';
+import { comparePositions, samePosition } from '../core/client/entry-order.js';
 import { TransportError } from '../core/base/errors.js';
 import type { EntryPosition } from '../core/message/message-id.js';
 import type { Logger } from '../ports/logger.js';

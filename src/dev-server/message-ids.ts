@@ -1,7 +1,7 @@
 // Converts the protocol's message ids, which address a batch with a bit set, to the broker's.
-import { AckSet } from '../core/message/ack-set.js';
+import { AckSet } from '../core/client/ack-set.js';
 import type { MessageId } from '../core/message/message-id.js';
-import type { SeekTarget } from '../core/message/topic-parts.js';
+import type { SeekTarget } from '../core/client/topic-parts.js';
 import type { MessageIdData } from '../transports/wire/protocol/message-metadata.js';
 
 export function wholeEntry({ ledgerId, entryId }: MessageIdData): MessageId {

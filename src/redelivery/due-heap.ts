@@ -1,5 +1,5 @@
 // A min-heap of slots by due time. It tracks each slot's position, so a cancelled slot is removed immediately.
-import { grown } from '../core/message/entry-index.js';
+import { grown } from '../core/client/entry-index.js';
 
 const ABSENT = -1;
 

@@ -1,6 +1,6 @@
 // Entries awaiting redelivery, stored in parallel arrays at about 100 bytes each. An entry is pending (in the heap) or
 // in flight (part of a redelivery request).
-import { EntryIndex, NO_SLOT, grown } from '../core/message/entry-index.js';
+import { EntryIndex, NO_SLOT, grown } from '../core/client/entry-index.js';
 import type { MessageId } from '../core/message/message-id.js';
 import {
   WHOLE_ENTRY,

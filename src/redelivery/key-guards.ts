@@ -1,7 +1,7 @@
 // The client side of PIP-493. Until a failed message is acknowledged, later messages of its key are returned to the
 // broker, which resends them in order without raising their redelivery count.
-import { EntryMap } from '../core/message/entry-map.js';
-import { comparePositions } from '../core/message/entry-order.js';
+import { EntryMap } from '../core/client/entry-map.js';
+import { comparePositions } from '../core/client/entry-order.js';
 import type { ReceivedMessage } from '../core/message/message.js';
 import type { EntryPosition, MessageId } from '../core/message/message-id.js';
 import { orderKeyOf } from '../core/message/message-key.js';

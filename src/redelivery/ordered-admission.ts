@@ -1,6 +1,6 @@
 // Per-key ordering for applications with their own message queues (PIP-493). They ask for admission just before
 // handling each message.
-import { EntryMap } from '../core/message/entry-map.js';
+import { EntryMap } from '../core/client/entry-map.js';
 import type { ReceivedMessage } from '../core/message/message.js';
 import { compareMessageIds, type MessageId } from '../core/message/message-id.js';
 import { orderKeyOf } from '../core/message/message-key.js';

@@ -1,6 +1,6 @@
 // The first phase of a graceful shutdown: finishes the producer batches that have started. By default, a broker forgets
 // the acknowledgements of an unfinished batch, so the next worker would repeat its messages.
-import { EntryMap } from '../core/message/entry-map.js';
+import { EntryMap } from '../core/client/entry-map.js';
 import type { MessageId } from '../core/message/message-id.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Logger } from '../ports/logger.js';

@@ -1,5 +1,5 @@
 // The runtime: opens every subscription or none, runs handlers until it is told to drain, and closes everything.
-import { endsWithin } from '../core/base/ends-within.js';
+import { endsWithin } from '../core/base/waits.js';
 import { ConfigurationError, PulseworkError, toError } from '../core/base/errors.js';
 import { OptionChecker } from '../core/base/options.js';
 import { sourceText } from '../core/message/subscription-spec.js';

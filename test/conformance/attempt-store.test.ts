@@ -8,8 +8,8 @@ import { fileAttemptStore } from 'pulsework/file';
 import type { SqliteAttemptOptions, SqliteDatabase, SqliteDatabaseClass } from 'pulsework/sqlite';
 import { AttemptMemory, memoryAttemptStore } from 'pulsework/testing';
 import { describe, it } from 'vitest';
-import { SqliteAttemptStore } from '../../src/stores/sqlite/sqlite-attempt-store.js';
-import { resolveSqliteAttemptOptions } from '../../src/stores/sqlite/sqlite-table-options.js';
+import { SqliteAttemptStore } from '../../src/stores/sqlite/application/sqlite-attempt-store.js';
+import { resolveSqliteAttemptOptions } from '../../src/stores/sqlite/application/sqlite-table-options.js';
 import { systemClock } from '../../src/system/system-clock.js';
 import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
 import {

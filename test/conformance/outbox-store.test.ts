@@ -6,8 +6,8 @@ import { systemClock } from 'pulsework';
 import type { SqliteDatabase, SqliteDatabaseClass } from 'pulsework/sqlite';
 import { describe, it, onTestFinished } from 'vitest';
 import { MemoryOutboxStore } from '../../src/stores/memory/memory-outbox-store.js';
-import { SqliteOutboxStore } from '../../src/stores/sqlite/sqlite-outbox-store.js';
-import { resolveSqliteUserDatabaseOptions } from '../../src/stores/sqlite/sqlite-table-options.js';
+import { SqliteOutboxStore } from '../../src/stores/sqlite/application/sqlite-outbox-store.js';
+import { resolveSqliteUserDatabaseOptions } from '../../src/stores/sqlite/application/sqlite-table-options.js';
 import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
 import { OUTBOX_STORE_CASES, type OutboxPlace } from './outbox-store-cases.js';
 

@@ -1,7 +1,7 @@
 // A simulated, ordered connection to one consumer. Injected faults can delay, drop or duplicate its traffic.
 import type { EntryPosition } from '../../core/message/message-id.js';
 import type { Clock, Timer } from '../../ports/clock.js';
-import { AckSet } from '../../core/message/ack-set.js';
+import { AckSet } from '../../core/client/ack-set.js';
 import type { BrokerConsumer, ConsumerSink, DeliveredEntry } from '../dispatch/broker-consumer.js';
 import { injectedLoss, type BrokerFaults, type ConnectionPlace } from './broker-faults.js';
 import type { Stored } from '../log/broker-store.js';

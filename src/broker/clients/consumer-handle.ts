@@ -2,7 +2,7 @@
 // and permits are ignored.
 import { PulseworkError, TransportError, describeValue } from '../../core/base/errors.js';
 import { checkMessageId, checkMessageIdList, formatMessageId, type MessageId } from '../../core/message/message-id.js';
-import { seeksMessage } from '../../core/message/topic-parts.js';
+import { seeksMessage } from '../../core/client/topic-parts.js';
 import type { BrokerConsumer } from '../dispatch/broker-consumer.js';
 import type { Stored } from '../log/broker-store.js';
 import type { ConsumerConnection } from './consumer-connection.js';

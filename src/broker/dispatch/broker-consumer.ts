@@ -1,6 +1,6 @@
 // Broker-side consumer state: permits, unacknowledged entries and limits. Permits count messages but whole entries are
 // delivered, so a batch can make them negative (S-11).
-import type { AckSet } from '../../core/message/ack-set.js';
+import type { AckSet } from '../../core/client/ack-set.js';
 import type { Entry } from '../log/entry.js';
 import type { KeySharedSettings } from './key-selector.js';
 import { RedeliveryRate } from './redelivery-rate.js';

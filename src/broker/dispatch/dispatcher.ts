@@ -1,7 +1,7 @@
 // How a subscription's messages reach its consumers: one dispatcher per type, replaced when the type changes (S-05).
 import type { SubscriptionType } from '../../core/message/subscription-spec.js';
 import type { Clock } from '../../ports/clock.js';
-import type { AckSet } from '../../core/message/ack-set.js';
+import type { AckSet } from '../../core/client/ack-set.js';
 import type { BrokerConsumer } from './broker-consumer.js';
 import type { ResolvedBrokerOptions } from '../base/broker-options.js';
 import type { Cursor } from '../log/cursor.js';

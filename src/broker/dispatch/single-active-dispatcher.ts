@@ -1,7 +1,7 @@
 // Exclusive and Failover dispatch. The active consumer receives all messages in order. A redelivery request resends
 // every unacknowledged message (S-23) without increasing redelivery counts.
 import type { Timer } from '../../ports/clock.js';
-import type { AckSet } from '../../core/message/ack-set.js';
+import type { AckSet } from '../../core/client/ack-set.js';
 import { chooseActive } from './active-consumer.js';
 import type { BrokerConsumer } from './broker-consumer.js';
 import { NOTHING_WAITS, type DispatchContext, type Dispatcher, type DispatcherStats } from './dispatcher.js';

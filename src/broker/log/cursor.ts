@@ -1,6 +1,6 @@
 // A subscription's acknowledgements: the mark-delete position, individual positions after it, and batch indexes (S-25,
 // Positions number a topic's entries from 0 across all ledgers.
-import { AckSet } from '../../core/message/ack-set.js';
+import { AckSet } from '../../core/client/ack-set.js';
 import { passedPositions } from '../base/passed-positions.js';
 import { PositionSet } from '../base/position-set.js';
 

@@ -1,7 +1,7 @@
 // A subscription's acknowledgements in open transactions. A commit applies them and an abort releases them (T-10 to
 // T-20). All operations wait for recovery.
 import type { Clock } from '../../ports/clock.js';
-import type { AckSet } from '../../core/message/ack-set.js';
+import type { AckSet } from '../../core/client/ack-set.js';
 import type { Stored } from '../log/broker-store.js';
 import type { MessagePlace } from '../log/entry.js';
 import { ackedEntries, ackedPlace, entryParts, normalPlace, partOf, placeOf } from './acked-entries.js';

@@ -1,6 +1,6 @@
 // Synchronous pending acknowledgement state: detects conflicts (T-10 to T-12) and blocks dispatch (T-15). An
 // acknowledgement being written already causes conflicts, but takes effect only after the write.
-import { AckSet } from '../../core/message/ack-set.js';
+import { AckSet } from '../../core/client/ack-set.js';
 import type { Cursor } from '../log/cursor.js';
 import type { MessagePlace } from '../log/entry.js';
 import * as errors from './pending-ack-errors.js';

@@ -1,6 +1,6 @@
 // Connects a subscription to its pending acknowledgements. Converts positions and ids, and recovers after each unload.
 import type { Clock } from '../../ports/clock.js';
-import type { AckSet } from '../../core/message/ack-set.js';
+import type { AckSet } from '../../core/client/ack-set.js';
 import type { Stored } from '../log/broker-store.js';
 import type { Cursor } from '../log/cursor.js';
 import type { TopicLog } from '../log/topic-log.js';

@@ -4,7 +4,7 @@
 // backlog, is exempt from the limit on unacknowledged messages, and keeps two operations from taking the same letter.
 import { PulseworkError, TransportError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
-import { comparePositions } from '../../core/message/entry-order.js';
+import { comparePositions } from '../../core/client/entry-order.js';
 import { formatMessageId, parseMessageId, sameEntry, type MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { BacklogExtent, BrowsingSubscription, BrowsingTransport } from '../../ports/backlog-browsing.js';

@@ -2,7 +2,7 @@
 import { TransportError } from '../../core/base/errors.js';
 import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
-import { ReceiveQueue } from '../../core/message/receive-queue.js';
+import { ReceiveQueue } from '../../core/client/receive-queue.js';
 import type { RetryLetter } from '../../core/outcome/retry-letter.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
 import type { InTransaction } from '../../ports/transaction.js';

@@ -1,5 +1,5 @@
 // Shares a remote read between callers. A slow or unreachable server delays a caller only briefly.
-import { endsWithin } from '../../core/base/ends-within.js';
+import { endsWithin } from '../../core/base/waits.js';
 import { toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import type { Clock } from '../../ports/clock.js';

@@ -1,6 +1,6 @@
 // Runs plugin hooks in order. Observer errors are logged. A hanging shutdown hook is reported and does not block other
 // plugins.
-import { endsWithin } from '../../core/base/ends-within.js';
+import { endsWithin } from '../../core/base/waits.js';
 import { PulseworkError, containRejection, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';

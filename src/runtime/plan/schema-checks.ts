@@ -1,5 +1,5 @@
 // Checks at start that a handler can read its sources and publish to its declared outputs, given their Pulsar schemas.
-import { endsWithin } from '../../core/base/ends-within.js';
+import { endsWithin } from '../../core/base/waits.js';
 import { PulseworkError, TransportError, toError } from '../../core/base/errors.js';
 import { jsonCodec, textCodec, type Codec } from '../../core/message/codec.js';
 import { keyValueParts } from '../../core/message/key-value-schema.js';

@@ -1,5 +1,5 @@
 // Deliveries that wait in memory, without a slot, for a handler retry, a settlement retry or a redelivery.
-import { EntryMap } from '../../core/message/entry-map.js';
+import { EntryMap } from '../../core/client/entry-map.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';

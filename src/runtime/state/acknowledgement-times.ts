@@ -1,6 +1,6 @@
 // The times at which entries were acknowledged. Every message reads and writes this table, so neighbouring entries share
 // one block: that keeps the index small enough for the processor's cache.
-import { EntryMap } from '../../core/message/entry-map.js';
+import { EntryMap } from '../../core/client/entry-map.js';
 import type { EntryPosition } from '../../core/message/message-id.js';
 
 const BLOCK_SIZE = 16;

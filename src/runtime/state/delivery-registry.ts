@@ -1,6 +1,6 @@
 // Tracks the queued, running, nacked and recently acknowledged messages of a subscription. Detects duplicates so that
 // each message is settled once, and decides when to request redelivery of an entry.
-import { EntryMap } from '../../core/message/entry-map.js';
+import { EntryMap } from '../../core/client/entry-map.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { Clock } from '../../ports/clock.js';
 import { NegativeAckTracker } from '../../redelivery/negative-ack-tracker.js';

@@ -1,7 +1,7 @@
 // Counts failures per message across redeliveries, because brokers lose their counts (unload, Exclusive, partly
 // acknowledged batches). Old entries are evicted, because another worker may have settled them, but never while
 // the message still waits in this worker.
-import { EntryMap } from '../../core/message/entry-map.js';
+import { EntryMap } from '../../core/client/entry-map.js';
 import type { EntryPosition, MessageId } from '../../core/message/message-id.js';
 
 export interface FailureHistory {

@@ -1,5 +1,5 @@
 // An in-memory EffectStore for tests. The caller supplies transactions. Records never expire.
-import { endsWithin } from '../../core/base/ends-within.js';
+import { endsWithin } from '../../core/base/waits.js';
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import type { EffectAnswer, EffectStore, EffectTimes } from '../../ports/effect-store.js';

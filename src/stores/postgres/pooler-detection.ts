@@ -1,6 +1,6 @@
 // Detects a proxy that shares server sessions between clients, such as PgBouncer in transaction mode. Behind one,
 // session settings, advisory locks, LISTEN and named prepared statements are unsafe. Detection changes no session state.
-import { endsWithin } from '../../core/base/ends-within.js';
+import { endsWithin } from '../../core/base/waits.js';
 import type { Clock } from '../../ports/clock.js';
 import type { PostgresClient, PostgresPool, PostgresQuerier } from './postgres-client.js';
 

@@ -1,6 +1,6 @@
 // A PostgreSQL EffectStore. Writes an idempotency record in the handler's transaction. A second transaction for the
 // same key waits on the row lock and sees the record once the first commits.
-import { endsWithin } from '../../core/base/ends-within.js';
+import { endsWithin } from '../../core/base/waits.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';

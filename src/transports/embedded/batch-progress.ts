@@ -1,6 +1,6 @@
 // Tracks acknowledged messages of producer batches for a broker without batch index acknowledgement. As in Pulsar's
 // clients, the last acknowledgement of a batch is sent for the whole entry.
-import { AckSet } from '../../core/message/ack-set.js';
+import { AckSet } from '../../core/client/ack-set.js';
 import type { EntryPosition, MessageId } from '../../core/message/message-id.js';
 
 /** Batches that another consumer finishes are never completed here. Forgetting a batch can only cause duplicates. */

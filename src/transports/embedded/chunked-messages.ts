@@ -7,7 +7,7 @@ import { ENTRY_PROPERTY, markUnreadable } from '../../chunks/unreadable-message.
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { EntryPosition, MessageId } from '../../core/message/message-id.js';
 import { partitionOf } from '../../core/message/topic-name.js';
-import type { SeekTarget } from '../../core/message/topic-parts.js';
+import type { SeekTarget } from '../../core/client/topic-parts.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { ChunkOrigin } from '../../broker/log/entry.js';

@@ -2,8 +2,8 @@
 import { TransportError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { checkMessageIdList, type MessageId } from '../../core/message/message-id.js';
-import { ReceiveQueue, signalProblem } from '../../core/message/receive-queue.js';
-import { StateListener } from '../../core/message/state-listener.js';
+import { ReceiveQueue, signalProblem } from '../../core/client/receive-queue.js';
+import { StateListener } from '../../core/client/state-listener.js';
 import { redeliversSingly, type InitialPosition, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import {
@@ -12,7 +12,7 @@ import {
   partOf,
   seeksMessage,
   type SeekTarget,
-} from '../../core/message/topic-parts.js';
+} from '../../core/client/topic-parts.js';
 import type { BacklogExtent } from '../../ports/backlog-browsing.js';
 import type { InTransaction } from '../../ports/transaction.js';
 import type { Subscription, SubscriptionState, TransportObserver } from '../../ports/transport.js';

@@ -2,7 +2,7 @@
 import { TransportError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
-import type { SeekTarget } from '../../core/message/topic-parts.js';
+import type { SeekTarget } from '../../core/client/topic-parts.js';
 import type { Timer } from '../../ports/clock.js';
 import { StallSlot } from '../../ports/stall-slot.js';
 import type { SubscriptionState, TransportObserver } from '../../ports/transport.js';

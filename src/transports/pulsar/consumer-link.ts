@@ -4,7 +4,7 @@ import { TransportError, toError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { redeliversSingly, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
-import { seeksMessage, type SeekTarget } from '../../core/message/topic-parts.js';
+import { seeksMessage, type SeekTarget } from '../../core/client/topic-parts.js';
 import { StallSlot } from '../../ports/stall-slot.js';
 import type { Stall, SubscriptionState } from '../../ports/transport.js';
 import { ConsumerKeeper } from './consumer-keeper.js';

@@ -3,8 +3,8 @@
 import { toError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { checkMessageIdList, type MessageId } from '../../core/message/message-id.js';
-import { ReceiveQueue, signalProblem } from '../../core/message/receive-queue.js';
-import { StateListener } from '../../core/message/state-listener.js';
+import { ReceiveQueue, signalProblem } from '../../core/client/receive-queue.js';
+import { StateListener } from '../../core/client/state-listener.js';
 import { redeliversSingly, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import {
   groupedByPart,
@@ -12,7 +12,7 @@ import {
   partOf,
   seeksMessage,
   type SeekTarget,
-} from '../../core/message/topic-parts.js';
+} from '../../core/client/topic-parts.js';
 import type { Timer } from '../../ports/clock.js';
 import type { Subscription, SubscriptionState } from '../../ports/transport.js';
 import { ConsumerLink, type LinkOwner } from './consumer-link.js';

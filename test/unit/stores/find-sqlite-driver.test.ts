@@ -1,6 +1,6 @@
 // Which SQLite driver is taken where the user names none, and what is said when there is none.
 import { expect, it } from 'vitest';
-import { findSqliteDriver } from '../../../src/stores/sqlite/find-sqlite-driver.js';
+import { findSqliteDriver } from '../../../src/stores/sqlite/database/find-sqlite-driver.js';
 
 class Works {
   exec(): void {}

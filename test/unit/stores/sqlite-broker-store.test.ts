@@ -14,7 +14,7 @@ import {
   type SqliteDatabase,
 } from 'pulsework/sqlite';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { MIGRATIONS } from '../../../src/stores/sqlite/sqlite-format.js';
+import { MIGRATIONS } from '../../../src/stores/sqlite/database/sqlite-format.js';
 import { systemClock } from '../../../src/system/system-clock.js';
 import { ROOT } from '../../architecture/source-files.js';
 import { bundledProgram } from '../../support/process/bundled-program.js';

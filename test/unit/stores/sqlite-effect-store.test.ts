@@ -6,7 +6,7 @@ import { success, topic } from 'pulsework';
 import { sqliteEffects, sqliteOutbox, type SqliteDatabase } from 'pulsework/sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { recordedOutcome } from '../../../src/core/records/recorded-outcome.js';
-import { sqliteConnection } from '../../../src/stores/sqlite/sqlite-driver.js';
+import { sqliteConnection } from '../../../src/stores/sqlite/database/sqlite-driver.js';
 import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
 
 const DONE = recordedOutcome(success(), []);

@@ -11,8 +11,8 @@ import {
 } from 'pulsework/sqlite';
 import { FakeClock } from 'pulsework/testing';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { SqliteFile } from '../../../src/stores/sqlite/sqlite-file.js';
-import { MIGRATIONS, fileFormat } from '../../../src/stores/sqlite/sqlite-format.js';
+import { SqliteFile } from '../../../src/stores/sqlite/database/sqlite-file.js';
+import { MIGRATIONS, fileFormat } from '../../../src/stores/sqlite/database/sqlite-format.js';
 import { systemClock } from '../../../src/system/system-clock.js';
 import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
 

@@ -6,7 +6,7 @@ import { topic } from 'pulsework';
 import { sqliteEffects, sqliteOutbox } from 'pulsework/sqlite';
 import { FakeClock } from 'pulsework/testing';
 import { expect, it, onTestFinished } from 'vitest';
-import { sqliteConnection } from '../../../src/stores/sqlite/sqlite-driver.js';
+import { sqliteConnection } from '../../../src/stores/sqlite/database/sqlite-driver.js';
 import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
 
 const TIMES = { ttlMs: 600_000, waitMs: 1_000 };

@@ -7,11 +7,11 @@ import { sqliteAttemptStore, sqliteIdempotencyStore, sqliteMetadataStore, type S
 import type { RecordedOutcome } from 'pulsework';
 import { FakeClock } from 'pulsework/testing';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { SqliteAttemptStore } from '../../../src/stores/sqlite/sqlite-attempt-store.js';
-import { sqliteConnection } from '../../../src/stores/sqlite/sqlite-driver.js';
-import { SqliteFile } from '../../../src/stores/sqlite/sqlite-file.js';
-import { resolveSqliteAttemptOptions } from '../../../src/stores/sqlite/sqlite-table-options.js';
-import { TABLE_MIGRATIONS, tablesFormat } from '../../../src/stores/sqlite/sqlite-tables.js';
+import { SqliteAttemptStore } from '../../../src/stores/sqlite/application/sqlite-attempt-store.js';
+import { sqliteConnection } from '../../../src/stores/sqlite/database/sqlite-driver.js';
+import { SqliteFile } from '../../../src/stores/sqlite/database/sqlite-file.js';
+import { resolveSqliteAttemptOptions } from '../../../src/stores/sqlite/application/sqlite-table-options.js';
+import { TABLE_MIGRATIONS, tablesFormat } from '../../../src/stores/sqlite/application/sqlite-tables.js';
 import { systemClock } from '../../../src/system/system-clock.js';
 import { everyKey, raceForClaims } from '../../support/process/claim-race.js';
 import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';

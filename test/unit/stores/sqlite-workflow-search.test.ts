@@ -3,8 +3,8 @@ import Database from 'libsql';
 import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { WorkflowFilter } from '../../../src/ports/workflow-store.js';
-import { sqliteConnection, type SqliteStatement } from '../../../src/stores/sqlite/sqlite-driver.js';
-import { searchWindow } from '../../../src/stores/sqlite/workflow-search.js';
+import { sqliteConnection, type SqliteStatement } from '../../../src/stores/sqlite/database/sqlite-driver.js';
+import { searchWindow } from '../../../src/stores/sqlite/application/workflow-search.js';
 import { FIRST_MS, storedRecord } from '../../support/workflow/stored-workflows.js';
 
 const database = new Database(':memory:');

@@ -1,5 +1,5 @@
 // Answers repeated questions about dead letters from shared indexes. It contacts the broker only while it is being asked.
-import { endsWithin } from '../../../core/base/ends-within.js';
+import { endsWithin } from '../../../core/base/waits.js';
 import { toError } from '../../../core/base/errors.js';
 import { compareMessageIds } from '../../../core/message/message-id.js';
 import type { BrowsingTransport } from '../../../ports/backlog-browsing.js';

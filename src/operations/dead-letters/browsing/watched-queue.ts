@@ -3,7 +3,7 @@
 // One scan builds the index. After that, a reader adds new letters. If the broker then counts fewer entries than the index,
 // letters were removed, and only another scan can tell which.
 import { PulseworkError, toError } from '../../../core/base/errors.js';
-import { comparePositions } from '../../../core/message/entry-order.js';
+import { comparePositions } from '../../../core/client/entry-order.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import { takesFrom } from '../../../core/message/topic-pattern.js';
 import type { BacklogExtent } from '../../../ports/backlog-browsing.js';

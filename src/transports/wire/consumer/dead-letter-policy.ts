@@ -1,7 +1,7 @@
 // Pulsar's dead letter policy for the standalone consumer. A message on its last delivery is kept until it is
 // acknowledged. If it is due for redelivery instead, it is published to the dead letter topic.
 import type { OptionChecker } from '../../../core/base/options.js';
-import { EntryMap } from '../../../core/message/entry-map.js';
+import { EntryMap } from '../../../core/client/entry-map.js';
 import { formatMessageId, type MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { copyProperties } from '../../../core/message/properties.js';

@@ -3,7 +3,7 @@ import type { EntryPosition, MessageId } from '../../../core/message/message-id.
 import { BatchAcks, idDataOf, type AckItem as BatchAckItem } from './batch-acks.js';
 import { ChunkedAcks, ChunkedMessage } from '../../../chunks/chunked-acks.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
-import type { SeekTarget } from '../../../core/message/topic-parts.js';
+import type { SeekTarget } from '../../../core/client/topic-parts.js';
 
 /** The target of an acknowledgement. Batch and chunk state is read at send time. */
 export type AckItem = BatchAckItem | ChunkedMessage;

@@ -3,7 +3,7 @@ import type { MessageCrypto } from '../encryption/message-crypto.js';
 import { toError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
-import { AckSet, MAX_BATCH_SIZE } from '../../../core/message/ack-set.js';
+import { AckSet, MAX_BATCH_SIZE } from '../../../core/client/ack-set.js';
 import { joinableChunk, type Chunk } from '../../../chunks/chunk.js';
 import { ENTRY_PROPERTY, markUnreadable } from '../../../chunks/unreadable-message.js';
 import { copyOf, keyOf, propertiesOf, timeOf } from '../protocol/message-fields.js';

@@ -4,7 +4,7 @@
 // can arrive. On Shared, a surplus that is not being consumed goes back to the broker for other workers. Those topics
 // then wait without permits, and take turns as the queue empties.
 import type { ReceivedMessage } from '../../../core/message/message.js';
-import type { ReceiveQueue } from '../../../core/message/receive-queue.js';
+import type { ReceiveQueue } from '../../../core/client/receive-queue.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
 import { AdaptivePrefetch } from './adaptive-prefetch.js';
 import type { ConsumerSpec } from './subscribe-command.js';

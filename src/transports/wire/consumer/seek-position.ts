@@ -1,6 +1,6 @@
 // Converts a seek target to the fields of a SEEK command.
-import type { SeekTarget } from '../../../core/message/topic-parts.js';
-import { AckSet } from '../../../core/message/ack-set.js';
+import type { SeekTarget } from '../../../core/client/topic-parts.js';
+import { AckSet } from '../../../core/client/ack-set.js';
 import type { CommandBody } from '../protocol/commands.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
 

@@ -23,7 +23,7 @@ import type { CommandBody } from '../protocol/commands.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
 import { SeekQueue } from './seek-queue.js';
 import { seekPosition } from './seek-position.js';
-import type { SeekTarget } from '../../../core/message/topic-parts.js';
+import type { SeekTarget } from '../../../core/client/topic-parts.js';
 import { alreadyClosed, connectionLost } from '../network/server-errors.js';
 import type { HostPort } from '../network/service-url.js';
 import { subscribeBody, type ConsumerSpec } from './subscribe-command.js';

@@ -2,7 +2,7 @@
 // acknowledgement from the same batch causes a conflict (T-10).
 import { containRejection } from '../../../core/base/errors.js';
 import type { MessageId } from '../../../core/message/message-id.js';
-import { AckSet } from '../../../core/message/ack-set.js';
+import { AckSet } from '../../../core/client/ack-set.js';
 import { BatchEntry } from './batch-acks.js';
 import type { Connection } from '../network/connection.js';
 import type { EntryAcks } from './entry-acks.js';

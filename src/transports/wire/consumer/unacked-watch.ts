@@ -3,11 +3,11 @@
 //
 // Requests are kept rare: Pulsar 4.0.7 closes the whole connection if CONSUMER_STATS names a consumer that it has just
 // removed, as in a seek or an unload.
-import { comparePositions } from '../../../core/message/entry-order.js';
+import { comparePositions } from '../../../core/client/entry-order.js';
 import { TransportError, toError } from '../../../core/base/errors.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
 import { minutes } from '../../../core/base/options.js';
-import { unackedLimitError } from '../../../core/message/unacked-limit.js';
+import { unackedLimitError } from '../../../core/client/unacked-limit.js';
 import type { Timer } from '../../../ports/clock.js';
 import { StallSlot } from '../../../ports/stall-slot.js';
 import { isSubscriptionBlocked } from '../cluster/admin-stats.js';

@@ -3,13 +3,13 @@
 import { PulseworkError, notSent } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { checkMessageId, type MessageId } from '../../../core/message/message-id.js';
-import { StateListener } from '../../../core/message/state-listener.js';
+import { StateListener } from '../../../core/client/state-listener.js';
 import type { Subscription, SubscriptionState } from '../../../ports/transport.js';
 import type { Admission } from '../../../redelivery/ordered-admission.js';
 import { transactionOf } from '../../../transactions/open-transaction.js';
 import type { ConsumerOrder } from './wire-consumer-order.js';
 import type { ConsumerRedelivery, NackedArrival } from './wire-consumer-redelivery.js';
-import type { SeekTarget } from '../../../core/message/topic-parts.js';
+import type { SeekTarget } from '../../../core/client/topic-parts.js';
 import type { InTransaction } from '../../../ports/transaction.js';
 import type { WireSubscription } from './wire-subscription.js';
 

@@ -4,7 +4,7 @@ import { compareMessageIds, sameEntry, type MessageId } from '../../../core/mess
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { LastMessage } from './last-message.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
-import type { SeekTarget } from '../../../core/message/topic-parts.js';
+import type { SeekTarget } from '../../../core/client/topic-parts.js';
 import { EARLIEST, LATEST } from './seek-position.js';
 import type { ConsumerSpec } from './subscribe-command.js';
 import { NamedTopics } from '../cluster/topic-source.js';

@@ -2,11 +2,11 @@
 import { PulseworkError, TransportError, toError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { checkMessageIdList, type MessageId } from '../../../core/message/message-id.js';
-import { ReceiveQueue, signalProblem } from '../../../core/message/receive-queue.js';
-import { StateListener } from '../../../core/message/state-listener.js';
+import { ReceiveQueue, signalProblem } from '../../../core/client/receive-queue.js';
+import { StateListener } from '../../../core/client/state-listener.js';
 import { redeliversSingly } from '../../../core/message/subscription-spec.js';
 import type { Subscription, SubscriptionState } from '../../../ports/transport.js';
-import { MAX_BATCH_SIZE } from '../../../core/message/ack-set.js';
+import { MAX_BATCH_SIZE } from '../../../core/client/ack-set.js';
 import { FlowControl } from './flow-control.js';
 import type { LastMessage } from './last-message.js';
 import {
@@ -15,7 +15,7 @@ import {
   partOf,
   seeksMessage,
   type SeekTarget,
-} from '../../../core/message/topic-parts.js';
+} from '../../../core/client/topic-parts.js';
 import { alreadyClosed } from '../network/server-errors.js';
 import type { ConsumerSpec } from './subscribe-command.js';
 import { SuspensionLog } from './ordered-negative-ack.js';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { AckSet } from '../../../../src/core/message/ack-set.js';
+import { AckSet } from '../../../../src/core/client/ack-set.js';
 import { Cursor } from '../../../../src/broker/log/cursor.js';
 import { DelayedPositions } from '../../../../src/broker/dispatch/delayed-positions.js';
 import { KeyReplay } from '../../../../src/broker/dispatch/key-replay.js';

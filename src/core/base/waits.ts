@@ -1,0 +1,55 @@
+// Promises that wait for a timer, for other work, or for a later call.
+
+/** A subset of `Clock`, because core must not import ports. */
+interface Timers {
+  setTimer(delayMs: number, run: () => void): { cancel(): void };
+}
+
+/** Whether `work` finishes within `limitMs` (may be `Infinity`) and before `hurried`. `work` must not reject. */
+export function endsWithin(
+  clock: Timers,
+  work: Promise<unknown>,
+  limitMs: number,
+  hurried?: Promise<void>,
+): Promise<boolean> {
+  return new Promise((resolve) => {
+    const ended = (inTime: boolean): void => {
+      timer?.cancel();
+      resolve(inTime);
+    };
+    const timer = limitMs === Infinity ? undefined : clock.setTimer(Math.max(0, limitMs), () => ended(false));
+    void work.then(() => ended(true));
+    void hurried?.then(() => ended(false));
+  });
+}
+
+/** Resolves after `delayMs`. Resolves early, and cancels its timer, if `signal` aborts. */
+export function sleep(clock: Timers, delayMs: number, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      timer.cancel();
+      signal?.removeEventListener('abort', end);
+      resolve();
+    };
+    const timer = clock.setTimer(delayMs, end);
+    if (signal?.aborted === true) end();
+    else signal?.addEventListener('abort', end);
+  });
+}
+
+export interface Deferred<T = void> {
+  readonly promise: Promise<T>;
+  readonly resolve: (value: T | PromiseLike<T>) => void;
+  readonly reject: (reason: unknown) => void;
+}
+
+/** `Promise.withResolvers`, which Node 20 lacks. */
+export function deferred<T = void>(): Deferred<T> {
+  let resolve!: Deferred<T>['resolve'];
+  let reject!: Deferred<T>['reject'];
+  const promise = new Promise<T>((onResolve, onReject) => {
+    resolve = onResolve;
+    reject = onReject;
+  });
+  return { promise, resolve, reject };
+}

@@ -1,0 +1,11 @@
+// Compares entry positions within one topic or partition.
+import type { EntryPosition } from '../message/message-id.js';
+
+export function samePosition(a: EntryPosition, b: EntryPosition): boolean {
+  return a.ledgerId === b.ledgerId && a.entryId === b.entryId;
+}
+
+/** Negative when `a` comes first. */
+export function comparePositions(a: EntryPosition, b: EntryPosition): number {
+  return a.ledgerId - b.ledgerId || a.entryId - b.entryId;
+}

@@ -1,0 +1,23 @@
+// A FIFO mutex with a timeout, for a connection that allows one transaction at a time.
+import { endsWithin } from '../../../core/base/waits.js';
+import type { Clock } from '../../../ports/clock.js';
+
+export class Mutex {
+  readonly #clock: Clock;
+  /** Resolves when all queued callers have finished. */
+  #last: Promise<void> = Promise.resolve();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** @returns a release function, or undefined if the lock was not acquired within `waitMs` */
+  async take(waitMs: number): Promise<(() => void) | undefined> {
+    const before = this.#last;
+    let end!: () => void;
+    this.#last = new Promise((resolve) => (end = resolve));
+    if (await endsWithin(this.#clock, before, waitMs)) return end;
+    void before.then(end);
+    return undefined;
+  }
+}

@@ -1,0 +1,164 @@
+// A SQLite AttemptStore for one process at a time. Calls in the same event loop turn share a transaction.
+import { PulseworkError } from '../../../core/base/errors.js';
+import type { AttemptEnd, AttemptStart } from '../../../core/records/attempt-records.js';
+import { SharedOpening } from '../../../core/records/shared-opening.js';
+import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../../ports/attempt-store.js';
+import type { ProcessTable } from '../../../ports/process-table.js';
+import { SqliteAttemptStatements, type AttemptHolder, type AttemptPut } from './sqlite-attempt-statements.js';
+import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
+
+/** Check for excess records this many times per `maxRecords` writes. */
+const CHECKS_PER_LIMIT = 100;
+
+/** Tokens held by this process. The stored PID is not enough, because PIDs are reused. */
+const heldHere = new Set<string>();
+let openings = 0;
+
+export interface SqliteAttemptSettings extends SqliteFileOptions {
+  readonly maxRecords: number;
+  readonly takeOverFromOtherHosts: boolean;
+  readonly processes: ProcessTable;
+}
+
+interface Opened {
+  readonly file: SqliteFile;
+  readonly statements: SqliteAttemptStatements;
+  readonly holder: AttemptHolder;
+}
+
+export class SqliteAttemptStore implements AttemptStore {
+  readonly name: string;
+  readonly #settings: SqliteAttemptSettings;
+  /** Counts the runtimes that have the store open. */
+  readonly #opening: SharedOpening;
+  #opened: Opened | undefined;
+  #summary: AttemptStoreSummary = { records: 0, suspects: 0 };
+  #putsSinceCheck = 0;
+  #forgotten = 0;
+
+  constructor(settings: SqliteAttemptSettings) {
+    this.name = settings.name;
+    this.#opening = new SharedOpening(`attempt store "${this.name}"`);
+    this.#settings = settings;
+  }
+
+  get forgotten(): number {
+    return this.#forgotten;
+  }
+
+  open(): Promise<AttemptStoreSummary> {
+    return this.#opening.open(
+      () => this.#takeOver(),
+      () => this.#summary,
+    );
+  }
+
+  /** Uses the write queue, so that it sees all earlier calls. */
+  find(key: string): Promise<AttemptRecord | undefined> {
+    return this.#step((statements) => statements.find(key));
+  }
+
+  begin(key: string, { attempt, alone }: AttemptStart): Promise<void> {
+    return this.#put(key, { state: alone ? 'alone' : 'open', attempts: attempt - 1, notBeforeMs: undefined });
+  }
+
+  end(key: string, { attempts, notBeforeMs }: AttemptEnd): Promise<void> {
+    return this.#put(key, { state: 'closed', attempts, notBeforeMs });
+  }
+
+  delete(key: string): Promise<void> {
+    return this.#step((statements) => statements.delete(key));
+  }
+
+  close(): Promise<void> {
+    return this.#opening.close(() => this.#release());
+  }
+
+  /** Locks the store and recovers the records of a crashed process. */
+  async #takeOver(): Promise<void> {
+    const { processes, maxRecords } = this.#settings;
+    const file = new SqliteFile(this.#settings);
+    openings += 1;
+    const { host, processId } = processes;
+    const holder = { host, processId, token: `${host} ${processId} ${this.#settings.clock.now()} ${openings}` };
+    heldHere.add(holder.token);
+    try {
+      const statements = new SqliteAttemptStatements(await file.open());
+      const [summary, forgotten] = await file.write(() => {
+        this.#checkFree(statements.holder());
+        statements.hold(holder);
+        statements.processDied();
+        return [statements.count(), statements.forgetExcess(maxRecords)] as const;
+      });
+      this.#summary = { ...summary, records: summary.records - forgotten };
+      this.#forgotten = forgotten;
+      this.#opened = { file, statements, holder };
+    } catch (error) {
+      heldHere.delete(holder.token);
+      await file.close();
+      throw error;
+    }
+  }
+
+  async #release(): Promise<void> {
+    if (this.#opened === undefined) return;
+    const { file, statements, holder } = this.#opened;
+    this.#opened = undefined;
+    try {
+      await file.write(() => {
+        statements.closeRunning();
+        statements.letGo(holder.token);
+      });
+    } finally {
+      heldHere.delete(holder.token);
+      await file.close();
+    }
+  }
+
+  async #put(key: string, put: AttemptPut): Promise<void> {
+    const { maxRecords } = this.#settings;
+    this.#putsSinceCheck += 1;
+    const looks = this.#putsSinceCheck >= maxRecords / CHECKS_PER_LIMIT;
+    if (looks) this.#putsSinceCheck = 0;
+    this.#forgotten += await this.#step((statements) => {
+      statements.put(key, put);
+      return looks ? statements.forgetExcess(maxRecords) : 0;
+    });
+  }
+
+  async #step<T>(act: (statements: SqliteAttemptStatements) => T): Promise<T> {
+    const { file, statements } = this.#checkOpen();
+    return file.write(() => act(statements));
+  }
+
+  #checkOpen(): Opened {
+    const problem = this.#opening.problem();
+    if (problem !== undefined) throw problem;
+    if (this.#opened === undefined) throw new Error('internal error: the attempt store is open but has no file');
+    return this.#opened;
+  }
+
+  /** @throws PulseworkError STORE_LOCKED */
+  #checkFree(holder: AttemptHolder | undefined): void {
+    const { processes, takeOverFromOtherHosts } = this.#settings;
+    if (holder === undefined) return;
+    const { host, processId, token } = holder;
+    if (host !== processes.host) {
+      if (takeOverFromOtherHosts) return;
+      throw this.#locked(
+        `process ${processId} on host ${host} holds the lock on the store; if that process is no longer running, set takeOverFromOtherHosts`,
+      );
+    }
+    if (processId === processes.processId) {
+      if (heldHere.has(token))
+        throw this.#locked('the store is already open in this process; reuse the existing store instance');
+      return;
+    }
+    if (processes.isAlive(processId))
+      throw this.#locked(`process ${processId} has the store open; close the store in that process first`);
+  }
+
+  #locked(holder: string): PulseworkError {
+    return new PulseworkError('STORE_LOCKED', `attempt store "${this.name}": ${holder}`);
+  }
+}

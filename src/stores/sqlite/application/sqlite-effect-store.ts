@@ -1,0 +1,159 @@
+// A SQLite EffectStore. Writes an idempotency record in the handler's transaction. Handlers run one at a time, because
+// SQLite allows one writer and one transaction per connection.
+import { PulseworkError } from '../../../core/base/errors.js';
+import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
+import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../../ports/effect-store.js';
+import { enableDurableCommits, withBusyTimeout } from '../database/temporary-settings.js';
+import { sqliteConnection, type SqliteConnection, type SqliteDatabase } from '../database/sqlite-driver.js';
+import { isBusy, isDiskFault, quietly, sqliteError } from '../database/sqlite-errors.js';
+import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
+import { SqliteIdempotencyStatements } from './sqlite-idempotency-statements.js';
+import { Mutex } from './mutex.js';
+
+/** A constant owner is enough, because other transactions see the row only after its outcome is recorded. */
+const OWNER = 'effects';
+/** How long SQLite may block the thread on a lock: about one transaction. Longer waits yield to the event loop. */
+const BLOCKING_WAIT_MS = 20;
+/** Retry delay while another process holds the write lock. */
+const RETRY_MS = 10;
+/** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */
+const REMOVE_AFTER = 100;
+
+export interface SqliteEffectSettings extends SqliteFileOptions {
+  readonly place: SqliteDatabase;
+}
+
+export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
+  readonly name: string;
+  readonly #settings: SqliteEffectSettings;
+  readonly #file: SqliteFile;
+  readonly #connection: SqliteConnection;
+  #opened: SqliteIdempotencyStatements | undefined;
+  readonly #mutex: Mutex;
+  #committed = 0;
+
+  constructor(settings: SqliteEffectSettings) {
+    this.name = settings.name;
+    this.#settings = settings;
+    this.#file = new SqliteFile(settings);
+    this.#connection = sqliteConnection(settings.place);
+    this.#mutex = new Mutex(settings.clock);
+  }
+
+  async open(): Promise<void> {
+    const connection = await this.#file.open();
+    this.#opened ??= new SqliteIdempotencyStatements(connection);
+  }
+
+  async begin(key: string, { ttlMs, waitMs }: EffectTimes): Promise<EffectAnswer<SqliteDatabase>> {
+    const untilMs = this.#settings.clock.now() + waitMs;
+    const busy = { kind: 'busy', remainingMs: waitMs } as const;
+    const ended = await this.#mutex.take(waitMs);
+    if (ended === undefined) return busy;
+    let restore: () => void;
+    try {
+      restore = await this.#retryWhileBusy(untilMs, () => this.#beginNow());
+    } catch (error) {
+      ended();
+      if (isBusy(error)) return busy;
+      throw sqliteError(this.name, 'beginning a transaction', error);
+    }
+    const transaction = this.#transaction(key, ttlMs, () => {
+      quietly(restore);
+      this.#file.lockReleased();
+      ended();
+    });
+    try {
+      const answer = this.#statements.claim(key, OWNER, ttlMs);
+      if (answer.kind === 'claimed') return { kind: 'begun', transaction };
+      await transaction.rollback();
+      return answer;
+    } catch (error) {
+      await transaction.rollback();
+      throw sqliteError(this.name, 'claiming a key', error);
+    }
+  }
+
+  #transaction(key: string, ttlMs: number, ended: () => void): EffectTransaction<SqliteDatabase> {
+    const { clock, busyTimeoutMs, place } = this.#settings;
+    let isOpen = true;
+    const end = (): void => {
+      if (isOpen) ended();
+      isOpen = false;
+    };
+    return {
+      tx: place,
+      commit: async (outcome) => {
+        try {
+          this.#record(key, outcome, ttlMs);
+          // Without WAL, readers can block the commit. The transaction stays open, so retry.
+          await this.#retryWhileBusy(clock.now() + busyTimeoutMs, () => {
+            // If the caller rolled back during the wait, any open transaction belongs to another handler.
+            if (!isOpen)
+              throw this.#rolledBack('the transaction was rolled back while its commit was waiting for a lock');
+            this.#file.checkInPlace();
+            this.#connection.exec('COMMIT');
+          });
+        } catch (error) {
+          throw this.#notCommitted(error);
+        }
+        end();
+      },
+      rollback: async () => {
+        // SQLite or the handler may have rolled back already.
+        if (isOpen) quietly(() => this.#connection.exec('ROLLBACK'));
+        end();
+      },
+    };
+  }
+
+  /** After a disk error, only a later read can tell whether the commit succeeded. */
+  #notCommitted(error: unknown): PulseworkError {
+    const known = sqliteError(this.name, 'committing', error);
+    return isDiskFault(error) ? new PulseworkError('STORE_COMMIT_UNKNOWN', known.message, { cause: error }) : known;
+  }
+
+  #record(key: string, outcome: RecordedOutcome, ttlMs: number): void {
+    if (!this.#statements.record(key, OWNER, outcome, ttlMs))
+      throw this.#rolledBack(
+        'the handler must not roll back its effects transaction; throw an error or return a failure outcome instead',
+      );
+    this.#committed += 1;
+    if (this.#committed % REMOVE_AFTER === 0) this.#statements.remove();
+  }
+
+  #rolledBack(rule: string): PulseworkError {
+    return new PulseworkError('STORE_FAILED', `store "${this.name}": ${rule}`);
+  }
+
+  /** @returns a function that restores the connection's settings */
+  #beginNow(): () => void {
+    this.#file.checkInPlace();
+    const connection = this.#connection;
+    const restore = enableDurableCommits(connection);
+    try {
+      connection.exec('BEGIN IMMEDIATE');
+      return restore;
+    } catch (error) {
+      restore();
+      throw error;
+    }
+  }
+
+  async #retryWhileBusy<T>(untilMs: number, act: () => T): Promise<T> {
+    const { clock } = this.#settings;
+    for (;;) {
+      try {
+        return withBusyTimeout(this.#connection, BLOCKING_WAIT_MS, act);
+      } catch (error) {
+        if (!isBusy(error) || clock.now() >= untilMs) throw error;
+      }
+      await new Promise<void>((resolve) => void clock.setTimer(RETRY_MS, resolve));
+    }
+  }
+
+  get #statements(): SqliteIdempotencyStatements {
+    if (this.#opened !== undefined) return this.#opened;
+    throw new PulseworkError('ILLEGAL_STATE', `store "${this.name}" is not open yet; call open() first`);
+  }
+}

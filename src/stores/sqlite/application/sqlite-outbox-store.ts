@@ -1,0 +1,193 @@
+// An OutboxStore in the user's SQLite database, shared by processes on one host. The relay leader holds a lease and
+// checks it in every transaction. A dead process's lease is ignored.
+import { PulseworkError } from '../../../core/base/errors.js';
+import type { OutboxRecord } from '../../../core/records/outbox-record.js';
+import { storedText } from '../../../core/records/stored-text.js';
+import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } from '../../../ports/outbox-store.js';
+import type { ProcessTable } from '../../../ports/process-table.js';
+import { sqliteConnection, type SqliteDatabase } from '../database/sqlite-driver.js';
+import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
+import { SqliteOutboxStatements, type SqliteLeader } from './sqlite-outbox-statements.js';
+
+/** Ten times the relay's polling interval, to tolerate short pauses. */
+const LEASE_MS = 10_000;
+/** Renew only when less than this remains, so that most calls need no write. */
+const RENEW_BELOW_MS = 7_000;
+
+/** Leader tokens held by this process. The stored PID is not enough, because PIDs are reused. */
+const leadsHere = new Set<string>();
+
+export interface SqliteOutboxSettings extends SqliteFileOptions {
+  readonly processes: ProcessTable;
+}
+
+export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
+  readonly name: string;
+  readonly #settings: SqliteOutboxSettings;
+  readonly #file: SqliteFile;
+  readonly #appending = new WeakMap<SqliteDatabase, SqliteOutboxStatements>();
+  #opened: SqliteOutboxStatements | undefined;
+  #lead: SqliteLead | undefined;
+  #notifyScheduled = false;
+
+  constructor(settings: SqliteOutboxSettings) {
+    this.name = settings.name;
+    this.#settings = settings;
+    this.#file = new SqliteFile(settings);
+  }
+
+  async open(): Promise<void> {
+    const connection = await this.#file.open();
+    this.#opened ??= new SqliteOutboxStatements(connection);
+  }
+
+  append(tx: SqliteDatabase, records: readonly OutboxRecord[]): void {
+    let statements = this.#appending.get(tx);
+    if (statements === undefined) {
+      statements = new SqliteOutboxStatements(sqliteConnection(tx));
+      this.#appending.set(tx, statements);
+    }
+    this.#file.checkInPlace();
+    statements.append(records);
+    this.#scheduleNotify();
+  }
+
+  async lead(): Promise<OutboxLead | undefined> {
+    const { host, processId } = this.#settings.processes;
+    // Another process is usually the leader, so check before taking the write lock.
+    if (await this.#read((statements) => this.#leads(statements.leader()))) return undefined;
+    const given = await this.#write((statements) => {
+      const leader = statements.leader();
+      if (this.#leads(leader)) return undefined;
+      return { outboxId: leader.outboxId, token: statements.lead(host, processId, LEASE_MS) };
+    });
+    if (given === undefined) return undefined;
+    const { outboxId, token } = given;
+    leadsHere.add(token);
+    const write = <T>(act: (statements: SqliteOutboxStatements) => T): Promise<T> => this.#write(act);
+    const read = <T>(act: (statements: SqliteOutboxStatements) => T): Promise<T> => this.#read(act);
+    this.#lead = new SqliteLead(outboxId, token, { name: this.name, write, read });
+    return this.#lead;
+  }
+
+  refused(limit: number): Promise<readonly RefusedRow[]> {
+    return this.#read((statements) => statements.refused(limit));
+  }
+
+  async release(id: number): Promise<boolean> {
+    const released = await this.#write((statements) => statements.release(id));
+    this.#lead?.tell();
+    return released;
+  }
+
+  async skip(id: number): Promise<boolean> {
+    const skipped = await this.#write((statements) => statements.skip(id));
+    this.#lead?.tell();
+    return skipped;
+  }
+
+  #leads({ token, host, processId, remainingMs }: SqliteLeader): boolean {
+    if (token === undefined || remainingMs <= 0) return false;
+    const { processes } = this.#settings;
+    if (host !== processes.host) return true;
+    return processId === processes.processId ? leadsHere.has(token) : processes.isAlive(processId);
+  }
+
+  /** Wakes the relay next turn, when most user transactions have ended. Polling finds the rest. */
+  #scheduleNotify(): void {
+    if (this.#notifyScheduled) return;
+    this.#notifyScheduled = true;
+    this.#settings.clock.nextTurn(() => {
+      this.#notifyScheduled = false;
+      this.#lead?.tell();
+    });
+  }
+
+  #write<T>(act: (statements: SqliteOutboxStatements) => T): Promise<T> {
+    return this.#file.write(() => act(this.#opened as SqliteOutboxStatements));
+  }
+
+  #read<T>(act: (statements: SqliteOutboxStatements) => T): Promise<T> {
+    return this.#file.read(() => act(this.#opened as SqliteOutboxStatements));
+  }
+}
+
+interface LeadParts {
+  readonly name: string;
+  readonly write: <T>(act: (statements: SqliteOutboxStatements) => T) => Promise<T>;
+  readonly read: <T>(act: (statements: SqliteOutboxStatements) => T) => Promise<T>;
+}
+
+class SqliteLead implements OutboxLead {
+  readonly outboxId: string;
+  readonly #token: string;
+  readonly #parts: LeadParts;
+  #report: () => void = () => undefined;
+
+  constructor(outboxId: string, token: string, parts: LeadParts) {
+    this.outboxId = outboxId;
+    this.#token = token;
+    this.#parts = parts;
+  }
+
+  tell(): void {
+    this.#report();
+  }
+
+  claimed(): Promise<readonly ClaimedRow[]> {
+    return this.#leading((statements) => statements.claimed());
+  }
+
+  async claim(options: Parameters<OutboxLead['claim']>[0]): Promise<readonly ClaimedRow[]> {
+    const mayHaveSome = await this.#parts.read((statements) => {
+      this.#check(statements);
+      return statements.hasWaiting();
+    });
+    return mayHaveSome ? this.#leading((statements) => statements.claim(options)) : [];
+  }
+
+  delete(ids: readonly number[]): Promise<void> {
+    return this.#leading((statements) => statements.delete(ids));
+  }
+
+  refuse(id: number, { reason }: { readonly reason: string }): Promise<void> {
+    return this.#leading((statements) => statements.refuse(id, storedText(reason)));
+  }
+
+  async summary(): Promise<OutboxSummary> {
+    const { summary, remainingMs } = await this.#parts.read((statements) => ({
+      summary: statements.summary(),
+      remainingMs: this.#check(statements),
+    }));
+    if (remainingMs < RENEW_BELOW_MS) await this.#leading(() => undefined);
+    return summary;
+  }
+
+  onNews(report: () => void): void {
+    this.#report = report;
+  }
+
+  async end(): Promise<void> {
+    this.#report = () => undefined;
+    leadsHere.delete(this.#token);
+    // If this write fails, the lease expires by itself.
+    await this.#parts.write((statements) => statements.giveUp(this.#token)).catch(() => undefined);
+  }
+
+  #leading<T>(act: (statements: SqliteOutboxStatements) => T): Promise<T> {
+    return this.#parts.write((statements) => {
+      if (this.#check(statements) < RENEW_BELOW_MS) statements.renew(LEASE_MS);
+      return act(statements);
+    });
+  }
+
+  /** Verifies leadership. An expired lease is valid until another process takes it. @returns the milliseconds left */
+  #check(statements: SqliteOutboxStatements): number {
+    const { token, remainingMs } = statements.leader();
+    if (token === this.#token) return remainingMs;
+    throw new PulseworkError(
+      'OUTBOX_LEAD_LOST',
+      `outbox "${this.#parts.name}": another process has taken over as relay leader`,
+    );
+  }
+}

@@ -1,0 +1,66 @@
+// SQL that lists workflows. Queries block the event loop, so each one names its index and reads a bounded range of it.
+import { storedText } from '../../../core/records/stored-text.js';
+import type { WorkflowFilter } from '../../../ports/workflow-store.js';
+import type { SqliteRow, SqliteStatement, SqliteValue } from '../database/sqlite-driver.js';
+
+/** The most workflows that one query checks for attributes. */
+const WINDOW = 1_000;
+const WITH_ATTRIBUTE = 'SELECT workflow FROM pulsework_workflow_attribute WHERE key = ? AND value = ?';
+
+type Condition = readonly [sql: string, ...values: SqliteValue[]];
+type Place = NonNullable<WorkflowFilter['after']>;
+
+export interface SearchWindow<Row> {
+  readonly rows: readonly Row[];
+  /** Where the search continues. Undefined if it is complete. */
+  readonly next?: Place | undefined;
+}
+
+export function searchWindow(sql: (text: string) => SqliteStatement, filter: WorkflowFilter): SearchWindow<SqliteRow> {
+  const [direction, upTo] = filter.order === 'newest' ? ['DESC', '>='] : ['ASC', '<='];
+  const select = (index: string, where: readonly Condition[], limit = filter.limit, offset = 0): readonly SqliteRow[] =>
+    sql(
+      `SELECT * FROM pulsework_workflow WHERE number IN (
+         SELECT number FROM pulsework_workflow ${index} WHERE ${['1', ...where.map(([text]) => text)].join(' AND ')}
+         ORDER BY created_ms ${direction}, name ${direction}, id ${direction} LIMIT ? OFFSET ?)
+       ORDER BY +created_ms ${direction}, name ${direction}, id ${direction}`,
+    ).all(...where.flatMap(([, ...values]) => values), limit, offset);
+  const index = `INDEXED BY pulsework_workflow_${indexOf(filter)}`;
+  const attributes = Object.entries(filter.attributes ?? {}).map((pair) => pair.map(storedText));
+  if (attributes.length === 0) return { rows: select(index, rangeOf(filter)) };
+
+  const checks = attributes.map((pair): Condition => [`EXISTS (${WITH_ATTRIBUTE} AND workflow = number)`, ...pair]);
+  const rare = attributes.find((pair) => sql(`${WITH_ATTRIBUTE} LIMIT 1 OFFSET ${WINDOW}`).get(...pair) === undefined);
+  if (rare !== undefined)
+    return { rows: select('NOT INDEXED', [[`number IN (${WITH_ATTRIBUTE})`, ...rare], ...rangeOf(filter), ...checks]) };
+
+  const [last] = select(index, rangeOf(filter), 1, WINDOW - 1);
+  const end = last && (JSON.parse(String(last['state'])) as Place);
+  const rows = select(index, [...rangeOf(filter, end), ...(end ? [placed(upTo, end)] : []), ...checks]);
+  return { rows, next: rows.length < filter.limit ? end : undefined };
+}
+
+function indexOf({ name, status }: WorkflowFilter): string {
+  if (name === undefined) return status === undefined ? 'created' : 'status';
+  return status === undefined ? 'name' : 'status_name';
+}
+
+/** SQLite seeks by only one bound on each side, so the time limits are merged and the others are hidden with `+`. */
+function rangeOf(filter: WorkflowFilter, end?: Place): Condition[] {
+  const { name, status, createdFromMs, createdBeforeMs, after, order } = filter;
+  const [oldest, newest] = order === 'newest' ? [end, after] : [after, end];
+  const fromMs = Math.max(createdFromMs ?? -Infinity, oldest?.createdMs ?? -Infinity);
+  const toMs = Math.min(createdBeforeMs ?? Infinity, newest?.createdMs ?? Infinity);
+  const conditions: (Condition | false)[] = [
+    name !== undefined && ['name = ?', storedText(name)],
+    status !== undefined && ['status = ?', status],
+    fromMs > -Infinity && ['created_ms >= ?', fromMs],
+    toMs < Infinity && [toMs === createdBeforeMs ? 'created_ms < ?' : 'created_ms <= ?', toMs],
+    after !== undefined && placed(order === 'newest' ? '<' : '>', after),
+  ];
+  return conditions.filter((condition) => condition !== false);
+}
+
+function placed(operator: string, { createdMs, name, id }: Place): Condition {
+  return [`(+created_ms, name, id) ${operator} (?, ?, ?)`, createdMs, storedText(name), storedText(id)];
+}

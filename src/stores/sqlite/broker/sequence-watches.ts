@@ -1,0 +1,114 @@
+// Watches sequences for new entries. Local appends notify immediately; other processes' appends are found by polling.
+import { sequencePath } from '../../../core/records/metadata-rules.js';
+import type { Clock, Timer } from '../../../ports/clock.js';
+import type { SequenceWatch } from '../../../ports/metadata-store.js';
+import type { MetadataStatements } from './metadata-statements.js';
+import type { SqliteValue } from '../database/sqlite-driver.js';
+import { inMicrotask } from '../../../core/base/microtask.js';
+
+export interface SequenceWatchesOptions {
+  readonly clock: Clock;
+  /** `Infinity` if no other process can write. */
+  readonly pollIntervalMs: number;
+  statements(): MetadataStatements;
+  read<T>(act: () => T): Promise<T>;
+}
+
+/** The file's state at the last poll. */
+interface Seen {
+  readonly dataVersion: SqliteValue | undefined;
+  readonly lastNumber: number;
+}
+
+interface Watch {
+  readonly prefix: string;
+  readonly onNewer: () => void;
+  isCalling: boolean;
+}
+
+export class SequenceWatches {
+  readonly #options: SequenceWatchesOptions;
+  readonly #watches = new Set<Watch>();
+  #seen: Seen | undefined;
+  #timer: Timer | undefined;
+
+  constructor(options: SequenceWatchesOptions) {
+    this.#options = options;
+  }
+
+  async add(prefix: string, onNewer: () => void): Promise<SequenceWatch> {
+    const watch = { prefix, onNewer, isCalling: false };
+    // Take a new baseline before the watch is confirmed, so that every later append is detected.
+    if (this.#watches.size === 0) this.#seen = undefined;
+    this.#watches.add(watch);
+    try {
+      const seen = await this.#options.read(() => this.#look());
+      this.#seen ??= seen;
+    } catch (error) {
+      this.#watches.delete(watch);
+      throw error;
+    }
+    this.#pollLater();
+    return { close: () => this.#remove(watch) };
+  }
+
+  /** Called after this store commits an append. */
+  appended(prefix: string): void {
+    for (const watch of this.#watches) if (watch.prefix === prefix) this.#call(watch);
+  }
+
+  close(): void {
+    for (const watch of [...this.#watches]) this.#remove(watch);
+  }
+
+  #remove(watch: Watch): void {
+    this.#watches.delete(watch);
+    if (this.#watches.size > 0) return;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  #pollLater(): void {
+    const { clock, pollIntervalMs } = this.#options;
+    if (pollIntervalMs === Infinity || this.#timer !== undefined || this.#watches.size === 0) return;
+    this.#timer = clock.setTimer(pollIntervalMs, () => void this.#poll());
+  }
+
+  async #poll(): Promise<void> {
+    this.#timer = undefined;
+    try {
+      const newer = await this.#options.read(() => this.#newer());
+      for (const watch of newer) this.#call(watch);
+    } catch {
+      // The next poll catches up. Regular store calls report file errors.
+    }
+    this.#pollLater();
+  }
+
+  #newer(): readonly Watch[] {
+    const before = this.#seen;
+    const statements = this.#options.statements();
+    if (before === undefined || statements.dataVersion() === before.dataVersion) return [];
+    // Update the baseline first, so that a concurrent append is reported twice rather than missed.
+    this.#seen = this.#look();
+    return [...this.#watches].filter(({ prefix }) =>
+      statements.hasPathBetween(sequencePath(prefix, before.lastNumber), `${prefix}-:`),
+    );
+  }
+
+  #look(): Seen {
+    const statements = this.#options.statements();
+    const dataVersion = statements.dataVersion();
+    return { dataVersion, lastNumber: statements.lastNumber() };
+  }
+
+  /** Notifies asynchronously, coalescing appends into one call. */
+  #call(watch: Watch): void {
+    if (watch.isCalling) return;
+    watch.isCalling = true;
+    inMicrotask(() => {
+      watch.isCalling = false;
+      if (this.#watches.has(watch)) watch.onNewer();
+    });
+  }
+}

@@ -1,0 +1,45 @@
+// Options, defaults and validation for the durable broker's SQLite store.
+import { join } from 'node:path';
+import { OptionChecker } from '../../../core/base/options.js';
+import { CLOCK_METHODS, type Clock } from '../../../ports/clock.js';
+import type { SqliteBrokerStoreSettings } from './sqlite-broker-store.js';
+import type { SqliteDatabaseClass } from '../database/sqlite-driver.js';
+import { DEFAULT_BUSY_TIMEOUT_MS } from '../database/sqlite-options.js';
+
+export interface SqliteStoreOptions {
+  /**
+   * The broker's data directory, used by one process only. It must be on a local disk, because SQLite locks do not work
+   * on network drives. It is created if missing, but its parent must exist.
+   */
+  readonly dir: string;
+  /**
+   * The driver class: `Database` from `better-sqlite3` or `libsql`, or `DatabaseSync` from `node:sqlite`.
+   * @default the first of these that is installed and works
+   */
+  readonly driver?: SqliteDatabaseClass | undefined;
+  /** How long to wait for another process to release the directory before failing with STORE_LOCKED. @default 5 s */
+  readonly busyTimeoutMs?: number | undefined;
+  /** @default the system clock */
+  readonly clock?: Clock | undefined;
+}
+
+const FILE_NAME = 'broker.db';
+const KNOWN = ['dir', 'driver', 'busyTimeoutMs', 'clock'];
+
+/** @throws ConfigurationError listing every problem */
+export function resolveSqliteStoreOptions(options: SqliteStoreOptions, systemClock: Clock): SqliteBrokerStoreSettings {
+  const check = new OptionChecker('sqliteStore');
+  const hint = typeof options === 'string' ? `{ dir: ${JSON.stringify(options)} }` : '{ dir }';
+  if (check.object('options', options, hint)) {
+    check.unknownOptions(options, KNOWN);
+    check.required(options, { dir: 'a folder' });
+    check.nonEmptyString('dir', options.dir);
+    check.function('driver', options.driver, 'Database from better-sqlite3');
+    check.durationMs('busyTimeoutMs', options.busyTimeoutMs);
+    check.methods('clock', options.clock, CLOCK_METHODS, 'e.g. a FakeClock');
+  }
+  check.throwIfAny();
+  const { dir, driver, clock = systemClock, busyTimeoutMs = DEFAULT_BUSY_TIMEOUT_MS } = options;
+  const path = join(dir, FILE_NAME);
+  return { name: `sqlite ${path}`, dir, place: { path, driver }, exclusive: true, shrinks: true, busyTimeoutMs, clock };
+}

@@ -1,0 +1,218 @@
+// Stores an embedded broker's topics in one SQLite file. Writes made in the same turn, or during a commit, share the
+// next commit and its fsync. Entries are stored in blocks and acknowledgements in bitmaps. Receipts follow the commit.
+import { mkdir, open } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { PulseworkError, TransportError, isClosed } from '../../../core/base/errors.js';
+import type {
+  AcknowledgementRecord,
+  BrokerChange,
+  DurableBrokerStore,
+  EntryAddress,
+  Stored,
+  StoredBroker,
+  StoredEntry,
+} from '../../../ports/broker-store.js';
+import type { MetadataStore } from '../../../ports/metadata-store.js';
+import { applyChange } from './broker-changes.js';
+import { BrokerStatements, type LedgerRow } from './broker-statements.js';
+import { CommitGroup, Unwritten } from './commit-group.js';
+import { readBroker, type KeptBroker, type KeptTopic } from './kept-broker.js';
+import { sqliteError } from '../database/sqlite-errors.js';
+import { SqliteFile, sharedFile, type SqliteFileOptions } from '../database/sqlite-file.js';
+import { SqliteMetadataStore } from './sqlite-metadata-store.js';
+
+export interface SqliteBrokerStoreSettings extends SqliteFileOptions {
+  /** Created if missing. */
+  readonly dir: string;
+}
+
+export class SqliteBrokerStore implements DurableBrokerStore {
+  readonly name: string;
+  readonly metadata: MetadataStore;
+  readonly #dir: string;
+  readonly #file: SqliteFile;
+  #sql: BrokerStatements | undefined;
+  /** Whether a broker has opened this store. */
+  #isTaken = false;
+  #kept: KeptBroker = { topics: new Map(), lastTopic: 0, lastCursor: 0, lastLedgerNumber: 0 };
+  #unwritten = new Unwritten();
+  /** The changes in the current commit. */
+  #writing: Unwritten | undefined;
+  /** Groups waiting to be committed. */
+  readonly #groups: CommitGroup[] = [];
+  #committing: Promise<void> | undefined;
+  #closing: Promise<void> | undefined;
+
+  /** Expects validated settings. */
+  constructor(settings: SqliteBrokerStoreSettings) {
+    this.name = settings.name;
+    this.#dir = settings.dir;
+    this.#file = new SqliteFile(settings);
+    this.metadata = new SqliteMetadataStore(
+      { ...settings, pollIntervalMs: Infinity },
+      sharedFile(this.#file, this.name),
+    );
+  }
+
+  async open(): Promise<StoredBroker> {
+    // Two brokers on one store would not see each other's writes.
+    if (this.#isTaken) throw taken(this.name);
+    this.#isTaken = true;
+    try {
+      return await this.#open();
+    } catch (error) {
+      this.#isTaken = false;
+      throw error;
+    }
+  }
+
+  async #open(): Promise<StoredBroker> {
+    await makeFolder(this.#dir, this.name);
+    const sql = new BrokerStatements(await this.#file.open());
+    await this.metadata.open();
+    const { kept, stored } = await this.#file.read(() => readBroker(this.name, sql));
+    this.#kept = kept;
+    this.#sql = sql;
+    return stored;
+  }
+
+  append({ topic: name, ledgerId, entryId }: EntryAddress, entry: StoredEntry, highest: number | undefined): Stored {
+    const group = this.#currentGroup();
+    const topic = this.#kept.topics.get(name);
+    // Happens only before `open` or after `close`, when the commit fails anyway.
+    if (topic === undefined) return group.receipt;
+    group.append(topic, this.#ledger(topic, ledgerId), entryId, entry);
+    if (highest !== undefined) group.sequence(topic, entry.producerName, highest);
+    return group.receipt;
+  }
+
+  acknowledge(record: AcknowledgementRecord): Stored {
+    const cursor = this.#kept.topics.get(record.topic)?.cursors.get(record.subscription);
+    if (cursor === undefined) return undefined;
+    const acked = cursor.acknowledge(record);
+    if (acked.done !== undefined) this.#unwritten.parts.add(acked.done);
+    if (!acked.isNew && !this.#unwritten.has(acked) && this.#writing?.has(acked) !== true) return undefined;
+    this.#unwritten.add(acked);
+    return this.#currentGroup().receipt;
+  }
+
+  changed(change: BrokerChange): void {
+    applyChange(change, this.#kept, this.#unwritten);
+    this.#currentGroup();
+  }
+
+  written(): Stored {
+    const isIdle = this.#unwritten.isEmpty && this.#committing === undefined;
+    return isIdle ? undefined : this.#currentGroup().receipt;
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  /** Returns the latest ledger's row, creating it if the broker has started a new ledger. */
+  #ledger(topic: KeptTopic, id: number): LedgerRow {
+    const newest = topic.ledgers.at(-1);
+    if (newest?.id === id) return newest;
+    this.#kept.lastLedgerNumber += 1;
+    const begun = { number: this.#kept.lastLedgerNumber, topic: topic.id, id };
+    topic.ledgers.push(begun);
+    this.#unwritten.changes.push((sql) => {
+      if (!topic.isDropped) sql.putLedger(begun);
+    });
+    return begun;
+  }
+
+  /** Returns the group for new writes and schedules its commit. */
+  #currentGroup(): CommitGroup {
+    const last = this.#groups.at(-1);
+    if (last?.isFull === false) return last;
+    const group = new CommitGroup();
+    this.#groups.push(group);
+    this.#committing ??= this.#commitAll();
+    return group;
+  }
+
+  async #commitAll(): Promise<void> {
+    while (this.#groups.length > 0) await this.#commit();
+    this.#committing = undefined;
+  }
+
+  async #commit(): Promise<void> {
+    let group: CommitGroup | undefined;
+    try {
+      await this.#file.write(() => {
+        group ??= this.#groups.shift() as CommitGroup;
+        this.#write(group);
+      });
+      this.#writing = undefined;
+      group?.stored();
+    } catch (error) {
+      this.#requeueChanges();
+      // If the file is unusable, the callback never ran and the group is still queued.
+      group ??= this.#groups.shift();
+      // Fail later groups too. Their sequence ids would make deduplication drop a retry of the failed entry.
+      const later = this.#groups.splice(0);
+      for (const failed of [group, ...later]) failed?.failed(failedWrite(error));
+    }
+  }
+
+  #write(group: CommitGroup): void {
+    if (this.#writing === undefined) {
+      this.#writing = this.#unwritten;
+      this.#unwritten = new Unwritten();
+    }
+    const sql = this.#sql as BrokerStatements;
+    this.#writing.write(sql);
+    group.write(sql);
+  }
+
+  /** Requeues the changes of a failed commit. Its entries are discarded. */
+  #requeueChanges(): void {
+    if (this.#writing === undefined) return;
+    this.#writing.addLater(this.#unwritten);
+    this.#unwritten = this.#writing;
+    this.#writing = undefined;
+  }
+
+  async #close(): Promise<void> {
+    await this.#committing;
+    // Flush changes left by a failed commit.
+    await this.written()?.catch(() => undefined);
+    await this.metadata.close();
+    await this.#file.close();
+  }
+}
+
+/** Does not create the parent, because a missing parent usually means an unmounted volume. */
+async function makeFolder(dir: string, name: string): Promise<void> {
+  try {
+    await mkdir(dir, { mode: 0o700 });
+    await syncDirectory(dirname(dir));
+  } catch (error) {
+    if ((error as { readonly code?: unknown }).code !== 'EEXIST') throw sqliteError(name, 'opening', error);
+  }
+}
+
+/** Syncs a directory so that its new entry is durable. SQLite syncs its own files. */
+async function syncDirectory(path: string): Promise<void> {
+  try {
+    const folder = await open(path);
+    await folder.sync();
+    await folder.close();
+  } catch {
+    // Some platforms, such as Windows, cannot open directories and sync them automatically.
+  }
+}
+
+/** A failed write is retriable unless the store is closed. */
+function failedWrite(error: unknown): TransportError {
+  const cause = error instanceof PulseworkError ? error : sqliteError('broker', 'writing', error);
+  return new TransportError(cause.code, cause.message, { retriable: !isClosed(cause), cause });
+}
+
+function taken(name: string): PulseworkError {
+  const rule = `already in use by another embedded broker in this process; have both transports share one \`new EmbeddedBroker({ clock, store })\``;
+  return new PulseworkError('STORE_LOCKED', `store "${name}": ${rule}`);
+}

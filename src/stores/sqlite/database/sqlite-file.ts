@@ -1,0 +1,345 @@
+// A SQLite file with durable commits and optional exclusive locking. Writes in the same event loop turn share one
+// transaction and fsync, and resolve after it.
+import { access, constants, open } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { PulseworkError } from '../../../core/base/errors.js';
+import type { Clock } from '../../../ports/clock.js';
+import { FileIdentity } from '../../disk/file-identity.js';
+import { findSqliteDriver } from './find-sqlite-driver.js';
+import { waitForLock, wakeLockWaiters } from './lock-waiters.js';
+import { checkJournal, enableDurableCommits, withBusyTimeout } from './temporary-settings.js';
+import {
+  sqliteConnection,
+  type SqliteConnection,
+  type SqliteDatabase,
+  type SqliteDatabaseClass,
+} from './sqlite-driver.js';
+import { isBusy, isDiskFault, quietly, sqliteError } from './sqlite-errors.js';
+import { fileFormat, type SqliteFormat } from './sqlite-format.js';
+
+/** How long SQLite may block the thread on a lock: about one transaction. Longer waits yield to the event loop. */
+const BLOCKING_WAIT_MS = 20;
+/** Retry delay while the file is locked. */
+const RETRY_MS = 10;
+/** Maximum writes per transaction, so that a burst does not block the event loop. */
+const MAX_GROUP = 500;
+/** The WAL is truncated to this size after a large transaction. */
+const MAX_LOG_BYTES = 16 * 1024 * 1024;
+
+export interface SqliteFileOptions {
+  /** Names the store in errors. */
+  readonly name: string;
+  readonly place: { readonly path: string; readonly driver?: SqliteDatabaseClass | undefined } | SqliteDatabase;
+  readonly exclusive: boolean;
+  /** Enables incremental vacuum in a new file. @default false */
+  readonly shrinks?: boolean | undefined;
+  readonly busyTimeoutMs: number;
+  readonly clock: Clock;
+  /** @default the current format for a dedicated Pulsework file */
+  readonly format?: SqliteFormat | undefined;
+  /** Leaves the settings of a shared database unchanged. @default false */
+  readonly keepsSettings?: boolean | undefined;
+  /** Syncs writes even if the user's settings are weaker, and rejects unsafe journal modes. @default false */
+  readonly forcesToDisk?: boolean | undefined;
+  /** The kind of crash that a confirmed write survives. `process` is faster. @default 'machine' */
+  readonly survives?: 'machine' | 'process' | undefined;
+}
+
+interface Write {
+  /** Runs in the group's transaction. @returns a callback to invoke after the commit */
+  run(): () => void;
+  readonly reject: (error: unknown) => void;
+}
+
+export class SqliteFile {
+  readonly #options: SqliteFileOptions;
+  readonly #format: SqliteFormat;
+  #connection: SqliteConnection | undefined;
+  #opening: Promise<SqliteConnection> | undefined;
+  #closing: Promise<void> | undefined;
+  /** Set after a disk error, when the connection's view of the file may be wrong. */
+  #fault: PulseworkError | undefined;
+  #files: readonly FileIdentity[] = [];
+  #path = '';
+  #queued: Write[] = [];
+  #writing: Promise<void> | undefined;
+
+  constructor(options: SqliteFileOptions) {
+    this.#options = options;
+    this.#format = options.format ?? fileFormat();
+  }
+
+  /** Can be retried after a failure. @throws the same errors as `MetadataStore.open` */
+  async open(): Promise<SqliteConnection> {
+    if (this.#closing !== undefined) throw this.#notOpen();
+    this.#opening ??= this.#open();
+    try {
+      return await this.#opening;
+    } catch (error) {
+      this.#opening = undefined;
+      throw sqliteError(this.#options.name, 'opening', error);
+    }
+  }
+
+  /** @throws PulseworkError ILLEGAL_STATE, ALREADY_CLOSED or STORE_FAILED if the file is unusable */
+  checkOpen(): void {
+    if (this.#fault !== undefined && this.#closing === undefined) throw this.#fault;
+    if (this.#connection === undefined || this.#closing !== undefined) throw this.#notOpen();
+  }
+
+  /** @throws PulseworkError STORE_NOT_WRITABLE if a restart would not find what is committed now. */
+  checkInPlace(): void {
+    for (const file of this.#files) file.check();
+  }
+
+  /** Call after ending a transaction that was held open across event loop turns. */
+  lockReleased(): void {
+    if (this.#path !== '') wakeLockWaiters(this.#path);
+  }
+
+  /** Reads committed data. `act` must be synchronous and read-only, and may run more than once. */
+  async read<T>(act: () => T): Promise<T> {
+    try {
+      return await this.#retryWhileBusy(() => {
+        this.checkOpen();
+        return this.#withShortWait(this.#connection as SqliteConnection, act);
+      });
+    } catch (error) {
+      throw this.#failed('reading', error);
+    }
+  }
+
+  /**
+   * Runs `act` in a shared transaction, in call order, and resolves after the commit. `act` must be synchronous and may
+   * run more than once. A PulseworkError rejects only this call, so `act` must throw it before making changes.
+   */
+  write<T>(act: () => T): Promise<T> {
+    return new Promise((resolve, reject) => {
+      this.checkOpen();
+      const run = (): (() => void) => {
+        const result = act();
+        return () => resolve(result);
+      };
+      this.#queued.push({ run, reject });
+      this.#writing ??= this.#writeAll();
+    });
+  }
+
+  /** Waits for pending writes. */
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  async #open(): Promise<SqliteConnection> {
+    const { place } = this.#options;
+    const isGiven = 'exec' in place;
+    if (!isGiven) await makeFile(place.path);
+    const connection = sqliteConnection(isGiven ? place : await openDatabase(place.path, place.driver));
+    try {
+      await this.#retryWhileBusy(() => this.#withShortWait(connection, () => this.#prepare(connection)));
+    } catch (error) {
+      if (this.#options.keepsSettings !== true) quietly(() => unlock(connection));
+      if (!isGiven) connection.close();
+      throw error;
+    }
+    this.#connection = connection;
+    return connection;
+  }
+
+  #prepare(connection: SqliteConnection): void {
+    const { name, keepsSettings, forcesToDisk } = this.#options;
+    if (keepsSettings === true) this.#format.check(connection, name);
+    else this.#setUp(connection);
+    if (forcesToDisk === true) checkJournal(connection, name);
+    inTransaction(connection, () => this.#format.migrate(connection, name));
+    this.#path = pathOf(connection);
+    // The user may change the journal mode of their own database, which removes the WAL file.
+    this.#files = filesOf(this.#path, !('exec' in this.#options.place));
+  }
+
+  #setUp(connection: SqliteConnection): void {
+    const { name, exclusive, shrinks, survives } = this.#options;
+    connection.pragma(`busy_timeout = ${BLOCKING_WAIT_MS}`);
+    // The OS releases this lock however the process exits.
+    if (exclusive) connection.pragma('locking_mode = EXCLUSIVE');
+    this.#format.check(connection, name);
+    // Has no effect if the file already has tables.
+    if (shrinks === true) connection.pragma('auto_vacuum = INCREMENTAL');
+    const mode = connection.pragma('journal_mode = WAL');
+    if (mode !== 'wal')
+      throw new PulseworkError(
+        'STORE_FAILED',
+        `store "${name}": its journal mode is ${String(mode)} and WAL could not be enabled; use a file on a local disk`,
+      );
+    // FULL syncs the WAL on every commit. macOS also needs `fullfsync`.
+    connection.pragma(survives === 'process' ? 'synchronous = NORMAL' : 'synchronous = FULL');
+    connection.pragma('fullfsync = ON');
+    connection.pragma(`journal_size_limit = ${MAX_LOG_BYTES}`);
+  }
+
+  async #writeAll(): Promise<void> {
+    do {
+      // Let other writes from this turn join the group, including those triggered by the previous group.
+      await this.#nextTurn();
+      const group = this.#queued.splice(0, MAX_GROUP);
+      try {
+        const settled = await this.#retryWhileBusy(() =>
+          this.#withShortWait(this.#connection as SqliteConnection, () => this.#writeGroup(group)),
+        );
+        for (const settle of settled) settle();
+      } catch (error) {
+        const failed = this.#failed('writing', error);
+        for (const write of group) write.reject(failed);
+      }
+    } while (this.#queued.length > 0);
+    this.#writing = undefined;
+  }
+
+  #nextTurn(): Promise<void> {
+    return new Promise((resolve) => this.#options.clock.nextTurn(resolve));
+  }
+
+  #writeGroup(group: readonly Write[]): (() => void)[] {
+    if (this.#fault !== undefined) throw this.#fault;
+    this.checkInPlace();
+    const connection = this.#connection as SqliteConnection;
+    const restore = this.#options.forcesToDisk === true ? enableDurableCommits(connection) : () => undefined;
+    try {
+      return inTransaction(connection, () =>
+        group.map((write) => {
+          try {
+            return write.run();
+          } catch (error) {
+            if (!(error instanceof PulseworkError)) throw error;
+            return () => write.reject(error);
+          }
+        }),
+      );
+    } finally {
+      quietly(restore);
+    }
+  }
+
+  /** The user's busy timeout would block the event loop, and with it a lock holder in this process. */
+  #withShortWait<T>(connection: SqliteConnection, act: () => T): T {
+    return this.#options.keepsSettings === true ? withBusyTimeout(connection, 0, act) : act();
+  }
+
+  /** Retries asynchronously while the file is locked. */
+  async #retryWhileBusy<T>(act: () => T): Promise<T> {
+    const { clock, busyTimeoutMs } = this.#options;
+    const untilMs = clock.now() + busyTimeoutMs;
+    for (;;) {
+      try {
+        return act();
+      } catch (error) {
+        if (!isBusy(error) || clock.now() >= untilMs) throw error;
+      }
+      await waitForLock(this.#path, clock, RETRY_MS);
+    }
+  }
+
+  #failed(doing: string, cause: unknown): PulseworkError {
+    const error = sqliteError(this.#options.name, doing, cause);
+    if (isDiskFault(cause)) this.#fault ??= error;
+    return error;
+  }
+
+  async #close(): Promise<void> {
+    await this.#opening?.catch(() => undefined);
+    await this.#writing;
+    const connection = this.#connection;
+    this.#connection = undefined;
+    if (connection === undefined) return;
+    const isOurs = !('exec' in this.#options.place);
+    if (isOurs || this.#options.exclusive) release(connection);
+    if (isOurs) connection.close();
+  }
+
+  #notOpen(): PulseworkError {
+    const { name } = this.#options;
+    return this.#closing === undefined
+      ? new PulseworkError('ILLEGAL_STATE', `store "${name}" is not open yet; call open() first`)
+      : new PulseworkError('ALREADY_CLOSED', `store "${name}" is closed`);
+  }
+}
+
+export type SqliteFileUse = Pick<SqliteFile, 'open' | 'checkOpen' | 'read' | 'write' | 'close'>;
+
+/** Borrows a file from its owner. Closing the returned view leaves the file open. */
+export function sharedFile(file: SqliteFile, name: string): SqliteFileUse {
+  let isClosed = false;
+  const checkOpen = (): void => {
+    if (isClosed) throw new PulseworkError('ALREADY_CLOSED', `store "${name}" is closed`);
+    file.checkOpen();
+  };
+  return {
+    checkOpen,
+    open: () => file.open(),
+    read: (act) => file.read(act),
+    write: (act) => file.write(act),
+    close: async () => {
+      isClosed = true;
+    },
+  };
+}
+
+/** Empty for a database in memory. */
+function pathOf(connection: SqliteConnection): string {
+  const path = connection.prepare('PRAGMA database_list').all()[0]?.['file'];
+  return typeof path === 'string' ? path : '';
+}
+
+/** The files that hold committed data. */
+function filesOf(path: string, withLog: boolean): readonly FileIdentity[] {
+  if (path === '') return [];
+  return (withLog ? [path, `${path}-wal`] : [path]).map((file) => new FileIdentity(file));
+}
+
+/** Rolls back if `act` or the commit fails. */
+function inTransaction<T>(connection: SqliteConnection, act: () => T): T {
+  connection.exec('BEGIN IMMEDIATE');
+  try {
+    const result = act();
+    connection.exec('COMMIT');
+    return result;
+  } catch (error) {
+    quietly(() => connection.exec('ROLLBACK'));
+    throw error;
+  }
+}
+
+/**
+ * Checkpoints the WAL unless another process needs it, then unlocks explicitly. libsql keeps a closed file locked until
+ * its prepared statements are garbage collected.
+ */
+function release(connection: SqliteConnection): void {
+  quietly(() => {
+    connection.pragma('journal_mode = DELETE');
+    unlock(connection);
+  });
+}
+
+/** Takes effect with the next access. */
+function unlock(connection: SqliteConnection): void {
+  connection.pragma('locking_mode = NORMAL');
+  connection.prepare('SELECT 1 FROM sqlite_schema LIMIT 1').get();
+}
+
+/** Creates the file before SQLite does, to get specific error codes and owner-only permissions. */
+async function makeFile(path: string): Promise<void> {
+  await access(dirname(path), constants.W_OK);
+  try {
+    await (await open(path, 'wx', 0o600)).close();
+  } catch (error) {
+    // Never open an existing file here: closing it would release this process's POSIX locks on it.
+    if ((error as { readonly code?: unknown }).code !== 'EEXIST') throw error;
+    await access(path, constants.W_OK);
+  }
+}
+
+async function openDatabase(path: string, driver: SqliteDatabaseClass | undefined): Promise<SqliteDatabase> {
+  const Database = driver ?? (await findSqliteDriver());
+  return new Database(path);
+}
