@@ -1,0 +1,42 @@
+// sleep and deferred, in virtual time.
+import { expect, it } from 'vitest';
+import { deferred, sleep } from '../../../../src/core/base/waits.js';
+import { FakeClock } from '../../../../src/testing/faults/fake-clock.js';
+
+it('sleep resolves after its delay and not before', async () => {
+  const clock = new FakeClock();
+  let isOver = false;
+  void sleep(clock, 100).then(() => (isOver = true));
+
+  await clock.advanceBy(99);
+  expect(isOver).toBe(false);
+  await clock.advanceBy(1);
+  expect(isOver).toBe(true);
+});
+
+it.each(['before', 'during'])(
+  'sleep resolves and cancels its timer when the signal aborts %s the wait',
+  async (when) => {
+    const clock = new FakeClock();
+    const controller = new AbortController();
+
+    if (when === 'before') controller.abort();
+    const sleeping = sleep(clock, 100, controller.signal);
+    controller.abort();
+    await sleeping;
+
+    expect(clock.pendingTimers).toEqual([]);
+  },
+);
+
+it('a deferred promise settles with the first call to resolve or reject', async () => {
+  const resolved = deferred<number>();
+  const rejected = deferred<number>();
+
+  resolved.resolve(1);
+  resolved.reject(new Error('too late'));
+  rejected.reject(new Error('first'));
+
+  await expect(resolved.promise).resolves.toBe(1);
+  await expect(rejected.promise).rejects.toThrow('first');
+});
