@@ -1,10 +1,16 @@
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
-import { integrationProjects } from './test/integration/projects.js';
 import { LongestFirst } from './scripts/longest-first.js';
 
 const at = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
+
+// Tests are grouped by what they need. Every file that no list names needs only Node.
+const UNIT = ['test/unit/**/*.test.ts'];
+/** Tests that need Chromium or install packages. */
+const TOOLCHAIN = ['test/browser/**/*.test.ts', 'test/consumer/*.test.ts', 'test/compat/install.test.ts'];
+const POSTGRES = ['test/postgres/**/*.test.ts'];
+const PULSAR = ['test/integration/**/*.test.ts', 'test/conformance/{wire,pulsar}.test.ts'];
 
 export default defineConfig({
   // Legacy decorators, stated here too: the bundler reads the flag only for files that a tsconfig includes.
@@ -19,31 +25,43 @@ export default defineConfig({
     ],
   },
   test: {
-    // Each project says what it includes: lists of the root would be added to theirs.
+    // Files share the modules that their worker has loaded, which saves a third of the time. A test must therefore undo
+    // whatever it registers for the whole process.
+    isolate: false,
     projects: [
+      { extends: true, test: { name: 'unit', include: UNIT } },
       {
         extends: true,
         test: {
           name: 'framework',
           include: ['test/**/*.test.ts', 'examples/**/*.test.ts'],
-          exclude: ['**/node_modules/**', 'test/{integration,postgres}/**', 'test/conformance/{wire,pulsar}.test.ts'],
-          // Files share what their worker has loaded: loading it anew for each would take a third of the time. So a test
-          // takes back whatever it registers for the whole process.
-          isolate: false,
+          exclude: ['**/node_modules/**', ...UNIT, ...TOOLCHAIN, ...POSTGRES, ...PULSAR],
+        },
+      },
+      { extends: true, test: { name: 'toolchain', include: TOOLCHAIN } },
+      {
+        extends: true,
+        test: {
+          name: 'postgres',
+          include: POSTGRES,
+          globalSetup: [at('./test/support/servers/postgres/global-setup.ts')],
         },
       },
       {
         extends: true,
         test: {
-          name: 'postgres',
-          include: ['test/postgres/**/*.test.ts'],
-          isolate: false,
-          globalSetup: [at('./test/support/servers/postgres/global-setup.ts')],
+          name: 'integration',
+          include: PULSAR,
+          globalSetup: [at('./test/support/servers/real-pulsar/global-setup.ts')],
+          // These tests mostly wait for the broker. They run last, because brokers take memory and CPU from other tests.
+          maxWorkers: 4,
+          maxConcurrency: 12,
+          sequence: { groupOrder: 1 },
+          hookTimeout: 240_000,
         },
       },
-      ...integrationProjects,
     ],
-    // Three projects need the same files: each is compiled for the first of them, and kept.
+    // The projects share source files, so each file is compiled once and cached.
     experimental: { fsModuleCache: true },
     passWithNoTests: false,
     sequence: { sequencer: LongestFirst },

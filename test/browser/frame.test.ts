@@ -5,8 +5,8 @@ import { wire } from 'pulsework/wire';
 import { expect, it, vi } from 'vitest';
 import { expectAccessible, screenshots, useBrowser } from '../support/browser.js';
 import { runCli } from '../support/fixtures/run-cli.js';
-import { TOKEN, charge, startCommand, startWorker } from './server-kit.js';
-import { switchableBroker } from './switchable-broker.js';
+import { TOKEN, charge, startCommand, startWorker } from '../dashboard/server-kit.js';
+import { switchableBroker } from '../dashboard/switchable-broker.js';
 
 const browser = useBrowser();
 const heading = (page: Page, name: string): Promise<void> => page.getByRole('heading', { name, level: 1 }).waitFor();
