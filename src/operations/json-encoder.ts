@@ -66,9 +66,9 @@ export function encodeEveryField(value: unknown, codec: Codec): EncodedPayload {
 function checkFields(given: unknown, stored: unknown, path: string): void {
   if (typeof given !== 'object' || given === null) return;
   for (const [name, field] of Object.entries(given)) {
-    const kept = (stored as Record<string, unknown> | null)?.[name];
-    if (kept === undefined && field !== null && field !== undefined)
+    const storedField = (stored as Record<string, unknown> | null)?.[name];
+    if (storedField === undefined && field !== null && field !== undefined)
       throw new TypeError(`the topic's schema has no field "${path}${name}"`);
-    checkFields(field, kept, `${path}${name}.`);
+    checkFields(field, storedField, `${path}${name}.`);
   }
 }

@@ -33,16 +33,16 @@ export async function decodeText(source: ByteSource): Promise<string> {
  */
 export async function* readJsonRecords(source: ByteSource, split = true, skip = 0): AsyncGenerator<JsonRecord> {
   const scanner = new Scanner(split, skip);
-  let held: JsonRecord[] = [];
+  let buffered: JsonRecord[] = [];
   for await (const line of readLines(source, () => scanner.skip > 0)) {
     const records = scanner.scan(line);
     // An array on one line may turn out to be the first record of NDJSON.
-    if (scanner.array === 'closed') held = held.concat(records);
+    if (scanner.array === 'closed') buffered = buffered.concat(records);
     else for (const record of records) yield validated(record);
   }
   while (scanner.isSkippingLines) for (const record of scanner.take()) yield validated(record);
   scanner.end();
-  for (const record of held) yield validated(record);
+  for (const record of buffered) yield validated(record);
 }
 
 /** Finds only the boundaries of records. `JSON.parse` checks their content. */
@@ -79,8 +79,8 @@ class Scanner {
     if (this.array === 'closed' && rest.trim() !== '')
       throw new InputError(this.#line, 'text follows the JSON array; if each array is one message, pass --no-split');
     this.#append(`${rest}\n`);
-    const isOver = this.#depth <= 0 || this.#text.length > MAX_TEXT_LENGTH;
-    return this.array === 'none' && isOver && this.#text !== '' ? this.take() : records;
+    const isComplete = this.#depth <= 0 || this.#text.length > MAX_TEXT_LENGTH;
+    return this.array === 'none' && isComplete && this.#text !== '' ? this.take() : records;
   }
 
   end(): void {

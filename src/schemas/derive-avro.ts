@@ -24,7 +24,7 @@ interface Shape {
 
 type Derived = string | { readonly type: string; readonly name?: string; readonly [attribute: string]: unknown };
 
-interface Place {
+interface FieldLocation {
   /** For errors. */
   readonly path: string;
   /** The full name of a record or enum that is declared here without a title. */
@@ -81,62 +81,62 @@ class Derivation {
   }
 
   /** Returns several types for a union. */
-  branches(shape: Shape, place: Place): Derived[] {
+  branches(shape: Shape, location: FieldLocation): Derived[] {
     const { $ref, type, avro } = shape;
     if (avro !== undefined) return [avro];
-    if ($ref === '#') return this.branches(this.#root, place);
-    if ($ref !== undefined) return this.branches(this.#root.$defs?.[$ref.replace('#/$defs/', '')] ?? {}, place);
+    if ($ref === '#') return this.branches(this.#root, location);
+    if ($ref !== undefined) return this.branches(this.#root.$defs?.[$ref.replace('#/$defs/', '')] ?? {}, location);
     const options =
       typeof type === 'object' ? type.map((one) => ({ ...shape, type: one })) : (shape.anyOf ?? shape.oneOf);
-    return options === undefined ? [this.#single(shape, place)] : this.#union(options, place);
+    return options === undefined ? [this.#single(shape, location)] : this.#union(options, location);
   }
 
-  #union(options: readonly Shape[], place: Place): Derived[] {
+  #union(options: readonly Shape[], location: FieldLocation): Derived[] {
     const isNullable = options.filter(({ type }) => type !== 'null').length === 1;
     const all = options.flatMap((option, index) =>
-      this.branches(option, isNullable ? place : { ...place, name: `${place.name}${index + 1}` }),
+      this.branches(option, isNullable ? location : { ...location, name: `${location.name}${index + 1}` }),
     );
     const distinct = [...new Map(all.map((branch) => [JSON.stringify(branch), branch])).values()];
     const kinds = distinct.map((branch) => (typeof branch === 'string' ? branch : (branch.name ?? branch.type)));
     if (new Set(kinds).size < kinds.length)
-      throw inexpressible(place, 'is a union of two types with the same Avro type');
+      throw inexpressible(location, 'is a union of two types with the same Avro type');
     return distinct;
   }
 
-  #single(shape: Shape, place: Place): Derived {
+  #single(shape: Shape, location: FieldLocation): Derived {
     const { type, enum: symbols, items, minimum = -Infinity, maximum = Infinity } = shape;
     if (symbols?.every(isAvroName) === true)
-      return this.#named(shape, place, (name) => ({ type: 'enum', name, symbols }));
+      return this.#named(shape, location, (name) => ({ type: 'enum', name, symbols }));
     if (type === 'integer')
       return minimum >= -(2 ** 31) && maximum < 2 ** 31 ? 'int' : { type: 'long', asNumber: true };
-    if (type === 'object') return this.#object(shape, place);
-    if (shape.prefixItems !== undefined) throw inexpressible(place, 'is a tuple');
-    if (type === 'array') return { type, items: unionOf(this.branches(items ?? {}, place)) };
+    if (type === 'object') return this.#object(shape, location);
+    if (shape.prefixItems !== undefined) throw inexpressible(location, 'is a tuple');
+    if (type === 'array') return { type, items: unionOf(this.branches(items ?? {}, location)) };
     const simple = SIMPLE_TYPES[String(type)];
-    if (simple === undefined) throw inexpressible(place, 'has no single JSON type');
+    if (simple === undefined) throw inexpressible(location, 'has no single JSON type');
     return simple;
   }
 
-  #object(shape: Shape, place: Place): Derived {
+  #object(shape: Shape, location: FieldLocation): Derived {
     const { properties, required = [], additionalProperties: rest = false } = shape;
     if (properties === undefined)
-      return { type: 'map', values: unionOf(this.branches(typeof rest === 'object' ? rest : {}, place)) };
-    if (rest !== false) throw inexpressible(place, 'allows undeclared properties');
-    return this.#named(shape, place, (name) => ({
+      return { type: 'map', values: unionOf(this.branches(typeof rest === 'object' ? rest : {}, location)) };
+    if (rest !== false) throw inexpressible(location, 'allows undeclared properties');
+    return this.#named(shape, location, (name) => ({
       type: 'record',
       name,
       fields: Object.entries(properties).map(([field, inner]) =>
         this.#field(field, inner, required.includes(field), {
-          path: `${place.path}.${field}`,
+          path: `${location.path}.${field}`,
           name: `${name}_${field}`,
         }),
       ),
     }));
   }
 
-  #field(name: string, shape: Shape, isRequired: boolean, place: Place): object {
-    if (!isAvroName(name)) throw inexpressible(place, 'has a name with characters other than letters, digits and _');
-    const branches = this.branches(shape, place);
+  #field(name: string, shape: Shape, isRequired: boolean, location: FieldLocation): object {
+    if (!isAvroName(name)) throw inexpressible(location, 'has a name with characters other than letters, digits and _');
+    const branches = this.branches(shape, location);
     const others = branches.filter((branch) => branch !== 'null');
     const isNullable = others.length < branches.length;
     if (isRequired && !isNullable) return { name, type: unionOf(branches) };
@@ -147,7 +147,7 @@ class Derivation {
         typeof shape.default === 'object' ||
         shape.anyOf?.some(({ avro }) => avro !== undefined) === true
       )
-        throw inexpressible(place, 'is nullable and has a default that is not a simple value');
+        throw inexpressible(location, 'is nullable and has a default that is not a simple value');
       return { name, type: [...others, 'null'], default: shape.default };
     }
     // The validator applies other defaults. A generated one would change the schema at every start.
@@ -155,14 +155,14 @@ class Derivation {
   }
 
   /** Avro declares a named type once and then refers to it by name. */
-  #named(shape: Shape, place: Place, declare: (name: string) => Derived): Derived {
+  #named(shape: Shape, location: FieldLocation, declare: (name: string) => Derived): Derived {
     const { title = '' } = shape;
     const titled = title.includes('.') ? title : this.#rootName.replace(/[^.]*$/, () => title);
-    const hasTitle = place.name !== this.#rootName && title.split('.').every(isAvroName);
-    const name = this.#names.get(shape) ?? (hasTitle ? titled : place.name);
+    const hasTitle = location.name !== this.#rootName && title.split('.').every(isAvroName);
+    const name = this.#names.get(shape) ?? (hasTitle ? titled : location.name);
     const content = JSON.stringify([shape.properties, shape.required, shape.enum]);
     if (this.#declared.get(name) === content) return name;
-    if (this.#declared.has(name)) throw inexpressible(place, `shares the name ${name} with a different type`);
+    if (this.#declared.has(name)) throw inexpressible(location, `shares the name ${name} with a different type`);
     this.#declared.set(name, content);
     this.#names.set(shape, name);
     return declare(name);
@@ -177,7 +177,7 @@ function kindOf(type: Derived): string {
   return typeof type === 'string' ? type : type.type;
 }
 
-function inexpressible({ path }: Place, problem: string): TypeError {
+function inexpressible({ path }: FieldLocation, problem: string): TypeError {
   return new TypeError(
     `${path} ${problem}, which a Pulsar schema cannot express; change it or pass an Avro definition`,
   );

@@ -8,22 +8,22 @@ export class AckRanges {
   #ranges = 0;
   #hasRemoved = false;
   /** The previous entry, if it stays. */
-  #kept: MessageId | undefined;
+  #lastRetained: MessageId | undefined;
 
   /** Whether further entries must be moved instead of staying in place. */
   get isFull(): boolean {
     return this.#hasRemoved && this.#ranges >= MAX_RANGES;
   }
 
-  kept(id: MessageId): void {
+  retained(id: MessageId): void {
     // A gap is a range from an earlier sweep.
-    if (this.#kept !== undefined && this.#kept.entryId + 1 !== id.entryId) this.#ranges += 1;
-    this.#kept = id;
+    if (this.#lastRetained !== undefined && this.#lastRetained.entryId + 1 !== id.entryId) this.#ranges += 1;
+    this.#lastRetained = id;
   }
 
   removed(): void {
-    if (this.#kept !== undefined) this.#ranges += 1;
-    this.#kept = undefined;
+    if (this.#lastRetained !== undefined) this.#ranges += 1;
+    this.#lastRetained = undefined;
     this.#hasRemoved = true;
   }
 }

@@ -14,10 +14,10 @@ import type { DeadLetterSnapshot } from './types.js';
 import { retrying } from './waiting.js';
 
 /** Outlasts the scans of several dashboards. */
-const BUSY_LIMIT_MS = seconds(60);
+const BUSY_TIMEOUT_MS = seconds(60);
 const TICK_MS = seconds(1);
 /** The backlog count can include entries that never arrive, for example because they expire during the scan. */
-const MAX_QUIET_TICKS = 15;
+const MAX_IDLE_TICKS = 15;
 /** The wire transport raises this as far as the size of the letters allows. */
 const MIN_PREFETCH = 10;
 
@@ -54,7 +54,7 @@ export class BacklogCursor {
   readonly #remainders: Map<string, Remainder> = new Map();
   #tick: AbortController = new AbortController();
   #timer: Timer | undefined;
-  #quietTicks = 0;
+  #idleTicks = 0;
   #lookahead: ReceivedMessage | undefined;
 
   private constructor(queue: Queue, subscription: BrowsingSubscription, services: CursorServices) {
@@ -62,7 +62,7 @@ export class BacklogCursor {
     this.subscription = subscription;
     this.#services = services;
     subscription.readAhead?.();
-    subscription.onState(() => (this.#quietTicks = 0));
+    subscription.onState(() => (this.#idleTicks = 0));
   }
 
   static async open(queue: Queue, services: CursorServices, snapshot?: DeadLetterSnapshot): Promise<BacklogCursor> {
@@ -81,7 +81,7 @@ export class BacklogCursor {
     while (this.#remainders.size > 0 && !this.#services.signal.aborted) {
       const message = this.#lookahead ?? (await this.#receive());
       this.#lookahead = undefined;
-      if (message === undefined) await this.#checkQuiet();
+      if (message === undefined) await this.#checkIdle();
       else if (this.#advance(message)) return message.id.batchSize > 1 ? this.#readBatch(message) : [message];
     }
     return undefined;
@@ -118,7 +118,7 @@ export class BacklogCursor {
     const { id } = message;
     const remainder = this.#remainders.get(id.topic);
     if (remainder === undefined) return false;
-    this.#quietTicks = 0;
+    this.#idleTicks = 0;
     if (remainder.position !== undefined && comparePositions(id, remainder.position) <= 0) return false;
     remainder.position = id;
     const order = comparePositions(id, remainder.last);
@@ -143,10 +143,10 @@ export class BacklogCursor {
   }
 
   /** Silence may mean that the broker is unreachable, which must fail the scan instead of ending it. */
-  async #checkQuiet(): Promise<void> {
+  async #checkIdle(): Promise<void> {
     const extents = await retrying(() => this.subscription.backlogExtents(), this.#services);
     for (const [topic, { entries }] of extents) if (entries === 0) this.#remainders.delete(topic);
-    if (this.#remainders.size === 0 || ++this.#quietTicks < MAX_QUIET_TICKS) return;
+    if (this.#remainders.size === 0 || ++this.#idleTicks < MAX_IDLE_TICKS) return;
     const topics = [...this.#remainders.keys()].join(', ');
     const message = `the result is incomplete: the broker delivered fewer dead letters than it counts on ${topics}; run the operation again`;
     throw new TransportError('CALL_TIMED_OUT', message, { retriable: true });
@@ -187,7 +187,7 @@ async function subscribe(
       consumerName: services.consumerName,
     });
   try {
-    return await retrying(open, services, services.busyLimitMs ?? BUSY_LIMIT_MS);
+    return await retrying(open, services, services.busyLimitMs ?? BUSY_TIMEOUT_MS);
   } catch (cause) {
     if (!(cause instanceof PulseworkError && cause.code === 'CONSUMER_BUSY')) throw cause;
     const message = `subscription "${subscription}" on ${topic} is in use; wait for the other dead letter operation to finish, or stop the consumer that is connected`;

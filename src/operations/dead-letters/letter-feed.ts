@@ -8,14 +8,14 @@ import type { SettlementReport } from '../../ports/telemetry.js';
 import type { InTransaction } from '../../ports/transaction.js';
 import type { Subscription, SubscriptionState } from '../../ports/transport.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
-import type { Fate } from './sweep.js';
+import type { LetterOutcome } from './sweep.js';
 
 /** The cursor hides reconnects. */
 const CONNECTION = 1;
 
 interface Running {
   readonly source: Subscription;
-  readonly end: (fate: Fate) => void;
+  readonly end: (fate: LetterOutcome) => void;
 }
 
 export class LetterFeed implements Subscription {
@@ -41,8 +41,8 @@ export class LetterFeed implements Subscription {
     message: Omit<ReceivedMessage, 'connection' | 'redeliveryCount'>,
     origin: Pick<RetryLetter, 'originId' | 'originTopic'>,
     source: Subscription,
-  ): Promise<Fate> {
-    if (this.#isClosed) return 'left';
+  ): Promise<LetterOutcome> {
+    if (this.#isClosed) return 'unprocessed';
     const { topic } = message.id;
     if (!this.#topics.has(topic)) this.#report?.({ topic, connection: CONNECTION, state: 'connected' });
     this.#topics.add(topic);
@@ -108,7 +108,7 @@ export class LetterFeed implements Subscription {
 
   /** Call after the runtime has closed. */
   abandon(): void {
-    for (const { end } of this.#running.values()) end('left');
+    for (const { end } of this.#running.values()) end('unprocessed');
   }
 }
 

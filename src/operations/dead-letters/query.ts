@@ -7,13 +7,24 @@ import type { DeadLetterQuery, RedriveOptions, RedriveRoute } from './types.js';
 
 export const REDRIVE_ROUTES: readonly RedriveRoute[] = ['handler', 'retry-topic', 'source'];
 
-const EXACT = ['handler', 'cause', 'fingerprint', 'key'] as const;
-const READ = [...EXACT, 'topic', 'subscription', 'ids', 'since', 'until', 'limit', 'snapshot', 'signal', 'onProgress'];
+const EXACT_FILTERS = ['handler', 'cause', 'fingerprint', 'key'] as const;
+const READ_OPTIONS = [
+  ...EXACT_FILTERS,
+  'topic',
+  'subscription',
+  'ids',
+  'since',
+  'until',
+  'limit',
+  'snapshot',
+  'signal',
+  'onProgress',
+];
 const NAMES = {
-  list: READ,
-  groups: READ,
-  purge: [...READ, 'dryRun'],
-  redrive: [...READ, 'dryRun', 'via', 'ratePerSecond', 'maxDeliveries', 'payload'],
+  list: READ_OPTIONS,
+  groups: READ_OPTIONS,
+  purge: [...READ_OPTIONS, 'dryRun'],
+  redrive: [...READ_OPTIONS, 'dryRun', 'via', 'ratePerSecond', 'maxDeliveries', 'payload'],
 };
 
 /** Rejects unknown options, because a misspelled filter would select every letter. @throws ConfigurationError */
@@ -52,7 +63,7 @@ function checkChange(options: RedriveOptions, check: OptionChecker): void {
 /** Applies every filter except `ids` and `limit`. */
 export function matcher(query: DeadLetterQuery): (letter: StoredLetter) => boolean {
   const { since, until } = query;
-  const fields = EXACT.filter((field) => query[field] !== undefined);
+  const fields = EXACT_FILTERS.filter((field) => query[field] !== undefined);
   return (letter) =>
     fields.every((field) => (letter[field] ?? null) === query[field]) &&
     (since === undefined || letter.failedAtMs >= since.getTime()) &&

@@ -13,7 +13,7 @@ const NO_HANDLER =
   'no configured handler matches the letter; pass the config of its application, or redrive via "retry-topic" or "source"';
 const REMOTE_STEP =
   'the letter is the request of a workflow step that may already have failed; retry the workflow and purge the letter, or force it with "pulsework dead-letters redrive --via"';
-const NOTHING: Work = async () => 'left';
+const NO_WORK: Work = async () => 'unprocessed';
 
 export class Redrive {
   readonly #parts: SweepParts;
@@ -52,7 +52,7 @@ export class Redrive {
     if (plan === undefined || letter.reader === undefined) return NO_HANDLER;
     const problem = this.#handlers.problemWith(plan);
     if (problem !== undefined) return problem;
-    if (options.dryRun === true) return NOTHING;
+    if (options.dryRun === true) return NO_WORK;
     const feed = await this.#handlers.feedOf(plan);
     const { id, publishTimeMs } = letter.message;
     return () => feed.run({ ...message, id, publishTimeMs }, { originId, originTopic }, cursor.subscription);
@@ -72,7 +72,7 @@ export class Redrive {
   }
 
   async #publish(topic: string, message: EncodedMessage, subscription?: string): Promise<Work> {
-    if (this.#parts.options.dryRun === true) return NOTHING;
+    if (this.#parts.options.dryRun === true) return NO_WORK;
     const publish = await this.#parts.republisher.prepare(topic, message, subscription);
     return () => publish().then(() => 'completed');
   }

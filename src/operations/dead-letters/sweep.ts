@@ -2,6 +2,7 @@
 //
 // A broker forgets acknowledgements of part of a batch, and of too many separate ranges. In both cases the sweep moves the
 // letters that stay to the end of the topic, and acknowledges their old entries too.
+import { sleep } from '../../core/base/waits.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { AckRanges } from './ack-ranges.js';
 import type { BacklogCursor, Entry } from './backlog-cursor.js';
@@ -10,7 +11,7 @@ import { copyOf, type Republisher } from './republisher.js';
 import type { Scan } from './scan.js';
 import { StoredLetter } from './stored-letter.js';
 import type { DeadLetterResult, RedriveOptions } from './types.js';
-import { delay, retrying } from './waiting.js';
+import { retrying } from './waiting.js';
 
 /** Bounds memory, and the repeats after a crash. A producer batch may exceed both limits. */
 const MAX_PENDING = 500;
@@ -19,9 +20,9 @@ const MAX_PROBLEMS = 20;
 /** The rate limit makes up for timers that are up to this late. */
 const CATCH_UP_MS = 20;
 
-/** `left` means that an interruption kept the letter from being processed. */
-export type Fate = 'completed' | 'failed' | 'left';
-export type Work = () => Promise<Fate>;
+/** `unprocessed` means that an interruption kept the letter from being processed. */
+export type LetterOutcome = 'completed' | 'failed' | 'unprocessed';
+export type Work = () => Promise<LetterOutcome>;
 
 export interface SweepParts {
   readonly scan: Scan;
@@ -33,9 +34,9 @@ export interface SweepParts {
 /** Returns the work for a selected letter, or the reason to skip it. A dry run does not call the work. */
 export type Action = (letter: StoredLetter, cursor: BacklogCursor) => Promise<Work | string>;
 
-interface Started {
+interface StartedLetter {
   readonly letter: StoredLetter;
-  readonly fate: Promise<Fate> | Fate;
+  readonly outcome: Promise<LetterOutcome> | LetterOutcome;
 }
 
 export class Sweep {
@@ -75,17 +76,17 @@ export class Sweep {
     const partitions = new Map<string, AckRanges>();
     for (let entry = await scan.next(cursor); entry !== undefined; entry = await scan.next(cursor)) {
       const letters = entry.map((message) => new StoredLetter(message, cursor.queue));
-      const started: Started[] = [];
+      const started: StartedLetter[] = [];
       for (const letter of letters) {
         const work = scan.select(letter) ? await this.#prepare(letter, cursor, entry) : undefined;
         if (options.dryRun === true || !letter.isVisible) continue;
-        started.push(work === undefined ? { letter, fate: 'left' } : await this.#start(letter, work));
+        started.push(work === undefined ? { letter, outcome: 'unprocessed' } : await this.#start(letter, work));
       }
       if (options.dryRun === true) continue;
       const { id } = entry[0];
       const ranges = partitions.get(id.topic) ?? new AckRanges();
       partitions.set(id.topic, ranges);
-      if (await this.#stays(started, ranges)) ranges.kept(id);
+      if (await this.#isRetained(started, ranges)) ranges.retained(id);
       else {
         ranges.removed();
         void this.#settle(cursor, entry, started);
@@ -106,30 +107,30 @@ export class Sweep {
     return undefined;
   }
 
-  async #start(letter: StoredLetter, work: Work): Promise<Started> {
+  async #start(letter: StoredLetter, work: Work): Promise<StartedLetter> {
     const { scan, options } = this.#parts;
     if (options.ratePerSecond !== undefined) {
       const nowMs = scan.clock.elapsedMs();
       const startMs = Math.max(this.#nextStartMs ?? nowMs, nowMs - CATCH_UP_MS);
       this.#nextStartMs = startMs + 1_000 / options.ratePerSecond;
-      if (startMs > nowMs) await delay(scan.clock, Math.ceil(startMs - nowMs), scan.signal);
+      if (startMs > nowMs) await sleep(scan.clock, Math.ceil(startMs - nowMs), scan.signal);
     }
-    if (scan.signal.aborted) return { letter, fate: 'left' };
-    const fate = work().catch((error: unknown): Fate => {
+    if (scan.signal.aborted) return { letter, outcome: 'unprocessed' };
+    const outcome = work().catch((error: unknown): LetterOutcome => {
       scan.fail(error);
-      return 'left';
+      return 'unprocessed';
     });
-    return { letter, fate };
+    return { letter, outcome };
   }
 
   /** An entry that belongs to another subscription never stays, or this one would retain it forever. */
-  async #stays(started: readonly Started[], ranges: AckRanges): Promise<boolean> {
+  async #isRetained(started: readonly StartedLetter[], ranges: AckRanges): Promise<boolean> {
     const [first] = started;
-    if (first === undefined || started.some(({ fate }) => fate !== 'left')) return false;
+    if (first === undefined || started.some(({ outcome }) => outcome !== 'unprocessed')) return false;
     return !ranges.isFull || typeof (await this.#parts.payloads.stored(first.letter)) === 'string';
   }
 
-  async #settle(cursor: BacklogCursor, entry: Entry, started: readonly Started[]): Promise<void> {
+  async #settle(cursor: BacklogCursor, entry: Entry, started: readonly StartedLetter[]): Promise<void> {
     const bytes = entry.reduce((sum, { payload }) => sum + (payload?.length ?? 0), 0);
     const ids = entry.map(({ id }) => id);
     this.#pending += entry.length;
@@ -143,15 +144,15 @@ export class Sweep {
   async #remove(
     { subscription }: BacklogCursor,
     ids: readonly MessageId[],
-    started: readonly Started[],
+    started: readonly StartedLetter[],
   ): Promise<void> {
     const { scan } = this.#parts;
-    const fates = await Promise.all(started.map(async ({ fate }) => fate));
-    const left = started.filter((_, index) => fates[index] === 'left');
-    if (scan.signal.aborted && left.length === started.length) return;
-    await Promise.all(left.map(({ letter }) => this.#move(letter)));
+    const outcomes = await Promise.all(started.map(async ({ outcome }) => outcome));
+    const unprocessed = started.filter((_, index) => outcomes[index] === 'unprocessed');
+    if (scan.signal.aborted && unprocessed.length === started.length) return;
+    await Promise.all(unprocessed.map(({ letter }) => this.#move(letter)));
     await retrying(() => subscription.acknowledge(ids), scan);
-    for (const fate of fates) if (fate !== 'left') scan.counts[fate] += 1;
+    for (const outcome of outcomes) if (outcome !== 'unprocessed') scan.counts[outcome] += 1;
     scan.report();
   }
 

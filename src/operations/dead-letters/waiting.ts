@@ -1,25 +1,12 @@
-// Cancellable delays and retries.
+// Retries calls during a broker outage.
 import { TransportError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
+import { sleep } from '../../core/base/waits.js';
 import type { Clock } from '../../ports/clock.js';
 
 /** A broker crash stalls its topics for about a minute. */
 const OUTAGE_LIMIT_MS = seconds(90);
 const RETRY_DELAY_MS = 100;
-
-/** Resolves early if `signal` aborts. */
-export function delay(clock: Clock, delayMs: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      timer.cancel();
-      signal.removeEventListener('abort', end);
-      resolve();
-    };
-    const timer = clock.setTimer(delayMs, end);
-    if (signal.aborted) end();
-    else signal.addEventListener('abort', end);
-  });
-}
 
 /** Repeats a call while it fails with a transient error. @throws the last error after `limitMs` or an abort. */
 export async function retrying<T>(
@@ -34,7 +21,7 @@ export async function retrying<T>(
     } catch (error) {
       const isTransient = error instanceof TransportError && error.retriable;
       if (!isTransient || signal.aborted || clock.elapsedMs() >= deadlineMs) throw error;
-      await new Promise<void>((resolve) => clock.setTimer(RETRY_DELAY_MS, resolve));
+      await sleep(clock, RETRY_DELAY_MS);
     }
   }
 }

@@ -91,13 +91,13 @@ export class WireClient {
   async subscribe(options: WireConsumerOptions): Promise<WireConsumer> {
     this.#checkOpen();
     const resolved = resolveConsumerOptions(options, this.#context.options);
-    return this.#keep(this.#consumerOf(await this.#attach(resolved), resolved));
+    return this.#track(this.#createConsumer(await this.#attach(resolved), resolved));
   }
 
   /** Like `subscribe`, without redelivery delays or an ack timeout. For callers that manage those, like the runtime. */
   async openSubscription(options: OwnerSubscribeOptions): Promise<WireSubscription> {
     this.#checkOpen();
-    return this.#keep(await this.#attach(resolveSubscribeOptions(options, this.#context.options.random)));
+    return this.#track(await this.#attach(resolveSubscribeOptions(options, this.#context.options.random)));
   }
 
   /**
@@ -107,7 +107,7 @@ export class WireClient {
    */
   async publisher(topic: string, options: WirePublisherOptions = {}): Promise<WirePublisher> {
     this.#checkOpen();
-    const full = this.#use(topic);
+    const full = this.#resolveTopic(topic);
     const resolved = resolvePublisherOptions(full, options);
     await this.#fetchSizeLimit();
     const publisher = await WirePublisher.open(this.#context, full, {
@@ -115,7 +115,7 @@ export class WireClient {
       maxMessageBytes: () => this.#maxMessageBytes,
       forget: (closed) => void this.#open.delete(closed),
     });
-    return this.#keep(publisher);
+    return this.#track(publisher);
   }
 
   /**
@@ -128,10 +128,10 @@ export class WireClient {
   async reader(options: WireReaderOptions): Promise<WireReader> {
     this.#checkOpen();
     const resolved = resolveReaderOptions(options, this.#context.options.random);
-    this.#use(options.topic);
+    this.#resolveTopic(options.topic);
     await this.#fetchSizeLimit();
     const reader = await WireReader.open(this.#context, resolved, (closed) => void this.#open.delete(closed));
-    return this.#keep(reader);
+    return this.#track(reader);
   }
 
   /**
@@ -142,7 +142,7 @@ export class WireClient {
    */
   async topicSchema(topic: string, version?: string): Promise<TopicSchema | undefined> {
     this.#checkOpen();
-    const full = this.#use(topic);
+    const full = this.#resolveTopic(topic);
     const { options, pool } = this.#context;
     return retryTransient(() => pool.askService((host) => fetchSchema(host, full, version)), options);
   }
@@ -154,7 +154,7 @@ export class WireClient {
    */
   async listTopics(namespace: string): Promise<readonly string[]> {
     this.#checkOpen();
-    this.#use(`${namespace}/lookup`);
+    this.#resolveTopic(`${namespace}/lookup`);
     const { options, pool } = this.#context;
     const answer = await retryTransient(
       () => pool.askService((host) => host.request('GET_TOPICS_OF_NAMESPACE', { namespace }, namespace)),
@@ -166,20 +166,20 @@ export class WireClient {
 
   /** Whether the topic does not exist and the broker would not create it. Creates nothing. */
   async isTopicMissing(topic: string): Promise<boolean> {
-    return isTopicMissing(this.#context, this.#use(topic));
+    return isTopicMissing(this.#context, this.#resolveTopic(topic));
   }
 
   /**
    * Starts a transaction. Pass it to `publish` and `acknowledge`, then commit or abort it. Keep it short: until it
-   * ends, consumers of its topics receive nothing published after its first message (T-07).
+   * ends, consumers of its topics receive nothing published after its first message.
    * @throws ConfigurationError; TransportError TRANSACTIONS_UNAVAILABLE, or CALL_TIMED_OUT, which can also mean that
    * the broker has too many open transactions.
    */
   async newTransaction(options: TransactionOptions = {}): Promise<Transaction> {
     this.#checkOpen();
     const { timeoutMs } = resolveTransactionOptions(options);
-    this.#use('pulsar/system/transaction_coordinator_assign');
-    return this.#keep(await this.#transactions.begin(timeoutMs, (ended) => void this.#open.delete(ended)));
+    this.#resolveTopic('pulsar/system/transaction_coordinator_assign');
+    return this.#track(await this.#transactions.begin(timeoutMs, (ended) => void this.#open.delete(ended)));
   }
 
   /** Aborts open transactions and closes all consumers, publishers, readers and connections. Idempotent. */
@@ -201,7 +201,8 @@ export class WireClient {
   async #attach(resolved: ResolvedSubscription): Promise<WireSubscription> {
     const { spec, pattern } = resolved;
     // A lookup does not create the topic.
-    for (const topic of pattern === undefined ? spec.topics : [`${pattern.namespace}/lookup`]) this.#use(topic);
+    for (const topic of pattern === undefined ? spec.topics : [`${pattern.namespace}/lookup`])
+      this.#resolveTopic(topic);
     await this.#fetchSizeLimit();
     const source =
       pattern === undefined
@@ -211,7 +212,7 @@ export class WireClient {
     return WireSubscription.open(this.#context, spec, { source, forget });
   }
 
-  #consumerOf(subscription: WireSubscription, { spec, ...resolved }: ResolvedConsumer): WireConsumer {
+  #createConsumer(subscription: WireSubscription, { spec, ...resolved }: ResolvedConsumer): WireConsumer {
     const { options } = this.#context;
     const deadLetters =
       resolved.deadLetterPolicy &&
@@ -243,7 +244,7 @@ export class WireClient {
   }
 
   /** Returns the topic's full name, and records it for finding a broker through an HTTP service URL. */
-  #use(topic: string): string {
+  #resolveTopic(topic: string): string {
     const full = fullTopicName(topic);
     this.#context.pool.discovery?.note(full);
     return full;
@@ -255,7 +256,7 @@ export class WireClient {
   }
 
   /** Tracks a new resource, or closes it if `close()` was called while it was opening. */
-  async #keep<T extends { close(): Promise<void> }>(opened: T): Promise<T> {
+  async #track<T extends { close(): Promise<void> }>(opened: T): Promise<T> {
     this.#open.add(opened);
     if (!this.#closed) return opened;
     await opened.close();

@@ -15,7 +15,7 @@ import { WatchedQueue } from './watched-queue.js';
 
 const REFRESH_INTERVAL_MS = 1_000;
 /** A call waits this long for a refresh, and then answers with the letters read so far. */
-const ANSWER_WITHIN_MS = 250;
+const RESPONSE_TIMEOUT_MS = 250;
 const SILENCE_NOTICE_MS = 5_000;
 const BUSY_LIMIT_MS = 300;
 
@@ -133,7 +133,7 @@ export class LetterBrowser {
       this.#nextRefreshMs = this.#refreshStartMs + REFRESH_INTERVAL_MS;
       this.#refreshing = this.#update().finally(() => (this.#refreshing = undefined));
     }
-    const waitMs = this.#refreshStartMs + ANSWER_WITHIN_MS - clock.elapsedMs();
+    const waitMs = this.#refreshStartMs + RESPONSE_TIMEOUT_MS - clock.elapsedMs();
     if (this.#refreshing !== undefined && waitMs > 0) await endsWithin(clock, this.#refreshing, waitMs);
     return this.#queues ?? [];
   }
@@ -165,8 +165,9 @@ export class LetterBrowser {
 
   #status(): IndexStatus {
     const queues = this.#queues ?? [];
-    const heardMs = Math.max(this.#refreshStartMs, ...queues.map(({ progressMs }) => progressMs));
-    const isSilent = this.#refreshing !== undefined && this.#services.clock.elapsedMs() - heardMs > SILENCE_NOTICE_MS;
+    const lastResponseMs = Math.max(this.#refreshStartMs, ...queues.map(({ progressMs }) => progressMs));
+    const isSilent =
+      this.#refreshing !== undefined && this.#services.clock.elapsedMs() - lastResponseMs > SILENCE_NOTICE_MS;
     const own = this.#problem ?? (isSilent ? 'The broker is not responding. Check that it is reachable.' : undefined);
     const scan = queues.find((watched) => watched.scan !== undefined)?.scan;
     return {

@@ -11,7 +11,7 @@ import { summary } from './letter-index.js';
 import type { ChangeRequest, ChangeSettings, LetterChange } from './types.js';
 
 const MAX_CHANGES = 50;
-const GONE = 'the selected letters are no longer listed; they may have been redriven or purged';
+const LETTER_NOT_FOUND = 'the selected letters are no longer listed; they may have been redriven or purged';
 
 export interface ChangeServices {
   readonly browser: LetterBrowser;
@@ -65,8 +65,8 @@ export class LetterChanges {
       isEdited: payload !== undefined,
       state: 'counting',
     };
-    this.#requireFree(change);
-    this.#makeRoom();
+    this.#requireIdle(change);
+    this.#evictFinishedJob();
     const job: Job = { change, options, abort: new AbortController() };
     this.#jobs.set(change.id, job);
     job.running = this.#run(job, true, ({ selected, skipped, routes, problems, snapshot }) => {
@@ -85,7 +85,7 @@ export class LetterChanges {
       throw conflict(`no letters were counted for this ${change.action}`);
     const options = change.action === 'redrive' ? { ...job.options, ...settings } : job.options;
     checkQuery(change.action, options);
-    this.#requireFree(change);
+    this.#requireIdle(change);
     job.options = options;
     job.change = { ...change, state: 'running', confirmedAtMs: this.#services.clock.now() };
     job.running = this.#run(job, false, () => ({ state: 'done' }));
@@ -143,14 +143,14 @@ export class LetterChanges {
     const { browser } = this.#services;
     if (group !== undefined && id === undefined && payload === undefined) {
       const found = browser.group(group);
-      if (found === undefined) throw conflict(GONE);
+      if (found === undefined) throw conflict(LETTER_NOT_FOUND);
       const { topic, handler, reason } = found.group;
       return { topic, handler, reason, options: found.query };
     }
     if (id === undefined || group !== undefined)
       throw new ConfigurationError(['set either "group", or "id" with an optional "payload"']);
     const opened = await browser.open(id);
-    if (opened === undefined) throw conflict(GONE);
+    if (opened === undefined) throw conflict(LETTER_NOT_FOUND);
     const { queue, handler, reason } = opened.stored;
     const options = {
       topic: queue.topic,
@@ -160,7 +160,7 @@ export class LetterChanges {
     return { topic: queue.topic, handler, reason: reason && summary(opened.stored, reason), options };
   }
 
-  #requireFree(change: LetterChange): void {
+  #requireIdle(change: LetterChange): void {
     if (this.#isClosed) throw conflict('the dashboard is shutting down');
     const startsPlugins = ({ counted }: LetterChange): boolean =>
       this.#services.startsPlugins && counted?.routes.handler !== undefined;
@@ -171,7 +171,7 @@ export class LetterChanges {
     }
   }
 
-  #makeRoom(): void {
+  #evictFinishedJob(): void {
     if (this.#jobs.size < MAX_CHANGES) return;
     const oldest = [...this.#jobs.values()].find(({ running }) => running === undefined);
     if (oldest === undefined) throw conflict('too many redrives and purges are running; wait for one to finish');

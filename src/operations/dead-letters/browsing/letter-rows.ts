@@ -1,4 +1,5 @@
 // A searchable list of letter summaries. Full blocks are compressed, so a long list takes little memory and no heap.
+import { evictOldest } from '../../../core/base/bounded.js';
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { MessageId } from '../../../core/message/message-id.js';
 import type { Clock } from '../../../ports/clock.js';
@@ -62,8 +63,7 @@ export class LetterRows {
     const counts = this.#matchCounts.get(key) ?? [];
     this.#matchCounts.delete(key);
     this.#matchCounts.set(key, counts);
-    const [oldest = key] = this.#matchCounts.keys();
-    if (this.#matchCounts.size > MAX_CACHED_FILTERS) this.#matchCounts.delete(oldest);
+    evictOldest(this.#matchCounts, MAX_CACHED_FILTERS);
     return counts;
   }
 }

@@ -16,8 +16,8 @@ import { LetterIndex } from './letter-index.js';
 import { readFrom } from './letter-reader.js';
 
 /** Repeated scans hold the queue for about 5% of the time. */
-const REST_PER_SCAN = 20;
-const MAX_REST_MS = 60_000;
+const PAUSE_PER_SCAN = 20;
+const MAX_PAUSE_MS = 60_000;
 /** Other dashboards hold the queue briefly, which is not worth a message. */
 const BUSY_NOTICE_MS = 3_000;
 const READ_AHEAD = 200;
@@ -121,8 +121,8 @@ export class WatchedQueue {
       this.isStale = false;
     } finally {
       this.scan = undefined;
-      const restMs = (clock.elapsedMs() - startMs) * (this.isComplete && !this.isStale ? REST_PER_SCAN : 1);
-      this.#nextScanMs = clock.elapsedMs() + Math.min(restMs, MAX_REST_MS);
+      const pauseMs = (clock.elapsedMs() - startMs) * (this.isComplete && !this.isStale ? PAUSE_PER_SCAN : 1);
+      this.#nextScanMs = clock.elapsedMs() + Math.min(pauseMs, MAX_PAUSE_MS);
       await cursor.close();
     }
   }

@@ -32,9 +32,9 @@ export type Secret = string | (() => string | Promise<string>);
  * const authentication = tokenAuthentication(() => readFile('/run/secrets/pulsar-token', 'utf8'));
  */
 export function tokenAuthentication(token: Secret): Authentication {
-  const problem = problemOfSecret('token', token);
+  const problem = secretProblem('token', token);
   if (problem !== undefined) throw new ConfigurationError([`tokenAuthentication: ${problem}`]);
-  return { method: 'token', data: async () => (await textOf('token', token)).trim() };
+  return { method: 'token', data: async () => (await resolveSecret('token', token)).trim() };
 }
 
 /**
@@ -70,7 +70,10 @@ export function basicAuthentication(options: BasicAuthenticationOptions): Authen
   return {
     method: 'basic',
     data: async () => {
-      const [name, secret] = await Promise.all([textOf('username', username), textOf('password', password)]);
+      const [name, secret] = await Promise.all([
+        resolveSecret('username', username),
+        resolveSecret('password', password),
+      ]);
       if (name.includes(':')) throw unusable('the username must not contain ":", which separates it from the password');
       return `${name}:${secret}`;
     },
@@ -94,7 +97,7 @@ function checkedBasic(options: unknown): BasicAuthenticationOptions {
   }
   const { username, password } = options as Record<string, unknown>;
   check.unknownOptions(options, ['username', 'password']);
-  for (const problem of [problemOfSecret('username', username), problemOfSecret('password', password)]) {
+  for (const problem of [secretProblem('username', username), secretProblem('password', password)]) {
     if (problem !== undefined) check.problem(problem);
   }
   if (typeof username === 'string' && username.includes(':')) check.problem('"username" must not contain ":"');
@@ -103,12 +106,12 @@ function checkedBasic(options: unknown): BasicAuthenticationOptions {
 }
 
 /** Describes why a secret is invalid, without revealing it. */
-export function problemOfSecret(name: string, secret: unknown): string | undefined {
+export function secretProblem(name: string, secret: unknown): string | undefined {
   if (typeof secret === 'function' || (typeof secret === 'string' && secret.trim() !== '')) return undefined;
   return `"${name}" must be a non-empty string or a function that returns one, got ${kindOf(secret)}`;
 }
 
-async function textOf(name: string, secret: Secret): Promise<string> {
+async function resolveSecret(name: string, secret: Secret): Promise<string> {
   const text: unknown = typeof secret === 'function' ? await secret() : secret;
   if (typeof text === 'string' && text.trim() !== '') return text;
   throw unusable(`the function for "${name}" must return a non-empty string, got ${kindOf(text)}`);

@@ -5,31 +5,26 @@ import { causeChain, errorMessage } from '../../../core/outcome/failure-report.j
 import type { HttpAnswer, HttpRequest } from '../../../ports/http.js';
 import type { Authentication } from './authentication.js';
 import { withoutSecrets } from './credentials.js';
-import {
-  problemOfUrl,
-  resolveOAuth2Options,
-  type OAuth2Options,
-  type ResolvedOAuth2Options,
-} from './oauth2-options.js';
+import { urlProblem, resolveOAuth2Options, type OAuth2Options, type ResolvedOAuth2Options } from './oauth2-options.js';
 import { SharedRequest } from './shared-request.js';
 
 /** Far larger than any token or discovery document. */
-const MAX_ANSWER_BYTES = 1024 * 1024;
-const MAX_SHOWN = 200;
+const MAX_RESPONSE_BYTES = 1024 * 1024;
+const MAX_ERROR_LENGTH = 200;
 /** The fraction of its lifetime after which a token is renewed, so that it cannot expire in transit. */
-const RENEWED_AT = 0.9;
+const RENEWAL_FRACTION = 0.9;
 /** A rejected token younger than this is kept, because a new one would be rejected too. */
 const MIN_AGE_MS = 10_000;
 /** Transient HTTP statuses, in addition to 5xx. */
 const TRANSIENT_STATUSES: readonly number[] = [408, 425, 429];
 /** Statuses that reject the client or its request (RFC 6749, 5.2). */
-const REFUSED_STATUS: readonly number[] = [400, 401, 403];
+const REJECTED_STATUSES: readonly number[] = [400, 401, 403];
 
 interface Token {
   readonly text: string;
   readonly obtainedAtMs: number;
   readonly renewAtMs: number;
-  readonly endsAtMs: number;
+  readonly expiresAtMs: number;
 }
 
 /**
@@ -55,38 +50,38 @@ class OAuth2Authentication implements Authentication {
 
   /** @throws TransportError CREDENTIALS_UNAVAILABLE, AUTHENTICATION_FAILED (not retriable). */
   async data(signal?: AbortSignal): Promise<string> {
-    const known = this.#token;
-    if (known !== undefined && this.#options.clock.now() < known.renewAtMs) return known.text;
+    const cached = this.#token;
+    if (cached !== undefined && this.#options.clock.now() < cached.renewAtMs) return cached.text;
     try {
       return (await this.#request.result(signal)).text;
     } catch (error) {
       if (signal?.aborted === true) throw error;
       // During an issuer outage, keep using the cached token until it expires.
-      const passing = error instanceof TransportError && error.retriable;
-      if (passing && known !== undefined && this.#options.clock.now() < known.endsAtMs) return known.text;
+      const isTransient = error instanceof TransportError && error.retriable;
+      if (isTransient && cached !== undefined && this.#options.clock.now() < cached.expiresAtMs) return cached.text;
       throw error;
     }
   }
 
   refused(): boolean {
-    const known = this.#token;
-    if (known === undefined || this.#options.clock.now() - known.obtainedAtMs < MIN_AGE_MS) return false;
+    const cached = this.#token;
+    if (cached === undefined || this.#options.clock.now() - cached.obtainedAtMs < MIN_AGE_MS) return false;
     this.#token = undefined;
     return true;
   }
 
   async #fetchWithTimeout(abandoned: AbortSignal): Promise<Token> {
     const { clock, requestTimeoutMs } = this.#options;
-    const late = new AbortController();
-    const timer = clock.setTimer(requestTimeoutMs, () => late.abort());
-    const abandon = (): void => late.abort();
+    const timeout = new AbortController();
+    const timer = clock.setTimer(requestTimeoutMs, () => timeout.abort());
+    const abandon = (): void => timeout.abort();
     abandoned.addEventListener('abort', abandon, { once: true });
     try {
-      return (this.#token = await this.#fetchToken(late.signal));
+      return (this.#token = await this.#fetchToken(timeout.signal));
     } catch (error) {
       // Rediscover the endpoint after any failure.
       this.#endpoint = undefined;
-      if (abandoned.aborted || !late.signal.aborted) throw error;
+      if (abandoned.aborted || !timeout.signal.aborted) throw error;
       throw this.#unavailable(this.#options.issuerUrl, `timed out after ${requestTimeoutMs} ms`);
     } finally {
       abandoned.removeEventListener('abort', abandon);
@@ -107,29 +102,34 @@ class OAuth2Authentication implements Authentication {
     if (scope !== undefined) form.set('scope', scope);
     const headers = { 'content-type': 'application/x-www-form-urlencoded', accept: 'application/json' };
     const answer = await this.#send({ method: 'POST', url, headers, body: form.toString(), signal });
-    const fields = fieldsOf(answer.body);
-    if (REFUSED_STATUS.includes(answer.status)) throw this.#refusedBy(url, answer.status, fields);
+    const fields = parseJsonObject(answer.body);
+    if (REJECTED_STATUSES.includes(answer.status)) throw this.#rejectedBy(url, answer.status, fields);
     this.#checkStatus(url, answer.status);
     const { access_token: text, expires_in: expires } = fields;
     if (typeof text !== 'string' || text === '') throw this.#unavailable(url, 'the response has no "access_token"');
     // A token without `expires_in` is not reused.
-    const livesMs = Number.isFinite(Number(expires)) ? Math.max(0, Number(expires ?? 0)) * 1_000 : 0;
-    return { text, obtainedAtMs, renewAtMs: obtainedAtMs + livesMs * RENEWED_AT, endsAtMs: obtainedAtMs + livesMs };
+    const lifetimeMs = Number.isFinite(Number(expires)) ? Math.max(0, Number(expires ?? 0)) * 1_000 : 0;
+    return {
+      text,
+      obtainedAtMs,
+      renewAtMs: obtainedAtMs + lifetimeMs * RENEWAL_FRACTION,
+      expiresAtMs: obtainedAtMs + lifetimeMs,
+    };
   }
 
   async #findEndpoint(signal: AbortSignal): Promise<string> {
     const url = `${this.#options.issuerUrl.replace(/\/+$/, '')}/.well-known/openid-configuration`;
     const answer = await this.#send({ method: 'GET', url, headers: { accept: 'application/json' }, signal });
     this.#checkStatus(url, answer.status);
-    const endpoint = fieldsOf(answer.body)['token_endpoint'];
-    const problem = problemOfUrl(endpoint);
+    const endpoint = parseJsonObject(answer.body)['token_endpoint'];
+    const problem = urlProblem(endpoint);
     if (problem === undefined) return endpoint as string;
     throw this.#unavailable(url, `its "token_endpoint" ${problem}`, false);
   }
 
   async #send(request: Omit<HttpRequest, 'maxBytes'>): Promise<HttpAnswer> {
     try {
-      return await this.#options.http({ ...request, maxBytes: MAX_ANSWER_BYTES });
+      return await this.#options.http({ ...request, maxBytes: MAX_RESPONSE_BYTES });
     } catch (error) {
       const failure = toError(error);
       const causes = causeChain(failure);
@@ -143,10 +143,10 @@ class OAuth2Authentication implements Authentication {
     throw this.#unavailable(url, `status ${status}`, status >= 500 || TRANSIENT_STATUSES.includes(status));
   }
 
-  #refusedBy(url: string, status: number, fields: Readonly<Record<string, unknown>>): TransportError {
-    const said = [fields['error'], fields['error_description']].filter((text) => typeof text === 'string').join(', ');
-    const words = said === '' ? '' : `, "${this.#redacted(said)}"`;
-    const text = `oauth2: ${url} rejected client "${this.#options.clientId}" with status ${status}${words}`;
+  #rejectedBy(url: string, status: number, fields: Readonly<Record<string, unknown>>): TransportError {
+    const reason = [fields['error'], fields['error_description']].filter((text) => typeof text === 'string').join(', ');
+    const detail = reason === '' ? '' : `, "${this.#redacted(reason)}"`;
+    const text = `oauth2: ${url} rejected client "${this.#options.clientId}" with status ${status}${detail}`;
     return new TransportError('AUTHENTICATION_FAILED', text, { retriable: false });
   }
 
@@ -160,12 +160,12 @@ class OAuth2Authentication implements Authentication {
   #redacted(text: string): string {
     const { clientSecret } = this.#options;
     const encoded = new URLSearchParams({ s: clientSecret }).toString().slice(2);
-    return withoutSecrets(text, [clientSecret, encoded, encodeURIComponent(clientSecret)]).slice(0, MAX_SHOWN);
+    return withoutSecrets(text, [clientSecret, encoded, encodeURIComponent(clientSecret)]).slice(0, MAX_ERROR_LENGTH);
   }
 }
 
 /** Parses a JSON object. Any other input yields an empty object. */
-function fieldsOf(body: string): Readonly<Record<string, unknown>> {
+function parseJsonObject(body: string): Readonly<Record<string, unknown>> {
   try {
     const parsed: unknown = JSON.parse(body);
     return typeof parsed === 'object' && parsed !== null ? (parsed as Readonly<Record<string, unknown>>) : {};

@@ -77,7 +77,7 @@ export function resolveOAuth2Options(options: OAuth2Options): ResolvedOAuth2Opti
   const clientSecret = options.clientSecret ?? file['client_secret'];
   checkText('clientId', clientId, check);
   checkText('clientSecret', clientSecret, check);
-  const issuerProblem = problemOfUrl(issuerUrl);
+  const issuerProblem = urlProblem(issuerUrl);
   if (issuerProblem !== undefined) check.problem(`"issuerUrl" ${issuerProblem}`);
   check.nonEmptyString('audience', options.audience);
   check.nonEmptyString('scope', options.scope);
@@ -98,7 +98,7 @@ export function resolveOAuth2Options(options: OAuth2Options): ResolvedOAuth2Opti
 }
 
 /** Returns the reason why secrets must not be sent to `url`, or undefined if it is acceptable. */
-export function problemOfUrl(url: unknown): string | undefined {
+export function urlProblem(url: unknown): string | undefined {
   let parsed: URL;
   try {
     parsed = new URL(String(url));

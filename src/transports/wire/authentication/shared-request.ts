@@ -1,18 +1,18 @@
 // Shares one in-flight request among concurrent callers, and aborts it when none of them is waiting.
 
-interface UnderWay<T> {
+interface InFlightRequest<T> {
   readonly result: Promise<T>;
-  readonly abandon: AbortController;
+  readonly controller: AbortController;
   waiting: number;
 }
 
 export class SharedRequest<T> {
-  readonly #ask: (signal: AbortSignal) => Promise<T>;
-  #inFlight: UnderWay<T> | undefined;
+  readonly #send: (signal: AbortSignal) => Promise<T>;
+  #inFlight: InFlightRequest<T> | undefined;
 
-  /** @param ask runs one request. Its `signal` aborts when the result is no longer needed. */
-  constructor(ask: (signal: AbortSignal) => Promise<T>) {
-    this.#ask = ask;
+  /** @param send runs one request. Its `signal` aborts when the result is no longer needed. */
+  constructor(send: (signal: AbortSignal) => Promise<T>) {
+    this.#send = send;
   }
 
   /** @param signal cancels this caller's wait, rejecting with the abort reason. */
@@ -20,28 +20,28 @@ export class SharedRequest<T> {
     signal?.throwIfAborted();
     const request = (this.#inFlight ??= this.#begin());
     request.waiting += 1;
-    let leave = (): void => undefined;
-    const left = new Promise<never>((_, reject) => {
-      leave = () => reject(signal?.reason as Error);
-      signal?.addEventListener('abort', leave, { once: true });
+    let onAbort = (): void => undefined;
+    const aborted = new Promise<never>((_, reject) => {
+      onAbort = () => reject(signal?.reason as Error);
+      signal?.addEventListener('abort', onAbort, { once: true });
     });
     try {
-      return await Promise.race([request.result, left]);
+      return await Promise.race([request.result, aborted]);
     } finally {
-      signal?.removeEventListener('abort', leave);
+      signal?.removeEventListener('abort', onAbort);
       request.waiting -= 1;
       if (request.waiting === 0) this.#end(request);
     }
   }
 
-  #begin(): UnderWay<T> {
-    const abandon = new AbortController();
-    return { result: this.#ask(abandon.signal), abandon, waiting: 0 };
+  #begin(): InFlightRequest<T> {
+    const controller = new AbortController();
+    return { result: this.#send(controller.signal), controller, waiting: 0 };
   }
 
   /** Called when the last waiter leaves. */
-  #end(request: UnderWay<T>): void {
+  #end(request: InFlightRequest<T>): void {
     if (this.#inFlight === request) this.#inFlight = undefined;
-    request.abandon.abort();
+    request.controller.abort();
   }
 }

@@ -4,7 +4,7 @@ import { TransportError, toError } from '../../../core/base/errors.js';
 import type { Timer } from '../../../ports/clock.js';
 import type { StallSlot } from '../../../ports/stall-slot.js';
 import type { Connection } from '../network/connection.js';
-import { isFinal, reconnectWaits, retryTransient, type RetryOptions } from '../network/retry-transient.js';
+import { isPermanent, reconnectWaits, retryTransient, type RetryOptions } from '../network/retry-transient.js';
 import { alreadyClosed, connectionLost } from '../network/server-errors.js';
 
 export interface AttachmentParts {
@@ -52,7 +52,7 @@ export class Attachment {
    * @throws TransportError from the last attempt.
    */
   open(): Promise<void> {
-    const givesUp = (error: unknown): boolean => this.#closed || isFinal(error) || isTaken(error);
+    const givesUp = (error: unknown): boolean => this.#closed || isPermanent(error) || isTaken(error);
     return retryTransient(() => this.#attempt(), this.#options, givesUp);
   }
 

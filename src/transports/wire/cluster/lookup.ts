@@ -35,12 +35,15 @@ export class Lookup {
    * @throws TransportError TOPIC_NOT_FOUND, CONNECTION_LOST, ...
    */
   partitions(topic: string): Promise<number> {
-    return retryTransient(() => this.#pool.askService((host) => this.#askPartitions(host, topic, true)), this.#options);
+    return retryTransient(
+      () => this.#pool.askService((host) => this.#requestPartitions(host, topic, true)),
+      this.#options,
+    );
   }
 
   /** Like `partitions`, without retries or auto-creation. @throws TransportError */
   partitionsNow(topic: string): Promise<number> {
-    return this.#pool.askService((host) => this.#askPartitions(host, topic, false));
+    return this.#pool.askService((host) => this.#requestPartitions(host, topic, false));
   }
 
   /**
@@ -65,14 +68,15 @@ export class Lookup {
     return limit.run(request);
   }
 
-  #askOwner(connection: Connection, body: LookupBody): Promise<Command> {
+  #requestLookup(connection: Connection, body: LookupBody): Promise<Command> {
     return this.#limited(connection, () => connection.request('LOOKUP', body, body.topic));
   }
 
-  async #askPartitions(connection: Connection, topic: string, create: boolean): Promise<number> {
+  async #requestPartitions(connection: Connection, topic: string, create: boolean): Promise<number> {
     // Older brokers ignore this field and may create the topic anyway.
-    const only = !create && connection.features.supportsGetPartitionedMetadataWithoutAutoCreation === true;
-    const body = only ? { topic, metadataAutoCreationEnabled: false } : { topic };
+    const disablesAutoCreation =
+      !create && connection.features.supportsGetPartitionedMetadataWithoutAutoCreation === true;
+    const body = disablesAutoCreation ? { topic, metadataAutoCreationEnabled: false } : { topic };
     const answer = await this.#limited(connection, () => connection.request('PARTITIONED_METADATA', body, topic));
     if (answer.name !== 'PARTITIONED_METADATA_RESPONSE') throw unexpected(topic, answer.name);
     if (answer.body.response === 1) throw serverError(`partition lookup of ${topic}`, 0, answer.body.message);
@@ -80,19 +84,19 @@ export class Lookup {
   }
 
   async #find(first: Connection, topic: string): Promise<BrokerAddress> {
-    let asked = first;
+    let connection = first;
     let authoritative = false;
     for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects++) {
       const { listenerName } = this.#options;
       const body: LookupBody = { topic, authoritative, advertisedListenerName: listenerName };
-      const answer: Command = await this.#askOwner(asked, body);
+      const answer: Command = await this.#requestLookup(connection, body);
       if (answer.name !== 'LOOKUP_RESPONSE') throw unexpected(topic, answer.name);
       const { response, message } = answer.body;
       if (response === 2) throw serverError(`LOOKUP of ${topic}`, 0, message);
       const broker = this.#brokerOf(topic, answer.body);
-      if (response === 1) return this.#route(asked, broker, answer.body.proxyThroughServiceUrl === true);
+      if (response === 1) return this.#route(connection, broker, answer.body.proxyThroughServiceUrl === true);
       authoritative = answer.body.authoritative === true;
-      asked = await this.#pool.to(broker);
+      connection = await this.#pool.to(broker);
     }
     const text = `LOOKUP of ${topic}: more than ${MAX_REDIRECTS} redirects`;
     throw new TransportError('CONNECTION_LOST', text, { retriable: true });
@@ -109,11 +113,11 @@ export class Lookup {
   }
 
   /** Routes through the proxy if the response requires it, unless that address is the broker itself. */
-  async #route(asked: Connection, broker: HostPort, throughProxy: boolean): Promise<BrokerAddress> {
+  async #route(connection: Connection, broker: HostPort, throughProxy: boolean): Promise<BrokerAddress> {
     const address = hostPortText(broker);
-    if (!throughProxy || asked.target.address === address) return { physical: broker, proxyToBroker: undefined };
+    if (!throughProxy || connection.target.address === address) return { physical: broker, proxyToBroker: undefined };
     // Connecting here lets the next proxy take over if this one cannot reach the broker.
-    return (await this.#pool.to(asked.target.physical, address)).target;
+    return (await this.#pool.to(connection.target.physical, address)).target;
   }
 }
 

@@ -4,7 +4,7 @@ import { TransportError, toError } from '../../../core/base/errors.js';
 import type { Timer } from '../../../ports/clock.js';
 import { StallSlot } from '../../../ports/stall-slot.js';
 import { Attachment } from './attachment.js';
-import type { Connection, WatcherSide } from '../network/connection.js';
+import type { Connection, WatcherListener } from '../network/connection.js';
 import { withJitter } from './partition-growth.js';
 import type { CommandBody } from '../protocol/commands.js';
 import { alreadyClosed, connectionLost } from '../network/server-errors.js';
@@ -13,10 +13,10 @@ import type { WireContext } from './wire-context.js';
 
 const MODE_NUMBERS: Readonly<Record<PatternDomain, number>> = { persistent: 0, 'non-persistent': 1, all: 2 };
 
-export class TopicList implements WatcherSide {
+export class TopicList implements WatcherListener {
   readonly #context: WireContext;
   readonly #pattern: TopicPattern;
-  readonly #everyMs: number;
+  readonly #intervalMs: number;
   readonly #changed: (topics: ReadonlySet<string>) => void;
   readonly #id: number;
   readonly #attachment: Attachment;
@@ -46,7 +46,7 @@ export class TopicList implements WatcherSide {
   ) {
     this.#context = context;
     this.#pattern = pattern;
-    this.#everyMs = everyMs;
+    this.#intervalMs = everyMs;
     this.#changed = changed;
     this.#id = context.nextId();
     const parts = {
@@ -76,7 +76,7 @@ export class TopicList implements WatcherSide {
   topicsChanged(update: CommandBody<'WATCH_TOPIC_UPDATE'>): void {
     if (this.#pendingRequests > 0) this.#recent.push(update);
     this.#hash = update.topicsHash;
-    this.#take(updated([...this.#topics], update));
+    this.#applyTopics(updated([...this.#topics], update));
   }
 
   detached(reason: Error): void {
@@ -88,18 +88,18 @@ export class TopicList implements WatcherSide {
     this.#closed = true;
     this.#attachment.close();
     this.#timer?.cancel();
-    if (this.#connection !== undefined) this.#leave(this.#connection);
+    if (this.#connection !== undefined) this.#unwatch(this.#connection);
   }
 
   async #attach(connection: Connection): Promise<void> {
-    if (this.#connection !== undefined) this.#leave(this.#connection);
+    if (this.#connection !== undefined) this.#unwatch(this.#connection);
     this.#checkOpen();
     const { domain } = this.#pattern;
     // Brokers only watch persistent topics.
     if (domain === 'persistent' && connection.features.supportsTopicWatchers === true) await this.#watch(connection);
     // List again: a topic created between the watcher's snapshot and its start produces no update.
-    await this.#ask(connection);
-    if (this.#isClosed()) this.#leave(connection);
+    await this.#fetchTopics(connection);
+    if (this.#isClosed()) this.#unwatch(connection);
   }
 
   #isClosed(): boolean {
@@ -112,7 +112,7 @@ export class TopicList implements WatcherSide {
 
   async #watch(connection: Connection): Promise<void> {
     const { namespace, forBroker, text } = this.#pattern;
-    const refused = this.#form < forBroker.length;
+    const isRejected = this.#form < forBroker.length;
     connection.watchers.set(this.#id, this);
     for (; this.#form < forBroker.length; this.#form++) {
       const body = { watcherId: this.#id, namespace, topicsPattern: forBroker[this.#form] ?? '' };
@@ -122,7 +122,7 @@ export class TopicList implements WatcherSide {
           throw connectionLost(`pattern ${text}: unexpected response ${answer.name}`);
         this.#connection = connection;
         this.#hash = answer.body.topicsHash;
-        this.#take(answer.body.topics ?? []);
+        this.#applyTopics(answer.body.topics ?? []);
         return;
       } catch (error) {
         if (error instanceof TransportError && error.code === 'NOT_ALLOWED') continue;
@@ -131,14 +131,14 @@ export class TopicList implements WatcherSide {
       }
     }
     connection.watchers.delete(this.#id);
-    if (!refused) return;
+    if (!isRejected) return;
     this.#context.options.logger?.info(
       `topics for pattern ${text} will be polled, because the broker rejected the topic watcher`,
     );
   }
 
   /** Fetches the topic list, unless its hash is unchanged. @throws TransportError */
-  async #ask(connection: Connection): Promise<void> {
+  async #fetchTopics(connection: Connection): Promise<void> {
     const { namespace, domain, forBroker, text } = this.#pattern;
     const form = forBroker[Math.min(this.#form, forBroker.length - 1)];
     const topicsPattern = domain === 'persistent' ? form : undefined;
@@ -155,7 +155,7 @@ export class TopicList implements WatcherSide {
       const since = this.#recent.slice(before);
       // The response's hash is stale if updates arrived meanwhile.
       this.#hash = since.length === 0 ? topicsHash : undefined;
-      this.#take(since.reduce(updated, topics));
+      this.#applyTopics(since.reduce(updated, topics));
     } finally {
       this.#pendingRequests -= 1;
       if (this.#pendingRequests === 0) this.#recent = [];
@@ -163,7 +163,7 @@ export class TopicList implements WatcherSide {
   }
 
   /** Always filters locally, because the broker ignores a pattern that is too long. */
-  #take(listed: readonly string[]): void {
+  #applyTopics(listed: readonly string[]): void {
     const topics = new Set(listed.filter((topic) => this.#pattern.matches(topic)));
     const same = topics.size === this.#topics.size && [...topics].every((topic) => this.#topics.has(topic));
     this.#topics = topics;
@@ -172,13 +172,13 @@ export class TopicList implements WatcherSide {
 
   #schedule(): void {
     const { clock, random } = this.#context.options;
-    if (this.#everyMs === 0 || this.#closed) return;
-    this.#timer = clock.setTimer(withJitter(this.#everyMs, random), () => void this.#poll());
+    if (this.#intervalMs === 0 || this.#closed) return;
+    this.#timer = clock.setTimer(withJitter(this.#intervalMs, random), () => void this.#poll());
   }
 
   async #poll(): Promise<void> {
     try {
-      await this.#context.pool.askService((host) => this.#ask(host), { hedge: false });
+      await this.#context.pool.askService((host) => this.#fetchTopics(host), { hedge: false });
     } catch (error) {
       const { logger } = this.#context.options;
       logger?.warn(
@@ -188,7 +188,7 @@ export class TopicList implements WatcherSide {
     this.#schedule();
   }
 
-  #leave(connection: Connection): void {
+  #unwatch(connection: Connection): void {
     if (connection.watchers.get(this.#id) !== this) return;
     connection.watchers.delete(this.#id);
     connection.request('WATCH_TOPIC_LIST_CLOSE', { watcherId: this.#id }, this.#pattern.text).catch(() => undefined);

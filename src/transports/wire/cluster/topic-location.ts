@@ -8,7 +8,7 @@ export class TopicLocation {
   readonly #context: Pick<WireContext, 'lookup' | 'pool'>;
   #assigned: BrokerAddress | undefined;
   #cluster: readonly HostPort[] | undefined;
-  #registrationEnds: (reason: Error) => void = () => undefined;
+  #rejectRegistration: (reason: Error) => void = () => undefined;
 
   constructor(context: Pick<WireContext, 'lookup' | 'pool'>, topic: string) {
     this.#context = context;
@@ -18,13 +18,13 @@ export class TopicLocation {
   /** Call when the topic leaves its broker. @param assigned the new broker, if the old one named it. */
   left(reason: Error, assigned: BrokerAddress | undefined): void {
     this.#assigned = assigned;
-    this.#registrationEnds(reason);
+    this.#rejectRegistration(reason);
   }
 
   /** Awaits a registration response. Rejects if the topic moves first, because no response will follow. */
-  unlessLeft<T>(answer: Promise<T>): Promise<T> {
-    const left = new Promise<never>((_, reject) => (this.#registrationEnds = reject));
-    return Promise.race([answer, left]);
+  rejectIfMoved<T>(answer: Promise<T>): Promise<T> {
+    const moved = new Promise<never>((_, reject) => (this.#rejectRegistration = reject));
+    return Promise.race([answer, moved]);
   }
 
   /** Sends all future lookups to the topic's new cluster. */

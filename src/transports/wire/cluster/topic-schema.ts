@@ -13,7 +13,7 @@ const TYPES = [
   ...['date', 'time', 'timestamp', 'key-value', 'instant', 'local-date', 'local-time', 'local-date-time'],
   ...['protobuf-native', 'auto-consume', 'external'],
 ];
-const NUMBERS = { string: 1, json: 2 } as const;
+const TYPE_NUMBERS = { string: 1, json: 2 } as const;
 
 /** The schema that a producer or consumer declares to the broker. */
 export type WireSchema =
@@ -67,8 +67,8 @@ export function schemaData(schema: WireSchema | SchemaInfo | undefined): SchemaD
     const properties = Object.entries(schema.properties ?? {}).map(([key, value]) => ({ key, value }));
     return { name: '', schemaData: definitionBytes(schema), type: TYPES.indexOf(schema.type), properties };
   }
-  if (schema.type !== 'json') return { name: 'String', schemaData: Buffer.alloc(0), type: NUMBERS.string };
-  return { name: 'JSON', schemaData: Buffer.from(definitionOf(schema.schema) ?? ''), type: NUMBERS.json };
+  if (schema.type !== 'json') return { name: 'String', schemaData: Buffer.alloc(0), type: TYPE_NUMBERS.string };
+  return { name: 'JSON', schemaData: Buffer.from(definitionOf(schema.schema) ?? ''), type: TYPE_NUMBERS.json };
 }
 
 /** A version (in hexadecimal) of a topic's schema, by default the latest. @param topic full name. @throws TransportError */

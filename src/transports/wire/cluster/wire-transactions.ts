@@ -6,7 +6,7 @@ import { TransportError, containRejection } from '../../../core/base/errors.js';
 import { minutes } from '../../../core/base/options.js';
 import type { TransactionId } from '../../../core/message/transaction-id.js';
 import { OpenTransaction, type CoordinatorCalls } from '../../../transactions/open-transaction.js';
-import { isFinal, retryTransient, type RetryOptions } from '../network/retry-transient.js';
+import { isPermanent, retryTransient, type RetryOptions } from '../network/retry-transient.js';
 import { alreadyClosed } from '../network/server-errors.js';
 import type { TransactionAction } from '../protocol/transaction-commands.js';
 import { SecondAborts } from './second-aborts.js';
@@ -122,7 +122,7 @@ export class WireTransactions {
     } catch (error) {
       if (error instanceof TransportError && error.code === 'TRANSACTION_OUTCOME_UNKNOWN') {
         containRejection(this.#guardDuring(transaction, this.#repeatUnknown(transaction, error.cause)));
-      } else if (isFinal(error)) {
+      } else if (isPermanent(error)) {
         transaction.release();
         if (isEnded(error)) containRejection(this.#repeat(transaction, 'abort'));
       }

@@ -37,12 +37,12 @@ export function keepsOrder(
   { orderedNegativeAck: mode = 'disabled' }: Wanted,
   connection: Connection | undefined,
 ): boolean {
-  return mode !== 'disabled' && connection?.takesOrderedNegativeAck === true;
+  return mode !== 'disabled' && connection?.supportsOrderedNegativeAck === true;
 }
 
 /** Whether ordered negative acknowledgements are required but unsupported. */
 export function missesOrder({ orderedNegativeAck }: Wanted, connection: Connection): boolean {
-  return orderedNegativeAck === 'required' && !connection.takesOrderedNegativeAck;
+  return orderedNegativeAck === 'required' && !connection.supportsOrderedNegativeAck;
 }
 
 /** The error for a subscription that cannot keep order. @param isSpoken whether the client option is set. */

@@ -9,7 +9,7 @@ import type { SubscriptionState } from '../../../ports/transport.js';
 import type { BacklogExtent } from '../../../ports/backlog-browsing.js';
 import { StallSlot } from '../../../ports/stall-slot.js';
 import { Attachment } from '../cluster/attachment.js';
-import type { BrokerAddress, Connection, ConsumerSide } from '../network/connection.js';
+import type { BrokerAddress, Connection, ConsumerListener } from '../network/connection.js';
 import { DEFAULT_CHUNK_LIMITS } from '../../../chunks/chunk.js';
 import { EntryAcks, placeOf } from './entry-acks.js';
 import { EntryArrivals } from './entry-arrivals.js';
@@ -53,7 +53,7 @@ export interface ConsumerOwner {
 /** If a topic is unloaded during a SUBSCRIBE, the broker can reject that consumer id for as long as the connection lasts. */
 const ID_IN_USE = 'is already present on the connection';
 
-export class TopicConsumer implements ConsumerSide {
+export class TopicConsumer implements ConsumerListener {
   /** Full name, with its partition. */
   readonly topic: string;
   readonly #context: WireContext;
@@ -374,7 +374,7 @@ export class TopicConsumer implements ConsumerSide {
     try {
       const parts = { topic: this.topic, consumerId: this.#id, consumerEpoch: this.#epoch };
       const answer = connection.request('SUBSCRIBE', subscribeBody(this.#spec, parts), this.topic);
-      await this.#place.unlessLeft(answer);
+      await this.#place.rejectIfMoved(answer);
     } catch (error) {
       connection.consumers.delete(this.#id);
       // After a timeout the broker may still have registered the consumer, which would hold messages forever.

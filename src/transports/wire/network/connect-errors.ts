@@ -53,7 +53,7 @@ export function closedBeforeAnswer(usesTls: boolean): string {
 
 /** Like `socketError`, for an error during the TLS handshake. A plain broker port just closes the connection. */
 export function tlsHandshakeError(what: string, error: Error, tls: ResolvedTls | undefined): TransportError {
-  const code = codeOf(error);
+  const code = errorCode(error);
   if (NOT_TLS.test(code)) return connectionLost(`${what}: this port does not speak TLS; ${USE_PLAIN}`, error);
   if (code !== 'ECONNRESET') return socketError(what, error, tls);
   return connectionLost(
@@ -64,28 +64,28 @@ export function tlsHandshakeError(what: string, error: Error, tls: ResolvedTls |
 
 /** @param what e.g. `cannot connect to broker:6651`. */
 export function socketError(what: string, error: Error, tls?: ResolvedTls): TransportError {
-  const code = codeOf(error);
-  const ofCertificate = Object.hasOwn(CERTIFICATE_CODES, code) ? CERTIFICATE_CODES[code] : undefined;
-  const text = `${what}: ${textOf(error)}`;
-  if (ofCertificate !== undefined) {
+  const code = errorCode(error);
+  const certificateCode = Object.hasOwn(CERTIFICATE_CODES, code) ? CERTIFICATE_CODES[code] : undefined;
+  const text = `${what}: ${describeError(error)}`;
+  if (certificateCode !== undefined) {
     const remedy =
-      ofCertificate === 'CERTIFICATE_UNTRUSTED' ? `; ${tls?.hasInlineCa === true ? CHECK_CA : SET_CA}` : '';
-    return new TransportError(ofCertificate, `${text} (${code})${remedy}`, { retriable: false, cause: error });
+      certificateCode === 'CERTIFICATE_UNTRUSTED' ? `; ${tls?.hasInlineCa === true ? CHECK_CA : SET_CA}` : '';
+    return new TransportError(certificateCode, `${text} (${code})${remedy}`, { retriable: false, cause: error });
   }
   if (!CLIENT_CERTIFICATE_REJECTED.test(code)) return connectionLost(text, error);
-  const refused = `${what}: the broker rejected the client certificate (${code})`;
-  return new TransportError('AUTHENTICATION_FAILED', refused, { retriable: false, cause: error });
+  const message = `${what}: the broker rejected the client certificate (${code})`;
+  return new TransportError('AUTHENTICATION_FAILED', message, { retriable: false, cause: error });
 }
 
-function codeOf(error: Error): string {
+function errorCode(error: Error): string {
   const { code } = error as { readonly code?: unknown };
   return typeof code === 'string' ? code : '';
 }
 
 /** For a host with several addresses, Node reports an AggregateError with an empty message. */
-function textOf(error: Error): string {
+function describeError(error: Error): string {
   if (error.message !== '') return error.message;
   const inner: unknown = (error as { readonly errors?: unknown }).errors;
   const texts = Array.isArray(inner) ? inner.filter(isError).map(({ message }) => message) : [];
-  return texts.length === 0 ? codeOf(error) || error.name : texts.join('; ');
+  return texts.length === 0 ? errorCode(error) || error.name : texts.join('; ');
 }

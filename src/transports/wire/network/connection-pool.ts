@@ -7,13 +7,13 @@ import { socketError, tlsHandshakeError } from './connect-errors.js';
 import { Connection } from './connection.js';
 import { HostRotation, type ReachOptions } from './host-rotation.js';
 import { HttpDiscovery } from './http-discovery.js';
-import { isFinal } from './retry-transient.js';
+import { isPermanent } from './retry-transient.js';
 import { alreadyClosed, connectionLost } from './server-errors.js';
 import { hostPortText, type HostPort } from './service-url.js';
 import { tlsConnection } from './tls-options.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 
-interface AskOptions extends ReachOptions {
+interface QueryOptions extends ReachOptions {
   /** The hosts of the cluster that a topic migrated to. @default those of the service URL */
   readonly cluster?: readonly HostPort[] | undefined;
 }
@@ -57,18 +57,21 @@ export class ConnectionPool {
     return opening;
   }
 
-  /** Runs `ask` on a host of the service, and on the next host after a transient error. @throws TransportError */
-  async askService<T>(ask: (connection: Connection) => Promise<T>, { cluster, hedge }: AskOptions = {}): Promise<T> {
+  /** Runs `query` on a host of the service, and on the next host after a transient error. @throws TransportError */
+  async askService<T>(
+    query: (connection: Connection) => Promise<T>,
+    { cluster, hedge }: QueryOptions = {},
+  ): Promise<T> {
     const hosts = cluster === undefined ? this.#service : new HostRotation(cluster, this.#options.clock, () => 0);
-    const askHost = async (host: HostPort): Promise<{ readonly answer: Promise<T> }> => {
-      const answer = ask(await (cluster === undefined ? this.#toServiceHost(host) : this.to(host)));
+    const queryHost = async (host: HostPort): Promise<{ readonly answer: Promise<T> }> => {
+      const answer = query(await (cluster === undefined ? this.#toServiceHost(host) : this.to(host)));
       // A permanent error, such as a missing topic, is an answer: every host would give it.
       await answer.catch((error: unknown) => {
-        if (!isFinal(error)) throw error;
+        if (!isPermanent(error)) throw error;
       });
       return { answer };
     };
-    return (await hosts.reach(askHost, { hedge })).answer;
+    return (await hosts.reach(queryHost, { hedge })).answer;
   }
 
   /**
@@ -99,7 +102,7 @@ export class ConnectionPool {
   async close(): Promise<void> {
     this.#closing.abort();
     const reason = alreadyClosed('the wire client');
-    for (const giveUp of this.#opening) giveUp(reason);
+    for (const abort of this.#opening) abort(reason);
     const opened = await Promise.allSettled(this.#connections.values());
     for (const result of opened) if (result.status === 'fulfilled') result.value.close(reason);
   }
@@ -115,8 +118,8 @@ export class ConnectionPool {
     try {
       return await this.#openOnce(physical, proxyToBroker);
     } catch (error) {
-      const isRefused = error instanceof TransportError && error.code === 'AUTHENTICATION_FAILED';
-      if (!isRefused || this.#options.authentication?.refused?.() !== true) throw error;
+      const isRejected = error instanceof TransportError && error.code === 'AUTHENTICATION_FAILED';
+      if (!isRejected || this.#options.authentication?.refused?.() !== true) throw error;
       return this.#openOnce(physical, proxyToBroker);
     }
   }
@@ -127,13 +130,13 @@ export class ConnectionPool {
     socket.once('close', () => this.#sockets.delete(socket));
     const target = { physical, address: hostPortText(physical), proxyToBroker };
     const connection = new Connection(socket, target, this.#options);
-    const giveUp = (reason: Error): void => connection.close(reason);
-    this.#opening.add(giveUp);
+    const abort = (reason: Error): void => connection.close(reason);
+    this.#opening.add(abort);
     try {
-      if (this.closed.aborted) giveUp(alreadyClosed('the wire client'));
+      if (this.closed.aborted) abort(alreadyClosed('the wire client'));
       await connection.handshake();
     } finally {
-      this.#opening.delete(giveUp);
+      this.#opening.delete(abort);
     }
     return connection;
   }
@@ -143,23 +146,23 @@ export class ConnectionPool {
     const what = `cannot connect to ${hostPortText(physical)}`;
     return new Promise((resolve, reject) => {
       const socket = tls === undefined ? connectPlain(physical) : connectTls(tlsConnection(physical, tls));
-      const giveUp = (reason: Error): void => {
+      const abort = (reason: Error): void => {
         timer.cancel();
-        this.#opening.delete(giveUp);
+        this.#opening.delete(abort);
         // A late socket error must not crash the process.
         socket.on('error', () => undefined);
         socket.destroy();
         reject(reason);
       };
       const failed = (error: Error): void =>
-        giveUp(tls === undefined ? socketError(what, error) : tlsHandshakeError(what, error, tls));
-      const late = (): void => giveUp(connectionLost(`${what}: timed out after ${connectTimeoutMs} ms`));
-      const timer = clock.setTimer(connectTimeoutMs, late);
-      this.#opening.add(giveUp);
+        abort(tls === undefined ? socketError(what, error) : tlsHandshakeError(what, error, tls));
+      const onTimeout = (): void => abort(connectionLost(`${what}: timed out after ${connectTimeoutMs} ms`));
+      const timer = clock.setTimer(connectTimeoutMs, onTimeout);
+      this.#opening.add(abort);
       socket.once('error', failed);
       socket.once(tls === undefined ? 'connect' : 'secureConnect', () => {
         timer.cancel();
-        this.#opening.delete(giveUp);
+        this.#opening.delete(abort);
         socket.off('error', failed);
         socket.setNoDelay(true);
         resolve(socket);

@@ -27,7 +27,7 @@ const DEFAULT_MAX_MESSAGE_BYTES = 5 * 1024 * 1024;
 const FRAME_MARGIN_BYTES = 10 * 1024;
 
 /** Broker events for a producer on this connection. */
-export interface ProducerSide {
+export interface ProducerListener {
   receipt(receipt: CommandBody<'SEND_RECEIPT'>): void;
   sendFailed(error: CommandBody<'SEND_ERROR'>): void;
   /**
@@ -40,19 +40,19 @@ export interface ProducerSide {
 }
 
 /** Broker events for a consumer on this connection. */
-export interface ConsumerSide {
+export interface ConsumerListener {
   /** @param section a view of the bytes after the command (see `decodeEntry`). Copy any data that you keep. */
   message(message: CommandBody<'MESSAGE'>, section: Buffer): void;
   activeChanged(active: boolean): void;
   /** The topic was terminated, and the subscription has acknowledged all of it. */
   endReached(): void;
-  /** See `ProducerSide.detached`. */
+  /** See `ProducerListener.detached`. */
   detached(reason: Error, assigned?: BrokerAddress): void;
   migrated(cluster: readonly HostPort[]): void;
 }
 
 /** Broker events for a watcher of a namespace's topic list. */
-export interface WatcherSide {
+export interface WatcherListener {
   topicsChanged(update: CommandBody<'WATCH_TOPIC_UPDATE'>): void;
   /** The connection was lost, which ends the watch. */
   detached(reason: Error): void;
@@ -84,9 +84,9 @@ export class Connection {
   readonly target: ConnectionTarget;
   /** Resolves, never rejects, with the reason once the connection is closed. */
   readonly closed: Promise<Error>;
-  readonly producers = new Map<number, ProducerSide>();
-  readonly consumers = new Map<number, ConsumerSide>();
-  readonly watchers = new Map<number, WatcherSide>();
+  readonly producers = new Map<number, ProducerListener>();
+  readonly consumers = new Map<number, ConsumerListener>();
+  readonly watchers = new Map<number, WatcherListener>();
   readonly silence: SilenceWatch;
   #hasAnswered = false;
   #features: BrokerFeatures = {};
@@ -97,7 +97,7 @@ export class Connection {
   readonly #reader: FrameReader;
   readonly #requests: RequestTable;
   #keepAlive: KeepAlive | undefined;
-  #reason: Error | undefined;
+  #closeReason: Error | undefined;
   /** Aborts when the connection closes. */
   readonly #closing = new AbortController();
   /** The last credentials sent, kept to redact them from broker errors. */
@@ -116,10 +116,10 @@ export class Connection {
     CLOSE_PRODUCER: (close) => this.#closedByBroker(this.producers, close.producerId, close),
     CLOSE_CONSUMER: (close) => this.#closedByBroker(this.consumers, close.consumerId, close),
     TOPIC_MIGRATED: (migration) => this.#migrated(migration),
-    PRODUCER_SUCCESS: (answer) => this.#producerAnswer(answer),
+    PRODUCER_SUCCESS: (answer) => this.#onProducerSuccess(answer),
     WATCH_TOPIC_UPDATE: (update) => this.watchers.get(update.watcherId)?.topicsChanged(update),
     REACHED_END_OF_TOPIC: ({ consumerId }) => this.consumers.get(consumerId)?.endReached(),
-    ERROR: (error) => this.#errorAnswer(error),
+    ERROR: (error) => this.#onError(error),
   };
 
   /** @param socket must be connected. Call `handshake` before any other method. */
@@ -129,7 +129,7 @@ export class Connection {
     this.#socket = socket;
     this.#writer = new SocketWriter(socket, options.clock);
     this.#requests = new RequestTable(options.clock);
-    this.#reader = new FrameReader(DEFAULT_MAX_MESSAGE_BYTES + FRAME_MARGIN_BYTES, (frame) => this.#frame(frame));
+    this.#reader = new FrameReader(DEFAULT_MAX_MESSAGE_BYTES + FRAME_MARGIN_BYTES, (frame) => this.#onFrame(frame));
     this.silence = new SilenceWatch(options.clock, target.proxyToBroker ?? target.address, () => this.send('PING', {}));
     this.closed = new Promise((resolve) => (this.#resolveClosed = resolve));
     socket.on('data', (chunk: Buffer) => this.#received(chunk));
@@ -140,7 +140,7 @@ export class Connection {
   }
 
   get isOpen(): boolean {
-    return this.#reason === undefined;
+    return this.#closeReason === undefined;
   }
 
   /** The broker's message size limit, including metadata. */
@@ -154,7 +154,7 @@ export class Connection {
   }
 
   /** Whether both the broker and the client options allow NEGATIVE_ACK. */
-  get takesOrderedNegativeAck(): boolean {
+  get supportsOrderedNegativeAck(): boolean {
     return this.#options.experimentalOrderedNegativeAck && this.#features.supportsKeyOrderedNegativeAck === true;
   }
 
@@ -167,7 +167,7 @@ export class Connection {
     try {
       const connected = new Promise<CommandBody<'CONNECTED'>>((resolve) => (this.#connected = resolve));
       const credentials = authentication === undefined ? {} : await this.#credentials();
-      if (this.#reason !== undefined) throw this.#reason;
+      if (this.#closeReason !== undefined) throw this.#closeReason;
       this.send('CONNECT', {
         clientVersion: CLIENT_VERSION,
         protocolVersion: PROTOCOL_VERSION,
@@ -183,7 +183,7 @@ export class Connection {
       this.#established(answer);
     } catch (error) {
       this.close(error instanceof PulseworkError ? error : connectionLost(toError(error).message, error));
-      throw this.#reason ?? error;
+      throw this.#closeReason ?? error;
     } finally {
       timer.cancel();
     }
@@ -195,7 +195,7 @@ export class Connection {
   }
 
   sendFrame(frame: Buffer): void {
-    if (this.#reason === undefined) this.#writer.write(frame);
+    if (this.#closeReason === undefined) this.#writer.write(frame);
   }
 
   /** Calls `send` just before this event loop turn's frames are written. It must not throw. */
@@ -205,7 +205,7 @@ export class Connection {
 
   /** Writes buffered frames without waiting for the end of the event loop turn. */
   flush(): void {
-    if (this.#reason === undefined) this.#writer.flush();
+    if (this.#closeReason === undefined) this.#writer.flush();
   }
 
   /**
@@ -220,7 +220,7 @@ export class Connection {
     about: string,
     queued?: () => void,
   ): Promise<Command> {
-    if (this.#reason !== undefined) return Promise.reject(passing(this.#reason));
+    if (this.#closeReason !== undefined) return Promise.reject(asTransient(this.#closeReason));
     const requestId = this.#requests.nextId();
     const answer = this.#requests.wait(requestId, `${name} of ${about}`, this.#options.requestTimeoutMs, queued);
     // TypeScript cannot infer that adding `requestId` restores the full body type.
@@ -230,7 +230,7 @@ export class Connection {
 
   /** Like `request`, for ACK, whose request id is optional. */
   requestAck(body: Omit<CommandBody<'ACK'>, 'requestId'>, about: string): Promise<Command> {
-    if (this.#reason !== undefined) return Promise.reject(passing(this.#reason));
+    if (this.#closeReason !== undefined) return Promise.reject(asTransient(this.#closeReason));
     const requestId = this.#requests.nextId();
     const answer = this.#requests.wait(requestId, `ACK on ${about}`, this.#options.requestTimeoutMs);
     this.send('ACK', { ...body, requestId });
@@ -239,17 +239,18 @@ export class Connection {
 
   /** Flushes and closes. Pending requests fail with `reason`. */
   close(reason: Error): void {
-    if (this.#reason !== undefined) return;
+    if (this.#closeReason !== undefined) return;
     this.#writer.flush();
-    this.#reason = reason;
+    this.#closeReason = reason;
     this.#keepAlive?.stop();
     this.silence.stop();
     this.#closing.abort();
     this.#socket.destroySoon();
-    this.#requests.failAll(passing(reason));
+    this.#requests.failAll(asTransient(reason));
     const { producers, consumers, watchers } = this;
-    for (const side of [...producers.values(), ...consumers.values(), ...watchers.values()]) side.detached(reason);
-    for (const sides of [producers, consumers, watchers]) sides.clear();
+    for (const listener of [...producers.values(), ...consumers.values(), ...watchers.values()])
+      listener.detached(reason);
+    for (const listeners of [producers, consumers, watchers]) listeners.clear();
     this.#resolveClosed(reason);
   }
 
@@ -258,7 +259,7 @@ export class Connection {
   }
 
   #failed(reason: Error): void {
-    if (this.#reason !== undefined) return;
+    if (this.#closeReason !== undefined) return;
     this.close(reason);
     this.#socket.destroy();
   }
@@ -269,8 +270,8 @@ export class Connection {
     this.#reader.maxFrameBytes = this.#maxMessageBytes + FRAME_MARGIN_BYTES;
     if ((answer.protocolVersion ?? 0) < 1) return; // Version 0 has no PING.
     const { clock, keepAliveMs } = this.#options;
-    const dead = (): void => this.#lost(`no response to a ping within ${keepAliveMs} ms`);
-    this.#keepAlive = new KeepAlive(clock, keepAliveMs, () => this.send('PING', {}), dead);
+    const onTimeout = (): void => this.#lost(`no response to a ping within ${keepAliveMs} ms`);
+    this.#keepAlive = new KeepAlive(clock, keepAliveMs, () => this.send('PING', {}), onTimeout);
   }
 
   /** Stops waiting when the connection closes, because the supplier may never return. */
@@ -296,42 +297,42 @@ export class Connection {
     }
   }
 
-  #frame(bytes: Buffer): void {
-    if (this.#reason !== undefined) return;
+  #onFrame(bytes: Buffer): void {
+    if (this.#closeReason !== undefined) return;
     const { command, payload } = decodeFrame(bytes);
     if (command === undefined) return; // Unknown command from a newer broker.
     if (command.name === 'MESSAGE') this.consumers.get(command.body.consumerId)?.message(command.body, payload);
-    else this.#command(command);
+    else this.#dispatch(command);
   }
 
   /** Dispatches a command to its handler, or else to the pending request. */
-  #command(command: Command): void {
+  #dispatch(command: Command): void {
     const handle = this.#handlers[command.name] as ((body: unknown) => void) | undefined;
-    if (handle === undefined) this.#answer(command);
+    if (handle === undefined) this.#settleRequest(command);
     else handle(command.body);
   }
 
-  #closedByBroker(sides: Map<number, ProducerSide | ConsumerSide>, id: number, urls: AssignedUrls): void {
-    const side = sides.get(id);
-    sides.delete(id);
+  #closedByBroker(listeners: Map<number, ProducerListener | ConsumerListener>, id: number, urls: AssignedUrls): void {
+    const listener = listeners.get(id);
+    listeners.delete(id);
     const reason = `the broker at ${this.target.address} closed the producer or consumer, e.g. to unload the topic`;
-    side?.detached(connectionLost(reason), this.#assigned(urls));
+    listener?.detached(connectionLost(reason), this.#assigned(urls));
   }
 
   #migrated({ resourceId, resourceType, ...urls }: CommandBody<'TOPIC_MIGRATED'>): void {
-    const side = (resourceType === 0 ? this.producers : this.consumers).get(resourceId);
+    const listener = (resourceType === 0 ? this.producers : this.consumers).get(resourceId);
     const { tls } = this.#options.serviceUrl;
     const cluster = parseServiceUrl(tls ? urls.brokerServiceUrlTls : urls.brokerServiceUrl);
-    if (typeof cluster !== 'string' && cluster.tls === tls) return side?.migrated(cluster.hosts);
+    if (typeof cluster !== 'string' && cluster.tls === tls) return listener?.migrated(cluster.hosts);
     this.#options.logger?.error(
       `the broker at ${this.target.address} migrated a topic but sent no usable address for the new cluster`,
     );
   }
 
   /** A producer that waits for exclusive access gets a second response when it is ready. */
-  #producerAnswer(answer: CommandBody<'PRODUCER_SUCCESS'>): void {
+  #onProducerSuccess(answer: CommandBody<'PRODUCER_SUCCESS'>): void {
     if (answer.producerReady === false) this.#requests.queued(answer.requestId);
-    else this.#answer({ name: 'PRODUCER_SUCCESS', body: answer });
+    else this.#settleRequest({ name: 'PRODUCER_SUCCESS', body: answer });
   }
 
   #assigned({ assignedBrokerServiceUrl: plain, assignedBrokerServiceUrlTls: tls }: AssignedUrls) {
@@ -342,17 +343,17 @@ export class Connection {
     return { physical, proxyToBroker: hostPortText(broker) };
   }
 
-  #errorAnswer({ requestId, error, message }: CommandBody<'ERROR'>): void {
+  #onError({ requestId, error, message }: CommandBody<'ERROR'>): void {
     const subject = this.#requests.subjectOf(requestId);
     if (subject !== undefined) return this.#requests.fail(requestId, serverError(subject, error, message));
     if (requestId !== -1) return;
     // For basic authentication, also redact the password on its own.
-    const words = withoutSecrets(message, [this.#secret, this.#secret.slice(this.#secret.indexOf(':') + 1)]);
-    this.close(serverError(`connection to ${this.target.address}`, error, words));
+    const redacted = withoutSecrets(message, [this.#secret, this.#secret.slice(this.#secret.indexOf(':') + 1)]);
+    this.close(serverError(`connection to ${this.target.address}`, error, redacted));
   }
 
   /** Settles a pending request. An `error` field rejects it; lookup results are checked by the caller. */
-  #answer(command: Command): void {
+  #settleRequest(command: Command): void {
     const { requestId, error, message } = command.body as { requestId?: RequestId; error?: number; message?: string };
     if (requestId === undefined) return;
     const subject = this.#requests.subjectOf(requestId);
@@ -386,7 +387,7 @@ export class Connection {
  * Makes a connection-level rejection, such as an expired token, retriable for pending requests. They may succeed on a
  * new connection.
  */
-function passing(reason: Error): Error {
+function asTransient(reason: Error): Error {
   if (!(reason instanceof PulseworkError) || isClosed(reason)) return reason;
   return isRefusedForGood(reason) ? connectionLost(reason.message, reason) : reason;
 }

@@ -44,7 +44,7 @@ export class HostRotation {
         queue.shift();
         pending.set(next, attempt(next, reach));
       }
-      ended = await this.#firstOf([...pending.values()], hedge && queue.length > 0);
+      ended = await this.#raceWithHedge([...pending.values()], hedge && queue.length > 0);
       if (ended === undefined) continue;
       if ('value' in ended) {
         this.#first = this.#hosts.indexOf(ended.host);
@@ -56,11 +56,11 @@ export class HostRotation {
       failures.set(host, error);
       if (error.retriable) queue.push(host);
     }
-    throw noneOf([...failures].map(([host, error]) => ({ host: hostPortText(host), error })));
+    throw allHostsFailed([...failures].map(([host, error]) => ({ host: hostPortText(host), error })));
   }
 
   /** Undefined when it is time to ask another host. */
-  #firstOf<T>(attempts: readonly Promise<T>[], hedge: boolean): Promise<T | undefined> {
+  #raceWithHedge<T>(attempts: readonly Promise<T>[], hedge: boolean): Promise<T | undefined> {
     if (!hedge) return Promise.race(attempts);
     let timer: Timer | undefined;
     const slow = new Promise<undefined>(
@@ -79,11 +79,11 @@ function attempt<T>(host: HostPort, reach: (host: HostPort) => Promise<T>): Prom
   );
 }
 
-function noneOf(failures: readonly { readonly host: string; readonly error: TransportError }[]): Error {
+function allHostsFailed(failures: readonly { readonly host: string; readonly error: TransportError }[]): Error {
   const errors = failures.map(({ error }) => error);
-  const telling = errors.find(({ retriable }) => retriable) ?? errors[0];
-  if (telling === undefined || errors.length === 1) return toError(telling);
-  const said = failures.map(({ host, error }) => `${host}: ${error.message}`).join('; ');
-  const text = `none of the ${errors.length} hosts in the service URL can be used: ${said}`;
-  return new TransportError(telling.code, text, { retriable: telling.retriable, cause: telling });
+  const primary = errors.find(({ retriable }) => retriable) ?? errors[0];
+  if (primary === undefined || errors.length === 1) return toError(primary);
+  const details = failures.map(({ host, error }) => `${host}: ${error.message}`).join('; ');
+  const text = `none of the ${errors.length} hosts in the service URL can be used: ${details}`;
+  return new TransportError(primary.code, text, { retriable: primary.retriable, cause: primary });
 }

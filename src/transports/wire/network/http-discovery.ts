@@ -1,4 +1,5 @@
 // Finds a broker's binary address through an `http(s)://` service URL. Everything else then uses the binary protocol.
+import { evictOldest } from '../../../core/base/bounded.js';
 import { PulseworkError, TransportError, toError } from '../../../core/base/errors.js';
 import { HttpStatusError, getJson, topicPath } from './broker-http.js';
 import { socketError, tlsHandshakeError } from './connect-errors.js';
@@ -27,8 +28,7 @@ export class HttpDiscovery {
   /** Records the full name of a topic that the client uses. */
   note(topic: string): void {
     this.#topics.add(topic);
-    const [oldest = ''] = this.#topics;
-    if (this.#topics.size > MAX_NAMES) this.#topics.delete(oldest);
+    evictOldest(this.#topics, MAX_NAMES);
   }
 
   /** @throws TransportError */

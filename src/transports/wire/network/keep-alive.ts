@@ -9,21 +9,21 @@ export class KeepAlive {
   readonly #clock: Clock;
   readonly #intervalMs: number;
   readonly #ping: () => void;
-  readonly #dead: () => void;
-  #heard = true;
+  readonly #onTimeout: () => void;
+  #receivedData = true;
   #timer: Timer;
 
-  constructor(clock: Clock, intervalMs: number, ping: () => void, dead: () => void) {
+  constructor(clock: Clock, intervalMs: number, ping: () => void, onTimeout: () => void) {
     this.#clock = clock;
     this.#intervalMs = intervalMs;
     this.#ping = ping;
-    this.#dead = dead;
+    this.#onTimeout = onTimeout;
     this.#timer = clock.setTimer(intervalMs, () => this.#tick());
   }
 
   /** Any command counts, not only an answer to the ping. */
   heard(): void {
-    this.#heard = true;
+    this.#receivedData = true;
   }
 
   stop(): void {
@@ -31,12 +31,12 @@ export class KeepAlive {
   }
 
   #tick(): void {
-    if (this.#heard) this.#next();
-    else this.#timer = this.#clock.setTimer(GRACE_MS, () => (this.#heard ? this.#next() : this.#dead()));
+    if (this.#receivedData) this.#next();
+    else this.#timer = this.#clock.setTimer(GRACE_MS, () => (this.#receivedData ? this.#next() : this.#onTimeout()));
   }
 
   #next(): void {
-    this.#heard = false;
+    this.#receivedData = false;
     this.#ping();
     this.#timer = this.#clock.setTimer(this.#intervalMs, () => this.#tick());
   }

@@ -4,7 +4,7 @@ import type { Clock, Timer } from '../../../ports/clock.js';
 import type { Command } from '../protocol/commands.js';
 import type { RequestId } from '../protocol/request-id.js';
 
-interface Waiting {
+interface PendingRequest {
   readonly subject: string;
   readonly resolve: (answer: Command) => void;
   readonly reject: (error: Error) => void;
@@ -14,7 +14,7 @@ interface Waiting {
 
 export class RequestTable {
   readonly #clock: Clock;
-  readonly #waiting = new Map<RequestId, Waiting>();
+  readonly #pending = new Map<RequestId, PendingRequest>();
   #lastId = 0;
 
   constructor(clock: Clock) {
@@ -37,18 +37,18 @@ export class RequestTable {
         const text = `${subject}: timed out after ${timeoutMs} ms; the broker may still have processed it`;
         this.fail(id, new TransportError('CALL_TIMED_OUT', text, { retriable: true }));
       });
-      this.#waiting.set(id, { subject, resolve, reject, timer, queued });
+      this.#pending.set(id, { subject, resolve, reject, timer, queued });
     });
   }
 
   /** The request's description, or undefined if it is not pending. */
   subjectOf(id: RequestId): string | undefined {
-    return this.#waiting.get(id)?.subject;
+    return this.#pending.get(id)?.subject;
   }
 
   /** Cancels the timeout of a request that the broker has queued indefinitely. */
   queued(id: RequestId): void {
-    const waiting = this.#waiting.get(id);
+    const waiting = this.#pending.get(id);
     waiting?.timer.cancel();
     waiting?.queued?.();
   }
@@ -62,12 +62,12 @@ export class RequestTable {
   }
 
   failAll(error: Error): void {
-    for (const id of [...this.#waiting.keys()]) this.fail(id, error);
+    for (const id of [...this.#pending.keys()]) this.fail(id, error);
   }
 
-  #take(id: RequestId): Waiting | undefined {
-    const waiting = this.#waiting.get(id);
-    this.#waiting.delete(id);
+  #take(id: RequestId): PendingRequest | undefined {
+    const waiting = this.#pending.get(id);
+    this.#pending.delete(id);
     waiting?.timer.cancel();
     return waiting;
   }

@@ -2,6 +2,7 @@
 // operations use this, so they share one timeout setting.
 import { exponentialBackoff } from '../../../core/outcome/backoff.js';
 import { TransportError } from '../../../core/base/errors.js';
+import { sleep } from '../../../core/base/waits.js';
 import { alreadyClosed } from './server-errors.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 
@@ -17,19 +18,19 @@ export function reconnectWaits(options: ResolvedWireOptions): (failures: number)
   return (failures) => backoff(failures - 1, random);
 }
 
-export function isFinal(error: unknown): boolean {
+export function isPermanent(error: unknown): boolean {
   return !(error instanceof TransportError && error.retriable);
 }
 
 /**
  * Retries until an attempt succeeds or fails permanently, or `operationTimeoutMs` expires.
- * @param givesUp identifies permanent errors.
+ * @param shouldStop identifies permanent errors.
  * @throws the error of the last attempt.
  */
 export async function retryTransient<T>(
   attempt: () => Promise<T>,
   options: RetryOptions,
-  givesUp: (error: unknown) => boolean = isFinal,
+  shouldStop: (error: unknown) => boolean = isPermanent,
 ): Promise<T> {
   const { clock, operationTimeoutMs } = options;
   // Slightly before the timeout, so that a caller with the same timeout receives the real cause.
@@ -40,23 +41,9 @@ export async function retryTransient<T>(
       return await attempt();
     } catch (error) {
       const remainingMs = lastAttemptMs - clock.now();
-      if (givesUp(error) || remainingMs <= 0) throw error;
-      await wait(Math.min(waits(failures), remainingMs), options);
+      if (shouldStop(error) || remainingMs <= 0) throw error;
+      await sleep(clock, Math.min(waits(failures), remainingMs), options.closed);
+      if (options.closed?.aborted === true) throw alreadyClosed('the wire client');
     }
   }
-}
-
-function wait(delayMs: number, { clock, closed }: RetryOptions): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const abort = (): void => {
-      timer.cancel();
-      reject(alreadyClosed('the wire client'));
-    };
-    const timer = clock.setTimer(delayMs, () => {
-      closed?.removeEventListener('abort', abort);
-      resolve();
-    });
-    if (closed?.aborted === true) abort();
-    else closed?.addEventListener('abort', abort, { once: true });
-  });
 }

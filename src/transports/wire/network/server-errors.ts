@@ -1,44 +1,49 @@
 // Maps the broker's error numbers to error codes and retriability.
 import { TransportError, type ErrorCode } from '../../../core/base/errors.js';
 
-interface Meaning {
+interface ErrorMapping {
   readonly name: string;
   readonly code: ErrorCode;
   readonly retriable: boolean;
   readonly remedy?: string | undefined;
 }
 
-const retriable = (name: string, code: ErrorCode = 'BROKER_ERROR'): Meaning => ({ name, code, retriable: true });
-const final = (name: string, code: ErrorCode, remedy?: string): Meaning => ({ name, code, retriable: false, remedy });
+const retriable = (name: string, code: ErrorCode = 'BROKER_ERROR'): ErrorMapping => ({ name, code, retriable: true });
+const permanent = (name: string, code: ErrorCode, remedy?: string): ErrorMapping => ({
+  name,
+  code,
+  retriable: false,
+  remedy,
+});
 
 /** Indexed by the protocol's ServerError value. */
-const MEANINGS: readonly Meaning[] = [
+const ERROR_MAPPINGS: readonly ErrorMapping[] = [
   retriable('UnknownError'),
   retriable('MetadataError'),
   retriable('PersistenceError'),
-  final('AuthenticationError', 'AUTHENTICATION_FAILED'),
-  final('AuthorizationError', 'NOT_ALLOWED', 'grant this role the "consume" or "produce" permission'),
+  permanent('AuthenticationError', 'AUTHENTICATION_FAILED'),
+  permanent('AuthorizationError', 'NOT_ALLOWED', 'grant this role the "consume" or "produce" permission'),
   retriable('ConsumerBusy', 'CONSUMER_BUSY'),
   retriable('ServiceNotReady'),
   retriable('ProducerBlockedQuotaExceededError'),
   retriable('ProducerBlockedQuotaExceededException'),
   retriable('ChecksumError'),
-  final('UnsupportedVersionError', 'NOT_SUPPORTED'),
-  final('TopicNotFound', 'TOPIC_NOT_FOUND', 'create the topic and its namespace, or correct the name'),
-  final('SubscriptionNotFound', 'TOPIC_NOT_FOUND'),
+  permanent('UnsupportedVersionError', 'NOT_SUPPORTED'),
+  permanent('TopicNotFound', 'TOPIC_NOT_FOUND', 'create the topic and its namespace, or correct the name'),
+  permanent('SubscriptionNotFound', 'TOPIC_NOT_FOUND'),
   retriable('ConsumerNotFound'),
   retriable('TooManyRequests'),
-  final('TopicTerminatedError', 'TOPIC_TERMINATED'),
+  permanent('TopicTerminatedError', 'TOPIC_TERMINATED'),
   retriable('ProducerBusy', 'PRODUCER_BUSY'),
-  final('InvalidTopicName', 'TOPIC_NAME_INVALID'),
-  final('IncompatibleSchema', 'SCHEMA_INCOMPATIBLE'),
-  final('ConsumerAssignError', 'NOT_ALLOWED'),
+  permanent('InvalidTopicName', 'TOPIC_NAME_INVALID'),
+  permanent('IncompatibleSchema', 'SCHEMA_INCOMPATIBLE'),
+  permanent('ConsumerAssignError', 'NOT_ALLOWED'),
   retriable('TransactionCoordinatorNotFound', 'TRANSACTIONS_UNAVAILABLE'),
-  final('InvalidTxnStatus', 'TRANSACTION_ENDED'),
-  final('NotAllowedError', 'NOT_ALLOWED'),
-  final('TransactionConflict', 'TRANSACTION_CONFLICT'),
-  final('TransactionNotFound', 'TRANSACTION_ENDED'),
-  final('ProducerFenced', 'PRODUCER_FENCED'),
+  permanent('InvalidTxnStatus', 'TRANSACTION_ENDED'),
+  permanent('NotAllowedError', 'NOT_ALLOWED'),
+  permanent('TransactionConflict', 'TRANSACTION_CONFLICT'),
+  permanent('TransactionNotFound', 'TRANSACTION_ENDED'),
+  permanent('ProducerFenced', 'PRODUCER_FENCED'),
 ];
 
 export const SERVER_ERROR = {
@@ -51,11 +56,11 @@ export const SERVER_ERROR = {
 
 /** Unknown errors are retriable. @param subject the request, e.g. `SUBSCRIBE of "persistent://…"`. */
 export function serverError(subject: string, number: number, message: string | undefined): TransportError {
-  const meaning = MEANINGS[number] ?? retriable(`error ${number}`);
+  const mapping = ERROR_MAPPINGS[number] ?? retriable(`error ${number}`);
   const detail = message === undefined || message === '' ? '' : `, "${message}"`;
-  const remedy = meaning.remedy === undefined ? '' : `; ${meaning.remedy}`;
-  const text = `${subject}: the broker answered ${meaning.name}${detail}${remedy}`;
-  return new TransportError(meaning.code, text, { retriable: meaning.retriable });
+  const remedy = mapping.remedy === undefined ? '' : `; ${mapping.remedy}`;
+  const text = `${subject}: the broker answered ${mapping.name}${detail}${remedy}`;
+  return new TransportError(mapping.code, text, { retriable: mapping.retriable });
 }
 
 /** Whether `serverError` created the error for a backlog quota with the policy `producer_exception`. */

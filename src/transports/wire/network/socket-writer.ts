@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import type { Clock } from '../../../ports/clock.js';
 
 /** Flush immediately once this much is buffered. */
-const MAX_GATHERED_BYTES = 128 * 1024;
+const MAX_BUFFERED_BYTES = 128 * 1024;
 /** Frames of this size are cheaper to write as separate buffers than to copy. */
 const LARGE_FRAME_BYTES = 16 * 1024;
 
@@ -13,7 +13,7 @@ export class SocketWriter {
   #frames: Buffer[] = [];
   #bytes = 0;
   #scheduled = false;
-  #lastWriters: (() => void)[] = [];
+  #beforeFlush: (() => void)[] = [];
 
   constructor(socket: Socket, clock: Clock) {
     this.#socket = socket;
@@ -23,13 +23,13 @@ export class SocketWriter {
   write(frame: Buffer): void {
     this.#frames.push(frame);
     this.#bytes += frame.length;
-    if (this.#bytes >= MAX_GATHERED_BYTES) this.flush();
+    if (this.#bytes >= MAX_BUFFERED_BYTES) this.flush();
     else this.#schedule();
   }
 
   /** Calls `write` at the end of this turn, in time for its frames to join the turn's socket write. */
   atEndOfTurn(write: () => void): void {
-    this.#lastWriters.push(write);
+    this.#beforeFlush.push(write);
     this.#schedule();
   }
 
@@ -57,8 +57,8 @@ export class SocketWriter {
     if (this.#scheduled) return;
     this.#scheduled = true;
     this.#clock.nextTurn(() => {
-      for (const write of this.#lastWriters) write();
-      this.#lastWriters = [];
+      for (const write of this.#beforeFlush) write();
+      this.#beforeFlush = [];
       this.#scheduled = false;
       this.flush();
     });

@@ -6,7 +6,7 @@ import { partitionOf } from '../../../core/message/topic-name.js';
 import { StallSlot } from '../../../ports/stall-slot.js';
 import { Attachment } from '../cluster/attachment.js';
 import { Batcher } from './batcher.js';
-import type { BrokerAddress, Connection, ProducerSide } from '../network/connection.js';
+import type { BrokerAddress, Connection, ProducerListener } from '../network/connection.js';
 import { entryOf, type EntryOrigin } from './entry-encoder.js';
 import type { OutgoingBatch } from './outgoing-batch.js';
 import { chunkEntriesOf } from './outgoing-chunks.js';
@@ -58,7 +58,7 @@ export interface TopicProducerParts {
   readonly done: (receipts: Pick<PendingReceipts, 'count' | 'bytes'>) => void;
 }
 
-export class TopicProducer implements ProducerSide {
+export class TopicProducer implements ProducerListener {
   /** Full name, with its partition. */
   readonly topic: string;
   readonly #context: WireContext;
@@ -339,7 +339,7 @@ export class TopicProducer implements ProducerSide {
     };
     this.#epoch += 1;
     const request = connection.request('PRODUCER', body, this.topic, () => (this.#queued = true));
-    const answer = await this.#place.unlessLeft(request);
+    const answer = await this.#place.rejectIfMoved(request);
     if (answer.name !== 'PRODUCER_SUCCESS')
       throw connectionLost(`PRODUCER of ${this.topic}: unexpected response ${answer.name}`);
     const { producerName, topicEpoch, lastSequenceId = -1 } = answer.body;

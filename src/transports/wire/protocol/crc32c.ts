@@ -6,19 +6,19 @@ const POLYNOMIAL = 0x82f63b78;
 const SLICES = 16;
 const TABLES = buildTables();
 /** The input size at which a word view pays off. */
-const MANY_BYTES = 256;
+const MIN_WORDWISE_BYTES = 256;
 const IS_LITTLE_ENDIAN = new Uint8Array(new Uint32Array([1]).buffer)[0] === 1;
 
 /** The checksum of `bytes[start, end)`, 0 to 2^32-1. */
 export function crc32c(bytes: Uint8Array, start = 0, end = bytes.length): number {
-  if (end - start < MANY_BYTES || !IS_LITTLE_ENDIAN) return ~overBytes(-1, bytes, start, end) >>> 0;
+  if (end - start < MIN_WORDWISE_BYTES || !IS_LITTLE_ENDIAN) return ~updateByBytes(-1, bytes, start, end) >>> 0;
   const wordsAt = start + (-(bytes.byteOffset + start) & 3);
   const words = new Int32Array(bytes.buffer, bytes.byteOffset + wordsAt, ((end - wordsAt) >>> 4) * 4);
-  const crc = overWords(overBytes(-1, bytes, start, wordsAt), words);
-  return ~overBytes(crc, bytes, wordsAt + words.byteLength, end) >>> 0;
+  const crc = updateByWords(updateByBytes(-1, bytes, start, wordsAt), words);
+  return ~updateByBytes(crc, bytes, wordsAt + words.byteLength, end) >>> 0;
 }
 
-function overBytes(before: number, bytes: Uint8Array, start: number, end: number): number {
+function updateByBytes(before: number, bytes: Uint8Array, start: number, end: number): number {
   const tables = TABLES;
   let crc = before;
   let at = start;
@@ -31,7 +31,7 @@ function overBytes(before: number, bytes: Uint8Array, start: number, end: number
 }
 
 /** @param words little-endian words. The count must be a multiple of four. */
-function overWords(before: number, words: Int32Array): number {
+function updateByWords(before: number, words: Int32Array): number {
   const tables = TABLES;
   let crc = before;
   for (let at = 0; at < words.length; at += 4) {

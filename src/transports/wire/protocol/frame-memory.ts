@@ -2,9 +2,9 @@
 // collection make a fresh buffer more expensive than filling it.
 
 /** The default batch size plus framing. */
-const PIECE_BYTES = 136 * 1024;
+const BUFFER_BYTES = 136 * 1024;
 /** Smaller frames would waste most of a pooled buffer. */
-const LEAST_BYTES = PIECE_BYTES / 2;
+const MIN_POOLED_BYTES = BUFFER_BYTES / 2;
 /** Limits the process-wide pool to about 4 MiB. */
 const MAX_SPARE = 32;
 
@@ -12,11 +12,11 @@ const spare: ArrayBufferLike[] = [];
 
 /** @returns an uninitialized buffer of `bytes` bytes. */
 export function frameMemory(bytes: number): Buffer {
-  if (bytes < LEAST_BYTES || bytes > PIECE_BYTES) return Buffer.allocUnsafe(bytes);
-  return Buffer.from(spare.pop() ?? Buffer.allocUnsafeSlow(PIECE_BYTES).buffer, 0, bytes);
+  if (bytes < MIN_POOLED_BYTES || bytes > BUFFER_BYTES) return Buffer.allocUnsafe(bytes);
+  return Buffer.from(spare.pop() ?? Buffer.allocUnsafeSlow(BUFFER_BYTES).buffer, 0, bytes);
 }
 
 /** Returns a frame to the pool. Nothing may use it afterwards, including a socket. Ignores unpooled frames. */
 export function freeFrameMemory({ buffer }: Buffer): void {
-  if (buffer.byteLength === PIECE_BYTES && spare.length < MAX_SPARE) spare.push(buffer);
+  if (buffer.byteLength === BUFFER_BYTES && spare.length < MAX_SPARE) spare.push(buffer);
 }
