@@ -3,7 +3,7 @@ import { PulseworkError, TransportError } from '../core/base/errors.js';
 import type { BrokerChange, BrokerStore, DurableBrokerStore, Stored, StoredBroker } from '../ports/broker-store.js';
 import { isDurable } from './log/broker-store.js';
 
-export interface BrokerLifeSteps {
+export interface LifecycleSteps {
   /** Called after the store is opened and before `restore`. */
   readonly open: (stored: StoredBroker) => Promise<void>;
   /** Called once, before anything else is done to the broker. */
@@ -15,12 +15,12 @@ export interface BrokerLifeSteps {
 export class BrokerLifecycle {
   readonly #store: BrokerStore;
   readonly #durable: DurableBrokerStore | undefined;
-  readonly #steps: BrokerLifeSteps;
+  readonly #steps: LifecycleSteps;
   #opening: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
   #isOpen: boolean;
 
-  constructor(store: BrokerStore, steps: BrokerLifeSteps) {
+  constructor(store: BrokerStore, steps: LifecycleSteps) {
     this.#store = store;
     this.#durable = isDurable(store) ? store : undefined;
     this.#steps = steps;

@@ -5,7 +5,7 @@ import type { StoredBroker } from '../ports/broker-store.js';
 import type { Clock } from '../ports/clock.js';
 import { notSupported, producerBusy } from './base/broker-errors.js';
 import { BrokerConsumer, type ConsumerSink } from './dispatch/broker-consumer.js';
-import { BrokerFaults, type ConnectionPlace, type InjectedFaults } from './clients/broker-faults.js';
+import { BrokerFaults, type ConnectionTarget, type InjectedFaults } from './clients/broker-faults.js';
 import {
   checkParts,
   resolveBrokerOptions,
@@ -40,7 +40,7 @@ import { TopicRegistry, type TopicsChanged } from './topics/topic-registry.js';
 import { topicStats, type TopicStats } from './topics/topic-stats.js';
 import { BrokerTransactions, type BrokerTransactionOptions } from './transactions/broker-transactions.js';
 import type { PendingAckStoreProvider } from './transactions/pending-ack-store.js';
-import { Turn } from './dispatch/dispatch-turn.js';
+import { DispatchScheduler } from './dispatch/dispatch-scheduler.js';
 import { isNonPersistentName, nonPersistentSink } from './topics/non-persistent-topic.js';
 import { SchemaRegistry } from './topics/schema-registry.js';
 
@@ -70,7 +70,7 @@ export class EmbeddedBroker {
   readonly #pendingAcks: PendingAckStoreProvider | undefined;
   /** Only one broker uses a store at a time, so transactions from earlier brokers have no owner. */
   readonly #hasExclusiveStore: boolean;
-  readonly #turn = new Turn();
+  readonly #turn = new DispatchScheduler();
   readonly #faults = new BrokerFaults();
   readonly #entries: EntryFactory;
   readonly #registry: TopicRegistry;
@@ -101,7 +101,7 @@ export class EmbeddedBroker {
       close: () => this.#closeTransactions(),
     });
     this.#registry = new TopicRegistry({
-      make: (name) => this.#makeTopic(name),
+      create: (name) => this.#createTopic(name),
       later,
       changed: (change) => this.#lifecycle.changed(change),
     });
@@ -367,7 +367,7 @@ export class EmbeddedBroker {
   }
 
   #restore(stored: StoredBroker): void {
-    this.#ledgerIds.begunUpTo(stored.lastLedgerId);
+    this.#ledgerIds.skipThrough(stored.lastLedgerId);
     // Reusing a name from an earlier broker would collide with its sequence ids and chunks.
     this.#lastProducerId = this.#ledgerIds.next();
     this.#ownProducerName = `embedded-broker-${this.#lastProducerId}`;
@@ -397,16 +397,16 @@ export class EmbeddedBroker {
     return this.#topics.open(full);
   }
 
-  #makeTopic(name: string): BrokerTopic {
+  #createTopic(name: string): BrokerTopic {
     const { clock, options } = this;
     const facts = { name, clock, options, store: this.#store, pendingAcks: this.#pendingAcks, turn: this.#turn };
     const { buffers: transactionBuffers } = this.transactions ?? {};
     return new BrokerTopic({ ...facts, transactionBuffers }, () => this.#ledgerIds.next());
   }
 
-  #connection(sink: ConsumerSink, place: ConnectionPlace): ConsumerConnection {
+  #connection(sink: ConsumerSink, place: ConnectionTarget): ConsumerConnection {
     const later = (run: () => void): void => this.#turn.later(run);
-    return new ConsumerConnection(sink, { place, faults: this.#faults, clock: this.clock, later });
+    return new ConsumerConnection(sink, { place, faults: this.#faults, clock: this.clock, defer: later });
   }
 
   #ownOrigin(messages = 1): EntryOrigin {

@@ -75,7 +75,7 @@ export function chunkUuid(producerName: string, sequenceId: number): string {
 }
 
 /** The position of a chunked message: its last chunk, plus a reference to the first. */
-export function chunkedPlace<Place extends EntryPosition>(
+export function chunkedMessagePosition<Place extends EntryPosition>(
   last: Place,
   { ledgerId, entryId, partition }: EntryPosition,
 ): Place & { readonly firstChunk?: EntryPosition } {

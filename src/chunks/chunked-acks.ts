@@ -1,5 +1,6 @@
 // Tracks the entries of reassembled messages, because acknowledgement and redelivery must list every chunk. They are
 // kept until the broker confirms, so that a lost acknowledgement can be repeated unchanged.
+import { evictOldest } from '../core/base/bounded.js';
 import { EntryMap } from '../core/client/entry-map.js';
 import { comparePositions, samePosition } from '../core/client/entry-order.js';
 import type { EntryPosition, MessageId } from '../core/message/message-id.js';
@@ -37,31 +38,35 @@ export class ChunkedMessage {
 
 export class ChunkedAcks {
   /** Keyed by the last chunk's position, which is the message id. */
-  readonly #here = new EntryMap<ChunkedMessage>();
+  readonly #byLastChunk = new EntryMap<ChunkedMessage>();
   /** By key, the oldest first. */
   readonly #byKey = new Map<string, ChunkedMessage>();
   /** Publish times of messages that are acknowledged, by key, the oldest first. */
   readonly #acknowledged = new Map<string, number>();
 
   joined(message: ChunkedMessage): void {
-    this.#here.set(message.last, message);
+    this.#byLastChunk.set(message.last, message);
     this.#byKey.delete(message.key);
     this.#byKey.set(message.key, message);
   }
 
   /** Undefined for an unchunked message. For one received elsewhere, only the first and last entries are known. */
   get(id: MessageId): ChunkedMessage | undefined {
-    const known = this.#here.size === 0 ? undefined : this.#here.get(id);
+    const known = this.#byLastChunk.size === 0 ? undefined : this.#byLastChunk.get(id);
     if (known !== undefined || id.firstChunk === undefined) return known;
     return new ChunkedMessage({ key: '', publishTimeMs: 0, first: id.firstChunk, last: id }, [id.firstChunk, id]);
   }
 
   /**
    * Handles chunks that a producer resent for an already complete message.
-   * @returns 'now' if they can be acknowledged immediately, 'with-it' if they will be acknowledged with the message, or
+   * @returns 'now' if they can be acknowledged immediately, 'with-message' if they will be acknowledged with the message, or
    * undefined if the message is unknown.
    */
-  takesMore(key: string, publishTimeMs: number, entries: readonly EntryPosition[]): 'with-it' | 'now' | undefined {
+  addDuplicateChunks(
+    key: string,
+    publishTimeMs: number,
+    entries: readonly EntryPosition[],
+  ): 'with-message' | 'now' | undefined {
     if (this.#acknowledged.get(key) === publishTimeMs) return 'now';
     const message = this.#byKey.get(key);
     if (message?.publishTimeMs !== publishTimeMs) return undefined;
@@ -69,7 +74,7 @@ export class ChunkedAcks {
     for (const entry of entries) {
       if (!message.entries.some((known) => samePosition(known, entry))) message.entries.push(entry);
     }
-    return 'with-it';
+    return 'with-message';
   }
 
   /** Call when the broker has confirmed the acknowledgement. */
@@ -80,11 +85,12 @@ export class ChunkedAcks {
 
   /** Everything up to `id` is acknowledged. */
   acknowledgedThrough(id: EntryPosition): void {
-    for (const message of this.#here.values()) if (comparePositions(message.last, id) <= 0) this.confirmed(message);
+    for (const message of this.#byLastChunk.values())
+      if (comparePositions(message.last, id) <= 0) this.confirmed(message);
   }
 
   /** Call when messages are returned to the broker. @returns their distinct entries. */
-  gaveBack(ids: readonly MessageId[]): readonly EntryPosition[] {
+  releaseForRedelivery(ids: readonly MessageId[]): readonly EntryPosition[] {
     const entries = new Map<string, EntryPosition>();
     for (const id of ids) {
       const chunked = this.get(id);
@@ -96,8 +102,8 @@ export class ChunkedAcks {
 
   /** Call on each new registration. Keeps recent messages, because running handlers may still acknowledge them. */
   registered(): void {
-    for (const message of this.#here.values()) {
-      if (this.#byKey.get(message.key) !== message) this.#here.delete(message.last);
+    for (const message of this.#byLastChunk.values()) {
+      if (this.#byKey.get(message.key) !== message) this.#byLastChunk.delete(message.last);
     }
     for (const message of this.#byKey.values()) {
       if (this.#byKey.size <= MAX_REMEMBERED) return;
@@ -106,7 +112,7 @@ export class ChunkedAcks {
   }
 
   #forget(message: ChunkedMessage): void {
-    if (this.#here.get(message.last) === message) this.#here.delete(message.last);
+    if (this.#byLastChunk.get(message.last) === message) this.#byLastChunk.delete(message.last);
     if (this.#byKey.get(message.key) === message) this.#byKey.delete(message.key);
   }
 }
@@ -114,6 +120,5 @@ export class ChunkedAcks {
 function keepNewest<V>(map: Map<string, V>, key: string, value: V): void {
   map.delete(key);
   map.set(key, value);
-  const [oldest] = map.keys();
-  if (map.size > MAX_REMEMBERED && oldest !== undefined) map.delete(oldest);
+  evictOldest(map, MAX_REMEMBERED);
 }

@@ -27,13 +27,13 @@ export class IncompleteMessage {
   readonly #fields: ReceivedMessage;
   #bytes = 0;
   /** When the latest chunk arrived. */
-  touchedMs: number;
+  updatedMs: number;
 
   /** @param fields the id, key and properties of the chunk that arrived first. */
   constructor(chunk: Chunk, fields: ReceivedMessage, nowMs: number) {
     this.#fields = { ...fields, payload: null };
     this.#chunk = chunk;
-    this.touchedMs = nowMs;
+    this.updatedMs = nowMs;
   }
 
   get publishTimeMs(): number {
@@ -55,7 +55,7 @@ export class IncompleteMessage {
   }
 
   /** The chunks that have arrived, concatenated in order, as one unreadable message at `position`. */
-  remains(reason: string): ReceivedMessage {
+  toUnreadableMessage(reason: string): ReceivedMessage {
     const parts = [...this.#parts].sort(([a], [b]) => a - b);
     const payload = Buffer.concat(parts.map(([, part]) => part.payload));
     const layout = JSON.stringify(parts.map(([index, part]) => [index, part.payload.length]));
@@ -100,7 +100,7 @@ export class IncompleteMessage {
   }
 
   /** Whether all chunks arrived but add up to less than the declared size. */
-  get isShort(): boolean {
+  get isTruncated(): boolean {
     return this.#parts.size === this.#chunk.count && this.#bytes < this.#chunk.totalBytes;
   }
 

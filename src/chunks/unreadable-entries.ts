@@ -11,7 +11,7 @@ export class UnreadableEntries {
   readonly #topic: string;
   readonly #logger: Logger | undefined;
   #count = 0;
-  #left: EntryPosition[] = [];
+  #unacknowledged: EntryPosition[] = [];
   /** Entries left before the broker started over. They count until the broker sends or passes them. */
   #expected: EntryPosition[] = [];
 
@@ -21,8 +21,8 @@ export class UnreadableEntries {
   }
 
   /** Logs only the 1st, the 10th, the 100th and so on, because a whole topic may be unreadable. */
-  leave(position: EntryPosition, reason: string): void {
-    if (this.#left.length < MAX_REMEMBERED) this.#left.push(position);
+  leaveUnacknowledged(position: EntryPosition, reason: string): void {
+    if (this.#unacknowledged.length < MAX_REMEMBERED) this.#unacknowledged.push(position);
     this.#count += 1;
     if (!/^10*$/.test(String(this.#count))) return;
     const count = `unreadable entries: ${this.#count} so far`;
@@ -30,14 +30,14 @@ export class UnreadableEntries {
   }
 
   /** Warns of a chunked message that is still awaited. */
-  overdue(position: EntryPosition, reason: string): void {
+  warnIncomplete(position: EntryPosition, reason: string): void {
     this.#logger?.warn(`${this.nameOf(position)} is part of an incomplete chunked message: ${reason}`);
   }
 
   /** The broker sends everything unacknowledged again. */
   rewound(): void {
-    this.#expected = [...this.#left, ...this.#expected].slice(0, MAX_REMEMBERED);
-    this.#left = [];
+    this.#expected = [...this.#unacknowledged, ...this.#expected].slice(0, MAX_REMEMBERED);
+    this.#unacknowledged = [];
   }
 
   arrived(position: EntryPosition): void {
@@ -47,13 +47,13 @@ export class UnreadableEntries {
 
   /** These entries became part of a delivered message after all. */
   joined(entries: readonly EntryPosition[]): void {
-    this.#left = this.#left.filter((left) => !entries.some((entry) => samePosition(left, entry)));
+    this.#unacknowledged = this.#unacknowledged.filter((left) => !entries.some((entry) => samePosition(left, entry)));
   }
 
   /** @throws TransportError NOT_ALLOWED if acknowledging up to `id` would discard an unreadable entry. */
   checkCumulative(id: EntryPosition): void {
     const isCovered = (entry: EntryPosition): boolean => comparePositions(entry, id) <= 0;
-    const covered = this.#left.find(isCovered) ?? this.#expected.find(isCovered);
+    const covered = this.#unacknowledged.find(isCovered) ?? this.#expected.find(isCovered);
     if (covered === undefined) return;
     const text = `a cumulative acknowledgement would discard ${this.nameOf(covered)}, which could not be read; acknowledge messages individually, or subscribe with "deliverUnreadable: true" to receive that entry`;
     throw new TransportError('NOT_ALLOWED', text, { retriable: false, sent: false });

@@ -5,7 +5,7 @@ import { OptionChecker } from '../core/base/options.js';
 import { sourceText } from '../core/message/subscription-spec.js';
 import type { Topic } from '../core/message/topic.js';
 import type { TransactionalOptions } from '../core/handler/transactional-options.js';
-import { takesFrom } from '../core/message/topic-pattern.js';
+import { subscribesTo } from '../core/message/topic-pattern.js';
 import { redactedError } from '../core/outcome/redacted-error.js';
 import type { OutboxHealth, RuntimeControl, StallHealth, SubscriptionHealth } from '../ports/runtime-view.js';
 import type { Subscription } from '../ports/transport.js';
@@ -158,7 +158,7 @@ export class Runtime {
   subscription(subscription: string, topic: string): SubscriptionHandle {
     const name = this.#plan.fullName(topic);
     const runner = this.#runners.find(
-      ({ plan }) => plan.spec.subscription === subscription && takesFrom(plan.spec, name),
+      ({ plan }) => plan.spec.subscription === subscription && subscribesTo(plan.spec, name),
     );
     if (runner !== undefined) return runner;
     throw new PulseworkError(

@@ -1,6 +1,6 @@
 // The stalls of one handler: reports those that the runtime sees on any transport, and picks the reason for its health.
 import { withoutPartition } from '../core/message/topic-name.js';
-import { takesFrom } from '../core/message/topic-pattern.js';
+import { subscribesTo } from '../core/message/topic-pattern.js';
 import type { Clock } from '../ports/clock.js';
 import type { PauseReason, StallHealth } from '../ports/runtime-view.js';
 import type { RuntimeStall } from '../ports/stall-slot.js';
@@ -94,7 +94,7 @@ export class SubscriptionStalls {
     return [spec, retry?.spec].some(
       (source) =>
         source?.subscription === subscription &&
-        (takesFrom(source, topic) || takesFrom(source, withoutPartition(topic))),
+        (subscribesTo(source, topic) || subscribesTo(source, withoutPartition(topic))),
     );
   }
 }

@@ -24,12 +24,12 @@ export function topicTerminated(topic: string): TransportError {
 }
 
 /** Uses Pulsar's error text (T-19). */
-export function noTransactions(): TransportError {
+export function transactionsDisabled(): TransportError {
   return new TransportError('NOT_ALLOWED', "Server don't support transaction ack!", { retriable: false });
 }
 
 /** A connected client must disconnect first. */
-export function stillInUse(message: string): TransportError {
+export function inUseError(message: string): TransportError {
   return new TransportError('NOT_ALLOWED', message, { retriable: true });
 }
 

@@ -106,14 +106,14 @@ export const DEFAULT_BROKER_OPTIONS: ResolvedBrokerOptions = {
   delayedDeliveryStrict: true,
 };
 
-const SWITCHES: readonly string[] = [
+const BOOLEAN_OPTIONS: readonly string[] = [
   'keySharedConsistentHashing',
   'keySharedNegativeAckOrdering',
   'deduplication',
   'batchIndexAck',
   'delayedDeliveryStrict',
 ];
-const DURATIONS: readonly string[] = [
+const DURATION_OPTIONS: readonly string[] = [
   'activeConsumerFailoverDelayMs',
   'messageTtlMs',
   'maxDeliveryDelayMs',
@@ -153,8 +153,8 @@ export function resolveBrokerOptions(
     check.unknownOptions(options, [...OPTION_NAMES, 'clock', 'store', 'transactions', 'pendingAcks']);
     checkMore(check);
     for (const name of OPTION_NAMES) {
-      if (SWITCHES.includes(name)) check.boolean(name, options[name]);
-      else if (DURATIONS.includes(name)) check.durationMs(name, options[name]);
+      if (BOOLEAN_OPTIONS.includes(name)) check.boolean(name, options[name]);
+      else if (DURATION_OPTIONS.includes(name)) check.durationMs(name, options[name]);
       else check.positiveInteger(name, options[name]);
     }
     const entries = Number(options['maxLedgerEntries'] ?? 0);

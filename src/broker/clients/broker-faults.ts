@@ -28,7 +28,7 @@ export interface DeliveryFaults {
   readonly disconnects: boolean;
 }
 
-export interface ConnectionPlace {
+export interface ConnectionTarget {
   /** Full name, with its partition. */
   readonly topic: string;
   readonly subscription: string;
@@ -56,12 +56,12 @@ export class BrokerFaults {
   }
 
   /** Returns undefined if no fault applies. */
-  ofDelivery({ topic, subscription }: ConnectionPlace): DeliveryFaults | undefined {
+  drawDeliveryFaults({ topic, subscription }: ConnectionTarget): DeliveryFaults | undefined {
     let delayMs = 0;
     let disconnects = false;
     const copiesAfterMs: number[] = [];
     for (const injection of this.#injections) {
-      if (!injection.concerns(topic, subscription)) continue;
+      if (!injection.appliesTo(topic, subscription)) continue;
       const silentMs = injection.draw('drop');
       if (silentMs !== undefined) return { silentMs, delayMs: 0, copiesAfterMs: [], disconnects: false };
       delayMs += injection.draw('delay') ?? 0;
@@ -74,10 +74,10 @@ export class BrokerFaults {
   }
 
   /** Returns the delay of an ack receipt, in milliseconds. */
-  ofReceipt({ topic, subscription }: ConnectionPlace): number {
+  drawReceiptDelay({ topic, subscription }: ConnectionTarget): number {
     let lateMs = 0;
     for (const injection of this.#injections)
-      if (injection.concerns(topic, subscription)) lateMs += injection.draw('slowAcknowledge') ?? 0;
+      if (injection.appliesTo(topic, subscription)) lateMs += injection.draw('slowAcknowledge') ?? 0;
     return lateMs;
   }
 
@@ -85,9 +85,9 @@ export class BrokerFaults {
    * Decides whether a publish fails, and whether before or after the message is stored.
    * @param topic The full name, with or without a partition suffix.
    */
-  ofPublish(topic: string): 'before' | 'after' | undefined {
+  drawPublishFault(topic: string): 'before' | 'after' | undefined {
     for (const injection of this.#injections) {
-      const when = injection.concerns(topic) ? injection.drawPublish() : undefined;
+      const when = injection.appliesTo(topic) ? injection.drawPublish() : undefined;
       if (when !== undefined) return when;
     }
     return undefined;
@@ -106,12 +106,12 @@ class Injection {
 
   constructor(options: ResolvedFaults) {
     this.#options = options;
-    this.#random = seeded(options.seed);
+    this.#random = seededRandom(options.seed);
     this.counts = Object.fromEntries(FAULT_NAMES.map((name) => [name, 0])) as Record<FaultName, number>;
   }
 
   /** @param subscription undefined for a publish */
-  concerns(topic: string, subscription?: string): boolean {
+  appliesTo(topic: string, subscription?: string): boolean {
     const { topics, subscriptions } = this.#options;
     if (topics !== undefined && !topics.includes(topic) && !topics.includes(withoutPartition(topic))) return false;
     return subscription === undefined || subscriptions === undefined || subscriptions.includes(subscription);
@@ -120,19 +120,19 @@ class Injection {
   /** Returns the fault's duration in milliseconds (0 if it has none), or undefined if it does not occur this time. */
   draw(name: FaultName): number | undefined {
     const fault = this.#options.faults.get(name);
-    if (fault === undefined || !this.#happens(name, fault)) return undefined;
+    if (fault === undefined || !this.#drawFault(name, fault)) return undefined;
     const [least, most] = fault.ms;
     return least + Math.floor(this.#random() * (most - least + 1));
   }
 
   drawPublish(): 'before' | 'after' | undefined {
     const fault = this.#options.faults.get('failPublish');
-    if (fault === undefined || !this.#happens('failPublish', fault)) return undefined;
+    if (fault === undefined || !this.#drawFault('failPublish', fault)) return undefined;
     const stored = fault.stored ?? this.#random() < 0.5;
     return stored ? 'after' : 'before';
   }
 
-  #happens(name: FaultName, { probability, times }: ResolvedFault): boolean {
+  #drawFault(name: FaultName, { probability, times }: ResolvedFault): boolean {
     if (this.counts[name] >= times || this.#random() >= probability) return false;
     this.counts[name]++;
     return true;
@@ -140,7 +140,7 @@ class Injection {
 }
 
 /** Mulberry32, a small generator that gives the same sequence on every platform. */
-function seeded(seed: number): () => number {
+function seededRandom(seed: number): () => number {
   let state = seed >>> 0;
   return () => {
     state = (state + 0x6d2b79f5) >>> 0;

@@ -3,19 +3,19 @@ import type { EntryPosition } from '../../core/message/message-id.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { AckSet } from '../../core/client/ack-set.js';
 import type { BrokerConsumer, ConsumerSink, DeliveredEntry } from '../dispatch/broker-consumer.js';
-import { injectedLoss, type BrokerFaults, type ConnectionPlace } from './broker-faults.js';
+import { injectedLoss, type BrokerFaults, type ConnectionTarget } from './broker-faults.js';
 import type { Stored } from '../log/broker-store.js';
 
 export interface ConnectionParts {
-  readonly place: ConnectionPlace;
+  readonly place: ConnectionTarget;
   readonly faults: BrokerFaults;
   readonly clock: Clock;
   /** Defers `run` to the broker's next turn, so that a running dispatch does not lose its consumer. */
-  readonly later: (run: () => void) => void;
+  readonly defer: (run: () => void) => void;
 }
 
 /** Delayed traffic and its earliest arrival time. */
-interface Late {
+interface DelayedDelivery {
   readonly dueMs: number;
   readonly arrive: () => void;
 }
@@ -27,14 +27,14 @@ export class ConsumerConnection implements ConsumerSink {
   #consumer: BrokerConsumer | undefined;
   #disconnect: () => void = () => undefined;
   /** Delayed deliveries in dispatch order. Due times never decrease. */
-  readonly #late: Late[] = [];
+  readonly #delayed: DelayedDelivery[] = [];
   #timer: Timer | undefined;
   /** All other timers. They are cancelled when the connection closes. */
   readonly #timers = new Set<Timer>();
   /** Whether the connection silently drops deliveries. */
-  #silent = false;
+  #isDropping = false;
   /** Entries, by `ledger:entry`, that the client returned with an ordered nack while duplicates are in flight. */
-  readonly #returned = new Set<string>();
+  readonly #nackedEntries = new Set<string>();
   /** Pending receipts, which fail if the connection is lost. */
   readonly #receipts = new Set<() => void>();
 
@@ -53,30 +53,30 @@ export class ConsumerConnection implements ConsumerSink {
    * Suppresses duplicates of entries returned with an ordered nack until the broker redelivers them in order. The
    * client treats a redelivery as proof that no earlier message is waiting (K-46).
    */
-  gaveBack(ids: readonly EntryPosition[]): void {
-    if (!this.#parts.faults.none || this.#timers.size > 0) for (const id of ids) this.#returned.add(keyOf(id));
+  onOrderedNack(ids: readonly EntryPosition[]): void {
+    if (!this.#parts.faults.none || this.#timers.size > 0) for (const id of ids) this.#nackedEntries.add(entryKey(id));
   }
 
   deliver(delivered: DeliveredEntry): void {
-    if (this.#silent) return;
+    if (this.#isDropping) return;
     const { faults, place } = this.#parts;
-    const fate = faults.none ? undefined : faults.ofDelivery(place);
-    if (fate === undefined && this.#late.length === 0) return this.#handOver(delivered);
-    if (fate?.silentMs !== undefined) return this.#loseFromNowOn(fate.silentMs);
+    const fate = faults.none ? undefined : faults.drawDeliveryFaults(place);
+    if (fate === undefined && this.#delayed.length === 0) return this.#deliverToSink(delivered);
+    if (fate?.silentMs !== undefined) return this.#startDropping(fate.silentMs);
     const kept = copyDelivery(delivered);
-    this.#pass(fate?.delayMs ?? 0, () => {
-      this.#handOver(kept);
-      for (const ms of fate?.copiesAfterMs ?? []) this.#copyAfter(ms, kept);
+    this.#deliverAfter(fate?.delayMs ?? 0, () => {
+      this.#deliverToSink(kept);
+      for (const ms of fate?.copiesAfterMs ?? []) this.#duplicateAfter(ms, kept);
     });
-    if (fate?.disconnects === true) this.#pass(0, () => this.#loseFromNowOn(0));
+    if (fate?.disconnects === true) this.#deliverAfter(0, () => this.#startDropping(0));
   }
 
   activeChanged(active: boolean): void {
-    if (!this.#silent) this.#pass(0, () => this.#sink.activeChanged(active));
+    if (!this.#isDropping) this.#deliverAfter(0, () => this.#sink.activeChanged(active));
   }
 
   endOfTopic(): void {
-    if (!this.#silent) this.#pass(0, () => this.#sink.endOfTopic?.());
+    if (!this.#isDropping) this.#deliverAfter(0, () => this.#sink.endOfTopic?.());
   }
 
   unackedLimit(scope: 'consumer' | 'subscription', reached: boolean): void {
@@ -90,8 +90,8 @@ export class ConsumerConnection implements ConsumerSink {
 
   /** Stops deliveries and cancels timers, so that they do not keep the process alive. */
   closed(): void {
-    this.#silent = true;
-    this.#late.length = 0;
+    this.#isDropping = true;
+    this.#delayed.length = 0;
     this.#timer?.cancel();
     for (const timer of this.#timers) timer.cancel();
     this.#timers.clear();
@@ -102,7 +102,7 @@ export class ConsumerConnection implements ConsumerSink {
   /** Applies injected faults to an ack receipt. */
   receipt(stored: Stored): Stored {
     const { faults, place } = this.#parts;
-    const lateMs = faults.none ? 0 : faults.ofReceipt(place);
+    const lateMs = faults.none ? 0 : faults.drawReceiptDelay(place);
     if (lateMs === 0) return stored;
     return new Promise<void>((resolve, reject) => {
       const fail = (): void => reject(injectedLoss('acknowledging'));
@@ -114,42 +114,42 @@ export class ConsumerConnection implements ConsumerSink {
     });
   }
 
-  #handOver(delivered: DeliveredEntry): void {
-    if (this.#returned.size > 0) this.#returned.delete(keyOf(delivered));
+  #deliverToSink(delivered: DeliveredEntry): void {
+    if (this.#nackedEntries.size > 0) this.#nackedEntries.delete(entryKey(delivered));
     this.#sink.deliver(delivered);
   }
 
   /** Delivers after `delayMs`, without overtaking earlier delayed deliveries. */
-  #pass(delayMs: number, arrive: () => void): void {
-    if (delayMs === 0 && this.#late.length === 0) return arrive();
-    const dueMs = Math.max(this.#parts.clock.now() + delayMs, this.#late.at(-1)?.dueMs ?? 0);
-    this.#late.push({ dueMs, arrive });
-    if (this.#late.length === 1) this.#waitFor(dueMs);
+  #deliverAfter(delayMs: number, arrive: () => void): void {
+    if (delayMs === 0 && this.#delayed.length === 0) return arrive();
+    const dueMs = Math.max(this.#parts.clock.now() + delayMs, this.#delayed.at(-1)?.dueMs ?? 0);
+    this.#delayed.push({ dueMs, arrive });
+    if (this.#delayed.length === 1) this.#armTimer(dueMs);
   }
 
-  #waitFor(dueMs: number): void {
+  #armTimer(dueMs: number): void {
     const { clock } = this.#parts;
-    this.#timer = clock.setTimer(dueMs - clock.now(), () => this.#arrive());
+    this.#timer = clock.setTimer(dueMs - clock.now(), () => this.#deliverDue());
   }
 
-  #arrive(): void {
+  #deliverDue(): void {
     const { clock } = this.#parts;
-    while (!this.#silent && this.#consumer?.connected === true) {
-      const [next] = this.#late;
+    while (!this.#isDropping && this.#consumer?.connected === true) {
+      const [next] = this.#delayed;
       if (next === undefined) return;
-      if (next.dueMs > clock.now()) return this.#waitFor(next.dueMs);
+      if (next.dueMs > clock.now()) return this.#armTimer(next.dueMs);
       next.arrive();
-      this.#late.shift();
+      this.#delayed.shift();
     }
   }
 
-  #loseFromNowOn(silentMs: number): void {
-    this.#silent = true;
-    this.#late.length = 0;
+  #startDropping(silentMs: number): void {
+    this.#isDropping = true;
+    this.#delayed.length = 0;
     this.#timer?.cancel();
-    const { later } = this.#parts;
-    if (silentMs === 0) later(() => this.#cut());
-    else this.#after(silentMs, () => later(() => this.#cut()));
+    const { defer } = this.#parts;
+    if (silentMs === 0) defer(() => this.#dropConnection());
+    else this.#after(silentMs, () => defer(() => this.#dropConnection()));
   }
 
   #after(ms: number, run: () => void): void {
@@ -160,25 +160,26 @@ export class ConsumerConnection implements ConsumerSink {
     this.#timers.add(timer);
   }
 
-  #cut(): void {
+  #dropConnection(): void {
     if (this.#consumer?.connected !== true) return;
     this.#disconnect();
     this.disconnected();
   }
 
-  #copyAfter(ms: number, delivered: DeliveredEntry): void {
+  #duplicateAfter(ms: number, delivered: DeliveredEntry): void {
     const arrive = (): void => {
-      if (this.#silent || this.#consumer?.connected !== true || this.#returned.has(keyOf(delivered))) return;
+      if (this.#isDropping || this.#consumer?.connected !== true || this.#nackedEntries.has(entryKey(delivered)))
+        return;
       // A duplicate consumes permits, because the client counts it like any other delivery.
-      this.#consumer.grant(-(delivered.unacked?.count ?? delivered.entry.messageCount));
+      this.#consumer.grantPermits(-(delivered.unacked?.count ?? delivered.entry.messageCount));
       this.#sink.deliver(delivered);
     };
-    if (ms === 0) this.#parts.later(arrive);
+    if (ms === 0) this.#parts.defer(arrive);
     else this.#after(ms, arrive);
   }
 }
 
-function keyOf({ ledgerId, entryId }: Pick<EntryPosition, 'ledgerId' | 'entryId'>): string {
+function entryKey({ ledgerId, entryId }: Pick<EntryPosition, 'ledgerId' | 'entryId'>): string {
   return `${ledgerId}:${entryId}`;
 }
 

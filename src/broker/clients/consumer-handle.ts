@@ -8,8 +8,8 @@ import type { Stored } from '../log/broker-store.js';
 import type { ConsumerConnection } from './consumer-connection.js';
 import type { BrokerTopic } from '../topics/broker-topic.js';
 import { allStored, type TopicSubscription } from '../topics/topic-subscription.js';
-import type { MessagePlace } from '../log/entry.js';
-import { acknowledgedBefore } from '../transactions/pending-ack-errors.js';
+import type { MessagePosition } from '../log/entry.js';
+import { alreadyAcknowledged } from '../transactions/pending-ack-errors.js';
 
 type EntryId = Pick<MessageId, 'ledgerId' | 'entryId'>;
 
@@ -63,8 +63,8 @@ export class ConsumerHandle {
     const { log } = this.#broker;
     let end = log.readEnd;
     while (end > log.first && log.entryAt(end - 1) === undefined) end -= 1;
-    const markDelete = log.placeBefore(this.#subscription.cursor.markDelete + 1);
-    return { lastReadable: log.placeBefore(end), markDelete };
+    const markDelete = log.entryIdBefore(this.#subscription.cursor.markDelete + 1);
+    return { lastReadable: log.entryIdBefore(end), markDelete };
   }
 
   /** Lets the broker send this many more messages. @throws PulseworkError CONFIGURATION_INVALID unless positive (S-13). */
@@ -76,8 +76,8 @@ export class ConsumerHandle {
     this.#checkOpen();
     // Ignore permits for a consumer that the broker closed, as a broken connection would.
     if (!this.#consumer.connected) return;
-    this.#consumer.grant(permits);
-    this.#subscription.used();
+    this.#consumer.grantPermits(permits);
+    this.#subscription.reconcileTransactions();
     this.#broker.transactions.used();
     this.#subscription.wake();
   }
@@ -86,7 +86,7 @@ export class ConsumerHandle {
   acknowledge(ids: readonly MessageId[]): Stored {
     this.#checkConnected();
     const stored: Stored[] = [];
-    for (const place of this.#placesOf(ids)) {
+    for (const place of this.#positionsOf(ids)) {
       const one = this.#subscription.acknowledge(this.#consumer, place);
       if (one !== undefined) stored.push(one);
     }
@@ -104,7 +104,7 @@ export class ConsumerHandle {
   async acknowledgeIn(transaction: string, ids: readonly MessageId[]): Promise<void> {
     this.#checkConnected();
     checkMessageIdList(ids);
-    const places = ids.map((id) => this.#pendingPlaceOf(transaction, id));
+    const places = ids.map((id) => this.#transactionalAckPosition(transaction, id));
     await this.#connection.receipt(this.#subscription.acknowledgeIn(transaction, places));
   }
 
@@ -114,14 +114,14 @@ export class ConsumerHandle {
    */
   async acknowledgeCumulativeIn(transaction: string, id: MessageId): Promise<void> {
     this.#checkCumulative();
-    const place = this.#pendingPlaceOf(transaction, id);
+    const place = this.#transactionalAckPosition(transaction, id);
     await this.#connection.receipt(this.#subscription.acknowledgeUpToIn(transaction, place));
   }
 
   /** @throws TransportError NOT_SUPPORTED on Shared and Key_Shared (A-13). */
   acknowledgeCumulative(id: MessageId): Stored {
     this.#checkCumulative();
-    const place = this.#placeOf(id);
+    const place = this.#positionOf(id);
     if (place === undefined) return undefined;
     return this.#connection.receipt(this.#subscription.acknowledgeUpTo(this.#consumer, place));
   }
@@ -129,7 +129,7 @@ export class ConsumerHandle {
   /** Redelivers whole entries, ignoring ids not pending here (S-22). Exclusive and Failover redeliver everything. */
   redeliver(ids: readonly MessageId[]): void {
     this.#checkConnected();
-    const positions = new Set(this.#placesOf(ids).map(({ position }) => position));
+    const positions = new Set(this.#positionsOf(ids).map(({ position }) => position));
     this.#subscription.redeliver(this.#consumer, positions);
   }
 
@@ -141,16 +141,16 @@ export class ConsumerHandle {
    */
   negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
     this.#checkOpen();
-    const failed = new Set(this.#placesOf(nacked).map(({ position }) => position));
-    const given = new Set(this.#placesOf(returned).map(({ position }) => position));
-    const both = returned.find((id) => failed.has(this.#placeOf(id)?.position ?? -1));
+    const failed = new Set(this.#positionsOf(nacked).map(({ position }) => position));
+    const given = new Set(this.#positionsOf(returned).map(({ position }) => position));
+    const both = returned.find((id) => failed.has(this.#positionOf(id)?.position ?? -1));
     if (both !== undefined) {
       const rule = `entry ${formatMessageId({ ...both, batchIndex: -1 })} cannot be both negatively acknowledged and returned in one request`;
       throw new PulseworkError('MESSAGE_ID_INVALID', rule);
     }
     // This command has no response. After a disconnect, everything is redelivered anyway.
     if (!this.#consumer.connected) return;
-    this.#connection.gaveBack(returned);
+    this.#connection.onOrderedNack(returned);
     this.#subscription.negativeAcknowledgeOrdered(this.#consumer, failed, given);
   }
 
@@ -169,7 +169,7 @@ export class ConsumerHandle {
     seeksMessage(to);
     // A non-persistent topic has no history to seek in.
     if (this.#broker.isVolatile) return;
-    this.#subscription.seek(this.#seekPlace(to));
+    this.#subscription.seek(this.#seekPosition(to));
   }
 
   /**
@@ -181,7 +181,7 @@ export class ConsumerHandle {
     const { consumers, name } = this.#subscription;
     if (consumers.length !== 1 || consumers[0] !== this.#consumer) {
       const text = 'Unconnected or shared consumer attempting to unsubscribe';
-      throw new TransportError('BROKER_ERROR', `${this.#subject()}: ${text}`, { retriable: true });
+      throw new TransportError('BROKER_ERROR', `${this.#description()}: ${text}`, { retriable: true });
     }
     this.close();
     this.#broker.deleteSubscription(name);
@@ -204,44 +204,45 @@ export class ConsumerHandle {
   }
 
   /** A trimmed entry was acknowledged by every subscription (T-10). */
-  #pendingPlaceOf(transaction: string, id: MessageId): MessagePlace {
-    const place = this.#placeOf(id);
+  #transactionalAckPosition(transaction: string, id: MessageId): MessagePosition {
+    const place = this.#positionOf(id);
     if (place !== undefined) return place;
-    throw acknowledgedBefore({ topic: this.topic, subscription: this.#subscription.name, transaction }, id);
+    throw alreadyAcknowledged({ topic: this.topic, subscription: this.#subscription.name, transaction }, id);
   }
 
-  #seekPlace(to: MessageId | Date | 'earliest' | 'latest'): MessagePlace {
+  #seekPosition(to: MessageId | Date | 'earliest' | 'latest'): MessagePosition {
     const { log } = this.#broker;
     if (to === 'earliest') return { position: log.first, batchIndex: -1 };
     if (to === 'latest') return { position: log.end, batchIndex: -1 };
     if (to instanceof Date) return { position: log.positionAt(to.getTime()), batchIndex: -1 };
-    return this.#placeOf(to) ?? { position: log.nearestPositionOf(to.ledgerId, to.entryId), batchIndex: -1 };
+    return this.#positionOf(to) ?? { position: log.nearestPositionOf(to.ledgerId, to.entryId), batchIndex: -1 };
   }
 
   /** Validates all ids first, so that one invalid id fails the whole call. */
-  #placesOf(ids: readonly MessageId[]): readonly MessagePlace[] {
+  #positionsOf(ids: readonly MessageId[]): readonly MessagePosition[] {
     checkMessageIdList(ids);
-    return ids.map((id) => this.#placeOf(id)).filter((place) => place !== undefined);
+    return ids.map((id) => this.#positionOf(id)).filter((place) => place !== undefined);
   }
 
-  #placeOf(id: MessageId): MessagePlace | undefined {
+  #positionOf(id: MessageId): MessagePosition | undefined {
     checkMessageId(id);
     const position = this.#broker.log.positionOf(id.ledgerId, id.entryId);
     return position === undefined ? undefined : { position, batchIndex: id.batchIndex };
   }
 
   #checkOpen(): void {
-    if (this.#closed) throw new TransportError('ALREADY_CLOSED', `${this.#subject()} is closed`, { retriable: false });
+    if (this.#closed)
+      throw new TransportError('ALREADY_CLOSED', `${this.#description()} is closed`, { retriable: false });
   }
 
   #checkConnected(): void {
     this.#checkOpen();
     if (this.#consumer.connected) return;
-    const text = `${this.#subject()} was disconnected by the broker and must subscribe again`;
+    const text = `${this.#description()} was disconnected by the broker and must subscribe again`;
     throw new TransportError('CONNECTION_LOST', text, { retriable: true });
   }
 
-  #subject(): string {
+  #description(): string {
     return `consumer "${this.#consumer.name}" of subscription "${this.#subscription.name}"`;
   }
 }

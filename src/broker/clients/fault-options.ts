@@ -113,10 +113,14 @@ function resolveFault(name: FaultName, given: unknown, check: OptionChecker): Re
     check.problem(`"${name}.probability" must be a number from 0 to 1, got ${describeValue(probability)}`);
   if (times !== Infinity) check.positiveInteger(`${name}.times`, times);
   check.boolean(`${name}.stored`, stored);
-  return { probability, times, stored, ms: timeOf(name, rule, check) } as ResolvedFault;
+  return { probability, times, stored, ms: resolveFaultTime(name, rule, check) } as ResolvedFault;
 }
 
-function timeOf(name: FaultName, rule: Record<string, unknown>, check: OptionChecker): readonly [number, number] {
+function resolveFaultTime(
+  name: FaultName,
+  rule: Record<string, unknown>,
+  check: OptionChecker,
+): readonly [number, number] {
   const time = TIMES[name];
   if (time === undefined) return [0, 0];
   const ms = rangeOf(rule[time.name] ?? time.ms);
@@ -127,12 +131,12 @@ function timeOf(name: FaultName, rule: Record<string, unknown>, check: OptionChe
 
 function rangeOf(value: unknown): readonly [number, number] | undefined {
   const [least, most, ...rest] = (Array.isArray(value) ? value : [value, value]) as readonly unknown[];
-  if (!isWhole(least) || !isWhole(most) || rest.length > 0) return undefined;
+  if (!isIntegerAtLeast(least) || !isIntegerAtLeast(most) || rest.length > 0) return undefined;
   return least >= 0 && least <= most && most <= MAX_DURATION_MS ? [least, most] : undefined;
 }
 
 /** Samples are integers, so they could fall outside a range with fractional bounds. */
-function isWhole(value: unknown): value is number {
+function isIntegerAtLeast(value: unknown): value is number {
   return Number.isSafeInteger(value);
 }
 

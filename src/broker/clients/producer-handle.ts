@@ -53,8 +53,8 @@ export class ProducerHandle {
    * @throws TransportError PRODUCER_FENCED; ALREADY_CLOSED; CONNECTION_LOST, after which the producer may reconnect.
    */
   async admitted(): Promise<void> {
-    if (this.#producer.waited !== undefined) await this.#producer.waited;
-    if (!this.isAttached) throw this.#refusal();
+    if (this.#producer.accessWait !== undefined) await this.#producer.accessWait;
+    if (!this.isAttached) throw this.#publishError();
   }
 
   /**
@@ -137,7 +137,7 @@ export class ProducerHandle {
   close(): void {
     const { state } = this.#producer;
     if (state === 'attached' || state === 'waiting') this.#parts.topic.detach(this.#producer);
-    else this.#producer.become('closed');
+    else this.#producer.setState('closed');
   }
 
   /** @throws ConfigurationError; TransportError NOT_SUPPORTED on a non-persistent topic. */
@@ -153,18 +153,18 @@ export class ProducerHandle {
   }
 
   #checkAttached(): void {
-    if (!this.isAttached) throw this.#refusal();
+    if (!this.isAttached) throw this.#publishError();
   }
 
   /** @returns 'after' if an injected fault must fail the publish after the message is stored. */
   #faults(): 'after' | undefined {
     const { faults } = this.#parts;
-    const fails = faults.none ? undefined : faults.ofPublish(this.topic);
+    const fails = faults.none ? undefined : faults.drawPublishFault(this.topic);
     if (fails === 'before') throw injectedLoss('publishing');
     return fails;
   }
 
-  #refusal(): TransportError {
+  #publishError(): TransportError {
     const subject = `producer "${this.producerName}" of topic "${this.topic}"`;
     switch (this.#producer.state) {
       case 'fenced':

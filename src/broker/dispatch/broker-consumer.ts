@@ -28,7 +28,7 @@ export interface ConsumerSink {
   unackedLimit?(scope: 'consumer' | 'subscription', reached: boolean): void;
 }
 
-export interface ConsumerFacts {
+export interface ConsumerSettings {
   readonly name: string;
   /** Lower is served first. */
   readonly priority: number;
@@ -59,7 +59,7 @@ export class BrokerConsumer {
   #blocked = false;
   #delivered = 0;
 
-  constructor(facts: ConsumerFacts, sink: ConsumerSink) {
+  constructor(facts: ConsumerSettings, sink: ConsumerSink) {
     this.name = facts.name;
     this.priority = facts.priority;
     this.#maxUnacked = facts.maxUnacked;
@@ -85,11 +85,11 @@ export class BrokerConsumer {
     return this.#delivered;
   }
 
-  canTake(): boolean {
+  canReceive(): boolean {
     return this.#permits > 0 && !this.#blocked;
   }
 
-  grant(permits: number): void {
+  grantPermits(permits: number): void {
     if (this.#blocked) this.#parkedPermits += permits;
     else this.#permits += permits;
   }

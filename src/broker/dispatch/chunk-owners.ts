@@ -6,7 +6,7 @@ import { PositionSet } from '../base/position-set.js';
 
 export class ChunkOwners {
   /** The consumer of each message whose first chunk was sent and whose last chunk was not. */
-  readonly #takers = new Map<string, BrokerConsumer>();
+  readonly #owners = new Map<string, BrokerConsumer>();
   /** Queues of consumers that cannot receive yet. No queue is empty. */
   readonly #waiting = new Map<BrokerConsumer, PositionSet>();
   #size = 0;
@@ -17,7 +17,7 @@ export class ChunkOwners {
   }
 
   /** The consumers for which chunks wait. */
-  awaited(): readonly BrokerConsumer[] {
+  awaitedConsumers(): readonly BrokerConsumer[] {
     return [...this.#waiting.keys()];
   }
 
@@ -26,16 +26,16 @@ export class ChunkOwners {
    * Pulsar 4.0 instead blocks the subscription until all consumers leave, which later versions fix.
    * @param consumer The next consumer in the rotation.
    */
-  takerOf(entry: Entry, chunk: ChunkOrigin, consumer: BrokerConsumer): BrokerConsumer {
-    const message = messageOf(entry, chunk);
-    const known = this.#takers.get(message);
+  ownerOf(entry: Entry, chunk: ChunkOrigin, consumer: BrokerConsumer): BrokerConsumer {
+    const message = chunkedMessageKey(entry, chunk);
+    const known = this.#owners.get(message);
     if (known !== undefined) return known;
-    if (chunk.index === 0) this.#takers.set(message, consumer);
+    if (chunk.index === 0) this.#owners.set(message, consumer);
     return consumer;
   }
 
   sent(entry: Entry, chunk: ChunkOrigin): void {
-    if (chunk.index === chunk.count - 1) this.#takers.delete(messageOf(entry, chunk));
+    if (chunk.index === chunk.count - 1) this.#owners.delete(chunkedMessageKey(entry, chunk));
   }
 
   wait(consumer: BrokerConsumer, position: number): void {
@@ -51,7 +51,7 @@ export class ChunkOwners {
 
   delete(position: number): void {
     for (const [consumer, waiting] of this.#waiting) {
-      if (waiting.delete(position)) this.#shrunk(consumer, waiting, waiting.size + 1);
+      if (waiting.delete(position)) this.#updateWaitingCount(consumer, waiting, waiting.size + 1);
     }
   }
 
@@ -60,7 +60,7 @@ export class ChunkOwners {
     for (const [consumer, waiting] of this.#waiting) {
       const before = waiting.size;
       waiting.removeRange(from, to);
-      this.#shrunk(consumer, waiting, before);
+      this.#updateWaitingCount(consumer, waiting, before);
     }
   }
 
@@ -69,7 +69,7 @@ export class ChunkOwners {
    * @returns The chunks that were waiting for it.
    */
   forget(consumer: BrokerConsumer): readonly number[] {
-    for (const [message, taker] of this.#takers) if (taker === consumer) this.#takers.delete(message);
+    for (const [message, taker] of this.#owners) if (taker === consumer) this.#owners.delete(message);
     const waiting = this.#waiting.get(consumer);
     const positions: number[] = [];
     for (let first = waiting?.shift(); first !== undefined; first = waiting?.shift()) positions.push(first);
@@ -79,17 +79,17 @@ export class ChunkOwners {
   }
 
   clear(): void {
-    this.#takers.clear();
+    this.#owners.clear();
     this.#waiting.clear();
     this.#size = 0;
   }
 
-  #shrunk(consumer: BrokerConsumer, waiting: PositionSet, before: number): void {
+  #updateWaitingCount(consumer: BrokerConsumer, waiting: PositionSet, before: number): void {
     this.#size -= before - waiting.size;
     if (waiting.size === 0) this.#waiting.delete(consumer);
   }
 }
 
-function messageOf({ producerName }: Entry, { uuid }: ChunkOrigin): string {
+function chunkedMessageKey({ producerName }: Entry, { uuid }: ChunkOrigin): string {
   return JSON.stringify([producerName, uuid]);
 }

@@ -34,7 +34,7 @@ export class DelayedPositions {
     if (firstMs === undefined || firstMs >= this.#timerDueMs) return;
     this.#cancelTimer();
     this.#timerDueMs = firstMs;
-    this.#timer = this.#clock.setTimer(firstMs - this.#clock.now(), () => this.#fired());
+    this.#timer = this.#clock.setTimer(firstMs - this.#clock.now(), () => this.#onTimer());
   }
 
   #cancelTimer(): void {
@@ -43,7 +43,7 @@ export class DelayedPositions {
     this.#timerDueMs = Infinity;
   }
 
-  #fired(): void {
+  #onTimer(): void {
     this.#cancelTimer();
     const now = this.#clock.now();
     const due: number[] = [];

@@ -24,8 +24,8 @@ export interface DispatchContext {
   later(report: () => void): void;
   /** Treats an entry that the store rejected as acknowledged. */
   skip(position: number): void;
-  /** Whether an open transaction acknowledged the entry (T-15). Only `freed` makes it dispatchable again. */
-  withholds(position: number): boolean;
+  /** Whether an open transaction acknowledged the entry (T-15). Only `releaseAborted` makes it dispatchable again. */
+  hasPendingAck(position: number): boolean;
   /** The messages of a batch that may be sent; undefined for all. */
   unackedOf(position: number): AckSet | undefined;
 }
@@ -43,7 +43,7 @@ export interface DispatcherStats {
   readonly retryingPositions: number;
 }
 
-export const NOTHING_WAITS: DispatcherStats = {
+export const EMPTY_DISPATCHER_STATS: DispatcherStats = {
   replay: 0,
   delayed: 0,
   redeliveries: 0,
@@ -74,12 +74,12 @@ export interface Dispatcher {
   /** One message of a batch was acknowledged. Without a `consumer`, only the redelivery count is reset. */
   acknowledgedOne(consumer: BrokerConsumer | undefined, position: number): void;
   /** Removes a transactionally acknowledged entry from its consumer (T-19). Its key stays blocked. */
-  left(part: EntryPart): void;
+  removeFromConsumer(part: EntryPart): void;
   /**
    * A transaction aborted, these were acknowledged in it: sent again with their count raised (T-17). On Exclusive and Failover
    * every unacknowledged message is sent again. `positions` is empty for a cumulative acknowledgement.
    */
-  freed(positions: readonly number[]): void;
+  releaseAborted(positions: readonly number[]): void;
   /** The inclusive range was acknowledged. Earlier entries were already acknowledged. */
   acknowledgedUpTo(from: number, to: number): void;
   /** Removes all consumers and their pending entries at once. @returns The removed consumers. */

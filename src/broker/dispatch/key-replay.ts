@@ -3,27 +3,27 @@
 // reads, which preserves key order (K-12). A retrying slot is eligible only up to its earliest failed entry (K-25).
 import { MinHeap } from '../base/min-heap.js';
 import { PositionSet } from '../base/position-set.js';
-import { passedPositions } from '../base/passed-positions.js';
+import { positionsInRange } from '../base/positions-in-range.js';
 
-interface WaitingSlot<Taker> {
+interface WaitingSlot<Consumer> {
   /** May contain deleted positions, but never at the top of the heap. */
   readonly positions: MinHeap;
   /** The consumer that may receive these entries, if any. */
-  taker: Taker | undefined;
+  consumer: Consumer | undefined;
 }
 
 /** The first position of each slot that a consumer may receive. */
-interface Heads {
-  readonly ofFreeSlots: PositionSet;
-  readonly ofRetryingSlots: PositionSet;
+interface SlotHeads {
+  readonly freeSlots: PositionSet;
+  readonly retryingSlots: PositionSet;
 }
 
-export class KeyReplay<Taker> {
+export class KeyReplay<Consumer> {
   readonly #lastAllowed: (slot: number) => number | undefined;
   /** The slot of each waiting position. */
   readonly #slotOf = new Map<number, number>();
-  readonly #waiting = new Map<number, WaitingSlot<Taker>>();
-  readonly #heads = new Map<Taker, Heads>();
+  readonly #waiting = new Map<number, WaitingSlot<Consumer>>();
+  readonly #heads = new Map<Consumer, SlotHeads>();
 
   /** @param lastAllowed Returns the last dispatchable position of a retrying slot, or undefined for other slots. */
   constructor(lastAllowed: (slot: number) => number | undefined) {
@@ -34,22 +34,22 @@ export class KeyReplay<Taker> {
     return this.#slotOf.size;
   }
 
-  /** @param taker The consumer that may currently receive this slot's entries, if any. */
-  add(position: number, slot: number, taker: Taker | undefined): void {
+  /** @param consumer The consumer that may currently receive this slot's entries, if any. */
+  add(position: number, slot: number, consumer: Consumer | undefined): void {
     this.#slotOf.set(position, slot);
     const waiting = this.#waiting.get(slot) ?? this.#newSlot(slot);
-    this.#takeHead(waiting);
+    this.#removeHead(waiting);
     waiting.positions.push(position, position);
-    waiting.taker = taker;
-    this.#putHead(slot, waiting);
+    waiting.consumer = consumer;
+    this.#addHead(slot, waiting);
   }
 
-  /** Removes and returns the first position available to `taker`. @param retryingOnly Skips non-retrying slots. */
-  next(taker: Taker, retryingOnly = false): number | undefined {
-    const heads = this.#heads.get(taker);
+  /** Removes and returns the first position available to `consumer`. @param retryingOnly Skips non-retrying slots. */
+  next(consumer: Consumer, retryingOnly = false): number | undefined {
+    const heads = this.#heads.get(consumer);
     if (heads === undefined) return undefined;
-    const ofFree = retryingOnly ? undefined : heads.ofFreeSlots.first;
-    const ofRetrying = heads.ofRetryingSlots.first;
+    const ofFree = retryingOnly ? undefined : heads.freeSlots.first;
+    const ofRetrying = heads.retryingSlots.first;
     const position = (ofRetrying ?? Infinity) < (ofFree ?? Infinity) ? ofRetrying : ofFree;
     if (position !== undefined) this.delete(position);
     return position;
@@ -60,41 +60,41 @@ export class KeyReplay<Taker> {
     const waiting = slot === undefined ? undefined : this.#waiting.get(slot);
     if (slot === undefined || waiting === undefined) return;
     const isFirst = waiting.positions.firstKey === position;
-    if (isFirst) this.#takeHead(waiting);
+    if (isFirst) this.#removeHead(waiting);
     this.#slotOf.delete(position);
-    if (isFirst) this.#putHead(slot, waiting);
+    if (isFirst) this.#addHead(slot, waiting);
   }
 
   /** Deletes the inclusive range. */
   deleteRange(from: number, to: number): void {
-    for (const position of passedPositions(this.#slotOf, from, to)) this.delete(position);
+    for (const position of positionsInRange(this.#slotOf, from, to)) this.delete(position);
   }
 
   /** Reassigns a slot's waiting entries to another consumer, or to none. */
-  assign(slot: number, taker: Taker | undefined): void {
+  assign(slot: number, consumer: Consumer | undefined): void {
     const waiting = this.#waiting.get(slot);
-    if (waiting === undefined || waiting.taker === taker) return;
-    this.#takeHead(waiting);
-    waiting.taker = taker;
-    this.#putHead(slot, waiting);
+    if (waiting === undefined || waiting.consumer === consumer) return;
+    this.#removeHead(waiting);
+    waiting.consumer = consumer;
+    this.#addHead(slot, waiting);
   }
 
   /** Call when the result of `lastAllowed` changes for this slot. */
   allowedChanged(slot: number): void {
     const waiting = this.#waiting.get(slot);
     if (waiting === undefined) return;
-    this.#takeHead(waiting);
-    this.#putHead(slot, waiting);
+    this.#removeHead(waiting);
+    this.#addHead(slot, waiting);
   }
 
   /** Reassigns all waiting slots after the consumers change. */
-  reassign(takerOf: (slot: number) => Taker | undefined): void {
+  reassign(takerOf: (slot: number) => Consumer | undefined): void {
     for (const slot of this.#waiting.keys()) this.assign(slot, takerOf(slot));
   }
 
   /** Removes a consumer. The caller must then reassign the slots. */
-  forgetTaker(taker: Taker): void {
-    this.#heads.delete(taker);
+  forgetConsumer(consumer: Consumer): void {
+    this.#heads.delete(consumer);
   }
 
   clear(): void {
@@ -103,23 +103,23 @@ export class KeyReplay<Taker> {
     this.#heads.clear();
   }
 
-  #newSlot(slot: number): WaitingSlot<Taker> {
-    const made = { positions: new MinHeap(), taker: undefined };
+  #newSlot(slot: number): WaitingSlot<Consumer> {
+    const made = { positions: new MinHeap(), consumer: undefined };
     this.#waiting.set(slot, made);
     return made;
   }
 
-  #takeHead({ positions: { firstKey }, taker }: WaitingSlot<Taker>): void {
-    const heads = taker === undefined ? undefined : this.#heads.get(taker);
+  #removeHead({ positions: { firstKey }, consumer }: WaitingSlot<Consumer>): void {
+    const heads = consumer === undefined ? undefined : this.#heads.get(consumer);
     if (heads === undefined || firstKey === undefined) return;
-    heads.ofFreeSlots.delete(firstKey);
-    heads.ofRetryingSlots.delete(firstKey);
+    heads.freeSlots.delete(firstKey);
+    heads.retryingSlots.delete(firstKey);
   }
 
-  #putHead(slot: number, { positions, taker }: WaitingSlot<Taker>): void {
+  #addHead(slot: number, { positions, consumer }: WaitingSlot<Consumer>): void {
     for (let first = positions.firstKey; first !== undefined; first = positions.firstKey) {
       if (this.#slotOf.get(first) === slot) {
-        if (taker !== undefined) this.#offer(first, slot, taker);
+        if (consumer !== undefined) this.#offer(first, slot, consumer);
         return;
       }
       positions.removeFirst();
@@ -127,17 +127,17 @@ export class KeyReplay<Taker> {
     this.#waiting.delete(slot);
   }
 
-  #offer(first: number, slot: number, taker: Taker): void {
+  #offer(first: number, slot: number, consumer: Consumer): void {
     const last = this.#lastAllowed(slot);
-    if (last === undefined) this.#headsOf(taker).ofFreeSlots.add(first);
-    else if (first <= last) this.#headsOf(taker).ofRetryingSlots.add(first);
+    if (last === undefined) this.#headsOf(consumer).freeSlots.add(first);
+    else if (first <= last) this.#headsOf(consumer).retryingSlots.add(first);
   }
 
-  #headsOf(taker: Taker): Heads {
-    const known = this.#heads.get(taker);
+  #headsOf(consumer: Consumer): SlotHeads {
+    const known = this.#heads.get(consumer);
     if (known !== undefined) return known;
-    const made = { ofFreeSlots: new PositionSet(), ofRetryingSlots: new PositionSet() };
-    this.#heads.set(taker, made);
+    const made = { freeSlots: new PositionSet(), retryingSlots: new PositionSet() };
+    this.#heads.set(consumer, made);
     return made;
   }
 }

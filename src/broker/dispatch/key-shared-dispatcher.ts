@@ -9,7 +9,7 @@ import { MultiDispatcher } from './multi-dispatcher.js';
 import { RetryingHashes } from './retrying-hashes.js';
 
 /** The consumer that holds a hash's unacknowledged entries, and their count. */
-interface Held {
+interface HashOwnership {
   readonly holder: BrokerConsumer;
   entries: number;
 }
@@ -22,7 +22,7 @@ export class KeySharedDispatcher extends MultiDispatcher {
    * The single holder of each slot (K-08). A slot is draining while its holder differs from the selector's choice
    * (K-09), so ownership changes need no update here. Empty if out-of-order delivery is allowed.
    */
-  readonly #held = new Map<number, Held>();
+  readonly #ownerships = new Map<number, HashOwnership>();
   /** The number of draining slots. */
   #draining = 0;
   /** Empty if out-of-order delivery is allowed or `keySharedNegativeAckOrdering` is off. */
@@ -52,19 +52,19 @@ export class KeySharedDispatcher extends MultiDispatcher {
     returned: Iterable<number>,
   ): void {
     if (this.#ordered && this.context.options.keySharedNegativeAckOrdering)
-      for (const position of nacked) if (consumer.pending.has(position)) this.#failed(position);
+      for (const position of nacked) if (consumer.pending.has(position)) this.#markRetrying(position);
     super.negativeAcknowledgeOrdered(consumer, nacked, returned);
   }
 
   override acknowledged(consumer: BrokerConsumer | undefined, position: number): void {
     super.acknowledged(consumer, position);
     const slot = this.#retrying.release(position);
-    if (slot !== undefined) this.#heldBackChanged(slot);
+    if (slot !== undefined) this.#blockedSlotChanged(slot);
   }
 
   override acknowledgedUpTo(from: number, to: number): void {
     super.acknowledgedUpTo(from, to);
-    for (const slot of this.#retrying.releaseRange(from, to)) this.#heldBackChanged(slot);
+    for (const slot of this.#retrying.releaseRange(from, to)) this.#blockedSlotChanged(slot);
   }
 
   protected get replaySize(): number {
@@ -83,14 +83,14 @@ export class KeySharedDispatcher extends MultiDispatcher {
 
   protected consumerRemoved(consumer: BrokerConsumer): void {
     this.#selector.remove(consumer);
-    for (const [slot, { holder }] of this.#held) if (holder === consumer) this.#held.delete(slot);
-    this.#replay.forgetTaker(consumer);
+    for (const [slot, { holder }] of this.#ownerships) if (holder === consumer) this.#ownerships.delete(slot);
+    this.#replay.forgetConsumer(consumer);
     this.#ownersChanged();
   }
 
   protected replay(position: number): void {
     const slot = this.#slotAt(position);
-    this.#replay.add(position, slot, this.#takerOf(slot));
+    this.#replay.add(position, slot, this.#eligibleConsumer(slot));
   }
 
   protected forgetReplay(position: number): void {
@@ -103,18 +103,18 @@ export class KeySharedDispatcher extends MultiDispatcher {
 
   protected clearReplay(): void {
     this.#replay.clear();
-    this.#held.clear();
+    this.#ownerships.clear();
     this.#draining = 0;
     this.#retrying.clear();
   }
 
   protected released(consumer: BrokerConsumer, position: number): void {
     const slot = this.#slotAt(position);
-    const held = this.#held.get(slot);
+    const held = this.#ownerships.get(slot);
     if (held?.holder !== consumer) return;
     held.entries -= 1;
     if (held.entries > 0) return;
-    this.#held.delete(slot);
+    this.#ownerships.delete(slot);
     const owner = this.#selector.select(slot);
     if (owner === consumer) return;
     this.#draining -= 1;
@@ -122,14 +122,14 @@ export class KeySharedDispatcher extends MultiDispatcher {
     this.context.schedule();
   }
 
-  #failed(position: number): void {
+  #markRetrying(position: number): void {
     const slot = this.#slotAt(position);
     this.#retrying.add(position, slot);
     this.#replay.allowedChanged(slot);
   }
 
   /** Transactional acks also reach this method, but only on commit (K-28). */
-  #heldBackChanged(slot: number): void {
+  #blockedSlotChanged(slot: number): void {
     this.#replay.allowedChanged(slot);
     this.context.schedule();
   }
@@ -145,15 +145,15 @@ export class KeySharedDispatcher extends MultiDispatcher {
   /** Linear in the number of held or waiting slots, regardless of the number of entries. */
   #ownersChanged(): void {
     this.#draining = 0;
-    for (const [slot, { holder }] of this.#held) if (this.#selector.select(slot) !== holder) this.#draining += 1;
-    this.#replay.reassign((slot) => this.#takerOf(slot));
+    for (const [slot, { holder }] of this.#ownerships) if (this.#selector.select(slot) !== holder) this.#draining += 1;
+    this.#replay.reassign((slot) => this.#eligibleConsumer(slot));
   }
 
   #sendReplay(consumer: BrokerConsumer): void {
-    while (consumer.canTake()) {
+    while (consumer.canReceive()) {
       const position = this.#replay.next(consumer, this.#isFull);
       if (position === undefined) return;
-      this.#sendOf(this.#slotAt(position), consumer, position);
+      this.#sendInSlot(this.#slotAt(position), consumer, position);
     }
   }
 
@@ -161,32 +161,32 @@ export class KeySharedDispatcher extends MultiDispatcher {
     if (this.#isFull) return;
     const { keySharedLookAheadPerConsumer: each, keySharedLookAheadPerSubscription: all } = this.context.options;
     const lookAhead = Math.min(each * this.consumers.length, all);
-    let someCanTake = this.consumers.some((consumer) => consumer.canTake());
+    let someCanTake = this.consumers.some((consumer) => consumer.canReceive());
     while (someCanTake && this.#replay.size < lookAhead) {
-      const position = this.nextNew();
+      const position = this.nextUnread();
       if (position === undefined) return;
       const slot = this.#slotAt(position);
-      const taker = this.#takerOf(slot);
-      if (taker?.canTake() !== true || this.#retrying.withholds(slot, position)) {
-        this.#replay.add(position, slot, taker);
+      const recipient = this.#eligibleConsumer(slot);
+      if (recipient?.canReceive() !== true || this.#retrying.withholds(slot, position)) {
+        this.#replay.add(position, slot, recipient);
       } else {
-        this.#sendOf(slot, taker, position);
-        if (!taker.canTake()) someCanTake = this.consumers.some((consumer) => consumer.canTake());
+        this.#sendInSlot(slot, recipient, position);
+        if (!recipient.canReceive()) someCanTake = this.consumers.some((consumer) => consumer.canReceive());
       }
     }
   }
 
-  #sendOf(slot: number, consumer: BrokerConsumer, position: number): void {
+  #sendInSlot(slot: number, consumer: BrokerConsumer, position: number): void {
     if (!this.send(consumer, position) || !this.#ordered) return;
-    const held = this.#held.get(slot);
-    if (held === undefined) this.#held.set(slot, { holder: consumer, entries: 1 });
+    const held = this.#ownerships.get(slot);
+    if (held === undefined) this.#ownerships.set(slot, { holder: consumer, entries: 1 });
     else held.entries += 1;
   }
 
   /** Returns the consumer for this slot, or undefined if the slot is draining (K-10) or has no owner. */
-  #takerOf(slot: number): BrokerConsumer | undefined {
+  #eligibleConsumer(slot: number): BrokerConsumer | undefined {
     const owner = this.#selector.select(slot);
-    const holder = this.#held.get(slot)?.holder;
+    const holder = this.#ownerships.get(slot)?.holder;
     return holder === undefined || holder === owner ? owner : undefined;
   }
 

@@ -3,7 +3,7 @@
 import type { BrokerConsumer } from './broker-consumer.js';
 import { DelayedPositions } from './delayed-positions.js';
 import type { DispatchContext, Dispatcher, DispatcherStats } from './dispatcher.js';
-import { passedPositions } from '../base/passed-positions.js';
+import { positionsInRange } from '../base/positions-in-range.js';
 import type { EntryPart } from './pending-positions.js';
 
 export abstract class MultiDispatcher implements Dispatcher {
@@ -88,7 +88,7 @@ export abstract class MultiDispatcher implements Dispatcher {
   redeliver(consumer: BrokerConsumer, positions: Iterable<number>): void {
     for (const position of positions) {
       if (!this.#requestRedelivery(consumer, position)) continue;
-      this.#raiseCount(position);
+      this.#incrementRedeliveries(position);
     }
     this.context.schedule();
   }
@@ -101,7 +101,7 @@ export abstract class MultiDispatcher implements Dispatcher {
   }
 
   acknowledged(consumer: BrokerConsumer | undefined, position: number): void {
-    this.#forgetCount(position);
+    this.#clearRedeliveries(position);
     const owner = this.#ownerOf(consumer, position);
     if (owner === undefined) {
       if (this.replaySize > 0) this.forgetReplay(position);
@@ -113,14 +113,14 @@ export abstract class MultiDispatcher implements Dispatcher {
 
   acknowledgedOne(consumer: BrokerConsumer | undefined, position: number): void {
     // A partial acknowledgement resets the count too.
-    this.#forgetCount(position);
+    this.#clearRedeliveries(position);
     // A committed message was already removed from its consumer (T-19) and has not been dispatched since.
     if (consumer === undefined) return;
     const owner = this.#ownerOf(consumer, position);
     if (owner !== undefined) this.#changeUnacked(-owner.forgetOne(position));
   }
 
-  left({ position, indexes }: EntryPart): void {
+  removeFromConsumer({ position, indexes }: EntryPart): void {
     const owner = this.#ownerOf(undefined, position);
     if (owner === undefined) return;
     indexes?.forEach(() => this.#changeUnacked(-owner.forgetOne(position)));
@@ -129,7 +129,7 @@ export abstract class MultiDispatcher implements Dispatcher {
     this.context.schedule();
   }
 
-  freed(positions: readonly number[]): void {
+  releaseAborted(positions: readonly number[]): void {
     for (const position of positions) this.#queueForReplay(position);
     this.context.schedule();
   }
@@ -140,12 +140,12 @@ export abstract class MultiDispatcher implements Dispatcher {
    */
   acknowledgedUpTo(from: number, to: number): void {
     for (const consumer of this.#consumers) {
-      for (const position of passedPositions(consumer.pending, from, to)) {
+      for (const position of positionsInRange(consumer.pending, from, to)) {
         this.#changeUnacked(-consumer.forget(position));
         this.released(consumer, position);
       }
     }
-    for (const position of passedPositions(this.#counts, from, to)) this.#forgetCount(position);
+    for (const position of positionsInRange(this.#counts, from, to)) this.#clearRedeliveries(position);
     this.forgetReplayRange(from, to);
     this.context.schedule();
   }
@@ -172,7 +172,7 @@ export abstract class MultiDispatcher implements Dispatcher {
   }
 
   /** Returns the next unread position, or undefined if there is none or the subscription is blocked (S-12). */
-  protected nextNew(): number | undefined {
+  protected nextUnread(): number | undefined {
     const { cursor, log, honoursDelays } = this.context;
     while (!this.#blocked) {
       const position = cursor.nextUnacked(this.#readPosition);
@@ -191,7 +191,7 @@ export abstract class MultiDispatcher implements Dispatcher {
     const ledger = log.ledgerOf(position);
     const entry = ledger?.entries[position - ledger.first];
     if (ledger === undefined || entry === undefined || cursor.isAcked(position)) return false;
-    if (this.context.withholds(position)) return false;
+    if (this.context.hasPendingAck(position)) return false;
     const messages = consumer.send(position, {
       ledgerId: ledger.id,
       entryId: position - ledger.first,
@@ -235,16 +235,16 @@ export abstract class MultiDispatcher implements Dispatcher {
     if (this.#consumers.length === 0 || position >= this.#readPosition || this.context.cursor.isAcked(position)) return;
     const owner = this.#ownerOf(undefined, position);
     if (owner !== undefined) this.#removePending(owner, position);
-    this.#raiseCount(position);
+    this.#incrementRedeliveries(position);
     this.replay(position);
   }
 
-  #raiseCount(position: number): void {
+  #incrementRedeliveries(position: number): void {
     this.#counts.set(position, (this.#counts.get(position) ?? 0) + 1);
     this.#redeliveries += 1;
   }
 
-  #forgetCount(position: number): void {
+  #clearRedeliveries(position: number): void {
     if (this.#counts.size === 0) return;
     this.#redeliveries -= this.#counts.get(position) ?? 0;
     this.#counts.delete(position);

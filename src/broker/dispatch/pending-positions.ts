@@ -1,6 +1,6 @@
 // Which entries, and which messages of batches, are acknowledged in which transactions. An entry is held as a whole by one
 // transaction, or each of its messages by one of its own.
-import { passedPositions } from '../base/passed-positions.js';
+import { positionsInRange } from '../base/positions-in-range.js';
 
 /** A whole entry, or some messages of a batch. */
 export interface EntryPart {
@@ -10,10 +10,10 @@ export interface EntryPart {
 }
 
 /** The transaction that holds the whole entry, or the transaction for each batch index. */
-type Holders = string | Map<number, string>;
+type AckHolders = string | Map<number, string>;
 
 export class PendingPositions {
-  readonly #holders = new Map<number, Holders>();
+  readonly #holders = new Map<number, AckHolders>();
   readonly #positions = new Map<string, Set<number>>();
 
   /** The number of entries with pending acks. */
@@ -30,7 +30,7 @@ export class PendingPositions {
   }
 
   /** Returns `whole`, the pending batch indexes, or undefined if the entry has no pending ack. */
-  at(position: number): 'whole' | ReadonlyMap<number, string> | undefined {
+  pendingAt(position: number): 'whole' | ReadonlyMap<number, string> | undefined {
     const holders = this.#holders.get(position);
     return typeof holders === 'string' ? 'whole' : holders;
   }
@@ -68,11 +68,11 @@ export class PendingPositions {
 
   /** Removes the inclusive range. */
   removeRange(from: number, to: number): void {
-    for (const position of passedPositions(this.#holders, from, to)) this.remove({ position, indexes: undefined });
+    for (const position of positionsInRange(this.#holders, from, to)) this.remove({ position, indexes: undefined });
   }
 
   /** Returns the transaction's pending acks in ascending order. */
-  of(transaction: string): readonly EntryPart[] {
+  ofTransaction(transaction: string): readonly EntryPart[] {
     const positions = [...(this.#positions.get(transaction) ?? [])].sort((a, b) => a - b);
     return positions.map((position) => {
       const holders = this.#holders.get(position);
@@ -83,12 +83,12 @@ export class PendingPositions {
 
   /** Removes and returns the transaction's pending acks in ascending order. */
   take(transaction: string): readonly EntryPart[] {
-    const parts = this.of(transaction);
+    const parts = this.ofTransaction(transaction);
     for (const part of parts) this.remove(part);
     return parts;
   }
 
-  #removeEntry(position: number, holders: Holders): void {
+  #removeEntry(position: number, holders: AckHolders): void {
     this.#holders.delete(position);
     for (const transaction of typeof holders === 'string' ? [holders] : new Set(holders.values()))
       this.#forget(transaction, position);

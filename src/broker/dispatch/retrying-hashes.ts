@@ -1,7 +1,7 @@
 // Tracks failed, unacknowledged Key_Shared entries (PIP-493). The earliest one in a slot blocks all later entries. The
 // state survives consumer and slot changes, and only an acknowledgement clears it (K-23, K-28, K-29).
 import { MinHeap } from '../base/min-heap.js';
-import { passedPositions } from '../base/passed-positions.js';
+import { positionsInRange } from '../base/positions-in-range.js';
 
 export class RetryingHashes {
   /** The slot of each position. */
@@ -53,7 +53,7 @@ export class RetryingHashes {
   /** Call when an inclusive range is acknowledged. @returns The slots that its entries blocked. */
   releaseRange(from: number, to: number): ReadonlySet<number> {
     const slots = new Set<number>();
-    for (const position of passedPositions(this.#slotOf, from, to)) {
+    for (const position of positionsInRange(this.#slotOf, from, to)) {
       const slot = this.release(position);
       if (slot !== undefined) slots.add(slot);
     }

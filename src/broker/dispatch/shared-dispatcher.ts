@@ -10,14 +10,14 @@ export class SharedDispatcher extends MultiDispatcher {
   readonly #replay = new PositionSet();
   readonly #chunks = new ChunkOwners();
   /** Where the next search for a consumer begins. */
-  #turn = 0;
+  #roundRobinIndex = 0;
 
   dispatch(): void {
-    for (const consumer of this.#chunks.awaited()) this.#sendWaiting(consumer);
+    for (const consumer of this.#chunks.awaitedConsumers()) this.#sendWaiting(consumer);
     for (let index = this.#nextAvailable(); index >= 0; index = this.#nextAvailable()) {
       const consumer = this.consumers[index];
       if (consumer === undefined || !this.#sendRound(consumer)) return;
-      this.#turn = index + 1;
+      this.#roundRobinIndex = index + 1;
     }
   }
 
@@ -63,8 +63,8 @@ export class SharedDispatcher extends MultiDispatcher {
   #sendRound(consumer: BrokerConsumer): boolean {
     const limit = consumer.delivered + this.context.options.roundRobinChunk;
     let sent = false;
-    while (consumer.canTake() && consumer.delivered < limit) {
-      const position = this.#replay.shift() ?? this.#nextNew();
+    while (consumer.canReceive() && consumer.delivered < limit) {
+      const position = this.#replay.shift() ?? this.#nextUnread();
       if (position === undefined) break;
       if (this.#sendOrWait(consumer, position)) sent = true;
     }
@@ -72,14 +72,14 @@ export class SharedDispatcher extends MultiDispatcher {
   }
 
   /** Reads no new entry while a chunk waits for its consumer. Earlier reads go first (S-20), as on Pulsar 4.0.7. */
-  #nextNew(): number | undefined {
-    return this.#chunks.size > 0 ? undefined : this.nextNew();
+  #nextUnread(): number | undefined {
+    return this.#chunks.size > 0 ? undefined : this.nextUnread();
   }
 
   /** Sends the consumer's waiting chunks and the shared replay entries in position order. */
   #sendWaiting(consumer: BrokerConsumer): void {
     for (let own = this.#chunks.first(consumer); own !== undefined; own = this.#chunks.first(consumer)) {
-      if (!consumer.canTake()) return;
+      if (!consumer.canReceive()) return;
       const first = this.#replay.first ?? Infinity;
       const position = Math.min(first, own);
       this.forgetReplay(position);
@@ -92,8 +92,8 @@ export class SharedDispatcher extends MultiDispatcher {
     const entry = this.context.log.entryAt(position);
     const chunk = entry?.chunk;
     if (entry === undefined || chunk === undefined) return this.send(consumer, position);
-    const taker = this.#chunks.takerOf(entry, chunk, consumer);
-    if (!taker.canTake()) {
+    const taker = this.#chunks.ownerOf(entry, chunk, consumer);
+    if (!taker.canReceive()) {
       this.#chunks.wait(taker, position);
       return false;
     }
@@ -105,13 +105,13 @@ export class SharedDispatcher extends MultiDispatcher {
   /** Returns the index of the next available consumer at the highest priority, round-robin, or -1. */
   #nextAvailable(): number {
     const { consumers } = this;
-    const first = consumers.findIndex((consumer) => consumer.canTake());
+    const first = consumers.findIndex((consumer) => consumer.canReceive());
     if (first < 0) return -1;
     const priority = consumers[first]?.priority;
-    for (let index = Math.max(first, this.#turn); index < consumers.length; index++) {
+    for (let index = Math.max(first, this.#roundRobinIndex); index < consumers.length; index++) {
       const consumer = consumers[index];
       if (consumer?.priority !== priority) break;
-      if (consumer?.canTake() === true) return index;
+      if (consumer?.canReceive() === true) return index;
     }
     return first;
   }

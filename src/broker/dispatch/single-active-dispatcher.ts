@@ -4,8 +4,8 @@ import type { Timer } from '../../ports/clock.js';
 import type { AckSet } from '../../core/client/ack-set.js';
 import { chooseActive } from './active-consumer.js';
 import type { BrokerConsumer } from './broker-consumer.js';
-import { NOTHING_WAITS, type DispatchContext, type Dispatcher, type DispatcherStats } from './dispatcher.js';
-import { passedPositions } from '../base/passed-positions.js';
+import { EMPTY_DISPATCHER_STATS, type DispatchContext, type Dispatcher, type DispatcherStats } from './dispatcher.js';
+import { positionsInRange } from '../base/positions-in-range.js';
 import type { EntryPart } from './pending-positions.js';
 
 export class SingleActiveDispatcher implements Dispatcher {
@@ -20,7 +20,7 @@ export class SingleActiveDispatcher implements Dispatcher {
    * Entries that were fully or partly skipped because a transaction acknowledged them. The value is the set of batch
    * messages that the active consumer was sent, or undefined if it was sent none.
    */
-  readonly #withheld = new Map<number, AckSet | undefined>();
+  readonly #skippedPendingAcks = new Map<number, AckSet | undefined>();
 
   constructor(type: 'exclusive' | 'failover', context: DispatchContext) {
     this.type = type;
@@ -37,20 +37,20 @@ export class SingleActiveDispatcher implements Dispatcher {
 
   add(consumer: BrokerConsumer): void {
     this.#consumers = [...this.#consumers, consumer];
-    if (!this.#chooseAgain() && this.type === 'failover') this.#report(consumer);
+    if (!this.#reelectActive() && this.type === 'failover') this.#report(consumer);
   }
 
   remove(consumer: BrokerConsumer): void {
     this.#consumers = this.#consumers.filter((other) => other !== consumer);
     consumer.forgetAll();
-    this.#chooseAgain();
+    this.#reelectActive();
   }
 
   removeAll(): readonly BrokerConsumer[] {
     const all = this.#consumers;
     for (const consumer of all) consumer.forgetAll();
     this.#consumers = [];
-    this.#chooseAgain();
+    this.#reelectActive();
     return all;
   }
 
@@ -81,20 +81,20 @@ export class SingleActiveDispatcher implements Dispatcher {
     if (consumer !== undefined) this.#active?.forgetOne(position);
   }
 
-  left({ position, indexes }: EntryPart): void {
+  removeFromConsumer({ position, indexes }: EntryPart): void {
     const consumer = this.#active;
     indexes?.forEach(() => consumer?.forgetOne(position));
     // Release the entry if the consumer has none of its messages left to acknowledge.
     if (indexes === undefined || consumer?.pending.get(position) === 0) consumer?.forget(position);
   }
 
-  freed(positions: readonly number[]): void {
+  releaseAborted(positions: readonly number[]): void {
     if (positions.length > 0) return this.reset();
     // An aborted cumulative acknowledgement rewinds only for messages that the active consumer never received.
     const { cursor } = this.#context;
-    for (const [position, sent] of this.#withheld) {
-      if (this.#context.withholds(position)) continue;
-      if (cursor.isAcked(position)) this.#withheld.delete(position);
+    for (const [position, sent] of this.#skippedPendingAcks) {
+      if (this.#context.hasPendingAck(position)) continue;
+      if (cursor.isAcked(position)) this.#skippedPendingAcks.delete(position);
       // Preserving order requires a full rewind.
       else if (this.#hasMore(position, sent)) return this.reset();
     }
@@ -103,20 +103,20 @@ export class SingleActiveDispatcher implements Dispatcher {
   acknowledgedUpTo(from: number, to: number): void {
     const consumer = this.#active;
     if (consumer !== undefined)
-      for (const position of passedPositions(consumer.pending, from, to)) consumer.forget(position);
+      for (const position of positionsInRange(consumer.pending, from, to)) consumer.forget(position);
   }
 
   /** Reads again from the first unacknowledged entry. */
   reset(): void {
     for (const consumer of this.#consumers) consumer.forgetAll();
     this.#readPosition = this.#context.cursor.markDelete + 1;
-    this.#withheld.clear();
+    this.#skippedPendingAcks.clear();
     this.#context.schedule();
   }
 
   dispatch(): void {
     if (this.#takeover !== undefined) return;
-    while (this.#active?.canTake() === true) {
+    while (this.#active?.canReceive() === true) {
       const position = this.#next();
       if (position === undefined) return;
       this.#send(this.#active, position);
@@ -124,7 +124,7 @@ export class SingleActiveDispatcher implements Dispatcher {
   }
 
   stats(): DispatcherStats {
-    return NOTHING_WAITS;
+    return EMPTY_DISPATCHER_STATS;
   }
 
   #next(): number | undefined {
@@ -135,10 +135,10 @@ export class SingleActiveDispatcher implements Dispatcher {
       this.#readPosition = position + 1;
       const entry = log.entryAt(position);
       if (entry === undefined) this.#context.skip(position);
-      else if (this.#context.withholds(position)) this.#withheld.set(position, undefined);
+      else if (this.#context.hasPendingAck(position)) this.#skippedPendingAcks.set(position, undefined);
       else {
         const sent = entry.batchSize > 0 ? this.#context.unackedOf(position) : undefined;
-        if (sent !== undefined && sent !== cursor.unackedOf(position)) this.#withheld.set(position, sent);
+        if (sent !== undefined && sent !== cursor.unackedOf(position)) this.#skippedPendingAcks.set(position, sent);
         return position;
       }
     }
@@ -163,7 +163,7 @@ export class SingleActiveDispatcher implements Dispatcher {
   }
 
   /** True when the active consumer changed. */
-  #chooseAgain(): boolean {
+  #reelectActive(): boolean {
     const chosen = chooseActive(this.#context.topic, this.#consumers);
     if (chosen === this.#active) return false;
     this.#active = chosen;

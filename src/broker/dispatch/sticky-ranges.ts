@@ -48,7 +48,10 @@ export function stickyRangeProblems(ranges: unknown): string[] {
   }
   const problems = ranges
     .filter((range) => !isSlotRange(range))
-    .map((range) => `"stickyRanges" must lie within 0 to ${RANGE_SLOTS - 1} with start <= end, got ${shown(range)}`);
+    .map(
+      (range) =>
+        `"stickyRanges" must lie within 0 to ${RANGE_SLOTS - 1} with start <= end, got ${describeRange(range)}`,
+    );
   if (problems.length > 0) return problems;
   const sorted = (ranges as SlotRange[]).toSorted((a, b) => a.start - b.start);
   return sorted
@@ -65,7 +68,7 @@ function isSlotRange(range: unknown): range is SlotRange {
   return isSlot(start) && isSlot(end) && start <= end;
 }
 
-function shown(range: unknown): string {
+function describeRange(range: unknown): string {
   if (typeof range !== 'object' || range === null) return describeValue(range);
   const { start, end } = range as Record<keyof SlotRange, unknown>;
   return `{ start: ${describeValue(start)}, end: ${describeValue(end)} }`;

@@ -5,7 +5,7 @@ import type { EncodedMessage } from '../../core/message/message.js';
 import { murmur3 } from '../../core/message/key-hash.js';
 
 /** The place of a message: an entry of the topic, and one message of a batch or -1. */
-export interface MessagePlace {
+export interface MessagePosition {
   readonly position: number;
   readonly batchIndex: number;
 }

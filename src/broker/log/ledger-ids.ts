@@ -1,7 +1,7 @@
 // Allocates ledger ids that stay unique across broker restarts.
 
 /** 2026-01-01T00:00:00Z, from which ledgers are numbered. */
-const LEDGERS_SINCE_MS = Date.UTC(2026, 0, 1);
+const LEDGER_EPOCH_MS = Date.UTC(2026, 0, 1);
 /** Exceeds the sustained rate of any process. Tests have the highest rate, a few hundred ledgers per second. */
 const LEDGERS_PER_SECOND = 1_000;
 
@@ -13,11 +13,11 @@ export class LedgerIds {
   #last: number;
 
   constructor(nowMs: number) {
-    this.#last = Math.max(0, Math.floor(((nowMs - LEDGERS_SINCE_MS) / 1_000) * LEDGERS_PER_SECOND));
+    this.#last = Math.max(0, Math.floor(((nowMs - LEDGER_EPOCH_MS) / 1_000) * LEDGERS_PER_SECOND));
   }
 
   /** Skips the ids up to `last`, which an earlier broker used, regardless of the clock. */
-  begunUpTo(last: number): void {
+  skipThrough(last: number): void {
     this.#last = Math.max(this.#last, last);
   }
 

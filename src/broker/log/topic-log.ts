@@ -133,7 +133,7 @@ export class TopicLog {
   }
 
   /** Returns the id before `position`. Entry -1 precedes a ledger's first entry, and -1:-1 precedes all ledgers. */
-  placeBefore(position: number): { readonly ledgerId: number; readonly entryId: number } {
+  entryIdBefore(position: number): { readonly ledgerId: number; readonly entryId: number } {
     const ledger = this.ledgerOf(position - 1);
     if (ledger === undefined) return { ledgerId: this.firstLedgerId, entryId: -1 };
     return { ledgerId: ledger.id, entryId: position - 1 - ledger.first };

@@ -1,7 +1,8 @@
 // Broker-side producer state: name, access mode and permission to publish.
+import { deferred, type Deferred } from '../../core/base/waits.js';
 import type { AccessMode } from '../../core/message/access-mode.js';
 
-export interface ProducerFacts {
+export interface ProducerSettings {
   /** Unique among the live producers of the topic (S-45). */
   readonly name: string;
   readonly accessMode: AccessMode;
@@ -17,35 +18,34 @@ export class BrokerProducer {
   readonly accessMode: AccessMode;
   readonly #disconnected: () => void;
   state: ProducerState = 'attached';
-  #admitted: Promise<void> | undefined;
-  #admit: () => void = () => undefined;
+  #admission: Deferred | undefined;
 
-  constructor({ name, accessMode, disconnected }: ProducerFacts) {
+  constructor({ name, accessMode, disconnected }: ProducerSettings) {
     this.name = name;
     this.accessMode = accessMode;
     this.#disconnected = disconnected;
   }
 
   /** Settles when the wait for exclusive access ends. Check `state` for the result. Undefined if there was no wait. */
-  get waited(): Promise<void> | undefined {
-    return this.#admitted;
+  get accessWait(): Promise<void> | undefined {
+    return this.#admission?.promise;
   }
 
   /** Starts waiting for exclusive access. */
   wait(): void {
     this.state = 'waiting';
-    this.#admitted = new Promise((resolve) => (this.#admit = resolve));
+    this.#admission = deferred();
   }
 
-  /** Changes the state and ends any wait. A disconnected producer is notified later by `tellDisconnected`. */
-  become(state: ProducerState): void {
+  /** Changes the state and ends any wait. A disconnected producer is notified later by `notifyDisconnected`. */
+  setState(state: ProducerState): void {
     this.state = state;
-    if (state !== 'disconnected') this.#admit();
+    if (state !== 'disconnected') this.#admission?.resolve();
   }
 
   /** Called in the broker's turn, in admission order, so that producers reconnect in the same order. */
-  tellDisconnected(): void {
-    this.#admit();
+  notifyDisconnected(): void {
+    this.#admission?.resolve();
     this.#disconnected();
   }
 }

@@ -2,7 +2,7 @@
 import type { MessageId } from '../../core/message/message-id.js';
 import type { InitialPosition } from '../../core/message/subscription-spec.js';
 import { partitionOf } from '../../core/message/topic-name.js';
-import { notSupported, stillInUse, subscriptionNotFound, topicTerminated } from '../base/broker-errors.js';
+import { notSupported, inUseError, subscriptionNotFound, topicTerminated } from '../base/broker-errors.js';
 import type { BrokerProducer } from './broker-producer.js';
 import { isDurable, type Stored } from '../log/broker-store.js';
 import type { StoredTopic } from '../../ports/broker-store.js';
@@ -11,9 +11,14 @@ import type { Entry } from '../log/entry.js';
 import { gapsOf, restoreAcknowledged, restoredLedgers } from './restored-topic.js';
 import { TopicLog } from '../log/topic-log.js';
 import { TopicProducers } from './topic-producers.js';
-import { TopicSubscription, type TopicFacts } from './topic-subscription.js';
+import { TopicSubscription, type TopicContext } from './topic-subscription.js';
 import { TopicTransactions } from '../transactions/topic-transactions.js';
-import { VOLATILE_OPTIONS, VOLATILE_PLACE, isNonPersistentName, nonPersistentStore } from './non-persistent-topic.js';
+import {
+  NON_PERSISTENT_OPTIONS,
+  NON_PERSISTENT_ID,
+  isNonPersistentName,
+  nonPersistentStore,
+} from './non-persistent-topic.js';
 
 export interface Appended {
   /** -1:-1 for a duplicate, which is not stored (S-44). */
@@ -29,28 +34,28 @@ export class BrokerTopic {
   readonly log: TopicLog;
   readonly producers: TopicProducers;
   readonly transactions: TopicTransactions;
-  readonly #facts: TopicFacts;
+  readonly #context: TopicContext;
   readonly #subscriptions = new Map<string, TopicSubscription>();
   readonly #deduplication: Deduplication | undefined;
   #messagesIn = 0;
   #terminated = false;
 
-  constructor(facts: Omit<TopicFacts, 'log' | 'passed' | 'isVolatile'>, nextLedgerId: () => number) {
+  constructor(facts: Omit<TopicContext, 'log' | 'onLedgerConsumed' | 'isVolatile'>, nextLedgerId: () => number) {
     const { name, clock } = facts;
     this.name = name;
     this.partition = partitionOf(name);
     this.isVolatile = isNonPersistentName(name);
-    const options = this.isVolatile ? { ...facts.options, ...VOLATILE_OPTIONS } : facts.options;
+    const options = this.isVolatile ? { ...facts.options, ...NON_PERSISTENT_OPTIONS } : facts.options;
     this.log = new TopicLog({ entries: options.maxLedgerEntries, bytes: options.maxLedgerBytes }, nextLedgerId);
     this.producers = new TopicProducers(name);
     this.#deduplication = options.deduplication
       ? new Deduplication(clock, (producerName) =>
-          this.#facts.store.changed?.({ kind: 'producer-forgotten', topic: name, producerName }),
+          this.#context.store.changed?.({ kind: 'producer-forgotten', topic: name, producerName }),
         )
       : undefined;
     const store = this.isVolatile ? nonPersistentStore(facts.store) : facts.store;
     const { isVolatile, log } = this;
-    this.#facts = { ...facts, options, store, isVolatile, log, passed: () => this.#trimIfConsumed() };
+    this.#context = { ...facts, options, store, isVolatile, log, onLedgerConsumed: () => this.#trimIfConsumed() };
     const readable = (): void => this.#wake();
     const dropped = (positions: readonly number[]): void => this.#dropped(positions);
     const written = (): Stored => (isDurable(store) ? store.written() : undefined);
@@ -66,13 +71,13 @@ export class BrokerTopic {
     const gaps = gapsOf(ledgers);
     for (const stored of subscriptions) {
       const markDelete = this.log.lastPositionUpTo(stored.ledgerId, stored.entryId);
-      const made = this.#makeSubscription(stored.name, markDelete);
+      const made = this.#addSubscription(stored.name, markDelete);
       restoreAcknowledged(made.cursor, this.log, stored);
       for (const position of gaps) made.cursor.acknowledge(position);
     }
     const entries = ledgers.flatMap((ledger) => ledger.entries);
     for (const entry of entries) this.#messagesIn += entry?.messages.length ?? 0;
-    if (entries.some((entry) => entry?.transaction !== undefined) || this.transactions.mayBeLeft)
+    if (entries.some((entry) => entry?.transaction !== undefined) || this.transactions.mayHaveStoredRecords)
       this.transactions.load();
     this.#trim();
   }
@@ -109,7 +114,7 @@ export class BrokerTopic {
     if (this.#deduplication?.pushed(entry) === false) return this.#duplicateReceipt(entry);
     const position = this.log.append(entry);
     const id = this.#idOf(position, entry.batchSize);
-    const stored = this.#facts.store.append(id, entry, this.#deduplication?.highestSequenceId(entry));
+    const stored = this.#context.store.append(id, entry, this.#deduplication?.highestSequenceId(entry));
     if (stored === undefined) {
       if (transaction !== undefined) this.transactions.appended(transaction, position, stored);
       this.#appended(position, entry);
@@ -132,9 +137,9 @@ export class BrokerTopic {
     const known = this.#subscriptions.get(name);
     if (known !== undefined) return known;
     const next = initialPosition === 'earliest' && !this.isVolatile ? this.log.first : this.log.end;
-    const place = { topic: this.name, ...this.log.placeBefore(next) };
-    this.#facts.store.changed?.({ kind: 'cursor', subscription: name, ...place });
-    return this.#makeSubscription(name, next - 1);
+    const place = { topic: this.name, ...this.log.entryIdBefore(next) };
+    this.#context.store.changed?.({ kind: 'cursor', subscription: name, ...place });
+    return this.#addSubscription(name, next - 1);
   }
 
   /** @throws TransportError TOPIC_NOT_FOUND; NOT_ALLOWED, unless `force`, while consumers are connected. */
@@ -144,7 +149,7 @@ export class BrokerTopic {
     const { length } = known.consumers;
     if (length === 0 || force) return;
     const whose = `subscription "${subscription}" of topic "${this.name}"`;
-    throw stillInUse(`${whose} has ${length} connected consumers; close them first or set "force"`);
+    throw inUseError(`${whose} has ${length} connected consumers; close them first or set "force"`);
   }
 
   /** Removes the subscription, disconnects its consumers and releases its backlog. */
@@ -152,7 +157,7 @@ export class BrokerTopic {
     const subscription = this.#subscriptions.get(name);
     // Remove it before notifying clients, so that a reconnect recreates it.
     this.#subscriptions.delete(name);
-    this.#facts.store.changed?.({ kind: 'subscription-deleted', topic: this.name, subscription: name });
+    this.#context.store.changed?.({ kind: 'subscription-deleted', topic: this.name, subscription: name });
     subscription?.remove();
     this.#trim();
   }
@@ -165,23 +170,23 @@ export class BrokerTopic {
   attach(producer: BrokerProducer): number {
     if (this.#terminated) throw topicTerminated(this.name);
     const before = this.#deduplication === undefined ? [] : this.producers.live;
-    this.#tellDisconnected(this.producers.attach(producer));
-    for (const { name } of before) if (!this.producers.has(name)) this.#deduplication?.producerLeft(name);
-    this.#deduplication?.producerCame(producer.name);
+    this.#notifyDisconnected(this.producers.attach(producer));
+    for (const { name } of before) if (!this.producers.has(name)) this.#deduplication?.producerDisconnected(name);
+    this.#deduplication?.producerConnected(producer.name);
     return this.#deduplication?.lastSequenceId(producer.name) ?? -1;
   }
 
   detach(producer: BrokerProducer): void {
     this.producers.detach(producer);
     // A waiting producer may have the same name as a connected producer.
-    if (!this.producers.has(producer.name)) this.#deduplication?.producerLeft(producer.name);
+    if (!this.producers.has(producer.name)) this.#deduplication?.producerDisconnected(producer.name);
   }
 
   /** Stops accepting messages (G-13). Idempotent. @returns The id of the last message, if any. */
   terminate(): MessageId | undefined {
     if (this.isVolatile) throw notSupported(`cannot terminate non-persistent topic "${this.name}"`);
     this.#terminated = true;
-    this.#facts.store.changed?.({ kind: 'topic-terminated', topic: this.name });
+    this.#context.store.changed?.({ kind: 'topic-terminated', topic: this.name });
     for (const subscription of this.#subscriptions.values()) subscription.topicTerminated();
     return this.lastMessage();
   }
@@ -216,11 +221,11 @@ export class BrokerTopic {
   disconnectAll(): void {
     for (const subscription of this.#subscriptions.values()) subscription.remove();
     this.transactions.remove();
-    this.#tellDisconnected(this.producers.disconnectAll());
+    this.#notifyDisconnected(this.producers.disconnectAll());
   }
 
-  #makeSubscription(name: string, markDelete: number): TopicSubscription {
-    const made = new TopicSubscription(name, this.#facts, markDelete);
+  #addSubscription(name: string, markDelete: number): TopicSubscription {
+    const made = new TopicSubscription(name, this.#context, markDelete);
     if (this.#terminated) made.topicTerminated();
     this.#subscriptions.set(name, made);
     return made;
@@ -232,8 +237,8 @@ export class BrokerTopic {
     await Promise.all([this.transactions.close(), ...closing]);
   }
 
-  #tellDisconnected(producers: readonly BrokerProducer[]): void {
-    for (const producer of producers) this.#facts.turn.later(() => producer.tellDisconnected());
+  #notifyDisconnected(producers: readonly BrokerProducer[]): void {
+    for (const producer of producers) this.#context.turn.later(() => producer.notifyDisconnected());
   }
 
   /** Skips entries that the store rejected. */
@@ -280,7 +285,7 @@ export class BrokerTopic {
     const { firstLedgerId: before } = this.log;
     this.log.trim(passed);
     const { firstLedgerId } = this.log;
-    if (firstLedgerId !== before) this.#facts.store.changed?.({ kind: 'trimmed', topic: this.name, firstLedgerId });
+    if (firstLedgerId !== before) this.#context.store.changed?.({ kind: 'trimmed', topic: this.name, firstLedgerId });
     this.transactions.trimmed();
   }
 
@@ -288,7 +293,7 @@ export class BrokerTopic {
     const ledger = this.log.ledgerOf(position);
     const entryId = position - (ledger?.first ?? 0);
     const { partition, name: topic } = this;
-    if (this.isVolatile) return { ...VOLATILE_PLACE, partition, batchIndex: -1, batchSize, topic };
+    if (this.isVolatile) return { ...NON_PERSISTENT_ID, partition, batchIndex: -1, batchSize, topic };
     return { ledgerId: ledger?.id ?? -1, entryId, partition, batchIndex: -1, batchSize, topic };
   }
 }

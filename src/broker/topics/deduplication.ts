@@ -5,7 +5,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { Entry } from '../log/entry.js';
 
 /** Matches Pulsar's brokerDeduplicationProducerInactivityTimeoutMinutes. */
-const FORGOTTEN_AFTER_MS = hours(6);
+const INACTIVITY_TIMEOUT_MS = hours(6);
 
 interface Sequence {
   /** The highest sequence id passed to the store. */
@@ -16,7 +16,7 @@ interface Sequence {
 
 export class Deduplication {
   readonly #clock: Clock;
-  readonly #forgotten: (name: string) => void;
+  readonly #onExpired: (name: string) => void;
   /** By producer name. */
   readonly #sequences = new Map<string, Sequence>();
   /** The names of connected and waiting producers. */
@@ -27,7 +27,7 @@ export class Deduplication {
   /** @param forgotten Called with the name of a producer whose state has expired. */
   constructor(clock: Clock, forgotten: (name: string) => void = () => undefined) {
     this.#clock = clock;
-    this.#forgotten = forgotten;
+    this.#onExpired = forgotten;
   }
 
   /** Restores stored sequence ids. */
@@ -60,7 +60,7 @@ export class Deduplication {
       return true;
     }
     if (sequenceId <= known.stored) return false;
-    if (sequenceId <= known.pushed) throw undecided();
+    if (sequenceId <= known.pushed) throw duplicateInFlightError();
     known.pushed = highest;
     return true;
   }
@@ -82,31 +82,31 @@ export class Deduplication {
     if (known !== undefined) known.pushed = known.stored;
   }
 
-  producerCame(name: string): void {
-    this.#forgetInactive();
+  producerConnected(name: string): void {
+    this.#expireInactive();
     this.#inactiveSince.delete(name);
     this.#live.add(name);
   }
 
   /** Call when a producer is closed, fenced or disconnected. */
-  producerLeft(name: string): void {
+  producerDisconnected(name: string): void {
     this.#live.delete(name);
     this.#inactive(name);
   }
 
   #inactive(name: string): void {
-    this.#forgetInactive();
+    this.#expireInactive();
     this.#inactiveSince.delete(name);
     this.#inactiveSince.set(name, this.#clock.now());
   }
 
   /** Runs on connects, disconnects and publishes, which is frequent enough and needs no timer. */
-  #forgetInactive(): void {
-    const before = this.#clock.now() - FORGOTTEN_AFTER_MS;
+  #expireInactive(): void {
+    const before = this.#clock.now() - INACTIVITY_TIMEOUT_MS;
     for (const [name, sinceMs] of this.#inactiveSince) {
       if (sinceMs > before) return;
       this.#inactiveSince.delete(name);
-      if (this.#sequences.delete(name)) this.#forgotten(name);
+      if (this.#sequences.delete(name)) this.#onExpired(name);
     }
   }
 }
@@ -120,7 +120,7 @@ function highestOf({ sequenceId, messageCount }: Entry): number {
   return sequenceId + messageCount - 1;
 }
 
-function undecided(): TransportError {
+function duplicateInFlightError(): TransportError {
   const text = 'Cannot determine whether the message is a duplicate at this time';
   return new TransportError('BROKER_ERROR', text, { retriable: true });
 }

@@ -4,15 +4,15 @@ import type { Clock } from '../../ports/clock.js';
 import type { BrokerTopic } from './broker-topic.js';
 
 /** Matches Pulsar's messageExpiryCheckIntervalInMinutes. */
-const CHECK_EVERY_MS = minutes(5);
+const CHECK_INTERVAL_MS = minutes(5);
 
 /** @param ttlMs 0: messages never expire. @returns the function that stops the timer */
 export function startMessageExpiry(clock: Clock, ttlMs: number, topics: () => Iterable<BrokerTopic>): () => void {
   if (ttlMs === 0) return () => undefined;
   const check = (): void => {
     for (const topic of topics()) topic.expire(clock.now() - ttlMs);
-    timer = clock.setTimer(CHECK_EVERY_MS, check);
+    timer = clock.setTimer(CHECK_INTERVAL_MS, check);
   };
-  let timer = clock.setTimer(CHECK_EVERY_MS, check);
+  let timer = clock.setTimer(CHECK_INTERVAL_MS, check);
   return () => timer.cancel();
 }

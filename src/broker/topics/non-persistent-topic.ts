@@ -4,10 +4,10 @@ import type { ConsumerSink } from '../dispatch/broker-consumer.js';
 import type { BrokerStore } from '../log/broker-store.js';
 
 /** The id of every non-persistent message, as on Pulsar. */
-export const VOLATILE_PLACE = { ledgerId: 0, entryId: 0 } as const;
+export const NON_PERSISTENT_ID = { ledgerId: 0, entryId: 0 } as const;
 
 /** Non-persistent topics do not retain, deduplicate or delay messages. */
-export const VOLATILE_OPTIONS = {
+export const NON_PERSISTENT_OPTIONS = {
   maxLedgerEntries: 1,
   deduplication: false,
   activeConsumerFailoverDelayMs: 0,
@@ -32,7 +32,7 @@ export function nonPersistentStore(store: BrokerStore): BrokerStore {
 /** Wraps a sink so that deliveries carry the fixed id of non-persistent messages. */
 export function nonPersistentSink(sink: ConsumerSink): ConsumerSink {
   return {
-    deliver: (delivered) => sink.deliver({ ...delivered, ...VOLATILE_PLACE }),
+    deliver: (delivered) => sink.deliver({ ...delivered, ...NON_PERSISTENT_ID }),
     activeChanged: (active) => sink.activeChanged(active),
     disconnected: () => sink.disconnected(),
   };

@@ -43,7 +43,7 @@ export class TopicProducers {
   attach(producer: BrokerProducer): readonly BrokerProducer[] {
     switch (producer.accessMode) {
       case 'shared':
-        if (this.#isHeld) throw producerBusy(`topic "${this.#topic}" has an existing exclusive producer`);
+        if (this.#hasExclusiveProducer) throw producerBusy(`topic "${this.#topic}" has an existing exclusive producer`);
         this.#admit(producer);
         return [];
       case 'exclusive':
@@ -51,7 +51,7 @@ export class TopicProducers {
         this.#admitExclusive(producer);
         return [];
       case 'wait-for-exclusive':
-        if (this.#isHeld || this.#live.size > 0) this.#enqueue(producer);
+        if (this.#hasExclusiveProducer || this.#live.size > 0) this.#enqueue(producer);
         else this.#admitExclusive(producer);
         return [];
       case 'exclusive-with-fencing': {
@@ -64,7 +64,7 @@ export class TopicProducers {
 
   /** Removes a closed producer. Once none remain, admits the one that has waited longest. */
   detach(producer: BrokerProducer): void {
-    producer.become('closed');
+    producer.setState('closed');
     this.#waiting = this.#waiting.filter((other) => other !== producer);
     if (this.#live.get(producer.name) !== producer) return;
     this.#live.delete(producer.name);
@@ -77,17 +77,17 @@ export class TopicProducers {
   /** Disconnects all producers, which may then reconnect. @returns The producers, including waiting ones. */
   disconnectAll(): readonly BrokerProducer[] {
     const all = [...this.#live.values(), ...this.#waiting];
-    this.#empty();
-    for (const producer of all) producer.become('disconnected');
+    this.#onLastProducerRemoved();
+    for (const producer of all) producer.setState('disconnected');
     return all;
   }
 
-  get #isHeld(): boolean {
+  get #hasExclusiveProducer(): boolean {
     return this.#exclusive !== undefined || this.#waiting.length > 0;
   }
 
   #checkFree(): void {
-    if (this.#isHeld) throw producerFenced(`topic "${this.#topic}" has an existing exclusive producer`);
+    if (this.#hasExclusiveProducer) throw producerFenced(`topic "${this.#topic}" has an existing exclusive producer`);
     if (this.#live.size > 0) throw producerFenced(`topic "${this.#topic}" has existing shared producers`);
   }
 
@@ -98,7 +98,7 @@ export class TopicProducers {
       throw producerBusy(`Producer with name '${name}' is already connected to topic '${this.#topic}'`);
     }
     this.#live.set(name, producer);
-    producer.become('attached');
+    producer.setState('attached');
   }
 
   #admitExclusive(producer: BrokerProducer): void {
@@ -117,12 +117,12 @@ export class TopicProducers {
    */
   #fenceAll(): readonly BrokerProducer[] {
     const all = [...this.#live.values(), ...this.#waiting];
-    this.#empty();
-    for (const producer of all) producer.become(producer.accessMode === 'shared' ? 'disconnected' : 'fenced');
+    this.#onLastProducerRemoved();
+    for (const producer of all) producer.setState(producer.accessMode === 'shared' ? 'disconnected' : 'fenced');
     return all.filter(({ state }) => state === 'disconnected');
   }
 
-  #empty(): void {
+  #onLastProducerRemoved(): void {
     this.#live.clear();
     this.#waiting = [];
     this.#exclusive = undefined;

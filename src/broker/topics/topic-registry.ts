@@ -3,7 +3,7 @@ import type { EncodedMessage } from '../../core/message/message.js';
 import type { BrokerChange, StoredBroker } from '../../ports/broker-store.js';
 import { fullTopicOrSegmentName, partitionName, partitionOf, withoutPartition } from '../../core/message/topic-name.js';
 import { checkWatcher } from './broker-requests.js';
-import { notSupported, stillInUse, topicNotFound } from '../base/broker-errors.js';
+import { notSupported, inUseError, topicNotFound } from '../base/broker-errors.js';
 import type { BrokerTopic } from './broker-topic.js';
 import { partitionFor } from './routing.js';
 import { isSegmentTopic } from '../../core/message/segment-topic-name.js';
@@ -11,14 +11,14 @@ import { isSegmentTopic } from '../../core/message/segment-topic-name.js';
 interface PartitionedTopic {
   partitions: number;
   /** The round-robin counter for messages without a key. */
-  turn: number;
+  roundRobinIndex: number;
 }
 
 /** Called asynchronously with the full names of created or deleted topics. Query the broker for their current state. */
 export type TopicsChanged = (names: readonly string[]) => void;
 
 export interface TopicRegistryParts {
-  readonly make: (name: string) => BrokerTopic;
+  readonly create: (name: string) => BrokerTopic;
   /** Defers `report` to the broker's next turn. */
   readonly later: (report: () => void) => void;
   /** Reports a change to the store. */
@@ -44,9 +44,9 @@ export class TopicRegistry {
 
   /** Restores the stored topics. Call this first. */
   restore({ partitions, topics }: StoredBroker): void {
-    for (const [full, count] of partitions) this.#partitioned.set(full, { partitions: count, turn: 0 });
+    for (const [full, count] of partitions) this.#partitioned.set(full, { partitions: count, roundRobinIndex: 0 });
     for (const stored of topics) {
-      const topic = this.#parts.make(stored.name);
+      const topic = this.#parts.create(stored.name);
       topic.restore(stored);
       this.#topics.set(stored.name, topic);
     }
@@ -95,7 +95,7 @@ export class TopicRegistry {
       throw notSupported(
         `topic "${full}" already exists without partitions; create the partitioned topic before any client connects`,
       );
-    this.#partitioned.set(full, { partitions, turn: 0 });
+    this.#partitioned.set(full, { partitions, roundRobinIndex: 0 });
     this.#parts.changed({ kind: 'partitions', topic: full, partitions });
     for (const name of this.parts(full)) this.open(name);
   }
@@ -124,7 +124,7 @@ export class TopicRegistry {
     if (known !== undefined) return known;
     const parent = this.#partitioned.get(withoutPartition(full));
     if (parent !== undefined && partitionOf(full) >= parent.partitions) throw topicNotFound(full);
-    const made = this.#parts.make(full);
+    const made = this.#parts.create(full);
     this.#topics.set(full, made);
     if (!made.isVolatile) this.#parts.changed({ kind: 'topic-created', topic: full });
     this.#notifyWatchers(full);
@@ -142,7 +142,7 @@ export class TopicRegistry {
   /** Returns the topic or partition for a message. A batch is routed by its first message. */
   route(name: string, message: EncodedMessage): BrokerTopic {
     const full = this.fullName(name);
-    const topic = this.open(this.#partFor(full, message));
+    const topic = this.open(this.#partitionFor(full, message));
     if (!this.#fullNames.has(name)) this.#fullNames.set(name, full);
     return topic;
   }
@@ -152,7 +152,7 @@ export class TopicRegistry {
     const topics = this.loaded(full);
     const connected = topics.reduce((sum, topic) => sum + topic.clients, 0);
     if (connected > 0 && !force) {
-      throw stillInUse(
+      throw inUseError(
         `topic "${full}" has ${connected} connected producers or consumers; close them first or set "force"`,
       );
     }
@@ -176,11 +176,11 @@ export class TopicRegistry {
     return () => this.#watchers.delete(changed);
   }
 
-  #partFor(full: string, message: EncodedMessage): string {
+  #partitionFor(full: string, message: EncodedMessage): string {
     const partitioned = this.#partitioned.size === 0 ? undefined : this.#partitioned.get(full);
     if (partitioned === undefined) return full;
-    const index = partitionFor(message, partitioned.partitions, partitioned.turn);
-    if (message.key === undefined) partitioned.turn += 1;
+    const index = partitionFor(message, partitioned.partitions, partitioned.roundRobinIndex);
+    if (message.key === undefined) partitioned.roundRobinIndex += 1;
     return partitionName(full, index);
   }
 

@@ -2,7 +2,7 @@
 import type { AccessMode } from '../../core/message/access-mode.js';
 import type { SubscriptionType } from '../../core/message/subscription-spec.js';
 import type { BrokerTopic } from './broker-topic.js';
-import { NOTHING_WAITS } from '../dispatch/dispatcher.js';
+import { EMPTY_DISPATCHER_STATS } from '../dispatch/dispatcher.js';
 import type { TopicSubscription } from './topic-subscription.js';
 
 export interface ConsumerStats {
@@ -118,7 +118,7 @@ function subscriptionStats(subscription: TopicSubscription, nowMs: number): Subs
     backlog: subscription.backlog,
     unacked: consumers.reduce((total, consumer) => total + consumer.unacked, 0),
     redeliveryRate: consumers.reduce((total, consumer) => total + consumer.redeliveryRate, 0),
-    ...(subscription.dispatcherStats ?? NOTHING_WAITS),
+    ...(subscription.dispatcherStats ?? EMPTY_DISPATCHER_STATS),
     consumers,
   };
 }

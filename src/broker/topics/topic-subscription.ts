@@ -3,7 +3,7 @@ import { TransportError } from '../../core/base/errors.js';
 import type { SubscriptionType } from '../../core/message/subscription-spec.js';
 import type { Clock } from '../../ports/clock.js';
 import type { BrokerConsumer } from '../dispatch/broker-consumer.js';
-import { noTransactions } from '../base/broker-errors.js';
+import { transactionsDisabled } from '../base/broker-errors.js';
 import type { ResolvedBrokerOptions } from '../base/broker-options.js';
 import { isDurable, type BrokerStore, type Stored } from '../log/broker-store.js';
 import { Cursor } from '../log/cursor.js';
@@ -16,8 +16,8 @@ import type { TopicLog } from '../log/topic-log.js';
 import type { PendingAckStoreProvider } from '../transactions/pending-ack-store.js';
 import { SubscriptionAcks, type SubscriptionSteps } from '../transactions/subscription-acks.js';
 import type { TransactionBuffers } from '../transactions/topic-transactions.js';
-import type { Turn } from '../dispatch/dispatch-turn.js';
-import type { MessagePlace } from '../log/entry.js';
+import type { DispatchScheduler } from '../dispatch/dispatch-scheduler.js';
+import type { MessagePosition } from '../log/entry.js';
 
 /** Subscription type names as they appear in Pulsar's error messages. */
 const TYPE_NAMES: Readonly<Record<SubscriptionType, string>> = {
@@ -27,14 +27,14 @@ const TYPE_NAMES: Readonly<Record<SubscriptionType, string>> = {
   'key-shared': 'Key_Shared',
 };
 
-export interface TopicFacts {
+export interface TopicContext {
   /** Full name, with its partition. */
   readonly name: string;
   readonly log: TopicLog;
   readonly clock: Clock;
   readonly options: ResolvedBrokerOptions;
   readonly store: BrokerStore;
-  readonly turn: Turn;
+  readonly turn: DispatchScheduler;
   /** Whether the topic is non-persistent. It drops messages that cannot be delivered immediately. */
   readonly isVolatile: boolean;
   /** Stores transactional acks. Undefined if transactions are disabled. */
@@ -42,26 +42,26 @@ export interface TopicFacts {
   /** Hides uncommitted messages from consumers. Undefined without transactions. */
   readonly transactionBuffers?: TransactionBuffers | undefined;
   /** A mark-delete position moved past a ledger: it may be trimmed. */
-  readonly passed: () => void;
+  readonly onLedgerConsumed: () => void;
 }
 
 export class TopicSubscription {
   readonly name: string;
   readonly cursor: Cursor;
-  readonly #topic: TopicFacts;
+  readonly #topic: TopicContext;
   #dispatcher: Dispatcher | undefined;
   /** The acks of open transactions. Created on first use. */
   #inTransactions: SubscriptionAcks | undefined;
   /** On a non-persistent topic, drops undelivered entries after each dispatch. */
-  readonly #dropper = { dispatch: () => this.#dropAll() };
+  readonly #dropUndelivered = { dispatch: () => this.#dropAll() };
   /** Whether the topic is terminated. */
   #terminated = false;
 
-  constructor(name: string, topic: TopicFacts, markDelete: number) {
+  constructor(name: string, topic: TopicContext, markDelete: number) {
     this.name = name;
     this.#topic = topic;
     this.cursor = new Cursor(markDelete);
-    if (topic.pendingAcks?.mayHold?.({ topic: topic.name, subscription: name }) !== false) this.#openAcks();
+    if (topic.pendingAcks?.mayHaveRecords?.({ topic: topic.name, subscription: name }) !== false) this.#openAcks();
   }
 
   get type(): SubscriptionType | undefined {
@@ -74,7 +74,7 @@ export class TopicSubscription {
 
   /** Entries that are not acknowledged; a batch counts as one, as in Pulsar's msgBacklog. */
   get backlog(): number {
-    return this.#topic.log.end - 1 - this.cursor.markDelete - this.cursor.ackedBeyond;
+    return this.#topic.log.end - 1 - this.cursor.markDelete - this.cursor.ackedAboveMarkDelete;
   }
 
   get batchIndexAck(): boolean {
@@ -113,7 +113,7 @@ export class TopicSubscription {
   unload(): void {
     this.#disconnectAll();
     // A durable store keeps every ack that it confirmed.
-    if (!isDurable(this.#topic.store)) this.cursor.forgetParts();
+    if (!isDurable(this.#topic.store)) this.cursor.clearBatchIndexAcks();
     this.#inTransactions?.reopen();
   }
 
@@ -160,7 +160,7 @@ export class TopicSubscription {
    * a non-batched entry means the whole entry.
    * @param consumer Undefined for a transaction commit.
    */
-  acknowledge(consumer: BrokerConsumer | undefined, place: MessagePlace): Stored {
+  acknowledge(consumer: BrokerConsumer | undefined, place: MessagePosition): Stored {
     const { position } = place;
     const batchSize = this.#topic.log.entryAt(position)?.batchSize ?? 0;
     const single = place.batchIndex >= 0 && place.batchIndex < batchSize;
@@ -168,7 +168,7 @@ export class TopicSubscription {
     const effect = single
       ? this.cursor.acknowledgeIndex(position, place.batchIndex, batchSize)
       : this.cursor.acknowledge(position);
-    if (effect === 'again') return this.#record(position, single ? place.batchIndex : -1, false);
+    if (effect === 'duplicate') return this.#record(position, single ? place.batchIndex : -1, false);
     this.#inTransactions?.acknowledged(position, effect === 'partial' ? place.batchIndex : -1);
     if (effect === 'partial') this.#dispatcher?.acknowledgedOne(consumer, position);
     else this.#dispatcher?.acknowledged(consumer, position);
@@ -178,7 +178,7 @@ export class TopicSubscription {
   }
 
   /** Acknowledges cumulatively up to and including this message, which may be inside a batch. */
-  acknowledgeUpTo(consumer: BrokerConsumer | undefined, place: MessagePlace): Stored {
+  acknowledgeUpTo(consumer: BrokerConsumer | undefined, place: MessagePosition): Stored {
     const { position, batchIndex } = place;
     const batchSize = this.#topic.log.entryAt(position)?.batchSize ?? 0;
     if (batchIndex < 0 || batchIndex >= batchSize - 1) return this.#acknowledgeEntriesUpTo(position);
@@ -194,12 +194,12 @@ export class TopicSubscription {
    * Acknowledges the messages atomically in the transaction with this key. The acks apply on commit (T-10 to T-19).
    * @throws TransportError TRANSACTION_CONFLICT, TRANSACTION_ENDED; NOT_ALLOWED if transactions are disabled.
    */
-  async acknowledgeIn(transaction: string, places: readonly MessagePlace[]): Promise<void> {
+  async acknowledgeIn(transaction: string, places: readonly MessagePosition[]): Promise<void> {
     await this.#transactional().acknowledge(transaction, places);
   }
 
   /** The cumulative form of `acknowledgeIn`. @throws TransportError as for `acknowledgeIn`. */
-  async acknowledgeUpToIn(transaction: string, place: MessagePlace): Promise<void> {
+  async acknowledgeUpToIn(transaction: string, place: MessagePosition): Promise<void> {
     await this.#transactional().acknowledgeUpTo(transaction, place);
   }
 
@@ -209,16 +209,16 @@ export class TopicSubscription {
   }
 
   /** Periodically checks for finished transactions in case a notification was missed. */
-  used(): void {
+  reconcileTransactions(): void {
     this.#inTransactions?.used();
   }
 
   /** Disconnects consumers and starts over at this message: the broker sends it first (S-28). */
-  seek({ position, batchIndex }: MessagePlace): void {
+  seek({ position, batchIndex }: MessagePosition): void {
     const { log } = this.#topic;
     const disconnected = this.#dispatcher?.removeForSeek() ?? [];
     this.cursor.reset(Math.min(Math.max(position, log.first), log.end) - 1);
-    const place = { topic: this.#topic.name, ...log.placeBefore(this.cursor.markDelete + 1) };
+    const place = { topic: this.#topic.name, ...log.entryIdBefore(this.cursor.markDelete + 1) };
     this.#topic.store.changed?.({ kind: 'cursor', subscription: this.name, ...place });
     const batchSize = log.entryAt(position)?.batchSize ?? 0;
     // Earlier messages in the batch count as acknowledged.
@@ -229,7 +229,7 @@ export class TopicSubscription {
       }
     }
     this.#dispatcher?.reset();
-    this.#tellDisconnected(disconnected);
+    this.#notifyDisconnected(disconnected);
     this.#trim();
   }
 
@@ -244,7 +244,7 @@ export class TopicSubscription {
     return this.cursor.isAcked(position) ? this.#record(position, -1, false) : undefined;
   }
 
-  #tellDisconnected(consumers: readonly BrokerConsumer[]): void {
+  #notifyDisconnected(consumers: readonly BrokerConsumer[]): void {
     for (const consumer of consumers) {
       consumer.connected = false;
       this.#topic.turn.later(() => consumer.sink.disconnected());
@@ -264,12 +264,12 @@ export class TopicSubscription {
   #disconnectAll(): void {
     const disconnected = this.#dispatcher?.removeAll() ?? [];
     this.#dispatcher = undefined;
-    this.#tellDisconnected(disconnected);
+    this.#notifyDisconnected(disconnected);
   }
 
   #transactional(): SubscriptionAcks {
     const acks = this.#inTransactions ?? this.#openAcks();
-    if (acks === undefined) throw noTransactions();
+    if (acks === undefined) throw transactionsDisabled();
     acks.used();
     return acks;
   }
@@ -286,10 +286,10 @@ export class TopicSubscription {
     return {
       name,
       cursor,
-      left: (part) => this.#dispatcher?.left(part),
+      left: (part) => this.#dispatcher?.removeFromConsumer(part),
       acknowledge: (place) => this.acknowledge(undefined, place),
       acknowledgeUpTo: (place) => this.acknowledgeUpTo(undefined, place),
-      redeliver: (positions) => this.#dispatcher?.freed(positions),
+      redeliver: (positions) => this.#dispatcher?.releaseAborted(positions),
       ready: () => this.wake(),
       failed: () => this.#disconnectAll(),
     };
@@ -312,21 +312,21 @@ export class TopicSubscription {
 
   #trim(): void {
     if (this.#terminated) this.#notifyEndOfTopic();
-    if (this.cursor.place >= this.#topic.log.oldestLedgerEnd) this.#topic.passed();
+    if (this.cursor.place >= this.#topic.log.oldestLedgerEnd) this.#topic.onLedgerConsumed();
   }
 
   #checkCompatible(type: SubscriptionType, { keyShared }: BrokerConsumer): void {
     const current = this.#dispatcher;
     if (current === undefined || current.consumers.length === 0) return;
     if (current.type !== type) {
-      throw busy(
+      throw consumerBusy(
         `Subscription is of different type. Active subscription type of '${TYPE_NAMES[current.type]}' ` +
           `is different than the connecting consumer's type '${TYPE_NAMES[type]}'.`,
       );
     }
-    if (type === 'exclusive') throw busy('Exclusive consumer is already connected');
+    if (type === 'exclusive') throw consumerBusy('Exclusive consumer is already connected');
     const problem = keySharedConflict(current.consumers[0]?.keyShared, keyShared);
-    if (problem !== undefined) throw busy(problem);
+    if (problem !== undefined) throw consumerBusy(problem);
   }
 
   #newDispatcher(type: SubscriptionType, keyShared: KeySharedSettings | undefined): Dispatcher {
@@ -341,7 +341,7 @@ export class TopicSubscription {
       schedule: () => this.#schedule(dispatcher),
       later: (report: () => void) => turn.later(report),
       skip: (position: number) => this.skip([position]),
-      withholds: (position: number) => this.#inTransactions?.withholds(position) === true,
+      hasPendingAck: (position: number) => this.#inTransactions?.withholds(position) === true,
       unackedOf: (position: number) => (this.#inTransactions ?? this.cursor).unackedOf(position),
     };
     const dispatcher = dispatcherFor(type, context, keyShared);
@@ -352,7 +352,7 @@ export class TopicSubscription {
     const { turn, isVolatile } = this.#topic;
     if (this.#inTransactions?.isReady === false) return;
     turn.schedule(dispatcher);
-    if (isVolatile) turn.schedule(this.#dropper);
+    if (isVolatile) turn.schedule(this.#dropUndelivered);
   }
 
   /** Sent entries need no acknowledgement, and unsent entries are dropped. */
@@ -387,6 +387,6 @@ function dispatcherFor(
   }
 }
 
-function busy(message: string): TransportError {
+function consumerBusy(message: string): TransportError {
   return new TransportError('CONSUMER_BUSY', message, { retriable: true });
 }

@@ -1,18 +1,18 @@
 // Converts between acknowledged log positions, pending entry parts, and stored records keyed by ledger and entry id.
-import type { MessagePlace } from '../log/entry.js';
+import type { MessagePosition } from '../log/entry.js';
 import type { AckedEntry } from './pending-ack-store.js';
 import type { EntryPart } from '../dispatch/pending-positions.js';
 
-interface Batches {
+interface BatchSizes {
   /** Returns 0 if the entry is not a batch. */
   batchSizeAt(position: number): number;
 }
 
-interface Ids extends Batches {
+interface EntryIdLookup extends BatchSizes {
   idOf(position: number): { readonly ledgerId: number; readonly entryId: number };
 }
 
-interface Positions {
+interface PositionLookup {
   positionOf(ledgerId: number, entryId: number): number | undefined;
 }
 
@@ -20,7 +20,7 @@ interface Positions {
  * Groups messages by entry, preserving order. An index into a non-batched entry means the whole entry, and a whole
  * entry supersedes its individual messages.
  */
-export function entryParts(places: readonly MessagePlace[], batches: Batches): readonly EntryPart[] {
+export function entryParts(places: readonly MessagePosition[], batches: BatchSizes): readonly EntryPart[] {
   const byPosition = new Map<number, Set<number> | 'whole'>();
   for (const { position, batchIndex } of places) {
     const part = byPosition.get(position);
@@ -36,20 +36,20 @@ export function entryParts(places: readonly MessagePlace[], batches: Batches): r
 }
 
 /** Treats the last message of a batch as the whole entry. */
-export function normalPlace({ position, batchIndex }: MessagePlace, batches: Batches): MessagePlace {
+export function normalizePosition({ position, batchIndex }: MessagePosition, batches: BatchSizes): MessagePosition {
   const isInside = batchIndex >= 0 && batchIndex < batches.batchSizeAt(position) - 1;
   return { position, batchIndex: isInside ? batchIndex : -1 };
 }
 
-export function ackedEntries(parts: readonly EntryPart[], ids: Ids): readonly AckedEntry[] {
+export function ackedEntries(parts: readonly EntryPart[], ids: EntryIdLookup): readonly AckedEntry[] {
   return parts.map(({ position, indexes }) => ({
     ...ids.idOf(position),
     batch: indexes === undefined ? null : { size: ids.batchSizeAt(position), indexes },
   }));
 }
 
-/** Converts a cumulative ack, listing all batch indexes up to its own. @param place See `normalPlace`. */
-export function ackedPlace({ position, batchIndex }: MessagePlace, ids: Ids): AckedEntry {
+/** Converts a cumulative ack, listing all batch indexes up to its own. @param place See `normalizePosition`. */
+export function cumulativeAckedEntry({ position, batchIndex }: MessagePosition, ids: EntryIdLookup): AckedEntry {
   const indexes = batchIndex < 0 ? undefined : Array.from({ length: batchIndex + 1 }, (_, index) => index);
   const [entry] = ackedEntries([{ position, indexes }], ids);
   if (entry === undefined) throw new RangeError('internal error: an acknowledgement did not resolve to an entry');
@@ -57,13 +57,16 @@ export function ackedPlace({ position, batchIndex }: MessagePlace, ids: Ids): Ac
 }
 
 /** Returns undefined if the entry was trimmed. */
-export function partOf({ ledgerId, entryId, batch }: AckedEntry, positions: Positions): EntryPart | undefined {
+export function partOf({ ledgerId, entryId, batch }: AckedEntry, positions: PositionLookup): EntryPart | undefined {
   const position = positions.positionOf(ledgerId, entryId);
   return position === undefined ? undefined : { position, indexes: batch?.indexes };
 }
 
 /** Returns undefined if the entry was trimmed. */
-export function placeOf({ ledgerId, entryId, batch }: AckedEntry, positions: Positions): MessagePlace | undefined {
+export function cumulativePositionOf(
+  { ledgerId, entryId, batch }: AckedEntry,
+  positions: PositionLookup,
+): MessagePosition | undefined {
   const position = positions.positionOf(ledgerId, entryId);
   return position === undefined ? undefined : { position, batchIndex: batch?.indexes.at(-1) ?? -1 };
 }

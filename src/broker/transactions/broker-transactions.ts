@@ -7,7 +7,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { MetadataStore } from '../../ports/metadata-store.js';
 import { resolveCoordinatorOptions, type CoordinatorOptions } from './coordinator-options.js';
 import { PendingCloses } from './pending-closes.js';
-import { removeLeftovers, type KeptTopic } from './orphaned-records.js';
+import { removeLeftovers, type ExistingTopic } from './orphaned-records.js';
 import { metadataPendingAckLogs } from './pending-ack-log.js';
 import { DispatchingPendingAckStoreProvider } from './pending-ack-providers.js';
 import type { PendingAckOwner, PendingAckStoreProvider } from './pending-ack-store.js';
@@ -41,7 +41,7 @@ export class BrokerTransactions {
 
   /** @throws ConfigurationError */
   constructor(options: BrokerTransactionOptions, clock: Clock) {
-    const { store, onFailed, ...coordinator } = checked(options);
+    const { store, onFailed, ...coordinator } = checkedOptions(options);
     const report = (error: unknown): void => onFailed?.(toError(error));
     this.#report = report;
     this.#options = options;
@@ -53,7 +53,7 @@ export class BrokerTransactions {
     this.buffers = new TransactionBuffers(places, (topic) => this.#hasLeftovers(() => segmentKey(topic)));
     this.#pendingCloses = new PendingCloses(report);
     this.#provider = new DispatchingPendingAckStoreProvider({ ...places, logs: metadataPendingAckLogs(store) });
-    this.pendingAcks = this.#lazy(this.#provider);
+    this.pendingAcks = this.#lazyProvider(this.#provider);
   }
 
   /** Identifies the transaction store. Brokers with the same value share their transactions. */
@@ -68,7 +68,7 @@ export class BrokerTransactions {
    * then aborted, because their clients are gone, and records of deleted topics and subscriptions are removed.
    * @throws Any error from the store.
    */
-  open(kept?: readonly KeptTopic[]): Promise<void> {
+  open(kept?: readonly ExistingTopic[]): Promise<void> {
     this.#opening ??= this.#open(kept).catch((error: unknown) => {
       this.#opening = undefined;
       throw error;
@@ -93,11 +93,11 @@ export class BrokerTransactions {
     await this.#opening?.catch(() => undefined);
     await this.#coordinator.close();
     await this.buffers.closed();
-    await this.#pendingCloses.allLeft();
+    await this.#pendingCloses.allRemoved();
     await this.#options.store.close();
   }
 
-  async #open(kept: readonly KeptTopic[] | undefined): Promise<void> {
+  async #open(kept: readonly ExistingTopic[] | undefined): Promise<void> {
     await this.#options.store.open();
     const left = [await this.#records.writtenSegments(), await this.#records.acknowledgingSubscriptions()];
     for (const key of left.flat()) this.#leftoverKeys.add(key);
@@ -106,7 +106,7 @@ export class BrokerTransactions {
     await this.#coordinator.start();
   }
 
-  async #cleanUp(kept: readonly KeptTopic[]): Promise<void> {
+  async #cleanUp(kept: readonly ExistingTopic[]): Promise<void> {
     await this.#coordinator.abortOpen();
     await removeLeftovers({ records: this.#records, provider: this.#provider, left: this.#leftoverKeys }, kept);
   }
@@ -116,22 +116,22 @@ export class BrokerTransactions {
   }
 
   /** Avoids opening a store for subscriptions that never took part in a transaction. */
-  #lazy(provider: PendingAckStoreProvider): PendingAckStoreProvider {
+  #lazyProvider(provider: PendingAckStoreProvider): PendingAckStoreProvider {
     const keyOf = ({ topic, subscription }: PendingAckOwner): string => subscriptionKey(topic, subscription);
     return {
-      mayHold: (owner) => this.#hasLeftovers(() => keyOf(owner)),
+      mayHaveRecords: (owner) => this.#hasLeftovers(() => keyOf(owner)),
       open: async (owner) => {
         await this.open();
         await this.#pendingCloses.left(keyOf(owner));
         return provider.open(owner);
       },
-      leave: (owner, removed) => this.#pendingCloses.leave(keyOf(owner), removed),
+      onSubscriptionDeleted: (owner, removed) => this.#pendingCloses.leave(keyOf(owner), removed),
     };
   }
 }
 
 /** @throws ConfigurationError listing every problem. */
-function checked(options: BrokerTransactionOptions): BrokerTransactionOptions {
+function checkedOptions(options: BrokerTransactionOptions): BrokerTransactionOptions {
   const check = new OptionChecker('transactions');
   if (check.object('options', options)) {
     check.required(options, { store: 'a MetadataStore' });

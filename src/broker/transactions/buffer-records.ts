@@ -6,7 +6,7 @@ import { allDone } from './transaction-ending.js';
 import { isEnded } from './transaction-errors.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 import type { FinalState } from './txn-paths.js';
-import type { EntryPlace } from './txn-records.js';
+import type { StoredEntryId } from './txn-records.js';
 
 export interface RecordedTopic {
   readonly name: string;
@@ -16,7 +16,7 @@ export interface RecordedTopic {
 }
 
 /** A transaction that has ended, and whose operations are still recorded. */
-interface Ended {
+interface EndedTransaction {
   readonly state: FinalState;
   /** The position of its last entry, if it has any. */
   readonly last: number | undefined;
@@ -25,9 +25,9 @@ interface Ended {
 export class BufferRecords {
   readonly #topic: RecordedTopic;
   readonly #records: TxnMetadataStore;
-  readonly #ended = new Map<string, Ended>();
+  readonly #ended = new Map<string, EndedTransaction>();
   /** The last entry of each transaction that is recorded as aborted. */
-  readonly #aborted = new Map<string, EntryPlace>();
+  readonly #aborted = new Map<string, StoredEntryId>();
   #watermark = -1;
   /** Serializes writes, because their order matters. */
   #writing: Promise<void> = Promise.resolve();
@@ -138,7 +138,7 @@ export class BufferRecords {
     this.trimmed();
   }
 
-  async #writeAborted(transaction: string, place: EntryPlace): Promise<void> {
+  async #writeAborted(transaction: string, place: StoredEntryId): Promise<void> {
     if (this.#aborted.has(transaction)) return;
     await this.#records.writeAborted(this.#topic.name, { transaction, ...place });
     this.#aborted.set(transaction, place);
@@ -162,7 +162,7 @@ export class BufferRecords {
 }
 
 /** Returns undefined if the entry was trimmed. */
-function placeOf(log: TopicLog, position: number): EntryPlace | undefined {
+function placeOf(log: TopicLog, position: number): StoredEntryId | undefined {
   const ledger = log.ledgerOf(position);
   return ledger && { ledgerId: ledger.id, entryId: position - ledger.first };
 }

@@ -6,7 +6,7 @@ import type { TxnMetadataStore } from './txn-metadata-store.js';
 import { parseSegmentKey, parseSubscriptionKey, segmentKey, subscriptionKey } from './txn-paths.js';
 
 /** An existing topic in the broker's store. */
-export interface KeptTopic {
+export interface ExistingTopic {
   /** The full name, including any partition suffix. */
   readonly name: string;
   readonly subscriptions: readonly { readonly name: string }[];
@@ -22,7 +22,7 @@ export interface LeftoverParts {
 /** If this rejects, the next broker removes the remaining records. @param kept All existing topics. */
 export async function removeLeftovers(
   { records, provider, left }: LeftoverParts,
-  kept: readonly KeptTopic[],
+  kept: readonly ExistingTopic[],
 ): Promise<void> {
   const there = new Set<string>();
   for (const { name, subscriptions } of kept) {

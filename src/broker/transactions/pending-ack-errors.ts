@@ -18,7 +18,7 @@ export interface EntryId {
   readonly entryId: number;
 }
 
-export function acknowledgedBefore(subject: AckSubject, id: EntryId): TransportError {
+export function alreadyAcknowledged(subject: AckSubject, id: EntryId): TransportError {
   return conflict(subject, `try to ack message:${entryText(id)} already acked before.`);
 }
 
@@ -37,7 +37,7 @@ export function behindCumulative(subject: AckSubject, id: EntryId, current: Entr
   return conflict(subject, `try to cumulative batch ack position: ${entryText(id)} ${range}`);
 }
 
-export function manyCumulative(subject: AckSubject): TransportError {
+export function multipleCumulativeAcks(subject: AckSubject): TransportError {
   const text = `${prefixOf(subject)} invalid cumulative ack received with multiple message ids.`;
   return new TransportError('NOT_ALLOWED', text, { retriable: false });
 }

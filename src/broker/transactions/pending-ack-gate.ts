@@ -8,7 +8,7 @@ export type PendingAcksState = 'none' | 'initializing' | 'ready' | 'error' | 'cl
 
 interface Waiting {
   readonly start: () => void;
-  readonly refuse: (error: Error) => void;
+  readonly reject: (error: Error) => void;
 }
 
 export interface GateSteps {
@@ -56,7 +56,7 @@ export class PendingAckGate {
     if (store !== undefined) return call(store);
     const passed = new Promise<void>((resolve, reject) => {
       const start = (): void => void this.pass(call).then(resolve, reject);
-      this.#waiting.push({ start, refuse: reject });
+      this.#waiting.push({ start, reject: reject });
     });
     containRejection(this.open());
     return passed;
@@ -105,6 +105,6 @@ export class PendingAckGate {
   }
 
   #rejectWaiting(error: Error): void {
-    for (const { refuse } of this.#waiting.splice(0)) refuse(error);
+    for (const { reject } of this.#waiting.splice(0)) reject(error);
   }
 }

@@ -8,7 +8,7 @@ import { RegisteredPendingAckStore } from './registered-pending-ack-store.js';
 import { isSegmentTopic } from '../../core/message/segment-topic-name.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 
-export interface PendingAckPlaces {
+export interface PendingAckBackends {
   readonly records: TxnMetadataStore;
   readonly logs: PendingAckLogs;
   /** Called with background errors. The failed operation is retried later. */
@@ -16,14 +16,14 @@ export interface PendingAckPlaces {
 }
 
 export class DispatchingPendingAckStoreProvider implements PendingAckStoreProvider {
-  readonly #places: PendingAckPlaces;
+  readonly #backends: PendingAckBackends;
 
-  constructor(places: PendingAckPlaces) {
-    this.#places = places;
+  constructor(places: PendingAckBackends) {
+    this.#backends = places;
   }
 
   async open(owner: PendingAckOwner): Promise<PendingAckStore> {
-    const { records, logs, report } = this.#places;
+    const { records, logs, report } = this.#backends;
     if (isSegmentTopic(owner.topic)) return new MetadataPendingAckStore(records, owner, report);
     const logged = new LoggedPendingAckStore(await logs.open(owner));
     return new RegisteredPendingAckStore(logged, records, owner, report);

@@ -1,12 +1,12 @@
 // The storage interface from which `PendingAcks` recovers its state. Some stores also detect transaction outcomes.
-import type { AckedOfBatch } from './txn-records.js';
+import type { BatchIndexAcks } from './txn-records.js';
 
 /** An acknowledged entry, or some messages of a batch. */
 export interface AckedEntry {
   readonly ledgerId: number;
   readonly entryId: number;
   /** Null: the whole entry. */
-  readonly batch: AckedOfBatch | null;
+  readonly batch: BatchIndexAcks | null;
 }
 
 /**
@@ -65,9 +65,9 @@ export interface PendingAckStoreProvider {
    * Whether records may already exist for the subscription. If not, its store is opened only on the first transactional
    * acknowledgement. @default true
    */
-  mayHold?(owner: PendingAckOwner): boolean;
+  mayHaveRecords?(owner: PendingAckOwner): boolean;
   /** One store per subscription may be open at a time. */
   open(owner: PendingAckOwner): Promise<PendingAckStore>;
   /** Called when the subscription is deleted. A store for the same name is not opened until `removed` settles. */
-  leave?(owner: PendingAckOwner, removed: Promise<void>): void;
+  onSubscriptionDeleted?(owner: PendingAckOwner, removed: Promise<void>): void;
 }

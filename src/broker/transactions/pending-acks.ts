@@ -3,18 +3,25 @@
 import type { Clock } from '../../ports/clock.js';
 import type { AckSet } from '../../core/client/ack-set.js';
 import type { Stored } from '../log/broker-store.js';
-import type { MessagePlace } from '../log/entry.js';
-import { ackedEntries, ackedPlace, entryParts, normalPlace, partOf, placeOf } from './acked-entries.js';
+import type { MessagePosition } from '../log/entry.js';
+import {
+  ackedEntries,
+  cumulativeAckedEntry,
+  entryParts,
+  normalizePosition,
+  partOf,
+  cumulativePositionOf,
+} from './acked-entries.js';
 import * as errors from './pending-ack-errors.js';
 import { PendingAckGate, type PendingAcksState } from './pending-ack-gate.js';
 import type { AckedEntry, PendingAckStore, PendingAckStoreProvider, PendingAckTarget } from './pending-ack-store.js';
 import type { EntryPart } from '../dispatch/pending-positions.js';
-import { PendingState, type PendingFacts, type PendingOfTransaction } from './pending-state.js';
+import { PendingState, type CursorView, type PendingOfTransaction } from './pending-state.js';
 import { isEnded } from './transaction-errors.js';
-import { TransactionTurns } from './transaction-turns.js';
+import { TransactionSequencer } from './transaction-sequencer.js';
 
 /** Operations on the subscription. They are called synchronously and must not throw. */
-export interface PendingAckSubscription extends PendingFacts {
+export interface PendingAckSubscription extends CursorView {
   /** Returns undefined if the entry was trimmed, which means that all subscriptions acknowledged it. */
   positionOf(ledgerId: number, entryId: number): number | undefined;
   /** Removes the messages from their consumer after an ack in a transaction that may still abort (T-19). */
@@ -23,9 +30,9 @@ export interface PendingAckSubscription extends PendingFacts {
    * Applies a committed ack like a normal one, which also unblocks its key (K-28). Stores the ack even if it is a
    * duplicate, because the earlier write may have failed. Resolves when durable, and is retried if it rejects.
    */
-  acknowledge(place: MessagePlace): Stored;
+  acknowledge(place: MessagePosition): Stored;
   /** The cumulative form of `acknowledge`. */
-  acknowledgeUpTo(place: MessagePlace): Stored;
+  acknowledgeUpTo(place: MessagePosition): Stored;
   /**
    * Redelivers entries after an abort. Shared and Key_Shared take each entry from its consumer and raise its count;
    * Exclusive and Failover rewind (T-17). Also called without positions, to dispatch withheld entries that were never
@@ -54,7 +61,7 @@ export class PendingAcks {
   readonly #clock: Clock;
   readonly #pending: PendingState;
   readonly #gate: PendingAckGate;
-  readonly #turns = new TransactionTurns();
+  readonly #sequencer = new TransactionSequencer();
   /** All acks of each transaction. Includes messages since acked outside it, as that write may have failed (T-14). */
   readonly #recorded = new Map<string, EntryPart[]>();
   /** Acks that were applied to the cursor in memory but are not yet confirmed as stored. */
@@ -106,7 +113,7 @@ export class PendingAcks {
    * @throws TransportError TRANSACTION_CONFLICT; TRANSACTION_ENDED; BROKER_ERROR (retriable) in the states `error` and
    * `closed`.
    */
-  acknowledge(transaction: string, places: readonly MessagePlace[]): Promise<void> {
+  acknowledge(transaction: string, places: readonly MessagePosition[]): Promise<void> {
     return this.#gate.pass(async (store) => {
       const parts = entryParts(places, this.#subscription);
       const entries = ackedEntries(parts, this.#subscription);
@@ -118,7 +125,7 @@ export class PendingAcks {
         },
         confirm: () => {
           this.#pending.confirm(transaction, parts);
-          this.#keep(transaction, parts);
+          this.#addPending(transaction, parts);
         },
         release: () => this.#pending.release(parts),
       });
@@ -129,13 +136,14 @@ export class PendingAcks {
    * Acknowledges cumulatively. Only one transaction at a time may do so, and its position must advance (T-12).
    * @throws TransportError as for `acknowledge`; NOT_ALLOWED unless `places` has exactly one element.
    */
-  acknowledgeUpTo(transaction: string, places: readonly MessagePlace[]): Promise<void> {
+  acknowledgeUpTo(transaction: string, places: readonly MessagePosition[]): Promise<void> {
     return this.#gate.pass(async (store) => {
       const { topic, subscription } = this.#subscription;
       const [only, ...more] = places;
-      if (only === undefined || more.length > 0) throw errors.manyCumulative({ topic, subscription, transaction });
-      const place = normalPlace(only, this.#subscription);
-      const entry = ackedPlace(place, this.#subscription);
+      if (only === undefined || more.length > 0)
+        throw errors.multipleCumulativeAcks({ topic, subscription, transaction });
+      const place = normalizePosition(only, this.#subscription);
+      const entry = cumulativeAckedEntry(place, this.#subscription);
       await this.#record(transaction, store, {
         reserve: () => this.#pending.reserveUpTo(transaction, place),
         append: () => store.appendCumulative(transaction, entry),
@@ -148,7 +156,9 @@ export class PendingAcks {
   /** Applies the coordinator's commit. Succeeds for an unknown transaction (T-16). Must be retried if it rejects. */
   commit(transaction: string): Promise<void> {
     return this.#gate.pass(async (store) => {
-      await this.#turns.end(transaction, () => this.#commit(transaction, () => store.appendCommitMark(transaction)));
+      await this.#sequencer.end(transaction, () =>
+        this.#commit(transaction, () => store.appendCommitMark(transaction)),
+      );
       await store.applied(transaction);
     });
   }
@@ -156,7 +166,7 @@ export class PendingAcks {
   /** Like `commit`, but releases the messages (T-17). Aborting a cumulative ack does not trigger redelivery. */
   abort(transaction: string): Promise<void> {
     return this.#gate.pass(async (store) => {
-      await this.#turns.end(transaction, () => this.#abort(transaction, () => store.appendAbortMark(transaction)));
+      await this.#sequencer.end(transaction, () => this.#abort(transaction, () => store.appendAbortMark(transaction)));
       await store.applied(transaction);
     });
   }
@@ -183,7 +193,7 @@ export class PendingAcks {
   /** Removes the records of a deleted subscription and closes. If it rejects, some records may remain. */
   async remove(): Promise<void> {
     await this.#gate.pass(async (store) => {
-      await this.#turns.allRecorded();
+      await this.#sequencer.allRecorded();
       await store.removeAll();
     });
     await this.close();
@@ -191,7 +201,7 @@ export class PendingAcks {
 
   /** Waits for writes in progress. Idempotent. */
   close(): Promise<void> {
-    return this.#gate.close(() => this.#turns.allRecorded());
+    return this.#gate.close(() => this.#sequencer.allRecorded());
   }
 
   async #record(transaction: string, store: PendingAckStore, steps: RecordSteps): Promise<void> {
@@ -207,11 +217,11 @@ export class PendingAcks {
   }
 
   async #recordOnce(transaction: string, steps: RecordSteps): Promise<void> {
-    if (this.#turns.isEnding(transaction) || this.#unstored.has(transaction))
+    if (this.#sequencer.isEnding(transaction) || this.#unstored.has(transaction))
       throw errors.transactionEnding(transaction);
     // Reserve before recording, so that a conflicting ack leaves no record (T-13).
     steps.reserve();
-    await this.#turns.record(transaction, recordReserved(steps));
+    await this.#sequencer.record(transaction, recordReserved(steps));
   }
 
   async #commit(transaction: string, mark: () => Promise<void>): Promise<void> {
@@ -220,21 +230,21 @@ export class PendingAcks {
       if (!this.#pending.has(transaction) && !this.#recorded.has(transaction)) return;
       await mark();
     }
-    const { parts, cumulative } = unstored ?? this.#take(transaction);
+    const { parts, cumulative } = unstored ?? this.#removePending(transaction);
     this.#unstored.set(transaction, { parts, cumulative });
-    const stored = parts.flatMap((part) => placesOf(part)).map((place) => this.#subscription.acknowledge(place));
+    const stored = parts.flatMap((part) => positionsOf(part)).map((place) => this.#subscription.acknowledge(place));
     if (cumulative !== undefined) stored.push(this.#subscription.acknowledgeUpTo(cumulative));
     await Promise.all(stored.filter((one) => one !== undefined));
     this.#unstored.delete(transaction);
   }
 
-  #keep(transaction: string, parts: readonly EntryPart[]): void {
+  #addPending(transaction: string, parts: readonly EntryPart[]): void {
     const kept = this.#recorded.get(transaction);
     if (kept === undefined) this.#recorded.set(transaction, [...parts]);
     else kept.push(...parts);
   }
 
-  #take(transaction: string): PendingOfTransaction {
+  #removePending(transaction: string): PendingOfTransaction {
     const { cumulative } = this.#pending.take(transaction);
     const parts = this.#recorded.get(transaction) ?? [];
     this.#recorded.delete(transaction);
@@ -254,18 +264,18 @@ export class PendingAcks {
     return {
       individual: (transaction, entries) => this.#restore(transaction, entries),
       cumulative: (transaction, entry) => {
-        const place = placeOf(entry, this.#subscription);
+        const place = cumulativePositionOf(entry, this.#subscription);
         if (place !== undefined) this.#pending.restoreUpTo(transaction, place);
       },
-      committed: (transaction) => this.#turns.end(transaction, () => this.#commit(transaction, unmarked)),
-      aborted: (transaction) => this.#turns.end(transaction, () => this.#abort(transaction, unmarked)),
+      committed: (transaction) => this.#sequencer.end(transaction, () => this.#commit(transaction, unmarked)),
+      aborted: (transaction) => this.#sequencer.end(transaction, () => this.#abort(transaction, unmarked)),
     };
   }
 
   #restore(transaction: string, entries: readonly AckedEntry[]): void {
     const parts = entries.map((entry) => partOf(entry, this.#subscription)).filter((part) => part !== undefined);
     this.#pending.restore(transaction, parts);
-    this.#keep(transaction, parts);
+    this.#addPending(transaction, parts);
   }
 }
 
@@ -282,6 +292,6 @@ async function recordReserved({ append, recorded, confirm, release }: RecordStep
   recorded?.();
 }
 
-function placesOf({ position, indexes }: EntryPart): readonly MessagePlace[] {
+function positionsOf({ position, indexes }: EntryPart): readonly MessagePosition[] {
   return (indexes ?? [-1]).map((batchIndex) => ({ position, batchIndex }));
 }

@@ -1,7 +1,7 @@
 // Tracks closes and removals in progress by name. Reopening a name waits for them, because it uses the same records.
 
 export class PendingCloses {
-  readonly #leaving = new Map<string, Promise<void>>();
+  readonly #removals = new Map<string, Promise<void>>();
   readonly #report: (error: unknown) => void;
 
   /** @param report Called when a cleanup fails. */
@@ -10,19 +10,19 @@ export class PendingCloses {
   }
 
   leave(name: string, end: Promise<void>): void {
-    const left = Promise.all([this.#leaving.get(name), end]).then(() => undefined, this.#report);
-    this.#leaving.set(name, left);
+    const left = Promise.all([this.#removals.get(name), end]).then(() => undefined, this.#report);
+    this.#removals.set(name, left);
     void left.then(() => {
-      if (this.#leaving.get(name) === left) this.#leaving.delete(name);
+      if (this.#removals.get(name) === left) this.#removals.delete(name);
     });
   }
 
   /** Waits for any pending cleanup of `name`. Never rejects. */
   async left(name: string): Promise<void> {
-    await this.#leaving.get(name);
+    await this.#removals.get(name);
   }
 
-  async allLeft(): Promise<void> {
-    await Promise.all(this.#leaving.values());
+  async allRemoved(): Promise<void> {
+    await Promise.all(this.#removals.values());
   }
 }

@@ -2,13 +2,13 @@
 // acknowledgement being written already causes conflicts, but takes effect only after the write.
 import { AckSet } from '../../core/client/ack-set.js';
 import type { Cursor } from '../log/cursor.js';
-import type { MessagePlace } from '../log/entry.js';
+import type { MessagePosition } from '../log/entry.js';
 import * as errors from './pending-ack-errors.js';
 import type { AckSubject, EntryId } from './pending-ack-errors.js';
 import { PendingPositions, type EntryPart } from '../dispatch/pending-positions.js';
 
 /** The subscription and topic state that conflict checks need. */
-export interface PendingFacts {
+export interface CursorView {
   readonly topic: string;
   readonly subscription: string;
   readonly cursor: Pick<Cursor, 'isAcked' | 'unackedOf' | 'markDelete'>;
@@ -21,9 +21,9 @@ export interface PendingFacts {
 interface CumulativeAck {
   readonly transaction: string;
   /** Undefined until a cumulative ack is recorded. */
-  pending: MessagePlace | undefined;
+  pending: MessagePosition | undefined;
   /** The furthest position that is recorded or being recorded. */
-  reserved: MessagePlace;
+  reserved: MessagePosition;
   /** The number of writes in progress. */
   recording: number;
 }
@@ -31,16 +31,16 @@ interface CumulativeAck {
 /** One transaction's pending acks on this subscription. */
 export interface PendingOfTransaction {
   readonly parts: readonly EntryPart[];
-  readonly cumulative: MessagePlace | undefined;
+  readonly cumulative: MessagePosition | undefined;
 }
 
 export class PendingState {
-  readonly #facts: PendingFacts;
+  readonly #facts: CursorView;
   readonly #pending = new PendingPositions();
   readonly #reserved = new PendingPositions();
   #cumulative: CumulativeAck | undefined;
 
-  constructor(facts: PendingFacts) {
+  constructor(facts: CursorView) {
     this.#facts = facts;
   }
 
@@ -60,7 +60,7 @@ export class PendingState {
 
   /** Whether pending acks leave the entry with no message to dispatch. */
   withholds(position: number): boolean {
-    if (!this.#isTouched(position)) return false;
+    if (!this.#hasAnyAck(position)) return false;
     const { cursor } = this.#facts;
     const batchSize = this.#facts.batchSizeAt(position);
     const unacked = cursor.unackedOf(position);
@@ -73,7 +73,7 @@ export class PendingState {
   /** The messages of the batch that may be sent; undefined for all. */
   unackedOf(position: number): AckSet | undefined {
     const unacked = this.#facts.cursor.unackedOf(position);
-    if (!this.#isTouched(position)) return unacked;
+    if (!this.#hasAnyAck(position)) return unacked;
     const batchSize = this.#facts.batchSizeAt(position);
     const sendable = new AckSet(batchSize);
     for (let index = 0; index < batchSize; index++)
@@ -102,7 +102,7 @@ export class PendingState {
   }
 
   /** @throws TransportError TRANSACTION_CONFLICT (T-12). */
-  reserveUpTo(transaction: string, place: MessagePlace): void {
+  reserveUpTo(transaction: string, place: MessagePosition): void {
     this.#checkUpTo(transaction, place);
     const current = this.#cumulative;
     if (current === undefined) {
@@ -113,7 +113,7 @@ export class PendingState {
     }
   }
 
-  confirmUpTo(transaction: string, place: MessagePlace): void {
+  confirmUpTo(transaction: string, place: MessagePosition): void {
     const current = this.#cumulative;
     if (current?.transaction !== transaction) return;
     current.recording -= 1;
@@ -137,7 +137,7 @@ export class PendingState {
     }
   }
 
-  restoreUpTo(transaction: string, place: MessagePlace): void {
+  restoreUpTo(transaction: string, place: MessagePosition): void {
     const current = this.#cumulative;
     if (place.position <= this.#facts.cursor.markDelete) return;
     if (current === undefined) this.#cumulative = { transaction, pending: place, reserved: place, recording: 0 };
@@ -169,12 +169,12 @@ export class PendingState {
     const subject = { topic, subscription, transaction };
     const unacked = cursor.unackedOf(part.position);
     const isAcked = cursor.isAcked(part.position) || part.indexes?.some((index) => unacked?.has(index) === false);
-    if (isAcked === true) throw errors.acknowledgedBefore(subject, this.#facts.idOf(part.position));
+    if (isAcked === true) throw errors.alreadyAcknowledged(subject, this.#facts.idOf(part.position));
     if (this.#pending.overlaps(part) || this.#reserved.overlaps(part))
       throw errors.alreadyPending(subject, this.#facts.idOf(part.position), part.indexes !== undefined);
   }
 
-  #checkUpTo(transaction: string, place: MessagePlace): void {
+  #checkUpTo(transaction: string, place: MessagePosition): void {
     const { topic, subscription, cursor } = this.#facts;
     const subject: AckSubject = { topic, subscription, transaction };
     const id = this.#facts.idOf(place.position);
@@ -195,26 +195,26 @@ export class PendingState {
     return indexes.length === 0 ? undefined : { position: part.position, indexes };
   }
 
-  #isTouched(position: number): boolean {
+  #hasAnyAck(position: number): boolean {
     const upTo = this.#cumulative?.pending;
     if (upTo !== undefined && position <= upTo.position) return true;
-    return this.#pending.size > 0 && this.#pending.at(position) !== undefined;
+    return this.#pending.size > 0 && this.#pending.pendingAt(position) !== undefined;
   }
 
   #isPendingAt(position: number, batchIndex: number): boolean {
     const upTo = this.#cumulative?.pending;
     if (upTo !== undefined && !isAfter({ position, batchIndex }, upTo)) return true;
-    const pending = this.#pending.at(position);
+    const pending = this.#pending.pendingAt(position);
     return pending === 'whole' || pending?.has(batchIndex) === true;
   }
 }
 
 /** Whether `place` comes after `other`. Index -1, the whole entry, sorts after the entry's messages. */
-function isAfter(place: MessagePlace, other: MessagePlace): boolean {
+function isAfter(place: MessagePosition, other: MessagePosition): boolean {
   if (place.position !== other.position) return place.position > other.position;
   return endIndex(place) > endIndex(other);
 }
 
-function endIndex({ batchIndex }: MessagePlace): number {
+function endIndex({ batchIndex }: MessagePosition): number {
   return batchIndex < 0 ? Infinity : batchIndex;
 }

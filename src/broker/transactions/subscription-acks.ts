@@ -4,7 +4,7 @@ import type { AckSet } from '../../core/client/ack-set.js';
 import type { Stored } from '../log/broker-store.js';
 import type { Cursor } from '../log/cursor.js';
 import type { TopicLog } from '../log/topic-log.js';
-import type { MessagePlace } from '../log/entry.js';
+import type { MessagePosition } from '../log/entry.js';
 import type { EntryId } from './pending-ack-errors.js';
 import type { PendingAckStoreProvider } from './pending-ack-store.js';
 import { PendingAcks, type PendingAckSubscription } from './pending-acks.js';
@@ -67,7 +67,7 @@ export class SubscriptionAcks {
     // Leftover records are aborted by a later subscription with this name, or deleted with the log.
     this.#closing = this.#closing.then(() => acks.remove()).catch(() => acks.close());
     const { topic, subscription } = this.#subscription;
-    this.#provider.leave?.({ topic, subscription }, this.#closing);
+    this.#provider.onSubscriptionDeleted?.({ topic, subscription }, this.#closing);
   }
 
   used(): void {
@@ -96,11 +96,11 @@ export class SubscriptionAcks {
     this.#acks.acknowledgedRange(from, to);
   }
 
-  acknowledge(transaction: string, places: readonly MessagePlace[]): Promise<void> {
+  acknowledge(transaction: string, places: readonly MessagePosition[]): Promise<void> {
     return this.#acks.acknowledge(transaction, places);
   }
 
-  acknowledgeUpTo(transaction: string, place: MessagePlace): Promise<void> {
+  acknowledgeUpTo(transaction: string, place: MessagePosition): Promise<void> {
     return this.#acks.acknowledgeUpTo(transaction, [place]);
   }
 

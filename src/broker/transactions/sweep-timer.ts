@@ -30,7 +30,7 @@ export class SweepTimer {
   readonly #sweeps: readonly DueSweep[];
   #timer: Timer | undefined;
   #timerDueMs = 0;
-  #isWanted = false;
+  #isSweepRequested = false;
   #isClosed = false;
   #running: Promise<void> | undefined;
 
@@ -41,13 +41,13 @@ export class SweepTimer {
 
   /** Schedules sweeps because a transaction may be open. */
   arm(): void {
-    this.#isWanted = true;
+    this.#isSweepRequested = true;
     if (this.#timer !== undefined || this.#running !== undefined) return;
     this.#set(this.#nextDueMs());
   }
 
   /** Brings the next check forward when the caller believes that no transaction is open. */
-  lookSoon(): void {
+  checkSoon(): void {
     const soonMs = this.#parts.clock.now() + FINAL_CHECK_DELAY_MS;
     if (this.#timer === undefined || this.#timerDueMs <= soonMs) return;
     this.#timer.cancel();
@@ -78,17 +78,17 @@ export class SweepTimer {
   }
 
   async #runDue(): Promise<void> {
-    this.#isWanted = false;
+    this.#isSweepRequested = false;
     try {
       for (const sweep of this.#sweeps) if (sweep.dueMs <= this.#parts.clock.now()) await this.#run(sweep);
       // Do not assign the result directly, because `arm` may be called during the await.
-      if (await this.#parts.isNeeded()) this.#isWanted = true;
+      if (await this.#parts.isNeeded()) this.#isSweepRequested = true;
     } catch (error) {
-      this.#isWanted = true;
+      this.#isSweepRequested = true;
       if (!this.#isClosed) this.#parts.onFailed(toError(error));
     }
     this.#running = undefined;
-    if (this.#isWanted) this.#set(this.#nextDueMs());
+    if (this.#isSweepRequested) this.#set(this.#nextDueMs());
   }
 
   /** A failed sweep is retried at its next interval. */

@@ -1,21 +1,21 @@
 // Opens a topic's transaction buffer on the first transactional publish, and on every later load.
 import { toError } from '../../core/base/errors.js';
-import { noTransactions, notSupported } from '../base/broker-errors.js';
+import { transactionsDisabled, notSupported } from '../base/broker-errors.js';
 import type { Stored } from '../log/broker-store.js';
 import { PendingCloses } from './pending-closes.js';
-import { TransactionBuffer, type BufferedTopic, type BufferPlaces } from './transaction-buffer.js';
+import { TransactionBuffer, type BufferedTopic, type BufferDependencies } from './transaction-buffer.js';
 import { notOpenOnTopic } from './transaction-errors.js';
 
 export class TransactionBuffers {
-  readonly mayHold: (topic: string) => boolean;
-  readonly #places: BufferPlaces;
+  readonly mayHaveRecords: (topic: string) => boolean;
+  readonly #places: BufferDependencies;
   /** Delays opening a buffer until the previous buffer for that topic name is closed or removed. */
   readonly #pendingCloses: PendingCloses;
 
-  /** @param mayHold Whether an earlier broker left transaction records for a topic. */
-  constructor(places: BufferPlaces, mayHold: (topic: string) => boolean) {
+  /** @param mayHaveRecords Whether an earlier broker left transaction records for a topic. */
+  constructor(places: BufferDependencies, mayHaveRecords: (topic: string) => boolean) {
     this.#places = places;
-    this.mayHold = mayHold;
+    this.mayHaveRecords = mayHaveRecords;
     this.#pendingCloses = new PendingCloses((error) => places.report(toError(error)));
   }
 
@@ -31,7 +31,7 @@ export class TransactionBuffers {
 
   /** Waits for the buffers that are closing. */
   closed(): Promise<void> {
-    return this.#pendingCloses.allLeft();
+    return this.#pendingCloses.allRemoved();
   }
 }
 
@@ -49,8 +49,8 @@ export class TopicTransactions {
   }
 
   /** Whether an earlier broker left records for the topic, even if their entries are gone. */
-  get mayBeLeft(): boolean {
-    return this.#buffers?.mayHold(this.#topic.name) === true;
+  get mayHaveStoredRecords(): boolean {
+    return this.#buffers?.mayHaveRecords(this.#topic.name) === true;
   }
 
   hasJoined(transaction: string): boolean {
@@ -65,7 +65,7 @@ export class TopicTransactions {
   async join(transaction: string): Promise<void> {
     const { name } = this.#topic;
     if (this.#isVolatile) throw notSupported(`transactions are not supported on non-persistent topic "${name}"`);
-    if (this.#buffers === undefined) throw noTransactions();
+    if (this.#buffers === undefined) throw transactionsDisabled();
     this.#buffer ??= this.#buffers.open(this.#topic);
     await this.#buffer.join(transaction);
   }

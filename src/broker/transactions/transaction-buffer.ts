@@ -8,7 +8,7 @@ import type { TopicLog } from '../log/topic-log.js';
 import { BufferRecords } from './buffer-records.js';
 import { OpenTransactions } from './open-transactions.js';
 import { bufferClosed, notOpenOnTopic } from './transaction-errors.js';
-import { TransactionTurns } from './transaction-turns.js';
+import { TransactionSequencer } from './transaction-sequencer.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 import type { FinalState } from './txn-paths.js';
 
@@ -25,7 +25,7 @@ export interface BufferedTopic {
   dropped(positions: readonly number[]): void;
 }
 
-export interface BufferPlaces {
+export interface BufferDependencies {
   readonly records: TxnMetadataStore;
   /** Called with background errors. The failed operation is retried later. */
   readonly report: (error: Error) => void;
@@ -40,7 +40,7 @@ export class TransactionBuffer {
   readonly #records: BufferRecords;
   readonly #open: OpenTransactions;
   readonly #report: (error: Error) => void;
-  readonly #turns = new TransactionTurns();
+  readonly #turns = new TransactionSequencer();
   /** Resolves when the previous buffer has stopped using this topic's entries and records. */
   readonly #previousClosed: Promise<unknown>;
   /** Transactions whose operation is recorded: entries may follow (T-44). */
@@ -57,7 +57,7 @@ export class TransactionBuffer {
   /** Hides the log from its first transactional entry onwards until recovery completes. */
   constructor(
     topic: BufferedTopic,
-    { records, report }: BufferPlaces,
+    { records, report }: BufferDependencies,
     before: Promise<unknown> = Promise.resolve(),
     previous?: TransactionBuffer,
   ) {
@@ -66,7 +66,7 @@ export class TransactionBuffer {
     this.#records = new BufferRecords(topic, records);
     this.#open = new OpenTransactions({ records, apply: (...end) => this.#apply(...end), report });
     this.#report = report;
-    this.#previousClosed = before.catch(() => undefined).then(() => this.#follow(previous));
+    this.#previousClosed = before.catch(() => undefined).then(() => this.#recoverAfter(previous));
     this.#entries = transactionalEntries(topic.log);
     this.#hide();
   }
@@ -179,7 +179,7 @@ export class TransactionBuffer {
     this.#hide();
   }
 
-  async #follow(previous: TransactionBuffer | undefined): Promise<void> {
+  async #recoverAfter(previous: TransactionBuffer | undefined): Promise<void> {
     if (previous === undefined) return;
     await previous.#previousClosed;
     this.#records.takeOver(previous.#records);

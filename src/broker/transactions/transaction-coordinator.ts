@@ -179,7 +179,7 @@ export class TransactionCoordinator {
 
   #forget(id: TransactionId): void {
     this.#active.ended(transactionKey(id));
-    if (this.#active.isEmpty) this.#timer.lookSoon();
+    if (this.#active.isEmpty) this.#timer.checkSoon();
   }
 
   get #sweepParts(): SweepParts {

@@ -12,7 +12,7 @@ export interface EndingParts {
 }
 
 /** The allowed state transitions. Repeating the current outcome changes nothing (T-30, T-36). */
-const FOLLOWED_BY: Readonly<Record<TransactionState, readonly FinalState[]>> = {
+const ALLOWED_TRANSITIONS: Readonly<Record<TransactionState, readonly FinalState[]>> = {
   OPEN: ['COMMITTED', 'ABORTED'],
   COMMITTED: ['COMMITTED'],
   ABORTED: ['ABORTED'],
@@ -36,7 +36,7 @@ export async function endTransaction(
     if (found === undefined) throw transactionNotFound(id);
     check(found.header);
     const { state } = found.header;
-    if (!FOLLOWED_BY[state].includes(to)) {
+    if (!ALLOWED_TRANSITIONS[state].includes(to)) {
       const ended = state as FinalState;
       // The first request may have failed after deciding the outcome but before notifying the participants.
       await notifyParticipants(parts, transaction, ended);

@@ -5,7 +5,7 @@ import { parseTransactionKey, type FinalState } from './txn-paths.js';
 
 /** Pulsar's TransactionNotFound (T-36). */
 export function transactionNotFound(id: TransactionId): TransportError {
-  return final('TRANSACTION_ENDED', `Transaction not found: ${transactionText(id)}`);
+  return permanentError('TRANSACTION_ENDED', `Transaction not found: ${transactionText(id)}`);
 }
 
 /** The transaction already ended with the opposite outcome, which `state` holds. */
@@ -26,13 +26,13 @@ export function invalidTransition(id: TransactionId, from: FinalState, to: Final
 /** Pulsar's UnsupportedTxnAction (T-36). */
 export function unsupportedAction(id: TransactionId, action: unknown): TransportError {
   const text = `Transaction \`${transactionText(id)}\` receive unsupported txnAction ${String(action)}`;
-  return final('NOT_SUPPORTED', text);
+  return permanentError('NOT_SUPPORTED', text);
 }
 
 /** Another client owns the transaction (T-47). */
 export function notTheOwner(id: TransactionId, who: string | null): TransportError {
   const name = who === null ? 'an unnamed client' : `client "${who}"`;
-  return final('NOT_ALLOWED', `${name} is not the owner of transaction ${transactionText(id)}`);
+  return permanentError('NOT_ALLOWED', `${name} is not the owner of transaction ${transactionText(id)}`);
 }
 
 /** Pulsar's ReachMaxActiveTxn (T-06). A retry can succeed once other transactions end. */
@@ -44,7 +44,7 @@ export function tooManyActive(coordinator: number, max: number): TransportError 
 /** Pulsar's NotAllowed `… already <STATE> — TxnConflict` (T-44): nothing can be published in it. */
 export function notOpenOnTopic(key: string, topic: string): TransportError {
   const text = `Transaction ${transactionText(parseTransactionKey(key))} is not open on topic "${topic}"`;
-  return final('TRANSACTION_ENDED', text);
+  return permanentError('TRANSACTION_ENDED', text);
 }
 
 /** The topic was unloaded or deleted meanwhile. */
@@ -55,7 +55,7 @@ export function bufferClosed(): TransportError {
 }
 
 export function coordinatorClosed(coordinator: number): TransportError {
-  return final('ALREADY_CLOSED', `transaction coordinator ${coordinator} is closed`);
+  return permanentError('ALREADY_CLOSED', `transaction coordinator ${coordinator} is closed`);
 }
 
 /**
@@ -79,7 +79,7 @@ export function isVersionConflict(error: unknown): boolean {
   return error instanceof PulseworkError && error.code === 'STORE_VERSION_CONFLICT';
 }
 
-function final(
+function permanentError(
   code: 'TRANSACTION_ENDED' | 'NOT_SUPPORTED' | 'NOT_ALLOWED' | 'ALREADY_CLOSED',
   text: string,
 ): TransportError {

@@ -4,7 +4,7 @@ import { isVersionConflict } from './transaction-errors.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 
 /** The number of transaction ids reserved per write. */
-const BLOCK = 64n;
+const BLOCK_SIZE = 64n;
 
 export class TransactionNumbers {
   readonly #store: TxnMetadataStore;
@@ -32,13 +32,13 @@ export class TransactionNumbers {
     for (;;) {
       const { last, version } = await this.#store.readCounter(this.#coordinator);
       try {
-        await this.#store.writeCounter(this.#coordinator, last + BLOCK, version);
+        await this.#store.writeCounter(this.#coordinator, last + BLOCK_SIZE, version);
       } catch (error) {
         if (isVersionConflict(error)) continue;
         throw error;
       }
       this.#next = last + 1n;
-      this.#end = last + 1n + BLOCK;
+      this.#end = last + 1n + BLOCK_SIZE;
       return;
     }
   }

@@ -11,24 +11,24 @@ export interface SweepParts extends EndingParts {
 }
 
 /** The number of records processed at a time. */
-const PAGE = 500;
+const PAGE_SIZE = 500;
 
 /** Aborts open transactions that are past their deadline. A concurrent commit may win. */
 export async function abortOverdue(parts: SweepParts): Promise<void> {
   const nowMs = parts.clock.now();
   for (;;) {
-    const overdue = await parts.store.openPastDeadline(nowMs, PAGE);
+    const overdue = await parts.store.openPastDeadline(nowMs, PAGE_SIZE);
     await allDone(overdue.map(({ transaction }) => abort(parts, transaction)));
-    if (overdue.length < PAGE || parts.isClosed()) return;
+    if (overdue.length < PAGE_SIZE || parts.isClosed()) return;
   }
 }
 
 /** Aborts all open transactions. Use only when their clients are known to be gone. */
 export async function abortOpen(parts: SweepParts): Promise<void> {
   for (;;) {
-    const open = await parts.store.open(PAGE);
+    const open = await parts.store.open(PAGE_SIZE);
     await allDone(open.map(({ transaction }) => abort(parts, transaction)));
-    if (open.length < PAGE || parts.isClosed()) return;
+    if (open.length < PAGE_SIZE || parts.isClosed()) return;
   }
 }
 
@@ -72,9 +72,9 @@ async function resendOutcomes(parts: SweepParts): Promise<void> {
 async function deleteHeaders(parts: SweepParts, state: FinalState, untilMs: number): Promise<void> {
   let after: StoredHeader | undefined;
   do {
-    const ended = await parts.store.ended({ state, untilMs, limit: PAGE, after });
+    const ended = await parts.store.ended({ state, untilMs, limit: PAGE_SIZE, after });
     await allDone(ended.map((header) => deleteHeader(parts, header)));
-    after = ended.length < PAGE ? undefined : ended.at(-1);
+    after = ended.length < PAGE_SIZE ? undefined : ended.at(-1);
   } while (after !== undefined && !parts.isClosed());
 }
 
@@ -84,8 +84,8 @@ async function deleteHeader({ store }: SweepParts, header: StoredHeader): Promis
 
 async function deleteEvents({ store, isClosed }: SweepParts, untilMs: number): Promise<void> {
   for (;;) {
-    const events = await store.eventsUntil(untilMs, PAGE);
+    const events = await store.eventsUntil(untilMs, PAGE_SIZE);
     await allDone(events.map((path) => store.deleteEvent(path)));
-    if (events.length < PAGE || isClosed()) return;
+    if (events.length < PAGE_SIZE || isClosed()) return;
   }
 }

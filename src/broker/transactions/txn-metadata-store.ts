@@ -14,7 +14,7 @@ import {
   encodeRecord,
   type AbortedRecord,
   type AckOp,
-  type EntryPlace,
+  type StoredEntryId,
   type TxnEvent,
   type TxnHeader,
   type TxnOp,
@@ -204,12 +204,12 @@ export class TxnMetadataStore {
   }
 
   /** Returns the entry up to which all outcomes are applied (T-46), or undefined if no watermark is stored. */
-  async readWatermark(segment: string): Promise<EntryPlace | undefined> {
+  async readWatermark(segment: string): Promise<StoredEntryId | undefined> {
     const entry = await this.#store.get(paths.watermarkPath(segment));
-    return entry && (decodeRecord(entry.path, entry.value) as EntryPlace);
+    return entry && (decodeRecord(entry.path, entry.value) as StoredEntryId);
   }
 
-  async writeWatermark(segment: string, { ledgerId, entryId }: EntryPlace): Promise<void> {
+  async writeWatermark(segment: string, { ledgerId, entryId }: StoredEntryId): Promise<void> {
     await this.#store.put(paths.watermarkPath(segment), encodeRecord({ ledgerId, entryId }));
   }
 

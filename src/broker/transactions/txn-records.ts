@@ -37,10 +37,10 @@ export interface AckOp {
   /** True for a cumulative acknowledgement, else null: there is no false (T-34, T-39). */
   readonly cumulative: true | null;
   /** Which messages of a producer batch; null: the whole entry. Java's records have none (T-42). */
-  readonly batch: AckedOfBatch | null;
+  readonly batch: BatchIndexAcks | null;
 }
 
-export interface AckedOfBatch {
+export interface BatchIndexAcks {
   /** How many messages the entry holds. */
   readonly size: number;
   /** The acknowledged batch indexes. A cumulative ack also lists all earlier indexes of the entry. */
@@ -58,33 +58,33 @@ export interface TxnEvent {
 }
 
 /** The ledger id and entry id of an entry. */
-export interface EntryPlace {
+export interface StoredEntryId {
   readonly ledgerId: number;
   readonly entryId: number;
 }
 
 /** Marks a transaction's messages on a segment as aborted. The ids identify its last entry (T-45). */
-export interface AbortedRecord extends EntryPlace {
+export interface AbortedRecord extends StoredEntryId {
   readonly transaction: string;
 }
 
 const FORMAT_VERSION = 1;
 
 /** A record of another kind that is kept next to those of transactions. */
-export interface OtherRecord {
+export interface AuxiliaryRecord {
   readonly kind: string;
   readonly transaction: string;
 }
 
 export function encodeRecord(
-  record: TxnHeader | TxnOp | TxnEvent | EntryPlace | AbortedRecord | OtherRecord | { readonly last: string },
+  record: TxnHeader | TxnOp | TxnEvent | StoredEntryId | AbortedRecord | AuxiliaryRecord | { readonly last: string },
 ): Uint8Array {
   return new TextEncoder().encode(JSON.stringify({ formatVersion: FORMAT_VERSION, ...record }));
 }
 
 /** The inverse of `encodeRecord`. The caller knows the record's type. @throws PulseworkError STORE_FORMAT_UNKNOWN */
 export function decodeRecord(path: string, value: Uint8Array): object {
-  const { formatVersion, ...fields } = parsed(path, value);
+  const { formatVersion, ...fields } = parseJson(path, value);
   if (formatVersion === FORMAT_VERSION) return fields;
   const found = formatVersion === undefined ? 'no format version' : `format version ${describeValue(formatVersion)}`;
   throw unknownFormat(
@@ -93,7 +93,7 @@ export function decodeRecord(path: string, value: Uint8Array): object {
   );
 }
 
-function parsed(path: string, value: Uint8Array): Readonly<Record<string, unknown>> {
+function parseJson(path: string, value: Uint8Array): Readonly<Record<string, unknown>> {
   try {
     const record: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(value));
     if (typeof record === 'object' && record !== null) return record as Readonly<Record<string, unknown>>;

@@ -118,15 +118,15 @@ export function notSent(error: unknown): unknown {
 }
 
 /** Errors caused by the caller's input, regardless of the broker. */
-const REFUSALS: readonly ErrorCode[] = ['PUBLISH_REFUSED', 'CONFIGURATION_INVALID'];
+const INVALID_INPUT_CODES: readonly ErrorCode[] = ['PUBLISH_REFUSED', 'CONFIGURATION_INVALID'];
 
 /** Errors after which the call may succeed on a new publisher, subscription or transaction. */
-const ENDS: readonly ErrorCode[] = ['ALREADY_CLOSED', 'TRANSACTION_ENDED', 'TRANSACTION_ABORTED'];
+const CLOSED_HANDLE_CODES: readonly ErrorCode[] = ['ALREADY_CLOSED', 'TRANSACTION_ENDED', 'TRANSACTION_ABORTED'];
 
 /** Whether the failure is permanent, so that a retry is pointless. */
-export function isRefusedForGood(error: unknown): boolean {
-  if (error instanceof TransportError) return !error.retriable && !ENDS.includes(error.code);
-  return error instanceof PulseworkError && REFUSALS.includes(error.code);
+export function isPermanentError(error: unknown): boolean {
+  if (error instanceof TransportError) return !error.retriable && !CLOSED_HANDLE_CODES.includes(error.code);
+  return error instanceof PulseworkError && INVALID_INPUT_CODES.includes(error.code);
 }
 
 /** Whether the call failed because its target was closed. */

@@ -42,7 +42,7 @@ export class ReceiveQueue {
       );
     }
     return new Promise((resolve) => {
-      const aborted = (): void => this.answer(undefined);
+      const aborted = (): void => this.resolveWaiter(undefined);
       this.#waiter = (message) => {
         signal.removeEventListener('abort', aborted);
         resolve(message);
@@ -52,14 +52,14 @@ export class ReceiveQueue {
   }
 
   /** Ends the waiting call, if there is one. */
-  answer(message: ReceivedMessage | undefined): void {
+  resolveWaiter(message: ReceivedMessage | undefined): void {
     const waiter = this.#waiter;
     this.#waiter = undefined;
     waiter?.(message);
   }
 
   /** Returns the matching messages in order, without removing them. */
-  pick(wanted: (message: ReceivedMessage) => boolean): ReceivedMessage[] {
+  filter(wanted: (message: ReceivedMessage) => boolean): ReceivedMessage[] {
     return this.#items.filter((message): message is ReceivedMessage => message !== undefined && wanted(message));
   }
 

@@ -14,7 +14,7 @@ export class StateListener<State> {
   }
 
   /** A listener error is rethrown as an uncaught exception, so that it does not affect the connection. */
-  tell(state: State): void {
+  notify(state: State): void {
     try {
       this.#report(state);
     } catch (error) {

@@ -24,7 +24,7 @@ export function partOf<P>(parts: TopicParts<P>, id: MessageId): P | undefined {
 }
 
 /** The error for an id from a topic outside the subscription. */
-export function notOfSubscription(subscription: string, id: MessageId): PulseworkError {
+export function foreignMessageIdError(subscription: string, id: MessageId): PulseworkError {
   const rule = `subscription "${subscription}" does not consume topic ${describeValue(id.topic)}, which this message id belongs to`;
   return new PulseworkError('MESSAGE_ID_INVALID', rule);
 }

@@ -35,11 +35,11 @@ function hashBytes(bytes: Uint8Array, length: number): number {
   let hash = 0;
   const blocksEnd = length - (length % 4);
   for (let i = 0; i < blocksEnd; i += 4) {
-    hash ^= scrambled(littleEndian(bytes, i, 4));
+    hash ^= mixBlock(littleEndian(bytes, i, 4));
     hash = (hash << 13) | (hash >>> 19);
     hash = (Math.imul(hash, 5) + 0xe6546b64) | 0;
   }
-  if (blocksEnd < length) hash ^= scrambled(littleEndian(bytes, blocksEnd, length - blocksEnd));
+  if (blocksEnd < length) hash ^= mixBlock(littleEndian(bytes, blocksEnd, length - blocksEnd));
   hash ^= length;
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
@@ -52,7 +52,7 @@ function littleEndian(bytes: Uint8Array, from: number, count: number): number {
   return word;
 }
 
-function scrambled(word: number): number {
+function mixBlock(word: number): number {
   const mixed = Math.imul(word, 0xcc9e2d51);
   return Math.imul((mixed << 15) | (mixed >>> 17), 0x1b873593);
 }

@@ -21,7 +21,7 @@ export interface TopicPattern {
   withLetterTopics(): TopicPattern;
 }
 
-const FORM = /^(?:(persistent|non-persistent):\/\/)?(?:([-=:.\w]+)\/([-=:.\w]+)\/)?(.+)$/s;
+const PATTERN_FORMAT = /^(?:(persistent|non-persistent):\/\/)?(?:([-=:.\w]+)\/([-=:.\w]+)\/)?(.+)$/s;
 /**
  * Syntax that means the same in JavaScript, Java and RE2. For other patterns (lookahead, flags, `/`), the client lists
  * the whole namespace and filters it, because a broker disconnects on a pattern that it cannot parse.
@@ -47,7 +47,7 @@ export function topicPattern(
   if (domain !== undefined && asked !== undefined && domain !== asked) {
     return `names ${domain} topics, but "patternDomain" is ${asked}`;
   }
-  const expression = compiled(regex, flags);
+  const expression = compilePattern(regex, flags);
   if (typeof expression === 'string') return expression;
   const means = { namespace, domain: domain ?? asked ?? 'persistent' };
   const create = (allLetterTopics: boolean): TopicPattern => ({
@@ -71,7 +71,7 @@ interface PatternParts {
 const PATTERNS = new WeakMap<SubscriptionSpec, TopicPattern | string>();
 
 /** Whether a subscription has this topic, by its name or by its pattern. @param topic full name, without its partition. */
-export function takesFrom(spec: SubscriptionSpec, topic: string): boolean {
+export function subscribesTo(spec: SubscriptionSpec, topic: string): boolean {
   const { topics, pattern, subscription } = spec;
   if (pattern === undefined) return topics.includes(topic);
   const parsed = PATTERNS.get(spec) ?? topicPattern(pattern, subscription, undefined);
@@ -89,7 +89,7 @@ export function qualifiedPattern(pattern: RegExp, namespace: string): RegExp {
 
 function partsOf(pattern: string | RegExp, ownNamespace: string): PatternParts | string {
   const [source, flags] = typeof pattern === 'string' ? [pattern, ''] : [plainSource(pattern), pattern.flags];
-  const [, domain, tenant, space, regex = ''] = FORM.exec(withoutAnchors(source)) ?? [];
+  const [, domain, tenant, space, regex = ''] = PATTERN_FORMAT.exec(withoutAnchors(source)) ?? [];
   const namesSpace = tenant !== undefined && space !== undefined;
   // A domain or a slash is valid only together with a namespace.
   if (regex === '' || (!namesSpace && (domain !== undefined || regex.includes('/')))) {
@@ -109,7 +109,7 @@ function plainSource({ source }: RegExp): string {
   return source.replaceAll('\\/', '/');
 }
 
-interface Meaning {
+interface PatternScope {
   readonly namespace: string;
   readonly domain: PatternDomain;
   readonly expression: RegExp;
@@ -123,7 +123,7 @@ function matcher({
   expression,
   subscription,
   allLetterTopics,
-}: Meaning): (topic: string) => boolean {
+}: PatternScope): (topic: string) => boolean {
   const domains = domain === 'all' ? ['persistent', 'non-persistent'] : [domain];
   const prefixes = domains.map((one) => `${one}://${namespace}/`);
   const own = [`-${subscription}-RETRY`, `-${subscription}-DLQ`];
@@ -135,12 +135,12 @@ function matcher({
     if (INTERNAL.test(local) || !expression.test(local)) return false;
     if (allLetterTopics || !LETTER_SUFFIX.test(local)) return true;
     // Two readers of dead letter topics must not pass a message back and forth either.
-    return asksForLetterTopic(expression, local) && !own.some((part) => local.includes(`${part}-`));
+    return namesLetterSuffix(expression, local) && !own.some((part) => local.includes(`${part}-`));
   };
 }
 
 /** Whether a matching pattern spells out the suffix of a retry or dead letter topic, or does not read its source topic. */
-function asksForLetterTopic(expression: RegExp, name: string): boolean {
+function namesLetterSuffix(expression: RegExp, name: string): boolean {
   const at = name.lastIndexOf('-');
   const source = expression.ignoreCase ? expression.source.toUpperCase() : expression.source;
   const stem = name.slice(0, at);
@@ -161,7 +161,7 @@ function withoutAnchors(source: string): string {
   return source.replace(/^\^/, '').replace(/(?<!\\)((?:\\\\)*)\$$/, '$1');
 }
 
-function compiled(regex: string, flags: string): RegExp | string {
+function compilePattern(regex: string, flags: string): RegExp | string {
   try {
     return new RegExp(`^(?:${regex})$`, flags);
   } catch (error) {

@@ -49,11 +49,11 @@ export function attemptKey(topic: string, subscription: string, originId: string
 }
 
 /** Never lowers the count, because a duplicate delivery may have recorded a higher one. */
-function ended(before: StoredAttempt | undefined, { attempts, notBeforeMs }: AttemptEnd): StoredAttempt {
+function afterAttemptEnd(before: StoredAttempt | undefined, { attempts, notBeforeMs }: AttemptEnd): StoredAttempt {
   return { state: 'closed', attempts: Math.max(before?.attempts ?? 0, attempts), deaths: 0, notBeforeMs };
 }
 
-function begun(before: StoredAttempt | undefined, { attempt, alone }: AttemptStart): StoredAttempt {
+function afterAttemptStart(before: StoredAttempt | undefined, { attempt, alone }: AttemptStart): StoredAttempt {
   return {
     state: alone ? 'alone' : 'open',
     attempts: Math.max(before?.attempts ?? 0, attempt - 1),
@@ -82,7 +82,7 @@ export function isRunning({ state }: StoredAttempt): boolean {
 export class AttemptRecords {
   readonly #byKey: Map<string, StoredAttempt>;
   readonly #maxRecords: number;
-  #forgotten = 0;
+  #evicted = 0;
 
   constructor(maxRecords: number, stored: Iterable<readonly [string, StoredAttempt]> = []) {
     this.#maxRecords = maxRecords;
@@ -95,7 +95,7 @@ export class AttemptRecords {
 
   /** Number of evicted records. */
   get forgotten(): number {
-    return this.#forgotten;
+    return this.#evicted;
   }
 
   entries(): IterableIterator<[string, StoredAttempt]> {
@@ -107,11 +107,11 @@ export class AttemptRecords {
   }
 
   begin(key: string, start: AttemptStart): AttemptChange {
-    return this.#put(key, begun(this.#byKey.get(key), start));
+    return this.#put(key, afterAttemptStart(this.#byKey.get(key), start));
   }
 
   end(key: string, end: AttemptEnd): AttemptChange {
-    return this.#put(key, ended(this.#byKey.get(key), end));
+    return this.#put(key, afterAttemptEnd(this.#byKey.get(key), end));
   }
 
   /** Returns undefined if there was no record, so there is nothing to persist. */
@@ -140,14 +140,14 @@ export class AttemptRecords {
   }
 
   /** Evicts records above the limit, oldest first. */
-  forgetExcess(): AttemptChange[] {
+  evictExcess(): AttemptChange[] {
     const changes: AttemptChange[] = [];
     if (this.#byKey.size <= this.#maxRecords) return changes;
     for (const [key, stored] of this.#byKey) {
       if (this.#byKey.size <= this.#maxRecords) break;
       if (isRunning(stored)) continue;
       this.#byKey.delete(key);
-      this.#forgotten += 1;
+      this.#evicted += 1;
       changes.push({ key, before: stored, after: undefined });
     }
     return changes;

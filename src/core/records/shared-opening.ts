@@ -6,7 +6,7 @@ export class SharedOpening {
   #state: 'new' | 'open' | 'closed' = 'new';
   #users = 0;
   /** The most recently queued open or close. */
-  #turn: Promise<unknown> = Promise.resolve();
+  #lastOperation: Promise<unknown> = Promise.resolve();
 
   /** @param subject for errors, e.g. `attempt store "file attempts.log"` */
   constructor(subject: string) {
@@ -15,7 +15,7 @@ export class SharedOpening {
 
   /** Runs `first` if the resource is not open yet, then returns `opened()`. @throws any error from `first`. */
   open<T>(first: () => Promise<void>, opened: () => T): Promise<T> {
-    return this.#inTurn(async () => {
+    return this.#serialize(async () => {
       if (this.#users === 0) await first();
       this.#users += 1;
       this.#state = 'open';
@@ -25,7 +25,7 @@ export class SharedOpening {
 
   /** Runs `last` when the last user closes the resource. Extra calls are ignored. */
   close(last: () => Promise<void>): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#serialize(async () => {
       if (this.#users === 0) return;
       this.#users -= 1;
       if (this.#users > 0) return;
@@ -47,9 +47,9 @@ export class SharedOpening {
   }
 
   /** Runs `act` after the previous operation, even if that failed. */
-  #inTurn<T>(act: () => Promise<T>): Promise<T> {
-    const done = this.#turn.then(act, act);
-    this.#turn = done.catch(() => undefined);
+  #serialize<T>(act: () => Promise<T>): Promise<T> {
+    const done = this.#lastOperation.then(act, act);
+    this.#lastOperation = done.catch(() => undefined);
     return done;
   }
 }

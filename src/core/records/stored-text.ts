@@ -1,9 +1,9 @@
 // Escapes strings so that any database stores and compares them correctly.
 
 /** Some databases truncate at NUL, and UTF-8 cannot encode lone surrogates. */
-const NOT_KEPT = /\0|[\ud800-\udfff]/u;
+const UNSTORABLE_CHARACTERS = /\0|[\ud800-\udfff]/u;
 
 /** JSON-quotes unsafe strings and strings that start with a quote. Distinct inputs stay distinct. */
 export function storedText(text: string): string {
-  return NOT_KEPT.test(text) || text.startsWith('"') ? JSON.stringify(text) : text;
+  return UNSTORABLE_CHARACTERS.test(text) || text.startsWith('"') ? JSON.stringify(text) : text;
 }

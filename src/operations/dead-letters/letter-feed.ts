@@ -50,7 +50,7 @@ export class LetterFeed implements Subscription {
     const arrived: ArrivedMessage = { ...message, letter, connection: CONNECTION, redeliveryCount: 0 };
     return new Promise((end) => {
       this.#running.set(formatMessageId(message.id), { source, end });
-      if (this.#queue.hasWaiter) this.#queue.answer(arrived);
+      if (this.#queue.hasWaiter) this.#queue.resolveWaiter(arrived);
       else this.#queue.push(arrived);
     });
   }
@@ -102,7 +102,7 @@ export class LetterFeed implements Subscription {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#queue.answer(undefined);
+    this.#queue.resolveWaiter(undefined);
     this.#onEmpty?.();
   }
 

@@ -1,7 +1,7 @@
 // Finds the dead letter queues of an application, without creating topics.
 import { ConfigurationError, PulseworkError } from '../../core/base/errors.js';
 import { fullTopicName, withoutPartition } from '../../core/message/topic-name.js';
-import { takesFrom, topicPattern } from '../../core/message/topic-pattern.js';
+import { subscribesTo, topicPattern } from '../../core/message/topic-pattern.js';
 import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { StartPlan } from '../../runtime/plan/start-checks.js';
@@ -101,7 +101,7 @@ function queuesOf(
 /** The backlog of a source or retry topic is unprocessed work, which a purge would delete. */
 function rejectLiveTopic(topic: string, plans: readonly HandlerPlan[], named: string | undefined): void {
   for (const { name, spec, retry } of plans) {
-    const consumes = takesFrom(spec, topic) || (retry !== undefined && takesFrom(retry.spec, topic));
+    const consumes = subscribesTo(spec, topic) || (retry !== undefined && subscribesTo(retry.spec, topic));
     if (consumes && (named === undefined || named === spec.subscription))
       throw new ConfigurationError([
         `${topic} is not a dead letter topic: handler "${name}" consumes it; set "handler" instead of "topic" and "subscription"`,
@@ -122,7 +122,7 @@ async function deadLetterTopics(plan: HandlerPlan, directory: TopicDirectory): P
   const suffix = `-${spec.subscription}-DLQ`;
   const derived = [...(await directory.list(pattern.namespace))].filter((topic) => {
     const source = topic.slice(0, -suffix.length);
-    return topic.endsWith(suffix) && (takesFrom(spec, source) || takesFrom(spec, `non-${source}`));
+    return topic.endsWith(suffix) && (subscribesTo(spec, source) || subscribesTo(spec, `non-${source}`));
   });
   const isNamed = deadLetterTopic('a') === deadLetterTopic('b');
   return [...(isNamed ? [deadLetterTopic('a')] : derived), ...fallback];

@@ -6,7 +6,7 @@ import type { ReceivedMessage } from '../../core/message/message.js';
 import { copyProperties, type MessageProperties } from '../../core/message/properties.js';
 import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
 import { deadLetterTopicName, withoutPartition } from '../../core/message/topic-name.js';
-import { takesFrom } from '../../core/message/topic-pattern.js';
+import { subscribesTo } from '../../core/message/topic-pattern.js';
 import { DEAD_LETTER_PROPERTIES } from '../../core/outcome/dead-letter.js';
 import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import { REDRIVES_PROPERTY, redrivesOf } from '../../core/outcome/redrive-count.js';
@@ -186,5 +186,5 @@ export class StoredLetter {
 }
 
 function reads({ spec }: HandlerPlan, topic: string): boolean {
-  return takesFrom(spec, topic) || spec.topics.some((source) => withoutPartition(source) === topic);
+  return subscribesTo(spec, topic) || spec.topics.some((source) => withoutPartition(source) === topic);
 }

@@ -1,7 +1,7 @@
 // Checks an application against a cluster without changing the cluster.
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
-import { takesFrom, topicPattern } from '../../core/message/topic-pattern.js';
+import { subscribesTo, topicPattern } from '../../core/message/topic-pattern.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { planStart } from '../../runtime/plan/start-checks.js';
 import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
@@ -85,7 +85,7 @@ class Doctor {
     const pattern = spec.pattern && topicPattern(spec.pattern, spec.subscription, undefined);
     if (typeof pattern !== 'object') return spec.topics;
     try {
-      const topics = (await this.#transport.listTopics(pattern.namespace)).filter((topic) => takesFrom(spec, topic));
+      const topics = (await this.#transport.listTopics(pattern.namespace)).filter((topic) => subscribesTo(spec, topic));
       if (topics.length === 0 && (await this.#checkNamespace(`persistent://${pattern.namespace}/lookup`)))
         this.#add(
           'topics',

@@ -2,7 +2,7 @@
 import { toError } from '../../core/base/errors.js';
 import { minutes } from '../../core/base/options.js';
 import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
-import { takesFrom, topicPattern } from '../../core/message/topic-pattern.js';
+import { subscribesTo, topicPattern } from '../../core/message/topic-pattern.js';
 import type { BrowsingSubscription, BrowsingTransport } from '../../ports/backlog-browsing.js';
 import type { Clock } from '../../ports/clock.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
@@ -108,7 +108,7 @@ export class BrokerSurvey {
     const pattern = spec.pattern && topicPattern(spec.pattern, spec.subscription, undefined);
     const topics =
       typeof pattern === 'object'
-        ? [...(await this.#directory.list(pattern.namespace))].filter((topic) => takesFrom(spec, topic))
+        ? [...(await this.#directory.list(pattern.namespace))].filter((topic) => subscribesTo(spec, topic))
         : spec.topics;
     return mapAll(topics, (topic) => {
       const reading = this.#topics.get(topic) ?? this.#readTopic(topic, read);

@@ -49,11 +49,11 @@ export function encodeMessageNow(
   const problems = optionProblems(options);
   if (problems.length > 0) throw publishRefused(topic.name, problems.join('; '));
   const payload = encodePayload(outgoing, audience);
-  if (payload instanceof Promise) return payload.then((bytes) => encoded(bytes, outgoing, clock, provenance));
-  return encoded(payload, outgoing, clock, provenance);
+  if (payload instanceof Promise) return payload.then((bytes) => toEncodedMessage(bytes, outgoing, clock, provenance));
+  return toEncodedMessage(payload, outgoing, clock, provenance);
 }
 
-function encoded(
+function toEncodedMessage(
   { payload, key }: EncodedPayload,
   { topic, options }: OutgoingMessage,
   clock: Clock,

@@ -48,7 +48,7 @@ export function decodePayload(message: EncodedPayload, { codec, schema, tombston
 }
 
 function validate(value: unknown, schema: StandardSchemaV1 | undefined): unknown {
-  return schema === undefined ? value : andThen(schema['~standard'].validate(value), checked);
+  return schema === undefined ? value : andThen(schema['~standard'].validate(value), validationResult);
 }
 
 function validNow(result: unknown): unknown {
@@ -66,7 +66,7 @@ export function isPromiseLike<T>(value: T | PromiseLike<T>): value is PromiseLik
   return typeof value === 'object' && value !== null && typeof (value as { then?: unknown }).then === 'function';
 }
 
-function checked(result: StandardSchemaV1.Result<unknown>): unknown {
+function validationResult(result: StandardSchemaV1.Result<unknown>): unknown {
   return result.issues === undefined
     ? result.value
     : new Undecodable(`payload does not match its schema: ${issuesText(result.issues)}`);

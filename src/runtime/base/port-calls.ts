@@ -11,7 +11,7 @@ const SLOW_CALL_MS = 8_000;
 /** How long the stall of a timed-out call waits for a retry or a late answer. */
 const RETRY_WITHIN_MS = 60_000;
 /** A slow call that fails has not recovered. Its stall lasts until the caller's own stall, or the next slow call, is reported. */
-const HANDOVER_MS = 15_000;
+const STALL_HANDOVER_MS = 15_000;
 
 export class PortCalls {
   /** Where callers report a port that keeps failing. */
@@ -36,7 +36,7 @@ export class PortCalls {
 
   /** Resolves with the result of `call`, or rejects with CALL_TIMED_OUT. A synchronous throw becomes a rejection. */
   run<T>(what: string, call: () => Promise<T>): Promise<T> {
-    if (this.#closed) return Promise.reject(this.#over(what));
+    if (this.#closed) return Promise.reject(this.#closedError(what));
     return new Promise<T>((resolve, reject) => {
       let deadline: Deadline = this.#untilSlow.add(() => (deadline = this.#awaitSlowCall(what, reject)));
       const succeeded = (value: T): void => {
@@ -46,7 +46,7 @@ export class PortCalls {
       };
       const failed = (error: unknown): void => {
         deadline.remove();
-        this.#slowCalls.clearAfter(what, HANDOVER_MS);
+        this.#slowCalls.clearAfter(what, STALL_HANDOVER_MS);
         reject(toError(error));
       };
       try {
@@ -81,12 +81,12 @@ export class PortCalls {
     };
     const timeout = this.#untilTimeout.add(() => {
       remove();
-      reject(this.#closed ? this.#over(what) : this.#timedOut(what));
+      reject(this.#closed ? this.#closedError(what) : this.#timedOut(what));
     });
     return { remove };
   }
 
-  #over(what: string): PulseworkError {
+  #closedError(what: string): PulseworkError {
     return new PulseworkError('ALREADY_CLOSED', `${what}: the runtime is closed`);
   }
 

@@ -3,7 +3,7 @@ import {
   PulseworkError,
   TransportError,
   isError,
-  isRefusedForGood,
+  isPermanentError,
   toError,
   type ErrorCode,
 } from '../../core/base/errors.js';
@@ -12,12 +12,12 @@ import { causeOf } from '../../core/outcome/failure-report.js';
 
 export interface PublishFailure {
   /**
-   * - `passing`: a transient failure. The message may or may not be stored.
-   * - `destination`: the broker rejects every message for the topic, for example because the topic is missing.
-   * - `refused`: this message can never be published as it is.
-   * - `own-code`: a plugin or a schema threw.
+   * - `transient`: a transient failure. The message may or may not be stored.
+   * - `topic-rejected`: the broker rejects every message for the topic, for example because the topic is missing.
+   * - `message-rejected`: this message can never be published as it is.
+   * - `user-code`: a plugin or a schema threw.
    */
-  readonly kind: 'passing' | 'destination' | 'refused' | 'own-code';
+  readonly kind: 'transient' | 'topic-rejected' | 'message-rejected' | 'user-code';
   readonly error: Error;
   /** Full name of the topic. Omitted if the message did not reach the transport. */
   readonly topic?: string | undefined;
@@ -49,20 +49,20 @@ const outages: WeakMap<Error, PublishFailure> = new WeakMap();
 /** Classifies an error from the transport. @param message omitted if the producer could not be opened. */
 export function publishFailure(thrown: unknown, topic: string | undefined, message?: EncodedMessage): PublishFailure {
   const error = toError(thrown);
-  if (!isRefusedForGood(error)) return { kind: 'passing', error, topic };
+  if (!isPermanentError(error)) return { kind: 'transient', error, topic };
   const isDestination =
     error instanceof TransportError && DESTINATION_CODES.has(error.code) && !exceedsMaxDelay(error, message);
-  return { kind: isDestination ? 'destination' : 'refused', error, topic };
+  return { kind: isDestination ? 'topic-rejected' : 'message-rejected', error, topic };
 }
 
 /** Whether the publish should be retried without using an attempt. */
 export function isOutage({ kind }: PublishFailure): boolean {
-  return kind === 'passing' || kind === 'destination';
+  return kind === 'transient' || kind === 'topic-rejected';
 }
 
 /** Whether waiting cannot help: the message is invalid, or the topic is terminated. */
 export function isPermanent({ kind, error }: PublishFailure): boolean {
-  return kind === 'refused' || (error instanceof TransportError && error.code === 'TOPIC_TERMINATED');
+  return kind === 'message-rejected' || (error instanceof TransportError && error.code === 'TOPIC_TERMINATED');
 }
 
 /** Call before throwing a failure to user code, so that `outageBehind` recognises it if that code rethrows it. */

@@ -1,4 +1,5 @@
 // The time budget of a shutdown. Parts close one after another while there is time, and all at once when it runs out.
+import { deferred } from '../../core/base/waits.js';
 import { toError } from '../../core/base/errors.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
@@ -13,10 +14,10 @@ export class Shutdown {
   readonly #timers: Timer[] = [];
   /** The parts that are still closing, with their names. */
   readonly #closing = new Map<Promise<void>, string>();
-  #expire: () => void = () => undefined;
+  readonly #expiry = deferred();
   #ended = false;
   /** Resolves at the deadline. */
-  readonly deadline: Promise<void> = new Promise((resolve) => (this.#expire = resolve));
+  readonly deadline: Promise<void> = this.#expiry.promise;
   /** Resolves when no part may wait for another any longer. */
   readonly forced: Promise<void> = this.#afterDeadline(FORCE_AFTER_MS);
   /** Resolves when the shutdown must return. */
@@ -26,12 +27,12 @@ export class Shutdown {
   constructor(clock: Clock, logger: Logger, deadlineMs: number) {
     this.#clock = clock;
     this.#logger = logger;
-    if (deadlineMs !== Infinity) this.#timers.push(clock.setTimer(deadlineMs, this.#expire));
+    if (deadlineMs !== Infinity) this.#timers.push(clock.setTimer(deadlineMs, this.#expiry.resolve));
   }
 
   /** Moves the deadline to now, unless it has passed. */
   hurry(): void {
-    this.#expire();
+    this.#expiry.resolve();
   }
 
   /** Closes one part and logs a failure. @returns whether the part closed before the shutdown was forced. */

@@ -1,6 +1,6 @@
 // Deduplicates handler runs by key. The key is claimed before the run. A final outcome (success, skip, poison) must be
 // recorded before settlement, and is replayed for duplicates. Any other outcome releases the key.
-import { PulseworkError, describeValue, isRefusedForGood, toError, isError } from '../../core/base/errors.js';
+import { PulseworkError, describeValue, isPermanentError, toError, isError } from '../../core/base/errors.js';
 import { OptionChecker, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { PayloadOf } from '../../core/handler/handler-definition.js';
@@ -226,7 +226,7 @@ async function recordIn(claim: ClaimedKey, outcome: FinalOutcome, { prepare }: I
   try {
     if (outcome.kind === 'success') messages = await Promise.all(outcome.messages.map(prepare));
   } catch (error) {
-    if (!isRefusedForGood(error)) throw error;
+    if (!isPermanentError(error)) throw error;
     await claim.release();
     return publishRefused(toError(error));
   }

@@ -1,5 +1,5 @@
 // Tells the payload encoder how the handlers of a runtime read each topic.
-import { takesFrom } from '../../core/message/topic-pattern.js';
+import { subscribesTo } from '../../core/message/topic-pattern.js';
 import { outboxAudiences, type Audience } from '../base/payload-encoder.js';
 import type { StartPlan } from './start-checks.js';
 
@@ -10,7 +10,7 @@ export function audienceOf({ plans, fullName, options }: StartPlan): Audience {
     readersOf(name) {
       const topic = fullName(name);
       return plans
-        .filter(({ spec }) => takesFrom(spec, topic))
+        .filter(({ spec }) => subscribesTo(spec, topic))
         .flatMap(({ readers, patternReader }) => patternReader ?? readers.get(topic) ?? []);
     },
   };

@@ -1,7 +1,7 @@
 // Detects duplicate handler names, accidentally shared subscriptions, and retry or dead letter loops.
 import type { OptionChecker } from '../../core/base/options.js';
 import { sourceText } from '../../core/message/subscription-spec.js';
-import { takesFrom } from '../../core/message/topic-pattern.js';
+import { subscribesTo } from '../../core/message/topic-pattern.js';
 import type { HandlerPlan } from './handler-plan.js';
 
 /** A name tells handlers apart in logs, on dead letters and in the ids of what they publish. */
@@ -42,7 +42,7 @@ export function checkPatternConflicts(plans: readonly HandlerPlan[], check: Opti
       if (other.spec.subscription !== spec.subscription) continue;
       const samePattern = otherAt < at && String(other.spec.pattern) === String(spec.pattern);
       const shared =
-        other.spec.topics.find((topic) => takesFrom(spec, topic)) ?? (samePattern ? sourceText(spec) : undefined);
+        other.spec.topics.find((topic) => subscribesTo(spec, topic)) ?? (samePattern ? sourceText(spec) : undefined);
       if (shared !== undefined) check.problem(sharedSubscription(other.name, name, spec.subscription, shared));
     }
   }

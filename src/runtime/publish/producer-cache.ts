@@ -53,7 +53,7 @@ export class ProducerCache {
    */
   failed(publisher: Publisher, { kind, error }: PublishFailure): void {
     const key = this.#keys.get(publisher);
-    if (key === undefined || (kind !== 'destination' && !isClosed(error))) return;
+    if (key === undefined || (kind !== 'topic-rejected' && !isClosed(error))) return;
     // Reopening would take the topic back from the producer that fenced this one.
     const isFenced = error instanceof TransportError && error.code === 'PRODUCER_FENCED';
     if (isFenced && this.#exclusive.has(publisher)) return;

@@ -80,7 +80,7 @@ export class Publishers {
     return this.#withPlugins(publish, (request) =>
       local(request).then(
         (isDelivered) => (isDelivered ? undefined : this.#send(request, publish, undefined)),
-        (error: unknown) => ({ kind: 'passing', error: toError(error), topic: request.topic }),
+        (error: unknown) => ({ kind: 'transient', error: toError(error), topic: request.topic }),
       ),
     );
   }
@@ -138,7 +138,7 @@ export class Publishers {
       await sending;
       return undefined;
     } catch (error) {
-      return failure !== undefined && error === failure.error ? failure : { kind: 'own-code', error: toError(error) };
+      return failure !== undefined && error === failure.error ? failure : { kind: 'user-code', error: toError(error) };
     }
   }
 

@@ -232,7 +232,7 @@ class OpenWork implements RuntimeTransaction {
     const message = `the transaction was not committed within ${this.#parts.timeoutMs} ms; its messages are discarded`;
     const error = new TransportError('TRANSACTION_ENDED', message, { retriable: false });
     // The broker was slow, not the caller's function.
-    if (this.#publishing.size > 0) rememberOutage({ kind: 'passing', error });
+    if (this.#publishing.size > 0) rememberOutage({ kind: 'transient', error });
     return error;
   }
 }

@@ -57,7 +57,7 @@ export function topicPublisher<In>(
 /** Returns the error to throw to the caller of a failed publish. */
 export function publishError(topic: string, failure: PublishFailure): Error {
   rememberOutage(failure);
-  const isRejected = failure.kind === 'refused' || failure.kind === 'destination';
+  const isRejected = failure.kind === 'message-rejected' || failure.kind === 'topic-rejected';
   return isRejected && !isRefusal(failure.error) ? refused(topic, failure.error) : failure.error;
 }
 

@@ -1,6 +1,6 @@
 // Tracks the deliveries of one subscription that wait because a broker call failed, and decides whether to pause.
 // A message can choose its output topic, so a rejected topic is an outage only if no message succeeds without it.
-import { isRefusedForGood } from '../../core/base/errors.js';
+import { isPermanentError } from '../../core/base/errors.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { StallReporter } from '../../ports/stall-slot.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
@@ -92,7 +92,7 @@ export class StalledDeliveries {
   #rejectedTopicOf({ topic: name, error }: StallCause): RejectedTopic | undefined {
     const { plan, clock } = this.#options;
     // With one slot, outgoing messages must be stored in input order.
-    if (name === undefined || plan.concurrency === 1 || !isRefusedForGood(error)) return undefined;
+    if (name === undefined || plan.concurrency === 1 || !isPermanentError(error)) return undefined;
     const known = this.#rejected.get(name);
     if (known !== undefined) return known;
     const rejected: RejectedTopic = { name, sinceMs: clock.now(), waiting: new Set() };

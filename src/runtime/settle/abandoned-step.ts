@@ -2,7 +2,7 @@
 import { minutes } from '../../core/base/options.js';
 import { jsonCodec } from '../../core/message/codec.js';
 import { fullTopicName, withoutPartition } from '../../core/message/topic-name.js';
-import { takesFrom } from '../../core/message/topic-pattern.js';
+import { subscribesTo } from '../../core/message/topic-pattern.js';
 import { cutText, type Failure } from '../../core/outcome/failure-report.js';
 import { redactText } from '../../core/outcome/redaction.js';
 import { STEP_PROPERTY, stepAddress, type StepAddress, type StepDone } from '../../core/records/step-address.js';
@@ -39,7 +39,7 @@ export function abandonedStepReply(
   const mayBeBystander = plan.publishes === undefined && !replyingHandlers.has(plan);
   const isOnlyLocalHandler =
     hostedWorkflows.get(publishers)?.includes(name) === true &&
-    !(plan.peers ?? []).some((peer) => peer.name !== plan.name && takesFrom(peer.spec, source) && mayReply(peer));
+    !(plan.peers ?? []).some((peer) => peer.name !== plan.name && subscribesTo(peer.spec, source) && mayReply(peer));
   const message = `handler "${plan.name}" abandoned the request: ${cutText(redactText(reason, plan.redact))}`;
   const done: StepDone = { run, at, attempt, error: { name: 'Error', message }, retry: false };
   const event = mayBeBystander

@@ -53,7 +53,7 @@ export class DeadLetterPublisher {
     const { plan, publishers, logger, clock } = this.#options;
     const reply = abandonedStepReply(record, settlement.failure, plan, { publishers, nowMs: clock.now() });
     const failure = reply && (await publishers.publishAll([reply], observer));
-    if (failure === undefined || failure.kind === 'passing') return failure;
+    if (failure === undefined || failure.kind === 'transient') return failure;
     // The reply address comes from the message, so it may never become valid.
     logger.error('the failure of a remote step could not be sent to its workflow', {
       ...record.lineFields(plan.name),
@@ -77,7 +77,7 @@ export class DeadLetterPublisher {
       failure === undefined ? undefined : `dead letters cannot be published to ${topic}: ${failure.error.message}`;
     if (failure === undefined) return undefined;
     if (!isClosed(failure.error)) this.#logFailure(record, settlement, pending, topic, failure);
-    if (failure.kind === 'passing') return failure;
+    if (failure.kind === 'transient') return failure;
     const left = await this.#refused(record, settlement, pending, failure);
     // `onDeadLetterRefused` resolved the failure.
     if (left === undefined) this.#failing = undefined;

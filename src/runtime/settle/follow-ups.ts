@@ -1,6 +1,6 @@
 // Prepares and publishes a handler's outgoing messages. Adds an id that is stable across retries and the correlation
 // id, and enforces `publishes`.
-import { PulseworkError, isRefusedForGood, toError } from '../../core/base/errors.js';
+import { PulseworkError, isPermanentError, toError } from '../../core/base/errors.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
 import { PreparedMessage } from '../../core/records/recorded-outcome.js';
 import { fullTopicName, localName } from '../../core/message/topic-name.js';
@@ -74,7 +74,7 @@ export class FollowUps {
       );
     } catch (error) {
       // A schema that throws or never ends is a fault of the program, not of the message.
-      return { kind: isRefusedForGood(error) ? 'refused' : 'own-code', error: toError(error) };
+      return { kind: isPermanentError(error) ? 'message-rejected' : 'user-code', error: toError(error) };
     }
     return undefined;
   }

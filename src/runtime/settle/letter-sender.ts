@@ -47,7 +47,7 @@ export class LetterSender {
       return required === undefined ? failure : await sendAs(required, properties);
     } catch (error) {
       // Only lookups throw, and a failed lookup is never the fault of the message.
-      return { kind: 'passing', error: toError(error), topic };
+      return { kind: 'transient', error: toError(error), topic };
     }
   }
 }

@@ -113,7 +113,7 @@ export class Settler {
       telemetry.failed(observer, error);
       const isLogged = receipt === this.#failedReceipt;
       this.#failedReceipt = receipt;
-      return this.#again(record, pending, 'acknowledging', { kind: 'passing', error, isLogged });
+      return this.#again(record, pending, 'acknowledging', { kind: 'transient', error, isLogged });
     }
     telemetry.done(observer);
     return this.#settled(record, pending, atMs);
@@ -305,7 +305,7 @@ export class Settler {
       case 'not-published':
         return this.#followUpFailed(record, pending, end.failure);
       case 'again':
-        return this.#again(record, pending, end.call, { kind: 'passing', error: end.error });
+        return this.#again(record, pending, end.call, { kind: 'transient', error: end.error });
       case 'comes-again':
         reporter.settlementFailed(record, pending, end.call, end.error, undefined);
         telemetry.dropped(pending.observer);
@@ -353,7 +353,7 @@ export class Settler {
       const disposition = await this.#acknowledge(record, pending);
       return disposition.kind === 'settled' ? { kind: 'republished', attempts } : disposition;
     }
-    if (failure.kind === 'passing') return this.#again(record, pending, 'publishing the retry letter', failure);
+    if (failure.kind === 'transient') return this.#again(record, pending, 'publishing the retry letter', failure);
     reporter.callFailed('publishing the retry letter', record.message.id, failure.error, undefined);
     record.retryLetterRejected();
     const strategy = settlement.spendsAttempt && isRedeliveredAlone(record.message.id) ? 'hold' : 'local';
@@ -388,7 +388,7 @@ export class Settler {
   ): Promise<Disposition> | Disposition {
     if (isOutage(failure) && !this.#options.followUps.hasUnknownReplyAddress(pending, failure))
       return this.#again(record, pending, 'publishing', failure);
-    const outcome = failure.kind === 'own-code' ? retry(failure.error) : publishRefused(failure.error);
+    const outcome = failure.kind === 'user-code' ? retry(failure.error) : publishRefused(failure.error);
     return this.#perform(record, new PendingSettlement(outcome, this.#decide(record, outcome), pending));
   }
 
@@ -408,7 +408,7 @@ export class Settler {
     }
     const delayMs = backoff(pending.failures, random);
     pending.failures += 1;
-    pending.refused = kind !== 'passing';
+    pending.refused = kind !== 'transient';
     pending.stalledBy = { error, topic };
     record.settlementFailed(pending);
     if (isLogged === true) reporter.traceFailure(record, pending, call, error);

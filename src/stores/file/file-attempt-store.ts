@@ -122,7 +122,7 @@ export class FileAttemptStore implements AttemptStore {
       this.#file = new AppendFile(this.#lock.path);
       const records = new AttemptRecords(this.#maxRecords, parseAttempts(await this.#file.read(), this.#options.path));
       this.#suspects = records.processDied();
-      records.forgetExcess();
+      records.evictExcess();
       this.#records = records;
       await this.#rewrite();
     } catch (error) {
@@ -147,7 +147,7 @@ export class FileAttemptStore implements AttemptStore {
     if (change === undefined) return NOTHING_TO_WRITE;
     const group = (this.#queued ??= newGroup());
     this.#add(group, change);
-    for (const forgotten of this.#records.forgetExcess()) this.#add(group, forgotten);
+    for (const forgotten of this.#records.evictExcess()) this.#add(group, forgotten);
     this.#writing ??= this.#writeAll();
     return group.written;
   }

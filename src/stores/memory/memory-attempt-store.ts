@@ -113,7 +113,7 @@ class MemoryAttemptStore implements AttemptStore {
   #write(change: (records: AttemptRecords) => unknown): void {
     const records = this.#open();
     change(records);
-    records.forgetExcess();
+    records.evictExcess();
   }
 
   #open(): AttemptRecords {

@@ -6,7 +6,7 @@ import type { EncodedMessage, MessageKey } from '../../core/message/message.js';
 import { parseMessageId } from '../../core/message/message-id.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import { partitionName } from '../../core/message/topic-name.js';
-import { takesFrom } from '../../core/message/topic-pattern.js';
+import { subscribesTo } from '../../core/message/topic-pattern.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { RecordedMessage, TopicRecord } from './topic-record.js';
@@ -107,7 +107,7 @@ export class TestReading {
   }
 
   #handlersOf(topic: string): readonly HandlerPlan[] {
-    return this.#plans.filter(({ spec }) => takesFrom(spec, topic));
+    return this.#plans.filter(({ spec }) => subscribesTo(spec, topic));
   }
 
   #unknown(method: string, topic: string, why: string): ConfigurationError {
@@ -122,7 +122,7 @@ export class TestReading {
 /** Filters dead letters by origin, because several handlers or source topics may share a dead letter topic. */
 function isLetterOf(properties: MessageProperties, { name, spec }: HandlerPlan, topic: string): boolean {
   const from = properties['REAL_TOPIC'] ?? topic;
-  return properties['pulsework-handler'] === name && (from === topic || !takesFrom(spec, from));
+  return properties['pulsework-handler'] === name && (from === topic || !subscribesTo(spec, from));
 }
 
 function read({ payload, key, schema }: EncodedPayload, codec: Codec): unknown {

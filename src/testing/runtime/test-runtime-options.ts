@@ -1,7 +1,7 @@
 // Validates `testRuntime` options and reports their problems together with those from `Runtime.start`.
 import { ConfigurationError, describeValue, toError } from '../../core/base/errors.js';
 import { OptionChecker, withoutAbsent } from '../../core/base/options.js';
-import { takesFrom } from '../../core/message/topic-pattern.js';
+import { subscribesTo } from '../../core/message/topic-pattern.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { RUNTIME_OPTION_NAMES, type RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
@@ -102,8 +102,8 @@ function fullNameOf(name: string, { fullName }: StartPlan, check: OptionChecker)
 }
 
 function knows({ spec, retry, publishes }: HandlerPlan, topic: string): boolean {
-  if (takesFrom(spec, topic) || publishes?.has(topic) === true) return true;
-  return retry !== undefined && takesFrom(retry.spec, topic);
+  if (subscribesTo(spec, topic) || publishes?.has(topic) === true) return true;
+  return retry !== undefined && subscribesTo(retry.spec, topic);
 }
 
 function unread(name: string, topic: string, plans: readonly HandlerPlan[]): string {

@@ -1,5 +1,6 @@
 // Tracks acknowledged messages of producer batches for a broker without batch index acknowledgement. As in Pulsar's
 // clients, the last acknowledgement of a batch is sent for the whole entry.
+import { evictOldest } from '../../core/base/bounded.js';
 import { AckSet } from '../../core/client/ack-set.js';
 import type { EntryPosition, MessageId } from '../../core/message/message-id.js';
 
@@ -36,10 +37,7 @@ export class BatchProgress {
   }
 
   #track(key: string, batchSize: number): AckSet {
-    if (this.#unacknowledged.size >= MAX_BATCHES) {
-      const [oldest = ''] = this.#unacknowledged.keys();
-      this.#unacknowledged.delete(oldest);
-    }
+    evictOldest(this.#unacknowledged, MAX_BATCHES - 1);
     const left = new AckSet(batchSize);
     this.#unacknowledged.set(key, left);
     return left;

@@ -18,18 +18,18 @@ export interface ChunkedMessagesParts {
   readonly clock: Clock;
   readonly logger: Logger | undefined;
   /** Whether the broker may send more now. */
-  readonly mayArrive: () => boolean;
+  readonly canReceive: () => boolean;
   /** Acknowledges obsolete entries. Both callbacks must defer their work, because the broker is dispatching. */
   readonly discard: (ids: readonly MessageId[]) => void;
-  readonly askBack: (ids: readonly MessageId[]) => void;
+  readonly redeliver: (ids: readonly MessageId[]) => void;
   /** Delivers an unreadable message; undefined if such messages stay at the broker. */
   readonly deliver: ((message: ReceivedMessage) => void) | undefined;
   /** Requeues entries without raising redelivery counts. Defined only if keys can move between consumers. */
-  readonly giveBack: ((ids: readonly MessageId[]) => void) | undefined;
+  readonly returnToBroker: ((ids: readonly MessageId[]) => void) | undefined;
 }
 
 const NO_BYTES = new Uint8Array(0);
-const NONE: readonly ChunkedMessage[] = [];
+const NO_MESSAGES: readonly ChunkedMessage[] = [];
 
 export class ChunkedMessages {
   readonly #parts: ChunkedMessagesParts;
@@ -40,15 +40,15 @@ export class ChunkedMessages {
 
   constructor(parts: ChunkedMessagesParts) {
     this.#parts = parts;
-    const { topic, clock, logger, mayArrive, discard, giveBack } = parts;
+    const { topic, clock, logger, canReceive, discard, returnToBroker } = parts;
     this.#partition = partitionOf(topic);
     this.#unreadable = new UnreadableEntries(topic, logger);
     this.#joiner = new ChunkJoiner({
-      ...{ limits: DEFAULT_CHUNK_LIMITS, acks: this.#acks, clock, mayArrive },
+      ...{ limits: DEFAULT_CHUNK_LIMITS, acks: this.#acks, clock, canReceive },
       unreadable: this.#unreadable,
       deliver: parts.deliver,
-      giveBack: giveBack && ((entries) => giveBack(entries.map((entry) => this.#idOf(entry)))),
-      needless: (entries) => discard(entries.map((entry) => this.#idOf(entry))),
+      returnToBroker: returnToBroker && ((entries) => returnToBroker(entries.map((entry) => this.#idOf(entry)))),
+      discard: (entries) => discard(entries.map((entry) => this.#idOf(entry))),
     });
   }
 
@@ -61,7 +61,7 @@ export class ChunkedMessages {
     const chunk = joinableChunk(of, entry, DEFAULT_CHUNK_LIMITS.maxMessageBytes);
     if (typeof chunk === 'string') {
       if (this.#parts.deliver !== undefined) return unreadableChunk(part, of, chunk);
-      this.#unreadable.leave(id, chunk);
+      this.#unreadable.leaveUnacknowledged(id, chunk);
       return undefined;
     }
     const { ledgerId, entryId, partition } = id;
@@ -73,13 +73,13 @@ export class ChunkedMessages {
       unreadableChunk(part, of, 'internal error: the entry has no chunk metadata'),
     );
     if (verdict.kind === 'joined') return this.#joined(part, chunk, verdict);
-    if (verdict.kind === 'needless') this.#parts.discard([id]);
-    if (verdict.kind === 'ask-back') this.#parts.askBack(verdict.entries.map((one) => this.#idOf(one)));
+    if (verdict.kind === 'discard') this.#parts.discard([id]);
+    if (verdict.kind === 'redeliver') this.#parts.redeliver(verdict.entries.map((one) => this.#idOf(one)));
     return undefined;
   }
 
   /** A complete message arrived. */
-  passed(id: EntryPosition): void {
+  wholeMessageArrived(id: EntryPosition): void {
     this.#unreadable.arrived(id);
   }
 
@@ -89,8 +89,8 @@ export class ChunkedMessages {
   }
 
   /** Returns the chunked messages among `ids`. Their acks count as in flight once `entriesOf` is called. */
-  among(ids: readonly MessageId[]): readonly ChunkedMessage[] {
-    if (!ids.some((id) => this.#acks.get(id) !== undefined)) return NONE;
+  chunkedAmong(ids: readonly MessageId[]): readonly ChunkedMessage[] {
+    if (!ids.some((id) => this.#acks.get(id) !== undefined)) return NO_MESSAGES;
     return ids.map((id) => this.#acks.get(id)).filter((message) => message !== undefined);
   }
 
@@ -119,8 +119,8 @@ export class ChunkedMessages {
 
   /** Marks the messages as returned to the broker. @returns Their entry ids. */
   gaveBack(ids: readonly MessageId[]): readonly MessageId[] {
-    if (this.among(ids).length === 0) return ids;
-    return this.#acks.gaveBack(ids).map((entry) => this.#idOf(entry));
+    if (this.chunkedAmong(ids).length === 0) return ids;
+    return this.#acks.releaseForRedelivery(ids).map((entry) => this.#idOf(entry));
   }
 
   /** A seek to a chunked message targets its first chunk. */
@@ -144,7 +144,7 @@ export class ChunkedMessages {
   #joined(
     part: ReceivedMessage,
     { key, publishTimeMs }: { readonly key: string; readonly publishTimeMs: number },
-    { message: joined, askedBack }: Extract<ChunkVerdict, { kind: 'joined' }>,
+    { message: joined, requestedRedeliveries }: Extract<ChunkVerdict, { kind: 'joined' }>,
   ): ReceivedMessage {
     const { first, last, entries, payload } = joined;
     this.#acks.joined(new ChunkedMessage({ key, publishTimeMs, first, last }, entries));
@@ -152,7 +152,7 @@ export class ChunkedMessages {
       ...part,
       id: { ...this.#idOf(last), firstChunk: first },
       payload: part.payload === null ? null : new Uint8Array(payload.buffer, payload.byteOffset, payload.length),
-      redeliveryCount: Math.max(0, part.redeliveryCount - askedBack),
+      redeliveryCount: Math.max(0, part.redeliveryCount - requestedRedeliveries),
     };
   }
 

@@ -1,5 +1,5 @@
 // Publishes an oversized message as one entry per chunk, each with the same metadata.
-import { MAX_CHUNKS, chunkUuid, chunkedPlace } from '../../chunks/chunk.js';
+import { MAX_CHUNKS, chunkUuid, chunkedMessagePosition } from '../../chunks/chunk.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { ProducerHandle } from '../../broker/clients/producer-handle.js';
@@ -21,7 +21,7 @@ export async function publishInChunks(
 ): Promise<MessageId> {
   const copy = producer.copyOf(message, sequenceId);
   const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = copy;
-  const room = payload === null ? Infinity : roomFor(payload.length, copy.bytes - payload.length, sizes);
+  const room = payload === null ? Infinity : payloadBytesPerEntry(payload.length, copy.bytes - payload.length, sizes);
   if (payload === null || payload.length <= room) return producer.publish(copy, sequenceId, undefined, transaction);
   const { length: totalBytes } = payload;
   const count = Math.ceil(totalBytes / room);
@@ -33,11 +33,11 @@ export async function publishInChunks(
     return producer.publish(part, sequenceId, { uuid, index, count, totalBytes }, transaction);
   });
   const ids = await Promise.all(publishing);
-  return chunkedPlace(ids[count - 1] as MessageId, ids[0] as MessageId);
+  return chunkedMessagePosition(ids[count - 1] as MessageId, ids[0] as MessageId);
 }
 
 /** Returns the payload bytes per entry, or the full size if not splitting. Every chunk repeats the properties. */
-function roomFor(bytes: number, headBytes: number, { maxEntryBytes, maxChunkBytes }: ChunkSizes): number {
+function payloadBytesPerEntry(bytes: number, headBytes: number, { maxEntryBytes, maxChunkBytes }: ChunkSizes): number {
   const room = Math.min(maxChunkBytes, maxEntryBytes - headBytes);
   return room < Math.min(headBytes, maxChunkBytes) || bytes / room > MAX_CHUNKS ? Infinity : room;
 }

@@ -6,7 +6,7 @@ import { orderKeyOf } from '../../core/message/message-key.js';
 import type { ResolvedBatching } from '../../core/message/producer-options.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 
-interface Member {
+interface BatchedMessage {
   readonly producer: ProducerHandle;
   readonly message: EncodedMessage;
   readonly sequenceId: number;
@@ -17,7 +17,7 @@ export class EmbeddedBatcher {
   readonly #options: ResolvedBatching;
   readonly #clock: Clock;
   readonly #sent: () => void;
-  #members: Member[] = [];
+  #messages: BatchedMessage[] = [];
   #bytes = 0;
   #highestId = -1;
   #timer: Timer | undefined;
@@ -40,7 +40,7 @@ export class EmbeddedBatcher {
       if (isAlone || this.#bytes + message.bytes > maxBytes || !this.#continuesBatch(member)) this.flush();
       this.#highestId = Math.max(this.#highestId, sequenceId);
       this.#bytes += message.bytes;
-      const size = this.#members.push(member);
+      const size = this.#messages.push(member);
       if (isAlone || size >= maxMessages) this.flush();
       else if (size === 1 && maxDelayMs === 0) this.#clock.nextTurn(() => this.flush());
       else if (size === 1) this.#timer = this.#clock.setTimer(maxDelayMs, () => this.flush());
@@ -48,10 +48,10 @@ export class EmbeddedBatcher {
   }
 
   flush(): void {
-    const members = this.#members;
+    const members = this.#messages;
     const [first] = members;
     if (first === undefined) return;
-    this.#members = [];
+    this.#messages = [];
     this.#bytes = 0;
     this.#timer?.cancel();
     const { producer, sequenceId } = first;
@@ -64,8 +64,8 @@ export class EmbeddedBatcher {
     this.#sent();
   }
 
-  #continuesBatch({ producer, message, sequenceId }: Member): boolean {
-    const last = this.#members.at(-1);
+  #continuesBatch({ producer, message, sequenceId }: BatchedMessage): boolean {
+    const last = this.#messages.at(-1);
     if (last?.producer !== producer || last.sequenceId + 1 !== sequenceId) return false;
     return !this.#options.byKey || orderKeyOf(last.message) === orderKeyOf(message);
   }

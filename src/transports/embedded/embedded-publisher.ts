@@ -22,7 +22,7 @@ import { NamedTopics } from './topic-source.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
 
 /** The retry interval for a new partition that has an exclusive producer. */
-const GROW_AGAIN_MS = 1_000;
+const PARTITION_RETRY_MS = 1_000;
 
 export interface EmbeddedPublisherParts {
   readonly broker: EmbeddedBroker;
@@ -50,12 +50,12 @@ export class EmbeddedPublisher implements Publisher {
   readonly #producers: ProducerHandle[] = [];
   #lastSequenceId = -1;
   /** The round-robin counter for messages without a key. */
-  #turn = 0;
+  #roundRobinIndex = 0;
   /** Connecting to a new partition, possibly waiting for exclusive access. */
   #joining: ProducerHandle | undefined;
-  #growAgain: Timer | undefined;
+  #partitionRetryTimer: Timer | undefined;
   /** Serializes partition updates, so that no partition is requested twice. */
-  #growing: Promise<void> = Promise.resolve();
+  #isAddingPartition: Promise<void> = Promise.resolve();
   /** Resolves when earlier publishes have been sent. Undefined if none is waiting. */
   #waiting: Promise<void> | undefined;
   #closed = false;
@@ -82,7 +82,7 @@ export class EmbeddedPublisher implements Publisher {
       await this.close();
       throw error;
     }
-    this.#source.follow(() => this.#growNext());
+    this.#source.follow(() => this.#addNextPartition());
   }
 
   /** The producer name. For a partitioned topic, the name on the first partition. */
@@ -118,7 +118,7 @@ export class EmbeddedPublisher implements Publisher {
     this.#batcher?.flush();
     this.#source.close();
     this.#storage.close();
-    this.#growAgain?.cancel();
+    this.#partitionRetryTimer?.cancel();
     this.#joining?.close();
     for (const producer of this.#producers) producer.close();
     this.#parts.forget();
@@ -137,8 +137,10 @@ export class EmbeddedPublisher implements Publisher {
     // Copy before any await, so that later changes by the caller are not stored.
     const copy = (this.#producers[0] as ProducerHandle).copyOf(message, sequenceId);
     const index =
-      this.#producers.length > 1 ? partitionFor(copy, this.#producers.length, this.#turn, this.#parts.keyHash) : 0;
-    if (copy.key === undefined) this.#turn += 1;
+      this.#producers.length > 1
+        ? partitionFor(copy, this.#producers.length, this.#roundRobinIndex, this.#parts.keyHash)
+        : 0;
+    if (copy.key === undefined) this.#roundRobinIndex += 1;
     const producer = this.#producers[index] as ProducerHandle;
     const send = async (): Promise<MessageId> => {
       // Send in this turn if possible. If a later message overtook this one, deduplication would drop it.
@@ -235,8 +237,8 @@ export class EmbeddedPublisher implements Publisher {
     this.#lastSequenceId = Math.max(this.#lastSequenceId, lastSequenceId);
   }
 
-  #growNext(): void {
-    this.#growing = this.#growing.then(() => this.#grow());
+  #addNextPartition(): void {
+    this.#isAddingPartition = this.#isAddingPartition.then(() => this.#grow());
   }
 
   /** Keys are routed to the existing partitions until the new partitions are available. */
@@ -252,8 +254,8 @@ export class EmbeddedPublisher implements Publisher {
     } catch {
       if (this.#closed) return;
       const { clock } = this.#parts.broker;
-      this.#growAgain?.cancel();
-      this.#growAgain = clock.setTimer(GROW_AGAIN_MS, () => this.#growNext());
+      this.#partitionRetryTimer?.cancel();
+      this.#partitionRetryTimer = clock.setTimer(PARTITION_RETRY_MS, () => this.#addNextPartition());
     }
   }
 

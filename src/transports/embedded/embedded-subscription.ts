@@ -8,7 +8,7 @@ import { redeliversSingly, type InitialPosition, type SubscriptionSpec } from '.
 import { withoutPartition } from '../../core/message/topic-name.js';
 import {
   groupedByPart,
-  notOfSubscription,
+  foreignMessageIdError,
   partOf,
   seeksMessage,
   type SeekTarget,
@@ -64,12 +64,12 @@ export class EmbeddedSubscription implements Subscription {
     if (this.#closed || signal.aborted) return undefined;
     const message = this.#queue.take();
     if (message !== undefined) {
-      this.#handedOn(message);
+      this.#onDequeued(message);
       return message;
     }
     const next = this.#queue.wait(signal);
     // Otherwise the last receive already granted a permit, and scanning many topics is expensive.
-    if (this.#prefetch === 0) this.#grantAll();
+    if (this.#prefetch === 0) this.#grantAllPermits();
     return next;
   }
 
@@ -117,12 +117,12 @@ export class EmbeddedSubscription implements Subscription {
     // All or nothing: retrying after a partial failure would count some redeliveries twice.
     for (const attachment of concerned) attachment.connectedLink();
     if (redeliversSingly(this.#spec.type)) {
-      for (const [attachment, own] of byAttachment) this.#redeliverSingly(attachment, own);
+      for (const [attachment, own] of byAttachment) this.#redeliverIndividually(attachment, own);
     } else {
       this.#dropQueued(() => true);
       for (const attachment of this.#attachments.values()) attachment.connectedLink().redeliverAll();
     }
-    this.#grantAll();
+    this.#grantAllPermits();
   }
 
   /** Skip lost connections. Their messages are redelivered anyway. */
@@ -135,9 +135,9 @@ export class EmbeddedSubscription implements Subscription {
       // Only ordered subscriptions send the nack to the broker (K-40).
       const told = orderedNegativeAck ? (failed.get(attachment) ?? []) : [];
       attachment.link?.negativeAcknowledgeOrdered(told, own);
-      this.#dropCopies(attachment, own);
+      this.#dropQueuedDuplicates(attachment, own);
     }
-    this.#grantAll();
+    this.#grantAllPermits();
   }
 
   backlog(): number {
@@ -164,7 +164,7 @@ export class EmbeddedSubscription implements Subscription {
 
   resume(): void {
     this.#paused = false;
-    this.#grantAll();
+    this.#grantAllPermits();
   }
 
   async seek(to: SeekTarget): Promise<void> {
@@ -172,7 +172,7 @@ export class EmbeddedSubscription implements Subscription {
     const attachments = seeksMessage(to) ? [this.#attachmentOf(to)] : [...this.#attachments.values()];
     const links = attachments.map((attachment) => attachment.connectedLink());
     for (const link of links) link.seek(to);
-    for (const attachment of attachments) attachment.connectAgain();
+    for (const attachment of attachments) attachment.reconnect();
     const written = this.#parts.broker.written();
     if (written !== undefined) await written;
   }
@@ -199,7 +199,7 @@ export class EmbeddedSubscription implements Subscription {
     this.#parts.source.close();
     for (const attachment of this.#attachments.values()) attachment.close();
     this.#queue.remove(() => true);
-    this.#queue.answer(undefined);
+    this.#queue.resolveWaiter(undefined);
     this.#parts.forget();
   }
 
@@ -219,9 +219,9 @@ export class EmbeddedSubscription implements Subscription {
       arrived: (to, messages) => this.#arrived(to, messages),
       askBack: (from, ids) => this.#requestRedelivery(from, ids),
       lost: ({ topic: lost }) => void this.#queue.remove(({ id }) => id.topic === lost),
-      connected: (connected) => this.#grant(connected),
-      stateChanged: (state) => this.#listener.tell(state),
-      wants: (wanted) => this.#parts.source.wants(wanted),
+      connected: (connected) => this.#grantPermits(connected),
+      stateChanged: (state) => this.#listener.notify(state),
+      isSubscribedTo: (wanted) => this.#parts.source.wants(wanted),
     });
     this.#attachments.set(topic, attachment);
     return attachment;
@@ -231,38 +231,38 @@ export class EmbeddedSubscription implements Subscription {
   #syncTopics(): void {
     const topics = new Set(this.#parts.source.topics());
     const read = new Set([...this.#attachments.keys()].map(withoutPartition));
-    for (const [topic, attachment] of this.#attachments) if (!topics.has(topic)) this.#leave(attachment);
+    for (const [topic, attachment] of this.#attachments) if (!topics.has(topic)) this.#detach(attachment);
     for (const topic of topics) {
       if (this.#attachments.has(topic)) continue;
       // Read a new partition from its start regardless of the initial position, because all its messages are new.
       const isNewPartition = read.has(withoutPartition(topic)) && withoutPartition(topic) !== topic;
-      this.#attach(topic, isNewPartition ? 'earliest' : this.#spec.initialPosition).connectAgain();
+      this.#attach(topic, isNewPartition ? 'earliest' : this.#spec.initialPosition).reconnect();
     }
-    this.#grantAll();
+    this.#grantAllPermits();
   }
 
-  #leave(attachment: TopicAttachment): void {
+  #detach(attachment: TopicAttachment): void {
     this.#attachments.delete(attachment.topic);
     attachment.close();
     this.#queue.remove(({ id }) => id.topic === attachment.topic);
-    this.#listener.tell({ ...attachment.state, state: 'lost' });
+    this.#listener.notify({ ...attachment.state, state: 'lost' });
   }
 
   #arrived(attachment: TopicAttachment, messages: readonly ReceivedMessage[]): void {
-    if (messages.length === 0) this.#grant(attachment);
+    if (messages.length === 0) this.#grantPermits(attachment);
     for (const message of messages) this.#queue.push(message);
     if (!this.#queue.hasWaiter) return;
     const first = this.#queue.take();
     if (first === undefined) return;
-    this.#queue.answer(first);
-    this.#handedOn(first);
+    this.#queue.resolveWaiter(first);
+    this.#onDequeued(first);
   }
 
-  #handedOn(message: ReceivedMessage): void {
+  #onDequeued(message: ReceivedMessage): void {
     const attachment = this.#attachments.get(message.id.topic);
     if (attachment === undefined) return;
-    attachment.link?.handedOn(1);
-    this.#grant(attachment);
+    attachment.link?.onDequeued(1);
+    this.#grantPermits(attachment);
   }
 
   /** The prefetch limit per topic. At least 1 unless `prefetch` is 0. */
@@ -272,40 +272,40 @@ export class EmbeddedSubscription implements Subscription {
   }
 
   /** With `prefetch` 0, grants one permit per topic, and only while a `receive` is waiting. */
-  #grant(attachment: TopicAttachment): void {
+  #grantPermits(attachment: TopicAttachment): void {
     if (this.#paused) return;
     const share = this.#prefetchPerTopic;
     const target = share === 0 && this.#queue.hasWaiter ? 1 : share;
-    if (target > 0) attachment.link?.grantUpTo(target);
+    if (target > 0) attachment.link?.grantPermitsUpTo(target);
   }
 
-  #grantAll(): void {
-    for (const attachment of this.#attachments.values()) this.#grant(attachment);
+  #grantAllPermits(): void {
+    for (const attachment of this.#attachments.values()) this.#grantPermits(attachment);
   }
 
   #requestRedelivery(attachment: TopicAttachment, ids: readonly MessageId[]): void {
-    if (redeliversSingly(this.#spec.type)) this.#redeliverSingly(attachment, ids);
+    if (redeliversSingly(this.#spec.type)) this.#redeliverIndividually(attachment, ids);
     else {
       this.#dropQueued(({ id }) => id.topic === attachment.topic);
       attachment.connectedLink().redeliverAll();
     }
-    this.#grant(attachment);
+    this.#grantPermits(attachment);
   }
 
-  #redeliverSingly(attachment: TopicAttachment, ids: readonly MessageId[]): void {
-    this.#dropCopies(attachment, ids);
+  #redeliverIndividually(attachment: TopicAttachment, ids: readonly MessageId[]): void {
+    this.#dropQueuedDuplicates(attachment, ids);
     attachment.connectedLink().redeliver(ids);
   }
 
   /** Queued messages would duplicate the redelivered ones (N-33). */
-  #dropCopies(attachment: TopicAttachment, ids: readonly MessageId[]): void {
+  #dropQueuedDuplicates(attachment: TopicAttachment, ids: readonly MessageId[]): void {
     const entries = new Set(ids.map(entryKey));
     this.#dropQueued((message) => message.id.topic === attachment.topic && entries.has(entryKey(message.id)));
   }
 
   #dropQueued(drop: (message: ReceivedMessage) => boolean): void {
     if (this.#queue.length === 0) return;
-    for (const { id } of this.#queue.remove(drop)) this.#attachments.get(id.topic)?.link?.handedOn(1);
+    for (const { id } of this.#queue.remove(drop)) this.#attachments.get(id.topic)?.link?.onDequeued(1);
   }
 
   #byAttachment(ids: readonly MessageId[]): Map<TopicAttachment, MessageId[]> {
@@ -324,7 +324,7 @@ export class EmbeddedSubscription implements Subscription {
   #attachmentOf(id: MessageId): TopicAttachment {
     this.#checkOpen();
     const attachment = partOf(this.#attachments, id);
-    if (attachment === undefined) throw notOfSubscription(this.#spec.subscription, id);
+    if (attachment === undefined) throw foreignMessageIdError(this.#spec.subscription, id);
     return attachment;
   }
 

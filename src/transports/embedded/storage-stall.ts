@@ -6,7 +6,7 @@ import type { Clock, Timer } from '../../ports/clock.js';
 import { StallSlot, type StallReporter } from '../../ports/stall-slot.js';
 
 /** A service that is not ready may get no requests, so no write would ever show that the disk has recovered. */
-const FORGET_AFTER_MS = seconds(60);
+const STALL_EXPIRY_MS = seconds(60);
 
 export class StorageStall {
   readonly #slot: StallSlot;
@@ -39,7 +39,7 @@ export class StorageStall {
     if (this.#closed || isClosed(error)) return;
     this.#slot.set(error);
     this.#forget?.cancel();
-    this.#forget = this.#clock.setTimer(FORGET_AFTER_MS, () => this.#clear());
+    this.#forget = this.#clock.setTimer(STALL_EXPIRY_MS, () => this.#clear());
   }
 
   #clear(): void {

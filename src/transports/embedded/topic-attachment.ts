@@ -24,10 +24,10 @@ export interface AttachmentOwner {
   connected(attachment: TopicAttachment): void;
   stateChanged(state: SubscriptionState): void;
   /** Whether to keep reading the topic. A pattern subscription must not recreate a deleted topic. */
-  wants(topic: string): boolean;
+  isSubscribedTo(topic: string): boolean;
 }
 
-export interface AttachmentFacts {
+export interface AttachmentSettings {
   readonly request: ConsumerRequest;
   /** Whether ordered nacks are both requested and supported by the broker. */
   readonly orderedNegativeAck: boolean;
@@ -54,7 +54,7 @@ export class TopicAttachment implements LinkOwner {
 
   constructor(
     broker: EmbeddedBroker,
-    { request, orderedNegativeAck, deliverUnreadable, reports }: AttachmentFacts,
+    { request, orderedNegativeAck, deliverUnreadable, reports }: AttachmentSettings,
     owner: AttachmentOwner,
   ) {
     this.topic = request.topic;
@@ -67,10 +67,10 @@ export class TopicAttachment implements LinkOwner {
     this.chunks = new ChunkedMessages({
       ...{ topic, clock: broker.clock, logger: reports.logger },
       deliver: deliverUnreadable ? (message) => this.#link?.deliverLate(message) : undefined,
-      mayArrive: () => this.#link?.hasPermits === true,
+      canReceive: () => this.#link?.hasPermits === true,
       discard: (ids) => this.#defer((link) => void link.acknowledge(ids)?.catch(() => undefined)),
-      askBack: (ids) => this.#defer(() => owner.askBack(this, ids)),
-      giveBack:
+      redeliver: (ids) => this.#defer(() => owner.askBack(this, ids)),
+      returnToBroker:
         request.type === 'key-shared'
           ? (ids) => this.#defer((link) => link.negativeAcknowledgeOrdered([], ids))
           : undefined,
@@ -111,22 +111,22 @@ export class TopicAttachment implements LinkOwner {
 
   /** Reports the connection that `connect` established. */
   report(): void {
-    this.#change('connected');
+    this.#setState('connected');
     this.#owner.connected(this);
   }
 
   /** Reconnects because the broker closed the consumer or is about to. */
-  connectAgain(): void {
+  reconnect(): void {
     if (this.#closed) return;
     this.#leave();
     this.#owner.lost(this);
-    this.#change('lost');
-    if (!this.#owner.wants(this.topic)) return;
+    this.#setState('lost');
+    if (!this.#owner.isSubscribedTo(this.topic)) return;
     try {
       this.connect();
     } catch {
       // Another consumer connected first. The state stays `lost`.
-      this.#reconnect = this.#broker.clock.setTimer(RECONNECT_DELAY_MS, () => this.connectAgain());
+      this.#reconnect = this.#broker.clock.setTimer(RECONNECT_DELAY_MS, () => this.reconnect());
       return;
     }
     this.report();
@@ -139,11 +139,11 @@ export class TopicAttachment implements LinkOwner {
 
   arrived(link: TopicLink, messages: readonly ReceivedMessage[]): void {
     if (link !== this.#link) return;
-    if (messages[0] !== undefined) this.chunks.passed(messages[0].id);
+    if (messages[0] !== undefined) this.chunks.wholeMessageArrived(messages[0].id);
     this.#owner.arrived(this, messages);
   }
 
-  sought(to: SeekTarget): void {
+  afterSeek(to: SeekTarget): void {
     this.#seekTarget = typeof to === 'object' && !(to instanceof Date) ? to : undefined;
   }
 
@@ -151,11 +151,11 @@ export class TopicAttachment implements LinkOwner {
     if (link !== this.#link) return;
     // The remaining chunks go to the new active consumer.
     if (link.active !== true) this.chunks.forgetIncomplete();
-    this.#change(link.active === true ? 'active' : 'standby');
+    this.#setState(link.active === true ? 'active' : 'standby');
   }
 
   disconnected(link: TopicLink): void {
-    if (link === this.#link) this.connectAgain();
+    if (link === this.#link) this.reconnect();
   }
 
   #leave(): void {
@@ -179,7 +179,7 @@ export class TopicAttachment implements LinkOwner {
     });
   }
 
-  #change(state: SubscriptionState['state']): void {
+  #setState(state: SubscriptionState['state']): void {
     if (this.#state === state && state !== 'connected') return;
     this.#state = state;
     this.#owner.stateChanged(this.state);

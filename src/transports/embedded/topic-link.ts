@@ -42,7 +42,7 @@ export interface LinkOwner {
   /** Also called without messages after a non-final chunk, so that permits are replenished. */
   arrived(link: TopicLink, messages: readonly ReceivedMessage[]): void;
   activeChanged(link: TopicLink): void;
-  sought(to: SeekTarget): void;
+  afterSeek(to: SeekTarget): void;
   disconnected(link: TopicLink): void;
 }
 
@@ -95,7 +95,7 @@ export class TopicLink implements ConsumerSink {
   acknowledge(given: readonly MessageId[]): Stored {
     const ids = this.#batches === undefined ? given : [...given, ...this.#batches.acknowledge(given)];
     const { chunks } = this.#owner;
-    const messages = chunks.among(ids);
+    const messages = chunks.chunkedAmong(ids);
     if (messages.length === 0) return this.handle.acknowledge(ids);
     const stored = this.handle.acknowledge(chunks.entriesOf(ids));
     if (stored !== undefined) return stored.then(() => chunks.confirmed(messages));
@@ -111,9 +111,9 @@ export class TopicLink implements ConsumerSink {
   async acknowledgeIn(transaction: OpenTransaction, ids: readonly MessageId[], sending: () => void): Promise<void> {
     transaction.checkMayChange();
     const { chunks } = this.#owner;
-    const messages = chunks.among(ids);
+    const messages = chunks.chunkedAmong(ids);
     const entries = messages.flatMap((message) => message.entries);
-    const single = ids.filter((id) => chunks.among([id]).length === 0);
+    const single = ids.filter((id) => chunks.chunkedAmong([id]).length === 0);
     sending();
     await this.handle.acknowledgeIn(transactionKey(transaction.id), [...single, ...chunks.idsOf(entries)]);
     const committed = (): void => {
@@ -144,17 +144,17 @@ export class TopicLink implements ConsumerSink {
   /** Chunked messages do not block their key (K-43). Their redelivery is requested when the retry is due. */
   negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
     const { chunks } = this.#owner;
-    const whole = nacked.filter((id) => chunks.among([id]).length === 0);
+    const whole = nacked.filter((id) => chunks.chunkedAmong([id]).length === 0);
     this.handle.negativeAcknowledgeOrdered(whole, chunks.gaveBack(returned));
   }
 
   seek(to: SeekTarget): void {
     this.handle.seek(this.#owner.chunks.seekTarget(to));
-    this.#owner.sought(to);
+    this.#owner.afterSeek(to);
   }
 
   /** Call when this many of the link's messages leave the receive queue. */
-  handedOn(messages: number): void {
+  onDequeued(messages: number): void {
     this.#queued -= messages;
     if (this.#limitsReached.size > 0) this.#reportLimit();
   }
@@ -163,7 +163,7 @@ export class TopicLink implements ConsumerSink {
    * Grants permits to keep `target` messages queued or in flight, in groups of half the target like Pulsar's clients
    * (S-10). Only a batch can exceed the target.
    */
-  grantUpTo(target: number): void {
+  grantPermitsUpTo(target: number): void {
     const missing = target - this.#queued - this.#permits;
     if (missing < 1 || missing < Math.floor(target / 2)) return;
     this.#permits += missing;

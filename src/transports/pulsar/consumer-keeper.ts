@@ -39,7 +39,9 @@ export class ConsumerKeeper {
     this.#config = config;
     this.#consumer = consumer;
     this.#events = events;
-    this.#stopWatching = official.log.watch(`[${config.topic}, ${config.subscription}, `, (line) => this.#logged(line));
+    this.#stopWatching = official.log.watch(`[${config.topic}, ${config.subscription}, `, (line) =>
+      this.#onLogLine(line),
+    );
   }
 
   get consumer(): OfficialConsumer {
@@ -58,7 +60,7 @@ export class ConsumerKeeper {
   }
 
   /** Requests one message, unless a request is pending: several would resolve out of order. It cannot be cancelled. */
-  ask(): void {
+  requestMessage(): void {
     if (this.#receiving !== undefined || this.#closed) return;
     // A request that is made during a replacement stays pending, and moves to the new consumer.
     this.#receiving = this.#replacing === undefined ? this.#receive(this.#consumer) : Promise.resolve();
@@ -121,7 +123,7 @@ export class ConsumerKeeper {
     return this.#official.closeHandle(this.#consumer, `closing the consumer of "${this.#config.topic}"`);
   }
 
-  #logged(line: string): void {
+  #onLogLine(line: string): void {
     const { topic, subscription } = this.#config;
     const answer = rejectedReconnect(line);
     if (answer !== undefined) this.replace(transportError(`subscribing to "${topic}" as "${subscription}"`, answer));

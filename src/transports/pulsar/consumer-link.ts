@@ -43,7 +43,7 @@ export class ConsumerLink {
   readonly #official: OfficialConnection;
   readonly #keeper: ConsumerKeeper;
   readonly #owner: LinkOwner;
-  readonly #singly: boolean;
+  readonly #redeliversIndividually: boolean;
   readonly #ids = new UnsettledIds();
   readonly #nacks: NegativeAckQueue;
   readonly #ordered: boolean;
@@ -59,7 +59,7 @@ export class ConsumerLink {
   #seekStart: MessageId | undefined;
   #seeking: Promise<unknown> = Promise.resolve();
   /** Messages that arrived during a seek. */
-  #heldBySeek: OfficialMessage[] | undefined;
+  #receivedDuringSeek: OfficialMessage[] | undefined;
   #closing: Promise<void> | undefined;
 
   private constructor(
@@ -86,8 +86,8 @@ export class ConsumerLink {
     this.#disconnected = slot('connection');
     this.#unackedLimit = slot('unacked-limit');
     this.#owner = parts.owner;
-    this.#singly = redeliversSingly(spec.type);
-    this.#nacks = new NegativeAckQueue(parts.official.options.clock, (entry, id) => this.#handBack(entry, id));
+    this.#redeliversIndividually = redeliversSingly(spec.type);
+    this.#nacks = new NegativeAckQueue(parts.official.options.clock, (entry, id) => this.#nack(entry, id));
   }
 
   /**
@@ -128,14 +128,14 @@ export class ConsumerLink {
 
   /** Requests one message, unless a request is pending. It cannot be cancelled, so a late message is queued. */
   ask(): void {
-    if (!this.#halted) this.#keeper.ask();
+    if (!this.#halted) this.#keeper.requestMessage();
   }
 
   /** Polls the connection state, because the client has no event for it. */
-  look(): void {
+  pollConnection(): void {
     if (this.#closed) return;
     const connected = this.#keeper.isConnected;
-    const hasReconnected = connected && !this.#connected && this.#heldBySeek === undefined;
+    const hasReconnected = connected && !this.#connected && this.#receivedDuringSeek === undefined;
     // Without the client's log, a rejected reconnect looks like a successful one.
     if (hasReconnected && !this.#official.log.isReading) this.#keeper.replace(this.#keeper.outage);
     else this.#setConnected(connected);
@@ -145,7 +145,7 @@ export class ConsumerLink {
   reportStalls(): void {
     if (this.#connected) this.#disconnected.clear();
     else this.#disconnected.set(this.#keeper.outage);
-    const count = this.#singly && !this.#arrivedSinceReport ? this.#ids.countUnacknowledged() : 0;
+    const count = this.#redeliversIndividually && !this.#arrivedSinceReport ? this.#ids.countUnacknowledged() : 0;
     this.#arrivedSinceReport = false;
     if (count < DEFAULT_UNACKED_LIMIT) return this.#unackedLimit.clear();
     const text = `the consumer of "${this.topic}" holds ${count} unacknowledged messages, and by default the broker stops delivering at ${DEFAULT_UNACKED_LIMIT}; use a retry topic for long delays`;
@@ -157,7 +157,7 @@ export class ConsumerLink {
    * @throws TransportError CONNECTION_LOST (retriable).
    */
   checkConnected(): void {
-    this.look();
+    this.pollConnection();
     if (!this.#connected) throw connectionLost(`the consumer of "${this.topic}"`);
   }
 
@@ -200,7 +200,7 @@ export class ConsumerLink {
 
   /** On Exclusive and Failover one request sends everything again. */
   async redeliverAll(): Promise<void> {
-    const any = this.#ids.any();
+    const any = this.#ids.anyUnsettled();
     if (any !== undefined) await this.#nacks.add(...any);
   }
 
@@ -231,13 +231,13 @@ export class ConsumerLink {
     if (connected === this.#connected) return;
     this.#connected = connected;
     if (connected) this.#connection += 1;
-    else this.#lost();
+    else this.#onConnectionLost();
     this.#owner.stateChanged(this.state);
   }
 
   async #seek(to: SeekTarget): Promise<void> {
     const seeking = this.#seekTo(to);
-    this.#heldBySeek = [];
+    this.#receivedDuringSeek = [];
     try {
       await this.#official.unlessDestroyed(seeking);
       if (this.#closed) return;
@@ -253,15 +253,15 @@ export class ConsumerLink {
       throw transportError(`seeking on "${this.topic}"`, error);
     } finally {
       // Deliver the held messages. They may be from the new connection, and would not be sent again.
-      const held = this.#heldBySeek;
-      this.#heldBySeek = undefined;
+      const held = this.#receivedDuringSeek;
+      this.#receivedDuringSeek = undefined;
       if (!this.#closed) for (const message of held) this.#arrived(message);
     }
   }
 
   #arrived(message: OfficialMessage): void {
-    if (this.#heldBySeek !== undefined) return void this.#heldBySeek.push(message);
-    this.look();
+    if (this.#receivedDuringSeek !== undefined) return void this.#receivedDuringSeek.push(message);
+    this.pollConnection();
     // A message from a lost connection is redelivered on the next one.
     if (!this.#connected) return this.ask();
     let received: ReceivedMessage;
@@ -312,19 +312,19 @@ export class ConsumerLink {
     this.#owner.dropQueued(this.topic);
   }
 
-  #handBack(entry: string, id: OfficialMessageId): void {
+  #nack(entry: string, id: OfficialMessageId): void {
     if (this.#closed) return;
     // The client would request only the last chunk and then wait for the others forever. A new consumer gets all of them.
-    if (this.#singly && portIdOf(id, () => this.topic).firstChunk !== undefined)
+    if (this.#redeliversIndividually && portIdOf(id, () => this.topic).firstChunk !== undefined)
       return this.#keeper.replace(connectionLost(`the consumer of "${this.topic}"`));
     this.#keeper.consumer.negativeAcknowledgeId(id);
-    if (this.#singly) this.#ids.handedBack(entry);
+    if (this.#redeliversIndividually) this.#ids.nacked(entry);
     else this.#ids.clear();
   }
 
-  #lost(): void {
+  #onConnectionLost(): void {
     this.#ids.connectionLost();
-    if (this.#heldBySeek !== undefined) this.#heldBySeek = [];
+    if (this.#receivedDuringSeek !== undefined) this.#receivedDuringSeek = [];
     this.#restart();
   }
 

@@ -1,6 +1,6 @@
 // Creates an official client from the transport's options.
 import { LOG_LEVELS } from './client-log.js';
-import { holdFirst } from './held-objects.js';
+import { retainFirstClient } from './retained-objects.js';
 import type { OfficialClient, OfficialModule } from './official-client.js';
 import { transportError } from './official-errors.js';
 import type { PulsarAuthentication, ResolvedPulsarOptions } from './pulsar-options.js';
@@ -22,7 +22,10 @@ export function createClient(
   try {
     // The first client is never freed, and a client with a token supplier must be. An unused one takes that place.
     if (hasTokenSupplier(options))
-      holdFirst(module, () => new module.Client(configOf(module, { ...options, authentication: undefined }, guard)));
+      retainFirstClient(
+        module,
+        () => new module.Client(configOf(module, { ...options, authentication: undefined }, guard)),
+      );
     return new module.Client(configOf(module, options, guard));
   } catch (error) {
     throw transportError('creating the client', error);

@@ -1,5 +1,6 @@
 // Passes negative acknowledgements to the official client in spaced bursts. Each one resets the client's single timer,
 // so calls less than a third of its delay apart would postpone all redeliveries indefinitely.
+import { deferred, type Deferred } from '../../core/base/waits.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { OfficialMessageId } from './official-client.js';
 
@@ -11,24 +12,24 @@ export const BURST_INTERVAL_MS = 50;
 
 export class NegativeAckQueue {
   readonly #clock: Clock;
-  readonly #handOver: (entry: string, id: OfficialMessageId) => void;
+  readonly #sendNack: (entry: string, id: OfficialMessageId) => void;
   /** Keyed by entry, because the client redelivers whole entries. */
   #waiting = new Map<string, OfficialMessageId>();
-  #burst: PromiseWithResolvers<void> | undefined;
+  #burst: Deferred | undefined;
   #timer: Timer | undefined;
   #lastBurstMs = -Infinity;
   #closed = false;
 
   constructor(clock: Clock, handOver: (entry: string, id: OfficialMessageId) => void) {
     this.#clock = clock;
-    this.#handOver = handOver;
+    this.#sendNack = handOver;
   }
 
   /** Resolves when the client has the request, or it is no longer needed. */
   add(entry: string, id: OfficialMessageId): Promise<void> {
     if (this.#closed) return Promise.resolve();
     this.#waiting.set(entry, id);
-    this.#burst ??= withResolvers();
+    this.#burst ??= deferred();
     const waitMs = this.#lastBurstMs + BURST_INTERVAL_MS - this.#clock.now();
     // Always defer, so that requests from one event loop turn form one burst.
     this.#timer ??= this.#clock.setTimer(Math.max(0, waitMs), () => this.#flush());
@@ -59,18 +60,7 @@ export class NegativeAckQueue {
     this.#burst = undefined;
     this.#timer = undefined;
     if (waiting.size > 0) this.#lastBurstMs = this.#clock.now();
-    for (const [entry, id] of waiting) this.#handOver(entry, id);
+    for (const [entry, id] of waiting) this.#sendNack(entry, id);
     burst?.resolve();
   }
-}
-
-interface PromiseWithResolvers<T> {
-  readonly promise: Promise<T>;
-  readonly resolve: (value: T) => void;
-}
-
-function withResolvers(): PromiseWithResolvers<void> {
-  let resolve: () => void = () => undefined;
-  const promise = new Promise<void>((given) => (resolve = given));
-  return { promise, resolve };
 }

@@ -112,25 +112,27 @@ export interface OfficialModule {
 }
 
 /** The required static and instance methods, by class. */
-const NEEDED: Readonly<Record<string, { readonly own: readonly string[]; readonly methods: readonly string[] }>> = {
-  Client: { own: ['setLogHandler'], methods: ['subscribe', 'createProducer', 'getPartitionsForTopic', 'close'] },
-  MessageId: { own: ['earliest', 'latest', 'deserialize'], methods: [] },
-  AuthenticationToken: { own: [], methods: [] },
-  AuthenticationTls: { own: [], methods: [] },
-  AuthenticationBasic: { own: [], methods: [] },
-  AuthenticationOauth2: { own: [], methods: [] },
+const REQUIRED_METHODS: Readonly<
+  Record<string, { readonly statics: readonly string[]; readonly methods: readonly string[] }>
+> = {
+  Client: { statics: ['setLogHandler'], methods: ['subscribe', 'createProducer', 'getPartitionsForTopic', 'close'] },
+  MessageId: { statics: ['earliest', 'latest', 'deserialize'], methods: [] },
+  AuthenticationToken: { statics: [], methods: [] },
+  AuthenticationTls: { statics: [], methods: [] },
+  AuthenticationBasic: { statics: [], methods: [] },
+  AuthenticationOauth2: { statics: [], methods: [] },
 };
 
 /** Lists missing members, such as `MessageId.earliest`, so that an unsuitable module fails at startup. */
 export function missingInModule(value: unknown): readonly string[] {
   const module = (typeof value === 'object' && value !== null ? value : {}) as Record<string, unknown>;
-  return Object.entries(NEEDED).flatMap(([name, { own, methods }]) => {
+  return Object.entries(REQUIRED_METHODS).flatMap(([name, { statics, methods }]) => {
     const given = module[name];
     if (typeof given !== 'function') return [name];
     const { prototype } = given as { readonly prototype?: unknown };
     const of = (object: unknown, field: string): unknown => (object as Record<string, unknown> | undefined)?.[field];
     return [
-      ...own.filter((field) => typeof of(given, field) !== 'function').map((field) => `${name}.${field}`),
+      ...statics.filter((field) => typeof of(given, field) !== 'function').map((field) => `${name}.${field}`),
       ...methods.filter((field) => typeof of(prototype, field) !== 'function').map((field) => `${name}#${field}`),
     ];
   });
@@ -148,7 +150,7 @@ export async function loadOfficialModule(load: () => Promise<unknown> = importPa
   try {
     loaded = await load();
   } catch (error) {
-    throw notLoaded(toError(error));
+    throw loadError(toError(error));
   }
   // A CommonJS module's exports may be available only under `default`.
   const found = [loaded, (loaded as { readonly default?: unknown } | undefined)?.default];
@@ -163,7 +165,7 @@ function importPackage(): Promise<unknown> {
   return import('pulsar-client');
 }
 
-function notLoaded(cause: Error): PulseworkError {
+function loadError(cause: Error): PulseworkError {
   const { code } = cause as { readonly code?: unknown };
   const isMissing = code === 'ERR_MODULE_NOT_FOUND' || code === 'MODULE_NOT_FOUND';
   // A missing file inside the package is reported by path, so the bare name means the package is missing.

@@ -6,7 +6,7 @@ import { safeLogger } from '../../system/safe-logger.js';
 import { TransportReports } from '../../system/transport-reports.js';
 import { ClientLog } from './client-log.js';
 import { createClient, hasTokenSupplier } from './create-client.js';
-import { hold, holdFirst, release } from './held-objects.js';
+import { retain, retainFirstClient, release } from './retained-objects.js';
 import {
   loadOfficialModule,
   type OfficialClient,
@@ -85,13 +85,13 @@ export class OfficialConnection {
   /** Fails at the first rejection. After one, the client does not ask again but waits for its timeout. */
   resubscribe(config: OfficialConsumerConfig): Promise<OfficialConsumer> {
     const prefix = `[${config.topic}, ${config.subscription}, `;
-    return this.#unlessLogged(this.subscribe(config), prefix, /Temporary error in creating consumer/);
+    return this.#rejectOnLoggedError(this.subscribe(config), prefix, /Temporary error in creating consumer/);
   }
 
   /** See `subscribe`. Before version 4.2 the client retries a terminated topic until its timeout. */
   createProducer(config: OfficialProducerConfig): Promise<OfficialProducer> {
     const creating = this.#create(`opening a producer on "${config.topic}"`, (client) => client.createProducer(config));
-    return this.#unlessLogged(creating, `[${config.topic}, `, /creating producer: TopicTerminated$/);
+    return this.#rejectOnLoggedError(creating, `[${config.topic}, `, /creating producer: TopicTerminated$/);
   }
 
   /** @param subject for the error message. @throws TransportError */
@@ -134,7 +134,7 @@ export class OfficialConnection {
     if (this.#destroyed) return;
     this.#destroyed = true;
     this.log.stop();
-    for (const handle of this.#handles) closeAtOnce(handle);
+    for (const handle of this.#handles) forceClose(handle);
     for (const abandon of this.#onDestroy) abandon();
     this.close().catch(() => undefined);
   }
@@ -146,8 +146,8 @@ export class OfficialConnection {
     this.#module = module;
     if (options.client === undefined) this.log.start(module);
     const client = options.client ?? this.#createClient(module);
-    holdFirst(module, () => client);
-    hold(client);
+    retainFirstClient(module, () => client);
+    retain(client);
     this.#client = client;
   }
 
@@ -167,8 +167,8 @@ export class OfficialConnection {
     this.#creating += 1;
     try {
       const creating = create(this.#openClient()).then((handle) => {
-        if (this.#destroyed) closeAtOnce(handle);
-        else hold(handle);
+        if (this.#destroyed) forceClose(handle);
+        else retain(handle);
         this.#handles.add(handle);
         return handle;
       });
@@ -182,7 +182,7 @@ export class OfficialConnection {
   }
 
   /** Stops waiting for a consumer or producer when the client logs that the broker rejected it. */
-  #unlessLogged<T extends Handle>(creating: Promise<T>, prefix: string, rejection: RegExp): Promise<T> {
+  #rejectOnLoggedError<T extends Handle>(creating: Promise<T>, prefix: string, rejection: RegExp): Promise<T> {
     return new Promise((resolve, reject) => {
       const stopWatching = this.log.watch(prefix, (line) => {
         if (!rejection.test(line)) return;
@@ -211,7 +211,7 @@ export class OfficialConnection {
 }
 
 /** The first `close()` waits for the broker. A second one ends the pending calls, and the client then no longer waits. */
-function closeAtOnce(handle: Handle): void {
+function forceClose(handle: Handle): void {
   void Promise.allSettled([handle.close(), handle.close()]);
 }
 

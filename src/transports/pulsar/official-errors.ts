@@ -1,49 +1,49 @@
 // Translates the official client's errors, which carry only a message of the form `<prefix>: <Result>`.
 import { TransportError, toError, type ErrorCode } from '../../core/base/errors.js';
 
-interface Meaning {
+interface ErrorMapping {
   readonly code: ErrorCode;
   readonly retriable: boolean;
 }
 
-const again = (code: ErrorCode): Meaning => ({ code, retriable: true });
-const final = (code: ErrorCode): Meaning => ({ code, retriable: false });
+const transient = (code: ErrorCode): ErrorMapping => ({ code, retriable: true });
+const permanent = (code: ErrorCode): ErrorMapping => ({ code, retriable: false });
 
 /** Keyed by result name, without any `Result` prefix. Unlisted results are retriable. */
-const MEANINGS: Readonly<Record<string, Meaning>> = {
-  TimeOut: again('CONNECTION_LOST'),
-  ConnectError: again('CONNECTION_LOST'),
-  NotConnected: again('CONNECTION_LOST'),
-  ReadError: again('CONNECTION_LOST'),
-  Disconnected: again('CONNECTION_LOST'),
-  Interrupted: again('CONNECTION_LOST'),
-  ConsumerBusy: again('CONSUMER_BUSY'),
-  ProducerBusy: again('PRODUCER_BUSY'),
-  ProducerFenced: final('PRODUCER_FENCED'),
-  AuthenticationError: final('AUTHENTICATION_FAILED'),
-  ErrorGettingAuthenticationData: final('AUTHENTICATION_FAILED'),
-  AuthorizationError: final('NOT_ALLOWED'),
-  NotAllowedError: final('NOT_ALLOWED'),
-  ConsumerAssignError: final('NOT_ALLOWED'),
-  AlreadyClosed: final('ALREADY_CLOSED'),
-  ConsumerNotInitialized: final('ALREADY_CLOSED'),
-  ProducerNotInitialized: final('ALREADY_CLOSED'),
-  InvalidTopicName: final('TOPIC_NAME_INVALID'),
-  TopicNotFound: final('TOPIC_NOT_FOUND'),
-  SubscriptionNotFound: final('TOPIC_NOT_FOUND'),
-  TopicTerminated: final('TOPIC_TERMINATED'),
-  MessageTooBig: final('MESSAGE_TOO_LARGE'),
-  IncompatibleSchema: final('SCHEMA_INCOMPATIBLE'),
-  InvalidConfiguration: final('NOT_SUPPORTED'),
-  InvalidMessage: final('NOT_SUPPORTED'),
-  InvalidUrl: final('NOT_SUPPORTED'),
-  OperationNotSupported: final('NOT_SUPPORTED'),
-  UnsupportedVersionError: final('NOT_SUPPORTED'),
-  CryptoError: final('NOT_SUPPORTED'),
-  CumulativeAcknowledgementNotAllowedError: final('NOT_SUPPORTED'),
-  InvalidTxnStatusError: final('NOT_SUPPORTED'),
-  TransactionConflict: final('NOT_SUPPORTED'),
-  TransactionNotFound: final('NOT_SUPPORTED'),
+const ERROR_MAPPINGS: Readonly<Record<string, ErrorMapping>> = {
+  TimeOut: transient('CONNECTION_LOST'),
+  ConnectError: transient('CONNECTION_LOST'),
+  NotConnected: transient('CONNECTION_LOST'),
+  ReadError: transient('CONNECTION_LOST'),
+  Disconnected: transient('CONNECTION_LOST'),
+  Interrupted: transient('CONNECTION_LOST'),
+  ConsumerBusy: transient('CONSUMER_BUSY'),
+  ProducerBusy: transient('PRODUCER_BUSY'),
+  ProducerFenced: permanent('PRODUCER_FENCED'),
+  AuthenticationError: permanent('AUTHENTICATION_FAILED'),
+  ErrorGettingAuthenticationData: permanent('AUTHENTICATION_FAILED'),
+  AuthorizationError: permanent('NOT_ALLOWED'),
+  NotAllowedError: permanent('NOT_ALLOWED'),
+  ConsumerAssignError: permanent('NOT_ALLOWED'),
+  AlreadyClosed: permanent('ALREADY_CLOSED'),
+  ConsumerNotInitialized: permanent('ALREADY_CLOSED'),
+  ProducerNotInitialized: permanent('ALREADY_CLOSED'),
+  InvalidTopicName: permanent('TOPIC_NAME_INVALID'),
+  TopicNotFound: permanent('TOPIC_NOT_FOUND'),
+  SubscriptionNotFound: permanent('TOPIC_NOT_FOUND'),
+  TopicTerminated: permanent('TOPIC_TERMINATED'),
+  MessageTooBig: permanent('MESSAGE_TOO_LARGE'),
+  IncompatibleSchema: permanent('SCHEMA_INCOMPATIBLE'),
+  InvalidConfiguration: permanent('NOT_SUPPORTED'),
+  InvalidMessage: permanent('NOT_SUPPORTED'),
+  InvalidUrl: permanent('NOT_SUPPORTED'),
+  OperationNotSupported: permanent('NOT_SUPPORTED'),
+  UnsupportedVersionError: permanent('NOT_SUPPORTED'),
+  CryptoError: permanent('NOT_SUPPORTED'),
+  CumulativeAcknowledgementNotAllowedError: permanent('NOT_SUPPORTED'),
+  InvalidTxnStatusError: permanent('NOT_SUPPORTED'),
+  TransactionConflict: permanent('NOT_SUPPORTED'),
+  TransactionNotFound: permanent('NOT_SUPPORTED'),
 };
 
 /** Extracts the result name from a client error, or returns undefined if it has none. */
@@ -56,7 +56,7 @@ export function resultOf(error: unknown): string | undefined {
 export function transportError(subject: string, error: unknown): TransportError {
   const cause = toError(error);
   if (cause instanceof TransportError) return cause;
-  const { code, retriable } = MEANINGS[resultOf(error) ?? ''] ?? again('BROKER_ERROR');
+  const { code, retriable } = ERROR_MAPPINGS[resultOf(error) ?? ''] ?? transient('BROKER_ERROR');
   return new TransportError(code, `${subject}: ${cause.message}`, { retriable, cause });
 }
 

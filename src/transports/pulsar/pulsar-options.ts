@@ -127,7 +127,7 @@ export const MAX_INT32 = 2 ** 31 - 1;
 /** The client allocates a slot per thread up front, so a huge value would crash the process. */
 const MAX_IO_THREADS = 1_000;
 
-const MOST = {
+const MAXIMUMS = {
   operationTimeoutMs: MAX_INT32,
   connectTimeoutMs: MAX_INT32,
   sendTimeoutMs: MAX_INT32,
@@ -147,7 +147,7 @@ const CLIENT_CREATION_OPTIONS = [
   'logLevel',
 ] as const;
 
-const KNOWN: readonly (keyof PulsarOptions)[] = [
+const OPTION_NAMES: readonly (keyof PulsarOptions)[] = [
   ...CLIENT_CREATION_OPTIONS,
   'client',
   'module',
@@ -168,15 +168,15 @@ export function resolvePulsarOptions(options: PulsarOptions): ResolvedPulsarOpti
   const check = new OptionChecker('pulsar');
   const unchecked: unknown = options;
   if (!check.object('options', unchecked)) throw new ConfigurationError(check.problems);
-  check.unknownOptions(options, KNOWN);
+  check.unknownOptions(options, OPTION_NAMES);
   checkSource(options, check);
   check.durationMs('operationTimeoutMs', options.operationTimeoutMs, { minMs: 1 });
   check.durationMs('connectTimeoutMs', options.connectTimeoutMs, { minMs: 1 });
   check.durationMs('sendTimeoutMs', options.sendTimeoutMs, { minMs: 1 });
   for (const name of ['ioThreads', 'maxPendingMessages', 'maxMessageBytes'] as const)
     check.positiveInteger(name, options[name]);
-  for (const [name, most] of Object.entries(MOST)) {
-    const given = options[name as keyof typeof MOST];
+  for (const [name, most] of Object.entries(MAXIMUMS)) {
+    const given = options[name as keyof typeof MAXIMUMS];
     if (typeof given === 'number' && given > most) check.problem(`"${name}" must be at most ${most}, got ${given}`);
   }
   check.nonEmptyString('listenerName', options.listenerName);
@@ -188,10 +188,10 @@ export function resolvePulsarOptions(options: PulsarOptions): ResolvedPulsarOpti
   checkAuthentication(options.authentication, check);
   checkTls(options, check);
   check.throwIfAny();
-  return resolved(options);
+  return withDefaults(options);
 }
 
-function resolved(options: PulsarOptions): ResolvedPulsarOptions {
+function withDefaults(options: PulsarOptions): ResolvedPulsarOptions {
   const defaults = DEFAULT_PULSAR_OPTIONS;
   return {
     serviceUrl: options.serviceUrl,
@@ -248,11 +248,11 @@ function checkTls({ serviceUrl, tls }: PulsarOptions, check: OptionChecker): voi
 }
 
 /** The required and optional fields of each method. */
-const AUTHENTICATION_FIELDS: Readonly<Record<string, { needs: readonly string[]; takes: readonly string[] }>> = {
-  token: { needs: ['token'], takes: [] },
-  basic: { needs: ['username', 'password'], takes: [] },
-  tls: { needs: ['certificatePath', 'privateKeyPath'], takes: [] },
-  oauth2: { needs: ['issuerUrl'], takes: ['clientId', 'clientSecret', 'privateKey', 'audience', 'scope'] },
+const AUTHENTICATION_FIELDS: Readonly<Record<string, { required: readonly string[]; optional: readonly string[] }>> = {
+  token: { required: ['token'], optional: [] },
+  basic: { required: ['username', 'password'], optional: [] },
+  tls: { required: ['certificatePath', 'privateKeyPath'], optional: [] },
+  oauth2: { required: ['issuerUrl'], optional: ['clientId', 'clientSecret', 'privateKey', 'audience', 'scope'] },
 };
 
 /** Problems never include the values, which are secrets. */
@@ -264,11 +264,11 @@ function checkAuthentication(authentication: unknown, check: OptionChecker): voi
   const method = authentication['method'];
   const fields = typeof method === 'string' && methods.includes(method) ? AUTHENTICATION_FIELDS[method] : undefined;
   if (fields === undefined) return;
-  const all = [...fields.needs, ...fields.takes];
+  const all = [...fields.required, ...fields.optional];
   check.unknownOptions(authentication, ['method', ...all], 'authentication.');
   for (const name of all) {
     const value = authentication[name];
-    const isOptional = !fields.needs.includes(name);
+    const isOptional = !fields.required.includes(name);
     const isSupplier = name === 'token' && typeof value === 'function';
     if ((isOptional && value === undefined) || isSupplier || (typeof value === 'string' && value !== '')) continue;
     const rule = name === 'token' ? 'a non-empty string or a function that returns one' : 'a non-empty string';

@@ -8,7 +8,7 @@ import { StateListener } from '../../core/client/state-listener.js';
 import { redeliversSingly, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import {
   groupedByPart,
-  notOfSubscription,
+  foreignMessageIdError,
   partOf,
   seeksMessage,
   type SeekTarget,
@@ -23,7 +23,7 @@ import { STALL_CHECK_INTERVAL_MS, SilenceWatch } from './silence-watch.js';
 import { MAX_INT32 } from './pulsar-options.js';
 
 /** The connection polling interval. The client waits about 100 ms to reconnect, so no disconnect is missed. */
-export const LOOK_INTERVAL_MS = 25;
+export const POLL_INTERVAL_MS = 25;
 
 export class PulsarSubscription implements Subscription, LinkOwner {
   readonly #spec: SubscriptionSpec;
@@ -79,7 +79,7 @@ export class PulsarSubscription implements Subscription, LinkOwner {
     const message = this.#queue.take();
     if (message !== undefined) return message;
     const next = this.#queue.wait(signal);
-    this.#ask();
+    this.#requestMessages();
     return new Promise((resolve, reject) => {
       this.#reject = reject;
       next.then(resolve, reject);
@@ -125,7 +125,7 @@ export class PulsarSubscription implements Subscription, LinkOwner {
 
   resume(): void {
     this.#paused = false;
-    if (this.#queue.hasWaiter) this.#ask();
+    if (this.#queue.hasWaiter) this.#requestMessages();
   }
 
   async seek(to: SeekTarget): Promise<void> {
@@ -153,7 +153,7 @@ export class PulsarSubscription implements Subscription, LinkOwner {
     for (const timer of this.#timers) timer.cancel();
     this.#silence.close();
     this.#queue.remove(() => true);
-    this.#queue.answer(undefined);
+    this.#queue.resolveWaiter(undefined);
     await closeAll(this.#links.values()).finally(() => this.#forget(this));
   }
 
@@ -161,22 +161,22 @@ export class PulsarSubscription implements Subscription, LinkOwner {
     this.#silence.arrived();
     if (message.key === undefined && message.orderingKey === undefined) this.#warnAboutKeys(message);
     this.#queue.push(message);
-    if (this.#queue.hasWaiter) this.#queue.answer(this.#queue.take());
+    if (this.#queue.hasWaiter) this.#queue.resolveWaiter(this.#queue.take());
   }
 
   dropQueued(topic: string): void {
     this.#queue.remove((message) => message.id.topic === topic);
     // The dropped message may have completed the only pending `receive()`.
-    if (this.#queue.hasWaiter) this.#ask();
+    if (this.#queue.hasWaiter) this.#requestMessages();
   }
 
   stateChanged(state: SubscriptionState): void {
-    this.#listener.tell(state);
+    this.#listener.notify(state);
   }
 
   failed(error: Error): void {
     this.#reject(error);
-    this.#queue.answer(undefined);
+    this.#queue.resolveWaiter(undefined);
   }
 
   /** Opens a consumer on every topic or partition that has none yet. */
@@ -193,7 +193,7 @@ export class PulsarSubscription implements Subscription, LinkOwner {
       this.#links.set(link.topic, link);
       this.stateChanged(link.state);
     }
-    if (this.#queue.hasWaiter) this.#ask();
+    if (this.#queue.hasWaiter) this.#requestMessages();
   }
 
   async #findNewPartitions(): Promise<void> {
@@ -216,13 +216,13 @@ export class PulsarSubscription implements Subscription, LinkOwner {
     );
   }
 
-  #ask(): void {
+  #requestMessages(): void {
     if (this.#paused) return;
     for (const link of this.#links.values()) link.ask();
   }
 
   #startChecks(): void {
-    this.#repeat(LOOK_INTERVAL_MS, () => this.#links.forEach((link) => link.look()));
+    this.#repeat(POLL_INTERVAL_MS, () => this.#links.forEach((link) => link.pollConnection()));
     this.#repeat(STALL_CHECK_INTERVAL_MS, () => {
       const links = [...this.#links.values()];
       for (const link of links) link.reportStalls();
@@ -244,7 +244,7 @@ export class PulsarSubscription implements Subscription, LinkOwner {
   #linkOf(id: MessageId): ConsumerLink {
     this.#checkOpen();
     const link = partOf(this.#links, id);
-    if (link === undefined) throw notOfSubscription(this.#spec.subscription, id);
+    if (link === undefined) throw foreignMessageIdError(this.#spec.subscription, id);
     return link;
   }
 

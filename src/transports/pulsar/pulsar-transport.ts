@@ -77,7 +77,7 @@ export class PulsarTransport implements Transport {
     const topics = spec.topics.map((topic) => checkedTopic(topic));
     const official = await this.#connect();
     const checked = { ...spec, topics };
-    return this.#keep(await PulsarSubscription.open(official, checked, (closed) => void this.#open.delete(closed)));
+    return this.#track(await PulsarSubscription.open(official, checked, (closed) => void this.#open.delete(closed)));
   }
 
   /** @throws also PulseworkError PEER_NOT_INSTALLED, PEER_NOT_LOADABLE. */
@@ -95,7 +95,7 @@ export class PulsarTransport implements Transport {
     if (initialSubscription !== undefined)
       await Promise.all(partitions.map((name) => createSubscription(official, name, initialSubscription)));
     const forget = (closed: PulsarPublisher): void => void this.#open.delete(closed);
-    return this.#keep(await PulsarPublisher.open(official, { topic: full, partitions, forget, request }));
+    return this.#track(await PulsarPublisher.open(official, { topic: full, partitions, forget, request }));
   }
 
   unsupportedOptions(options: ProducerOptions & ConsumerOptions): readonly string[] {
@@ -145,7 +145,7 @@ export class PulsarTransport implements Transport {
   }
 
   /** Tracks a new resource, or closes it if `close()` was called while it was opening. */
-  async #keep<T extends Closable>(opened: T): Promise<T> {
+  async #track<T extends Closable>(opened: T): Promise<T> {
     this.#open.add(opened);
     if (this.#closing === undefined) return opened;
     await opened.close();

@@ -18,12 +18,12 @@ export function receivedMessageOf(message: OfficialMessage, id: MessageId, conne
     id,
     connection,
     payload: message.getData(),
-    key: textOf(message.getPartitionKey()),
+    key: undefinedIfEmpty(message.getPartitionKey()),
     orderingKey: bytesOf(message.getOrderingKey()),
     eventTimeMs: timeOf(message.getEventTimestamp()),
     publishTimeMs: message.getPublishTimestamp(),
     redeliveryCount: message.getRedeliveryCount(),
-    producerName: textOf(message.getProducerName()),
+    producerName: undefinedIfEmpty(message.getProducerName()),
     ...read,
   };
 }
@@ -62,7 +62,7 @@ function withDeliveryTime(properties: Record<string, string>): ReadProperties {
 }
 
 /** The client cannot distinguish an empty string from a missing one. */
-function textOf(text: string): string | undefined {
+function undefinedIfEmpty(text: string): string | undefined {
   return text === '' ? undefined : text;
 }
 

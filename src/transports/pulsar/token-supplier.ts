@@ -23,12 +23,12 @@ export function safeTokenSupplier(supplier: TokenSupplier, logger: Logger): () =
 }
 
 /** One collection frees the client and the next its authentication object. The third allows for a late finalizer. */
-const COLLECTIONS = 3;
+const GC_PASSES = 3;
 
 /** Frees the suppliers of closed clients. An idle process never collects garbage by itself, so it would never exit. */
 export async function releaseTokenSuppliers(logger: Logger): Promise<void> {
   try {
-    await collectGarbage(COLLECTIONS);
+    await collectGarbage(GC_PASSES);
   } catch (error) {
     const text = 'the token supplier of pulsar-client keeps the process alive; call process.exit() after shutdown';
     logger.warn(text, { error: toError(error) });

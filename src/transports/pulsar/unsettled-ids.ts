@@ -1,5 +1,6 @@
 // Keeps the client's id objects for a consumer's unsettled messages. They hold batch state that serialization loses.
 // Without it, acknowledging one message would acknowledge its whole batch.
+import { evictOldest } from '../../core/base/bounded.js';
 import type { EntryPosition, MessageId } from '../../core/message/message-id.js';
 import type { OfficialMessageId } from './official-client.js';
 
@@ -8,7 +9,7 @@ const MAX_SETTLED_BATCHES = 1_000;
 
 interface Entry {
   /** Whether any of its messages arrived on the current connection. */
-  isFresh: boolean;
+  isOnCurrentConnection: boolean;
   /** Keyed by batch index, or -1 for an unbatched message. */
   readonly ids: Map<number, OfficialMessageId>;
   /** Indexes that were received but not yet acknowledged or nacked. */
@@ -31,16 +32,17 @@ export class UnsettledIds {
   /** Unacknowledged messages as a stock broker counts them: a batch counts in full until all of it is acknowledged. */
   countUnacknowledged(): number {
     let count = 0;
-    for (const { isFresh, ids, unsettled } of this.#entries.values())
-      if (isFresh && unsettled.size > 0) count += ids.size;
+    for (const { isOnCurrentConnection, ids, unsettled } of this.#entries.values())
+      if (isOnCurrentConnection && unsettled.size > 0) count += ids.size;
     return count;
   }
 
   received(id: MessageId, official: OfficialMessageId): void {
     const key = UnsettledIds.keyOf(id);
     let entry = this.#entries.get(key);
-    if (entry === undefined) this.#entries.set(key, (entry = { isFresh: true, ids: new Map(), unsettled: new Set() }));
-    entry.isFresh = true;
+    if (entry === undefined)
+      this.#entries.set(key, (entry = { isOnCurrentConnection: true, ids: new Map(), unsettled: new Set() }));
+    entry.isOnCurrentConnection = true;
     entry.ids.set(id.batchIndex, official);
     entry.unsettled.add(id.batchIndex);
     this.#settledBatches.delete(key);
@@ -59,7 +61,7 @@ export class UnsettledIds {
   }
 
   /** Returns any unsettled id with its entry's key, or undefined if there is none. */
-  any(): readonly [key: string, id: OfficialMessageId] | undefined {
+  anyUnsettled(): readonly [key: string, id: OfficialMessageId] | undefined {
     for (const [key, { ids, unsettled }] of this.#entries) {
       const [index] = unsettled;
       const id = index === undefined ? undefined : ids.get(index);
@@ -92,7 +94,7 @@ export class UnsettledIds {
   }
 
   /** Call after the entry was nacked. */
-  handedBack(key: string): void {
+  nacked(key: string): void {
     const entry = this.#entries.get(key);
     if (entry === undefined) return;
     entry.unsettled.clear();
@@ -105,7 +107,7 @@ export class UnsettledIds {
    */
   connectionLost(): void {
     for (const [key, entry] of this.#entries) {
-      if (entry.isFresh) entry.isFresh = false;
+      if (entry.isOnCurrentConnection) entry.isOnCurrentConnection = false;
       else this.#forget(key);
     }
   }
@@ -120,9 +122,7 @@ export class UnsettledIds {
     if (entry.unsettled.size > 0) return;
     if (entry.ids.has(-1)) return this.#forget(key);
     this.#settledBatches.add(key);
-    if (this.#settledBatches.size <= MAX_SETTLED_BATCHES) return;
-    const [oldest = ''] = this.#settledBatches;
-    this.#forget(oldest);
+    evictOldest(this.#settledBatches, MAX_SETTLED_BATCHES, (oldest) => this.#forget(oldest));
   }
 
   #forget(key: string): void {

@@ -1,5 +1,5 @@
 // Validates an event and writes it to the store. Shared by the event topic, callers and the relay.
-import { PulseworkError, isRefusedForGood, toError, type ErrorCode } from '../../core/base/errors.js';
+import { PulseworkError, isPermanentError, toError, type ErrorCode } from '../../core/base/errors.js';
 import { hours } from '../../core/base/options.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { StepDone } from '../../core/records/step-address.js';
@@ -66,7 +66,7 @@ export async function storeEvent(
     if (sent?.kind === 'stored' && sent.ignored === 'ended') return sent;
     return (await started(key, event, context, parts)) ? STORED : await handleExisting(key, event, parts);
   } catch (error) {
-    if (isRefusedForGood(error)) return rejectEvent(key, event, toError(error), parts);
+    if (isPermanentError(error)) return rejectEvent(key, event, toError(error), parts);
     throw error;
   }
 }

@@ -40,7 +40,7 @@ export class MarkerPublisher {
     const { publishers } = this.#context;
     let failure = await publishers.publishAll([publish], undefined);
     // A plugin that requires a caller's context must not stop timeouts.
-    if (failure?.kind === 'own-code') failure = await publishers.publishPlain(publish, undefined);
+    if (failure?.kind === 'user-code') failure = await publishers.publishPlain(publish, undefined);
     this.#pending -= 1;
     if (failure === undefined) this.#stalls.clear(topic);
     else

@@ -138,7 +138,7 @@ export class Relay {
     const taking = new Set(sendings.flatMap((sending) => topics(sending, 0, sending.sent)));
     for (const sending of sendings) {
       const { rows, sent, stop } = sending;
-      if (stop !== 'passing' && stop !== 'destination' && stop !== 'away') continue;
+      if (stop !== 'transient' && stop !== 'topic-rejected' && stop !== 'away') continue;
       this.#waitingRows += rows.length - sent;
       for (const topic of topics(sending, sent, sent + 1)) if (!taking.has(topic)) this.#unavailableTopics.add(topic);
     }

@@ -124,7 +124,7 @@ export const BREAKAGES: readonly Breakage[] = [
     what: 'what an abort frees is not sent again',
     from: 58,
     rules: ['stuck'],
-    make: replaced(SharedDispatcher.prototype, 'freed', () => () => undefined),
+    make: replaced(SharedDispatcher.prototype, 'releaseAborted', () => () => undefined),
   },
   {
     what: 'two transactions may acknowledge the same message',

@@ -118,8 +118,8 @@ function pendingAcksOf(
   const logs = metadataPendingAckLogs(metadata);
   const own = (): PendingAckStoreProvider => transactions().pendingAcks;
   return {
-    mayHold: (owner) => own().mayHold?.(owner) !== false,
-    leave: (owner, removed) => own().leave?.(owner, removed),
+    mayHaveRecords: (owner) => own().mayHaveRecords?.(owner) !== false,
+    onSubscriptionDeleted: (owner, removed) => own().onSubscriptionDeleted?.(owner, removed),
     open: async (owner) => {
       await transactions().open();
       if (owner.topic === topicName(0)) return new MetadataPendingAckStore(records, owner, onFailed);

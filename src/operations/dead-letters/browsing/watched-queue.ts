@@ -5,7 +5,7 @@
 import { PulseworkError, toError } from '../../../core/base/errors.js';
 import { comparePositions } from '../../../core/client/entry-order.js';
 import type { MessageId } from '../../../core/message/message-id.js';
-import { takesFrom } from '../../../core/message/topic-pattern.js';
+import { subscribesTo } from '../../../core/message/topic-pattern.js';
 import type { BacklogExtent } from '../../../ports/backlog-browsing.js';
 import type { HandlerPlan } from '../../../runtime/plan/handler-plan.js';
 import { BacklogCursor, entriesOf, measureBacklog, type CursorServices, type Extents } from '../backlog-cursor.js';
@@ -54,7 +54,7 @@ export class WatchedQueue {
     this.queue = queue;
     this.#services = services;
     const { topic, subscription } = queue;
-    this.#consumer = plans.find(({ spec }) => spec.subscription === subscription && takesFrom(spec, topic))?.name;
+    this.#consumer = plans.find(({ spec }) => spec.subscription === subscription && subscribesTo(spec, topic))?.name;
   }
 
   /** Returns undefined if the queue is not available. Never rejects. */

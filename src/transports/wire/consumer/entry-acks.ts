@@ -52,7 +52,7 @@ export class EntryAcks {
 
   /** Call when messages are returned to the broker. @returns their distinct entries. */
   gaveBack(ids: readonly MessageId[]): readonly EntryPosition[] {
-    const entries = this.chunked.gaveBack(ids);
+    const entries = this.chunked.releaseForRedelivery(ids);
     for (const entry of entries) this.batches.gaveBack(entry);
     return entries;
   }

@@ -27,7 +27,7 @@ export type Verdict =
   | { readonly kind: 'hand-on'; readonly messages: readonly ReceivedMessage[] }
   /** Acknowledge it. */
   | { readonly kind: 'get-rid'; readonly entries: readonly EntryPosition[] }
-  | { readonly kind: 'ask-back'; readonly entries: readonly EntryPosition[] }
+  | { readonly kind: 'redeliver'; readonly entries: readonly EntryPosition[] }
   /** Register anew, so that the broker resends everything unacknowledged in order and permits start from zero. */
   | { readonly kind: 'resubscribe' }
   /** Neither delivered nor acknowledged: it is kept here, or another consumer, or a later version of this one, may read it. */
@@ -67,12 +67,12 @@ export class EntryIntake {
     this.#stall = new StallSlot(parts.reports, { kind: 'unreadable-entry', topic, subscription });
     this.#unreadable = new UnreadableEntries(topic, logger);
     this.#chunks = new ChunkJoiner({
-      ...{ limits, acks: acks.chunked, clock, mayArrive },
+      ...{ limits, acks: acks.chunked, clock, canReceive: mayArrive },
       unreadable: this.#unreadable,
       deliver: deliverUnreadable ? (message) => judged({ kind: 'hand-on', messages: [message] }) : undefined,
-      giveBack:
-        deliverUnreadable && type === 'key-shared' ? (entries) => judged({ kind: 'ask-back', entries }) : undefined,
-      needless: (entries) => judged({ kind: 'get-rid', entries }),
+      returnToBroker:
+        deliverUnreadable && type === 'key-shared' ? (entries) => judged({ kind: 'redeliver', entries }) : undefined,
+      discard: (entries) => judged({ kind: 'get-rid', entries }),
     });
   }
 
@@ -124,11 +124,11 @@ export class EntryIntake {
     const fields = withStoredPayload(entry.whole, Buffer.alloc(0), 'it is a chunk');
     const verdict = this.#chunks.add(position, entry.chunk, entry.whole.entry.payload, fields);
     switch (verdict.kind) {
-      case 'kept':
+      case 'buffered':
         return LEAVE;
-      case 'needless':
+      case 'discard':
         return { kind: 'get-rid', entries: [position] };
-      case 'ask-back':
+      case 'redeliver':
         return verdict;
       case 'joined':
         return this.#handOnJoined(entry, verdict);
@@ -137,12 +137,12 @@ export class EntryIntake {
 
   #handOnJoined(
     { whole, chunk }: Extract<DecodedEntry, { kind: 'chunk' }>,
-    { message: joined, askedBack }: Extract<ChunkVerdict, { kind: 'joined' }>,
+    { message: joined, requestedRedeliveries: askedBack }: Extract<ChunkVerdict, { kind: 'joined' }>,
   ): Verdict {
     const { first, last, entries, payload } = joined;
     const message = decodeJoined(whole, payload, { first, last, askedBack });
     if (message.unreadable !== undefined && !this.#delivers) {
-      this.#unreadable.leave(first, message.unreadable);
+      this.#unreadable.leaveUnacknowledged(first, message.unreadable);
       return LEAVE;
     }
     const { key, publishTimeMs } = chunk;
@@ -159,7 +159,7 @@ export class EntryIntake {
     const again = topic.startsWith('persistent:') && this.#suspects.arrivedCorrupt(position, !resubscribes);
     if (!again) return this.#cannotRead(arrival, reason);
     logger?.error(`${this.#unreadable.nameOf(position)} is corrupt and is requested again: ${reason}`);
-    return resubscribes ? { kind: 'resubscribe' } : { kind: 'ask-back', entries: [position] };
+    return resubscribes ? { kind: 'resubscribe' } : { kind: 'redeliver', entries: [position] };
   }
 
   #cannotRead(arrival: Arrival, reason: string): Verdict {
@@ -169,7 +169,7 @@ export class EntryIntake {
       const text = `${this.#unreadable.nameOf(arrival.position)} cannot be acknowledged by this client: ${reason}; consume or skip it with another client, then unload the topic`;
       this.#stall.set(new PulseworkError('MESSAGE_ID_INVALID', text));
     }
-    this.#unreadable.leave(arrival.position, reason);
+    this.#unreadable.leaveUnacknowledged(arrival.position, reason);
     return LEAVE;
   }
 }

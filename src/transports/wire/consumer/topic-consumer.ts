@@ -487,7 +487,7 @@ export class TopicConsumer implements ConsumerListener {
     else this.grantUpTo(this.#target);
     if (verdict.kind === 'get-rid') this.#discard(verdict.entries);
     if (verdict.kind === 'resubscribe') this.#resubscribe('a corrupt entry is requested again');
-    if (verdict.kind === 'ask-back') this.#requestRedelivery(verdict.entries);
+    if (verdict.kind === 'redeliver') this.#requestRedelivery(verdict.entries);
   }
 
   #discard(entries: readonly EntryPosition[]): void {

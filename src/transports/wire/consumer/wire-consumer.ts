@@ -212,6 +212,6 @@ export class WireConsumer implements Subscription {
   #stateChanged(state: SubscriptionState): void {
     this.#redelivery.stateChanged(state);
     this.#order?.stateChanged(state);
-    this.#listener.tell(state);
+    this.#listener.notify(state);
   }
 }

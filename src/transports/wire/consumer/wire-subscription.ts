@@ -11,7 +11,7 @@ import { FlowControl } from './flow-control.js';
 import type { LastMessage } from './last-message.js';
 import {
   groupedByPart,
-  notOfSubscription,
+  foreignMessageIdError,
   partOf,
   seeksMessage,
   type SeekTarget,
@@ -271,14 +271,14 @@ export class WireSubscription implements Subscription {
 
   /** Returns the queued messages that match `wanted`, in order. */
   queued(wanted: (message: ReceivedMessage) => boolean): readonly ReceivedMessage[] {
-    return this.#queue.pick(wanted);
+    return this.#queue.filter(wanted);
   }
 
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
     this.#queue.remove(() => true);
-    this.#queue.answer(undefined);
+    this.#queue.resolveWaiter(undefined);
     this.#flow.close();
     this.#parts.forget(this);
     this.#parts.source.close();
@@ -320,7 +320,7 @@ export class WireSubscription implements Subscription {
     if (!this.#queue.hasWaiter) return;
     const first = this.#queue.take();
     if (first === undefined) return;
-    this.#queue.answer(first);
+    this.#queue.resolveWaiter(first);
     this.#handedOn(first);
   }
 
@@ -339,12 +339,12 @@ export class WireSubscription implements Subscription {
 
   #stateChanged(state: SubscriptionState): void {
     if (state.state === 'suspended') this.#suspensions.suspended(this.#spec.subscription, state.topic);
-    this.#listener.tell(state);
+    this.#listener.notify(state);
   }
 
   #left(consumer: TopicConsumer): void {
     this.#dropQueued(consumer, () => true);
-    this.#listener.tell({ ...consumer.state, state: 'lost' });
+    this.#listener.notify({ ...consumer.state, state: 'lost' });
     if (!this.#closed) this.#flow.grantAll();
   }
 
@@ -386,7 +386,7 @@ export class WireSubscription implements Subscription {
       );
     }
     if (consumer === undefined && !this.#consumers.hasDeparted(id.topic)) {
-      throw notOfSubscription(this.#spec.subscription, id);
+      throw foreignMessageIdError(this.#spec.subscription, id);
     }
     return consumer;
   }

@@ -1,7 +1,7 @@
 // One TCP or TLS connection to a broker or proxy. Handles the handshake, keep-alive and requests, and routes incoming
 // commands to producers and consumers. It never reopens; the pool creates a replacement.
 import type { Socket } from 'node:net';
-import { PulseworkError, isClosed, isRefusedForGood, toError, isError } from '../../../core/base/errors.js';
+import { PulseworkError, isClosed, isPermanentError, toError, isError } from '../../../core/base/errors.js';
 import { VERSION } from '../../../core/base/version.js';
 import { credentialsOf, withoutSecrets, type Credentials } from '../authentication/credentials.js';
 import { closedBeforeAnswer, socketError, wrongProtocol } from './connect-errors.js';
@@ -389,5 +389,5 @@ export class Connection {
  */
 function asTransient(reason: Error): Error {
   if (!(reason instanceof PulseworkError) || isClosed(reason)) return reason;
-  return isRefusedForGood(reason) ? connectionLost(reason.message, reason) : reason;
+  return isPermanentError(reason) ? connectionLost(reason.message, reason) : reason;
 }

@@ -1,5 +1,5 @@
 // Tracks the chunks of an outgoing message, which counts as stored once every chunk has a receipt.
-import { chunkedPlace } from '../../../chunks/chunk.js';
+import { chunkedMessagePosition } from '../../../chunks/chunk.js';
 import { chunkFramesOf, type ChunkSizes } from './chunk-encoder.js';
 import type { EntryOrigin } from './entry-encoder.js';
 import type { OutgoingBatch } from './outgoing-batch.js';
@@ -27,7 +27,7 @@ class OutgoingChunks {
     if (index === 0) this.#first = place;
     if (this.isLast(index)) this.#last = place;
     if (this.#left > 0 || this.#last === undefined || this.#first === undefined) return undefined;
-    return chunkedPlace(this.#last, this.#first);
+    return chunkedMessagePosition(this.#last, this.#first);
   }
 }
 

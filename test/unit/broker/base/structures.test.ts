@@ -163,20 +163,20 @@ describe('S-25: the cursor', () => {
     cursor.acknowledge(4);
     expect(cursor.markDelete).toBe(-1);
     cursor.acknowledge(0);
-    expect([cursor.markDelete, cursor.ackedBeyond]).toEqual([2, 1]);
+    expect([cursor.markDelete, cursor.ackedAboveMarkDelete]).toEqual([2, 1]);
   });
 
   it('drops single acknowledgements below a cumulative one and joins those behind it', () => {
     const cursor = new Cursor(-1);
     for (const position of [1, 5, 6, 9]) cursor.acknowledge(position);
     cursor.acknowledgeUpTo(4);
-    expect([cursor.markDelete, cursor.ackedBeyond]).toEqual([6, 1]);
+    expect([cursor.markDelete, cursor.ackedAboveMarkDelete]).toEqual([6, 1]);
   });
 
   it('acknowledges a batch with its last message', () => {
     const cursor = new Cursor(-1);
     const effects = [1, 0, 0, 2].map((index) => cursor.acknowledgeIndex(0, index, 3));
-    expect([effects, cursor.markDelete]).toEqual([['partial', 'partial', 'again', 'whole'], 0]);
+    expect([effects, cursor.markDelete]).toEqual([['partial', 'partial', 'duplicate', 'whole'], 0]);
   });
 
   it('forgets the messages of a batch once the whole entry is acknowledged', () => {
@@ -221,7 +221,7 @@ describe('S-25: the cursor', () => {
           const open = [...unacked].filter(([, indexes]) => indexes.size > 0).map(([i]) => i);
           const first = open[0] ?? SIZE;
           expect(cursor.markDelete).toBe(offset + first - 1);
-          expect(cursor.ackedBeyond).toBe(SIZE - first - open.length);
+          expect(cursor.ackedAboveMarkDelete).toBe(SIZE - first - open.length);
           expect(cursor.nextUnacked(offset + at) - offset).toBe(open.find((i) => i >= at) ?? SIZE);
           for (const [i, indexes] of unacked) {
             expect(cursor.isAcked(offset + i)).toBe(indexes.size === 0);

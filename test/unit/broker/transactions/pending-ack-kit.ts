@@ -1,7 +1,7 @@
 // A subscription with a real cursor and what of it would survive; entries are named by ledger 7 and their position.
 import type { Stored } from '../../../../src/broker/log/broker-store.js';
 import { Cursor } from '../../../../src/broker/log/cursor.js';
-import type { MessagePlace } from '../../../../src/broker/log/entry.js';
+import type { MessagePosition } from '../../../../src/broker/log/entry.js';
 import { memoryPendingAckLogs } from './memory-pending-ack-logs.js';
 import type {
   PendingAckStore,
@@ -16,7 +16,7 @@ export const SEGMENT = 'segment://public/default/orders/0000-ffff-1';
 /** Keys of transactions, and how Pulsar's texts name the first. */
 export const [A, B, C] = ['1_1', '1_2', '1_3'] as const;
 
-type Acknowledged = MessagePlace & { readonly cumulative: boolean };
+type Acknowledged = MessagePosition & { readonly cumulative: boolean };
 
 export interface TestEntries {
   /** How many messages the batch at a position holds; the others are no batches. */
@@ -68,12 +68,12 @@ export class TestSubscription implements PendingAckSubscription {
     this.happened.push(`left ${[position, ...(indexes ?? [])].join('/')}`);
   }
 
-  acknowledge(place: MessagePlace): Stored {
+  acknowledge(place: MessagePosition): Stored {
     this.happened.push(`acknowledged ${placeText(place)}`);
     return this.#acknowledge(place);
   }
 
-  acknowledgeUpTo(place: MessagePlace): Stored {
+  acknowledgeUpTo(place: MessagePosition): Stored {
     this.happened.push(`acknowledged up to ${placeText(place)}`);
     return this.#acknowledgeUpTo(place);
   }
@@ -96,13 +96,13 @@ export class TestSubscription implements PendingAckSubscription {
     return this.happened.splice(0);
   }
 
-  #acknowledge(place: MessagePlace): Stored {
+  #acknowledge(place: MessagePosition): Stored {
     const stored = this.#store({ ...place, cumulative: false });
     this.acks.acknowledged(place.position, place.batchIndex);
     return stored;
   }
 
-  #acknowledgeUpTo(place: MessagePlace): Stored {
+  #acknowledgeUpTo(place: MessagePosition): Stored {
     const from = this.cursor.markDelete + 1;
     const stored = this.#store({ ...place, cumulative: true });
     this.acks.acknowledgedRange(from, this.cursor.markDelete);
@@ -131,12 +131,12 @@ export class TestSubscription implements PendingAckSubscription {
 }
 
 /** `position`, or `position/index` of a batch. */
-export function placeText({ position, batchIndex }: MessagePlace): string {
+export function placeText({ position, batchIndex }: MessagePosition): string {
   return batchIndex < 0 ? `${position}` : `${position}/${batchIndex}`;
 }
 
 /** Places of whole entries, or with `position/index` of messages of batches. */
-export function places(...texts: readonly (number | string)[]): readonly MessagePlace[] {
+export function places(...texts: readonly (number | string)[]): readonly MessagePosition[] {
   return texts.map((text) => {
     const [position, batchIndex] = String(text).split('/').map(Number);
     return { position: position!, batchIndex: batchIndex ?? -1 };

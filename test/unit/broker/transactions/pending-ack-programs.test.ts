@@ -2,7 +2,7 @@
 // of what became of each message (T-10 to T-18, T-41).
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { MessagePlace } from '../../../../src/broker/log/entry.js';
+import type { MessagePosition } from '../../../../src/broker/log/entry.js';
 import { LoggedPendingAckStore } from '../../../../src/broker/transactions/logged-pending-ack-store.js';
 import { memoryPendingAckLogs } from './memory-pending-ack-logs.js';
 import { PulseworkError } from '../../../../src/core/base/errors.js';
@@ -13,8 +13,8 @@ const END = 9;
 const BATCHES: Readonly<Record<number, number>> = { 2: 3, 3: 2, 6: 4 };
 
 type Step =
-  | { readonly kind: 'acknowledge'; readonly slot: number; readonly places: readonly MessagePlace[] }
-  | { readonly kind: 'upTo' | 'normal' | 'normalUpTo'; readonly slot: number; readonly place: MessagePlace }
+  | { readonly kind: 'acknowledge'; readonly slot: number; readonly places: readonly MessagePosition[] }
+  | { readonly kind: 'upTo' | 'normal' | 'normalUpTo'; readonly slot: number; readonly place: MessagePosition }
   | { readonly kind: 'commit' | 'abort' | 'restart'; readonly slot: number };
 
 const slot = fc.nat({ max: 2 });
@@ -48,10 +48,10 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 class Model {
   readonly #acked = new Set<string>();
   readonly #pending = new Map<string, string>();
-  #upTo: { readonly transaction: string; readonly place: MessagePlace } | undefined;
+  #upTo: { readonly transaction: string; readonly place: MessagePosition } | undefined;
 
   /** False for a conflict. */
-  acknowledge(transaction: string, given: readonly MessagePlace[]): boolean {
+  acknowledge(transaction: string, given: readonly MessagePosition[]): boolean {
     // Messages of an entry that is in the list as a whole are in it with that.
     const whole = new Set(given.filter(({ batchIndex }) => batchIndex < 0).map(({ position }) => position));
     const places = given.filter(({ position, batchIndex }) => batchIndex < 0 || !whole.has(position));
@@ -65,7 +65,7 @@ class Model {
     return true;
   }
 
-  acknowledgeUpTo(transaction: string, place: MessagePlace): boolean {
+  acknowledgeUpTo(transaction: string, place: MessagePosition): boolean {
     const current = this.#upTo;
     const further = current === undefined || upTo(place).length > upTo(current.place).length;
     const isOther = current !== undefined && current.transaction !== transaction;
@@ -134,12 +134,12 @@ function positions(): readonly number[] {
   return Array.from({ length: END }, (_, position) => position);
 }
 
-function messagesOf({ position, batchIndex }: MessagePlace): readonly string[] {
+function messagesOf({ position, batchIndex }: MessagePosition): readonly string[] {
   if (batchIndex >= 0) return [`${position}/${batchIndex}`];
   return Array.from({ length: BATCHES[position] ?? 1 }, (_, index) => `${position}/${index}`);
 }
 
-function upTo({ position, batchIndex }: MessagePlace): readonly string[] {
+function upTo({ position, batchIndex }: MessagePosition): readonly string[] {
   const before = positions().filter((other) => other < position);
   const inside = messagesOf({ position, batchIndex: -1 });
   const all = before.flatMap((other) => messagesOf({ position: other, batchIndex: -1 }));

@@ -4,7 +4,7 @@ import {
   PulseworkError,
   TransportError,
   describeValue,
-  isRefusedForGood,
+  isPermanentError,
   toError,
 } from '../../../../src/core/base/errors.js';
 
@@ -38,7 +38,7 @@ describe('refused for good', () => {
     ['any other error', new Error(), false],
     ['no error at all', undefined, false],
   ])('%s: %#', (_, error, refused) => {
-    expect(isRefusedForGood(error)).toBe(refused);
+    expect(isPermanentError(error)).toBe(refused);
   });
 });
 

@@ -5,11 +5,11 @@ describe('the listener of a subscription', () => {
   it('is told what is so when it comes, and what changes from then on; one before it no more', () => {
     const listener = new StateListener<string>();
     const told: string[] = [];
-    listener.tell('nobody hears it');
+    listener.notify('nobody hears it');
     listener.listen((state) => void told.push(`1 ${state}`), ['connected']);
-    listener.tell('lost');
+    listener.notify('lost');
     listener.listen((state) => void told.push(`2 ${state}`), ['lost']);
-    listener.tell('connected');
+    listener.notify('connected');
     expect(told).toEqual(['1 connected', '1 lost', '2 lost', '2 connected']);
   });
 

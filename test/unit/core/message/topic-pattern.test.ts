@@ -1,7 +1,7 @@
 // Which topics a pattern means, and what of it a broker may be asked.
 import { describe, expect, it } from 'vitest';
 import {
-  takesFrom,
+  subscribesTo,
   topicPattern,
   type PatternDomain,
   type TopicPattern,
@@ -101,7 +101,7 @@ it('the pattern of a subscription is read once, however often it is asked about'
   const options = { type: 'shared', initialPosition: 'earliest', prefetch: 1, consumerName: 'c' } as const;
   const spec = { ...options, subscription: 's', topics: [], pattern };
 
-  const taken = ['orders-eu', 'orders-us', 'other', 'orders-eu'].map((name) => takesFrom(spec, full(name)));
+  const taken = ['orders-eu', 'orders-us', 'other', 'orders-eu'].map((name) => subscribesTo(spec, full(name)));
 
   expect([taken, reads]).toEqual([[true, true, false, true], 1]);
 });

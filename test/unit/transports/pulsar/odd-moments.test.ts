@@ -4,7 +4,7 @@ import { Runtime, defineHandler, fixedBackoff, retry, success, type Outcome, typ
 import { pulsar } from 'pulsework/pulsar';
 import { FakeClock } from 'pulsework/testing';
 import { expect, it, onTestFinished } from 'vitest';
-import { LOOK_INTERVAL_MS } from '../../../../src/transports/pulsar/pulsar-subscription.js';
+import { POLL_INTERVAL_MS } from '../../../../src/transports/pulsar/pulsar-subscription.js';
 import { SILENT, message, specOf } from '../../../support/pulsar-client/message-kit.js';
 import { ScriptedClient, moduleMaking, turn } from '../../../support/pulsar-client/scripted-client.js';
 import { textOf } from '../../../support/received.js';
@@ -75,7 +75,7 @@ it('attempts go on where the broker forgot its count, and follow it where it kno
   const { client, clock, consumer, runs, runtime } = await running((_, attempt) => (attempt < 2 ? retry() : success()));
   await consumer.deliver(1, '1');
   consumer.connected = false;
-  await clock.advanceBy(LOOK_INTERVAL_MS);
+  await clock.advanceBy(POLL_INTERVAL_MS);
   consumer.connected = true;
   await consumer.deliver(1, '1');
   await consumer.deliver(2, '2', 3);
@@ -87,7 +87,7 @@ it('attempts go on where the broker forgot its count, and follow it where it kno
 it('what comes over the next connection before that is looked at belongs to it, and runs (R7)', async () => {
   const { client, clock, consumer, runs, runtime } = await running();
   consumer.connected = false;
-  await clock.advanceBy(LOOK_INTERVAL_MS);
+  await clock.advanceBy(POLL_INTERVAL_MS);
   consumer.connected = true;
   await consumer.deliver(1, '1');
   expect(runs).toEqual([1]);
@@ -102,7 +102,7 @@ it('a copy that comes while its message runs does not run beside it, and is sett
   const { client, clock, consumer, runs, runtime } = await running(() => ended.then(() => success()), 2);
   await consumer.deliver(1, '1');
   consumer.connected = false;
-  await clock.advanceBy(LOOK_INTERVAL_MS);
+  await clock.advanceBy(POLL_INTERVAL_MS);
   consumer.connected = true;
   await consumer.deliver(1, '1');
   end();
@@ -142,7 +142,7 @@ it('a request for redelivery is dropped when its copy comes or its connection is
   expect([await again, consumer.nacked]).toEqual(['again 1', ['(1,3,-1,-1)']]);
   const late = subscription.redeliver([ids[3]!]);
   consumer.connected = false;
-  await clock.advanceBy(LOOK_INTERVAL_MS);
+  await clock.advanceBy(POLL_INTERVAL_MS);
   consumer.connected = true;
   await clock.advanceBy(1_000);
   await late;
@@ -157,7 +157,7 @@ it('what did not come again over a whole connection is not asked for: another co
   const { id } = (await taking)!;
   for (const connected of [false, true, false, true]) {
     consumer.connected = connected;
-    await clock.advanceBy(LOOK_INTERVAL_MS);
+    await clock.advanceBy(POLL_INTERVAL_MS);
   }
   const asked = subscription.redeliver([id]);
   await clock.advanceBy(1_000);
@@ -225,7 +225,7 @@ it('what came before the connection was lost for a seek is not handed on after i
   await turn();
   await consumer.deliver(1, 'before');
   consumer.connected = false;
-  await clock.advanceBy(LOOK_INTERVAL_MS);
+  await clock.advanceBy(POLL_INTERVAL_MS);
   consumer.connected = true;
   await consumer.deliver(2, 'after');
   consumer.seeks.open[0]!.resolve(null);

@@ -23,8 +23,8 @@ it('a message that is alone is forgotten once it is acknowledged or handed back'
   const ids = new UnsettledIds();
   for (const entry of [1, 2]) ids.received(idOf(entry), official(`m${entry}`));
   expect(ids.acknowledged(idOf(1))).toBe(true);
-  ids.handedBack('1:2');
-  expect([ids.size, ids.find(idOf(1)), ids.any()]).toEqual([0, undefined, undefined]);
+  ids.nacked('1:2');
+  expect([ids.size, ids.find(idOf(1)), ids.anyUnsettled()]).toEqual([0, undefined, undefined]);
 });
 
 it('a batch is asked back with any of its messages that is unsettled, until none is', () => {
@@ -39,7 +39,7 @@ it('a batch is asked back with any of its messages that is unsettled, until none
 it('a message of a batch can be acknowledged again, and after its entry was handed back', () => {
   const ids = withBatch();
   ids.acknowledged(idOf(1, 0));
-  ids.handedBack('1:1');
+  ids.nacked('1:1');
   expect(String(ids.find(idOf(1, 0)))).toBe('b0');
   expect(ids.unsettledOf(idOf(1))).toBeUndefined();
 });

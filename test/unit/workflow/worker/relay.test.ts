@@ -84,7 +84,7 @@ async function pass(seconds: number): Promise<void> {
 }
 
 it('a broker that is away for long: few rows in hand, few publishes, and then all arrive once in order', async () => {
-  failing.set('a', 'passing');
+  failing.set('a', 'transient');
   for (let n = 0; n < 1_250; n++) await write(`w${n}`, 4);
   await pass(120);
 
@@ -118,7 +118,7 @@ function byWorkflow(): ReadonlyMap<string, string[]> {
 it('many workflows whose messages are refused for good hold up only themselves', async () => {
   for (let n = 0; n < 150; n++) {
     await write(`bad${n}`, 3);
-    failing.set(`bad${n}/0`, 'refused');
+    failing.set(`bad${n}/0`, 'message-rejected');
   }
   for (let n = 0; n < 150; n++) await write(`good${n}`, 1);
   await pass(1);
@@ -133,7 +133,7 @@ it('many workflows whose messages are refused for good hold up only themselves',
 });
 
 it('one with a long backlog behind a refused message does not take the place of others', async () => {
-  failing.set('bad/0', 'refused');
+  failing.set('bad/0', 'message-rejected');
   await write('bad', 1_500);
   await write('good', 2);
   await pass(1);
@@ -142,7 +142,7 @@ it('one with a long backlog behind a refused message does not take the place of 
 });
 
 it('a topic that is away holds up no other one', async () => {
-  failing.set('a', 'passing');
+  failing.set('a', 'transient');
   for (let n = 0; n < 500; n++) await write(`w${n}`, 1);
   await write('other', 1, 'b');
   await pass(1);
@@ -152,7 +152,7 @@ it('a topic that is away holds up no other one', async () => {
 });
 
 it('reports one stall for a failing topic, until another worker takes the rows', async () => {
-  failing.set('a', 'destination');
+  failing.set('a', 'topic-rejected');
   await write('v', 1);
   await write('w', 1);
   await pass(6);

@@ -2,7 +2,7 @@
 // cost of a cumulative acknowledgement by the number of entries it covers.
 
 /** Returns the keys of `kept` in the inclusive range. */
-export function passedPositions(kept: ReadonlyMap<number, unknown>, from: number, to: number): number[] {
+export function positionsInRange(kept: ReadonlyMap<number, unknown>, from: number, to: number): number[] {
   if (kept.size < to - from) return [...kept.keys()].filter((position) => position >= from && position <= to);
   const positions: number[] = [];
   for (let position = from; position <= to; position++) if (kept.has(position)) positions.push(position);

@@ -1,7 +1,7 @@
 // Orders a participant's work per transaction. Commits and aborts run one at a time after pending writes, and block new
 // writes.
 
-export class TransactionTurns {
+export class TransactionSequencer {
   readonly #recording = new Map<string, Set<Promise<void>>>();
   readonly #ends = new Map<string, Promise<void>>();
 

@@ -2,7 +2,7 @@
 import type { Dispatcher } from './dispatcher.js';
 import { inMicrotask } from '../../core/base/microtask.js';
 
-export class Turn {
+export class DispatchScheduler {
   #dispatchers = new Set<Pick<Dispatcher, 'dispatch'>>();
   /** Consecutive calls usually schedule the same task. */
   #last: Pick<Dispatcher, 'dispatch'> | undefined;
@@ -35,13 +35,13 @@ export class Turn {
     this.#last = undefined;
     this.#reports = [];
     this.#scheduled = false;
-    for (const report of reports) contained(report);
-    for (const dispatcher of dispatchers) contained(() => dispatcher.dispatch());
+    for (const report of reports) runIsolated(report);
+    for (const dispatcher of dispatchers) runIsolated(() => dispatcher.dispatch());
   }
 }
 
 /** Rethrow a client's error as an uncaught error, so that it does not interrupt other clients' work. */
-function contained(run: () => void): void {
+function runIsolated(run: () => void): void {
   try {
     run();
   } catch (error) {

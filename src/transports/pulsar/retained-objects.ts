@@ -2,22 +2,22 @@
 // collecting a consumer during `receive()` crashes the process. Objects are therefore retained until they are closed.
 
 /** Reference counts, because two transports may share a client. */
-const held = new Map<object, number>();
+const retained = new Map<object, number>();
 
-export function hold(object: object): void {
-  held.set(object, (held.get(object) ?? 0) + 1);
+export function retain(object: object): void {
+  retained.set(object, (retained.get(object) ?? 0) + 1);
 }
 
 export function release(object: object): void {
-  const count = (held.get(object) ?? 0) - 1;
-  if (count > 0) held.set(object, count);
-  else held.delete(object);
+  const count = (retained.get(object) ?? 0) - 1;
+  if (count > 0) retained.set(object, count);
+  else retained.delete(object);
 }
 
 /** Keyed by module. Only tests use more than one. */
 const firstClients = new Map<object, object>();
 
 /** The addon reads its log level from the process's first client, even after that client is closed. */
-export function holdFirst(module: object, client: () => object): void {
+export function retainFirstClient(module: object, client: () => object): void {
   if (!firstClients.has(module)) firstClients.set(module, client());
 }
