@@ -9,6 +9,7 @@ import { addDevCommand } from './commands/dev.js';
 import { addDoctorCommand } from './commands/doctor.js';
 import { addExplainCommand } from './commands/explain.js';
 import { addInitCommand } from './commands/init.js';
+import { addMigrateCommand } from './commands/migrate.js';
 import { addPublishCommand } from './commands/publish.js';
 import { addRunCommand } from './commands/run.js';
 import { addTailCommand } from './commands/tail.js';
@@ -28,6 +29,7 @@ const COMMANDS: readonly AddCommand[] = [
   addTailCommand,
   addExplainCommand,
   addDoctorCommand,
+  addMigrateCommand,
   addDeadLettersCommand,
   addWorkflowsCommand,
   addSchedulesCommand,

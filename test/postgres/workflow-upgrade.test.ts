@@ -106,7 +106,7 @@ test('a user without DDL privileges can do without an added index, but not witho
   const client = await postgres.newPool({ connectionString: url }).connect();
   const add = (sql: string) => migrate(client, schema, 'test', MIGRATIONS, [sql]);
 
-  await expect(add('CREATE INDEX later ON workflow (run)')).resolves.toBeUndefined();
+  await expect(add('CREATE INDEX later ON workflow (run)')).resolves.toMatchObject({ code: 'STORE_NOT_WRITABLE' });
   await expect(add('CREATE TABLE later ()')).rejects.toMatchObject({ code: '42501' });
   client.release();
 });

@@ -162,6 +162,11 @@ export class Idempotency<P = unknown> {
     return topicsOf(this.#source).map(({ name }) => name);
   }
 
+  /** @internal */
+  get store(): IdempotencyStore {
+    return this.#options.store;
+  }
+
   /** Replaces the default scope for a minified class. @internal */
   withStableScope(scope: string): Idempotency<P> {
     if (this.#options.scope !== undefined) return this;

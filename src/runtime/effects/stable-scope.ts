@@ -3,6 +3,7 @@
 // name to another class.
 import type { EffectStore } from '../../ports/effect-store.js';
 import type { IdempotencyStore } from '../../ports/idempotency-store.js';
+import { databaseOf, STORE_DATABASE } from '../../ports/store-database.js';
 
 function inScope(scope: string, key: string): string {
   return scope + key.slice(key.indexOf('\t'));
@@ -11,6 +12,7 @@ function inScope(scope: string, key: string): string {
 export function stableIdempotencyStore(store: IdempotencyStore, scope: string): IdempotencyStore {
   return {
     name: store.name,
+    ...{ [STORE_DATABASE]: databaseOf(store) },
     async claim(key, owner, times) {
       const existing = await store.claim(key, owner, times);
       if (existing.kind !== 'claimed') return existing;
@@ -26,6 +28,7 @@ export function stableIdempotencyStore(store: IdempotencyStore, scope: string): 
 export function stableEffectStore<Tx extends object>(store: EffectStore<Tx>, scope: string): EffectStore<Tx> {
   return {
     name: store.name,
+    ...{ [STORE_DATABASE]: databaseOf(store) },
     open: (...args) => store.open(...args),
     async begin(key, times) {
       const existing = await store.begin(key, times);

@@ -5,6 +5,7 @@ import { SharedOpening } from '../../core/records/shared-opening.js';
 import { attemptOfRow } from '../../ports/attempt-row.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../ports/attempt-store.js';
 import type { Clock } from '../../ports/clock.js';
+import { STORE_DATABASE, type StoreDatabase } from '../../ports/store-database.js';
 import { AttemptSession } from './attempt-session.js';
 import { AttemptStatements, type AttemptPut } from './attempt-statements.js';
 import { keyColumn } from './key-column.js';
@@ -34,6 +35,7 @@ export interface PostgresAttemptStoreOptions {
 
 export class PostgresAttemptStore implements AttemptStore {
   readonly name: string;
+  readonly [STORE_DATABASE]: StoreDatabase;
   readonly #options: PostgresAttemptStoreOptions;
   readonly #statements: AttemptStatements;
   #session: AttemptSession | undefined;
@@ -47,6 +49,7 @@ export class PostgresAttemptStore implements AttemptStore {
 
   constructor(options: PostgresAttemptStoreOptions) {
     this.name = options.database.name;
+    this[STORE_DATABASE] = options.database;
     this.#opening = new SharedOpening(`attempt store "${this.name}"`);
     this.#options = options;
     this.#statements = new AttemptStatements(options.schema);

@@ -2,11 +2,12 @@
 // conflict with another transaction.
 import { PulseworkError } from '../../core/base/errors.js';
 import type { Clock } from '../../ports/clock.js';
+import type { StoreDatabase } from '../../ports/store-database.js';
 import { PoolCapacity } from './pool-capacity.js';
 import { sharesSessions } from './pooler-detection.js';
 import type { PostgresClient, PostgresPool, PostgresQuerier, PostgresResult } from './postgres-client.js';
 import { isConflict, postgresError } from './postgres-errors.js';
-import { migrate, MIGRATIONS } from './postgres-format.js';
+import { grantStatements, migrate, migrationScript, MIGRATIONS } from './postgres-format.js';
 import { PreparedStatements } from './prepared-statements.js';
 
 /** Maximum attempts after serialization failures or deadlocks. */
@@ -22,7 +23,7 @@ export interface PostgresDatabaseOptions {
   readonly migrations?: readonly string[] | undefined;
 }
 
-export class PostgresDatabase {
+export class PostgresDatabase implements StoreDatabase {
   /** Names the store in errors. */
   readonly name: string;
   readonly capacity: PoolCapacity;
@@ -40,6 +41,28 @@ export class PostgresDatabase {
 
   get clock(): Clock {
     return this.#options.clock;
+  }
+
+  get pool(): PostgresPool {
+    return this.#options.pool;
+  }
+
+  async migrate(role: string | undefined): Promise<boolean> {
+    const { schema } = this.#options;
+    try {
+      return await this.#withClient(async (client) => {
+        const result = await migrate(client, schema, this.name);
+        if (result instanceof Error) throw result;
+        if (role !== undefined) await client.query(grantStatements(schema, role));
+        return result;
+      });
+    } catch (error) {
+      throw this.failed('migrating', error);
+    }
+  }
+
+  migrationScript(role: string | undefined): string {
+    return migrationScript(this.#options.schema, role);
   }
 
   /** Resolves once the schema is migrated. After a failure, the next call retries. @throws PulseworkError STORE_* */

@@ -7,6 +7,7 @@ import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../ports/effect-store.js';
 import type { ClaimAnswer } from '../../ports/idempotency-store.js';
+import { STORE_DATABASE, type StoreDatabase } from '../../ports/store-database.js';
 import { IdempotencyStatements, type RunStatement } from './idempotency-statements.js';
 import type { PostgresClient, PostgresQuerier } from './postgres-client.js';
 import type { PostgresDatabase } from './postgres-database.js';
@@ -29,6 +30,7 @@ const RESTORE_LOCK_TIMEOUT = `SELECT set_config('lock_timeout', $1, true)`;
 
 export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
   readonly name: string;
+  readonly [STORE_DATABASE]: StoreDatabase;
   readonly #database: PostgresDatabase;
   readonly #statements: IdempotencyStatements;
   readonly #clock: Clock;
@@ -36,6 +38,7 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
 
   constructor({ database, schema, clock }: PostgresSettings) {
     this.name = database.name;
+    this[STORE_DATABASE] = database;
     this.#database = database;
     this.#clock = clock;
     this.#statements = new IdempotencyStatements(schema);

@@ -24,7 +24,8 @@ const CONFLICT_STATES: readonly string[] = ['40001', '40P01'];
 const REMEDIES: Readonly<Partial<Record<ErrorCode, string>>> = {
   STORE_FULL: 'free up disk space on the database server',
   STORE_LOCKED: 'another session is holding the lock; check pg_stat_activity',
-  STORE_NOT_WRITABLE: 'the database user needs permission to read and write the schema, and to create or migrate it',
+  STORE_NOT_WRITABLE:
+    'the database user needs permission to read and write the schema; run "pulsework migrate --grant <role>" as an administrator',
 };
 
 /** The pool's error message when `connectionTimeoutMillis` expires. */

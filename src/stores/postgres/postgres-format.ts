@@ -135,11 +135,14 @@ interface Format {
 
 /** How long to wait for another process's migration. */
 const LOCK_TIMEOUT = '30s';
+const CREATE_FORMAT = 'CREATE TABLE format (version integer NOT NULL); INSERT INTO format VALUES (0)';
+const ADD_ADDITIONS = 'ALTER TABLE format ADD COLUMN IF NOT EXISTS additions integer';
 
 /**
  * Migrates the schema atomically, one process at a time. A current schema needs no DDL privileges.
  * @param client an exclusive connection with no open transaction
  * @param name the store name, for errors
+ * @returns whether the schema changed, or the error that prevented adding optional indexes
  * @throws PulseworkError STORE_FORMAT_UNKNOWN, or a PostgreSQL error
  */
 export async function migrate(
@@ -148,26 +151,82 @@ export async function migrate(
   name: string,
   migrations: readonly string[] = MIGRATIONS,
   additions: readonly string[] = ADDITIONS,
-): Promise<void> {
+): Promise<boolean | PulseworkError> {
   const seen = await checkedFormat(client, schema, name, migrations);
-  if (seen.version === migrations.length && seen.additions >= additions.length) return;
+  if (seen.version === migrations.length && seen.additions >= additions.length) return false;
   // Statements must see what other processes committed while this one waited for the lock.
   await client.query('BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE');
   try {
     await client.query(`SET LOCAL lock_timeout = '${LOCK_TIMEOUT}'`);
-    await client.query('SELECT pg_advisory_xact_lock(hashtext($1))', [`pulsework migrations of ${schema}`]);
+    await client.query('SELECT pg_advisory_xact_lock(hashtext($1))', [migrationLock(schema)]);
     const found = await checkedFormat(client, schema, name, migrations);
     if (found.version < migrations.length) await applyMigrations(client, schema, found.version, migrations);
     if (found.additions < additions.length) await applyAdditions(client, schema, found.additions, additions);
     await client.query('COMMIT');
+    return true;
   } catch (error) {
     await client.query('ROLLBACK').catch(() => undefined);
     // A missing index only costs speed, so a user without DDL privileges can still upgrade.
     const lacksOnlyIndexes =
       seen.version === migrations.length &&
       additions.slice(seen.additions).every((sql) => sql.startsWith('CREATE INDEX'));
-    if (!lacksOnlyIndexes || postgresError(name, 'migrating', error).code !== 'STORE_NOT_WRITABLE') throw error;
+    const failure = postgresError(name, 'migrating', error);
+    if (!lacksOnlyIndexes || failure.code !== 'STORE_NOT_WRITABLE') throw error;
+    return failure;
   }
+}
+
+/** SQL with the effect of `migrate` on a schema of any version, followed by the grants for `role`. */
+export function migrationScript(schema: string, role: string | undefined): string {
+  const steps = (column: string, statements: readonly string[]): string[] =>
+    statements.map(
+      (sql, applied) => `IF (SELECT coalesce(${column}, 0) FROM format) = ${applied} THEN
+  ${sql.replace(/;?$/, ';').replaceAll('\n   ', '\n  ')}
+  UPDATE format SET ${column} = ${applied + 1};
+END IF;`,
+    );
+  const [name, text] = [quotedName(schema), quotedText(schema)];
+  return `BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;
+SET LOCAL lock_timeout = '${LOCK_TIMEOUT}';
+SET LOCAL search_path = ${name};
+DO $pulsework$ BEGIN
+PERFORM pg_advisory_xact_lock(hashtext(${quotedText(migrationLock(schema))}));
+IF NOT EXISTS (SELECT FROM pg_catalog.pg_namespace WHERE nspname = ${text}) THEN
+  CREATE SCHEMA ${name};
+END IF;
+IF to_regclass('format') IS NULL THEN
+  IF EXISTS (${relationsOf(text)}) THEN
+    RAISE 'the schema contains tables that Pulsework did not create';
+  END IF;
+  ${CREATE_FORMAT};
+END IF;
+${steps('version', MIGRATIONS).join('\n')}
+${ADD_ADDITIONS};
+${steps('additions', ADDITIONS).join('\n')}
+END $pulsework$;
+${role === undefined ? '' : `${grantStatements(schema, role)}\n`}COMMIT;`;
+}
+
+/** The rights that a worker needs on a migrated schema. */
+export function grantStatements(schema: string, role: string): string {
+  const to = `SCHEMA ${quotedName(schema)} TO ${quotedName(role)};`;
+  return `GRANT USAGE ON ${to}
+GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN ${to}
+GRANT USAGE ON ALL SEQUENCES IN ${to}`;
+}
+
+function migrationLock(schema: string): string {
+  return `pulsework migrations of ${schema}`;
+}
+
+/** @param schema an SQL expression */
+function relationsOf(schema: string): string {
+  return `SELECT relname AS name FROM pg_catalog.pg_class JOIN pg_catalog.pg_namespace ON relnamespace = pg_namespace.oid
+    WHERE nspname = ${schema} AND relkind IN ('r', 'p', 'v', 'm', 'S', 'f')`;
+}
+
+function quotedText(text: string): string {
+  return `'${text.replaceAll("'", "''")}'`;
 }
 
 /** Quotes a PostgreSQL identifier. */
@@ -186,8 +245,7 @@ async function applyMigrations(
   const { rows } = await client.query('SELECT 1 FROM pg_catalog.pg_namespace WHERE nspname = $1', [schema]);
   if (rows.length === 0) await client.query(`CREATE SCHEMA ${quoted}`);
   await client.query(`SET LOCAL search_path = ${quoted}`);
-  if (version === 0)
-    await client.query('CREATE TABLE format (version integer NOT NULL); INSERT INTO format VALUES (0)');
+  if (version === 0) await client.query(CREATE_FORMAT);
   for (const migration of migrations.slice(version)) await client.query(migration);
   await client.query('UPDATE format SET version = $1', [migrations.length]);
 }
@@ -200,7 +258,7 @@ async function applyAdditions(
 ): Promise<void> {
   await client.query(`SET LOCAL search_path = ${quotedName(schema)}`);
   for (const addition of additions.slice(applied)) await client.query(addition);
-  await client.query('ALTER TABLE format ADD COLUMN IF NOT EXISTS additions integer');
+  await client.query(ADD_ADDITIONS);
   await client.query('UPDATE format SET additions = $1', [additions.length]);
 }
 
@@ -211,11 +269,7 @@ async function checkedFormat(
   name: string,
   migrations: readonly string[],
 ): Promise<Format> {
-  const { rows } = await client.query(
-    `SELECT relname AS name FROM pg_catalog.pg_class JOIN pg_catalog.pg_namespace ON relnamespace = pg_namespace.oid
-     WHERE nspname = $1 AND relkind IN ('r', 'p', 'v', 'm', 'S', 'f')`,
-    [schema],
-  );
+  const { rows } = await client.query(relationsOf('$1'), [schema]);
   if (rows.length === 0) return { version: 0, additions: 0 };
   if (!rows.some((row) => row['name'] === 'format'))
     throw unknownFormat(name, 'the schema contains tables that Pulsework did not create; set another "schema"');

@@ -1,6 +1,7 @@
 // A PostgreSQL IdempotencyStore shared by several processes. Uses the database server's clock.
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { ClaimAnswer, IdempotencyStore, LeaseTimes, RecordTimes } from '../../ports/idempotency-store.js';
+import { STORE_DATABASE, type StoreDatabase } from '../../ports/store-database.js';
 import { IdempotencyStatements } from './idempotency-statements.js';
 import type { PostgresDatabase } from './postgres-database.js';
 
@@ -9,6 +10,7 @@ const REMOVE_AFTER = 100;
 
 export class PostgresIdempotencyStore implements IdempotencyStore {
   readonly name: string;
+  readonly [STORE_DATABASE]: StoreDatabase;
   readonly #database: PostgresDatabase;
   readonly #statements: IdempotencyStatements;
   readonly #run: PostgresDatabase['query'];
@@ -17,6 +19,7 @@ export class PostgresIdempotencyStore implements IdempotencyStore {
   /** @param now SQL expression for the current time, for tests */
   constructor(database: PostgresDatabase, schema: string, now?: string) {
     this.name = database.name;
+    this[STORE_DATABASE] = database;
     this.#database = database;
     this.#statements = new IdempotencyStatements(schema, now);
     this.#run = (doing, text, values) => this.#database.query(doing, text, values);

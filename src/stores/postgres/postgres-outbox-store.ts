@@ -3,6 +3,7 @@
 import { ConfigurationError, PulseworkError } from '../../core/base/errors.js';
 import type { OutboxRecord } from '../../core/records/outbox-record.js';
 import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
+import { STORE_DATABASE, type StoreDatabase } from '../../ports/store-database.js';
 import type { RunStatement } from './idempotency-statements.js';
 import { OutboxStatements } from './outbox-statements.js';
 import type { PoolCapacity } from './pool-capacity.js';
@@ -34,6 +35,7 @@ export interface PostgresOutboxSettings {
 
 export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
   readonly name: string;
+  readonly [STORE_DATABASE]: StoreDatabase;
   readonly #database: PostgresDatabase;
   readonly #statements: OutboxStatements;
   readonly #lock: string;
@@ -41,6 +43,7 @@ export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
 
   constructor({ database, schema, notifies }: PostgresOutboxSettings) {
     this.name = database.name;
+    this[STORE_DATABASE] = database;
     this.#database = database;
     this.#statements = new OutboxStatements(schema, notifies);
     this.#lock = `pulsework outbox of ${schema}`;

@@ -31,6 +31,7 @@ import type {
   WriteAnswer,
 } from '../../ports/workflow-store.js';
 import { isStill, newState } from '../../ports/workflow-state.js';
+import { STORE_DATABASE, type StoreDatabase } from '../../ports/store-database.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import type { PostgresDatabase } from './postgres-database.js';
 import { deleteStatement, restoreStatement } from './workflow-admin-statements.js';
@@ -54,6 +55,7 @@ const UNIQUE_VIOLATION = '23505';
 
 export class PostgresWorkflowStore implements WorkflowStore {
   readonly name: string;
+  readonly [STORE_DATABASE]: StoreDatabase;
   readonly changes: WorkflowChanges;
   readonly capabilities: WorkflowStoreCapabilities = { updatesAttributes: true, listsNewestFirst: true };
   readonly #database: PostgresDatabase;
@@ -67,6 +69,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   constructor(database: PostgresDatabase, schema: string, turn: () => Promise<void>) {
     this.changes = new PolledWorkflowChanges(database.clock, (keys) => this.#news(keys));
     this.name = database.name;
+    this[STORE_DATABASE] = database;
     this.#database = database;
     this.#schema = schema;
     this.#statements = new WorkflowStatements(schema);

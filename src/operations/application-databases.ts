@@ -1,0 +1,31 @@
+// Lists the databases behind the stores of an application.
+import { databaseOf, type StoreDatabase } from '../ports/store-database.js';
+import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
+import type { PulseworkConfig } from './config.js';
+
+export interface DatabaseUse {
+  readonly database: StoreDatabase;
+  readonly feature: 'attemptStore' | 'outbox' | 'workflows' | 'idempotent' | 'effects';
+  /** The handler that uses `idempotent` or `effects`. */
+  readonly plan?: HandlerPlan | undefined;
+}
+
+export function databaseUses(config: PulseworkConfig, plans: readonly HandlerPlan[]): readonly DatabaseUse[] {
+  const useOf = (feature: DatabaseUse['feature'], store: object | undefined, plan?: HandlerPlan): DatabaseUse[] => {
+    const database = store && databaseOf(store);
+    return database === undefined ? [] : [{ database, feature, plan }];
+  };
+  return [
+    ...useOf('attemptStore', config.attemptStore),
+    ...useOf('outbox', config.outbox?.store),
+    ...useOf('workflows', config.workflows?.store),
+    ...plans.flatMap((plan) => useOf('idempotent', plan.idempotent?.store, plan)),
+    ...plans.flatMap((plan) => useOf('effects', plan.effects?.store, plan)),
+  ];
+}
+
+/** Stores with the same pool and name share their tables. */
+export function distinctDatabases(uses: readonly DatabaseUse[]): readonly StoreDatabase[] {
+  const all = uses.map(({ database }) => database);
+  return all.filter((one, at) => at === all.findIndex(({ pool, name }) => pool === one.pool && name === one.name));
+}

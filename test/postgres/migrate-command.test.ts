@@ -1,0 +1,112 @@
+// `pulsework migrate` prepares the tables and grants, so that workers need no DDL rights.
+import { defineHandler, effects, idempotent, success } from 'pulsework';
+import {
+  postgresAttemptStore,
+  postgresEffects,
+  postgresIdempotencyStore,
+  postgresOutbox,
+  postgresWorkflowStore,
+  type PostgresStoreOptions,
+} from 'pulsework/postgres';
+import { expect } from 'vitest';
+import type { PulseworkConfig } from '../../src/operations/config.js';
+import { ADDITIONS, MIGRATIONS, migrate } from '../../src/stores/postgres/postgres-format.js';
+import { runCli } from '../support/fixtures/run-cli.js';
+import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
+
+const HANDLER = { name: 'charge', source: 'orders', subscription: 'billing', handle: () => success() };
+const CONFIGS: Readonly<Record<string, (options: PostgresStoreOptions) => PulseworkConfig>> = {
+  attemptStore: (options) => ({ attemptStore: postgresAttemptStore(options) }),
+  outbox: (options) => ({ outbox: postgresOutbox(options) }),
+  effects: (options) => ({
+    handlers: [defineHandler({ ...HANDLER, effects: effects({ store: postgresEffects(options), ttlMs: 1 }) })],
+  }),
+  idempotent: (options) => {
+    const once = idempotent({ store: postgresIdempotencyStore(options), key: () => 'key', ttlMs: 1 });
+    return { handlers: [defineHandler({ ...HANDLER, idempotent: once })] };
+  },
+};
+
+function twoStores({ pool, schema }: PostgresStoreOptions): PulseworkConfig {
+  return { attemptStore: postgresAttemptStore({ pool, schema }), outbox: postgresOutbox({ pool, schema }) };
+}
+
+/** The columns, indexes and format version of the schema. */
+async function structureOf({ pool, schema }: PostgresPlace): Promise<unknown[]> {
+  const { rows } = await pool.query<object>(
+    `SELECT concat_ws(' ', table_name, column_name, data_type, is_nullable, column_default)
+     FROM information_schema.columns WHERE table_schema = $1
+     UNION ALL SELECT indexdef FROM pg_indexes WHERE schemaname = $1
+     UNION ALL SELECT to_json(format)::text FROM ${schema}.format ORDER BY 1`,
+    [schema],
+  );
+  return rows;
+}
+
+test.for(Object.keys(CONFIGS))('migrate finds the store of %s and is repeatable', async (feature, { postgres }) => {
+  const { pool, schema } = postgres;
+  const run = () => runCli(['migrate', '--json'], { config: CONFIGS[feature]!({ pool, schema }) });
+
+  expect((await run()).json()).toEqual([{ store: `postgres ${schema}`, migrated: true }]);
+  expect((await run()).json()).toEqual([{ store: `postgres ${schema}`, migrated: false }]);
+});
+
+test.for(['applied', 'printed'])('a granted role can use the stores after the SQL is %s', async (how, { postgres }) => {
+  const { role, url } = await postgres.newRole();
+  const args = ['migrate', '--grant', role, ...(how === 'printed' ? ['--print'] : [])];
+  const { code, stdout } = await runCli(args, { config: twoStores(postgres) });
+  expect(code).toBe(0);
+  if (how === 'printed') await postgres.pool.query(stdout);
+  else expect(stdout).toBe(`postgres ${postgres.schema}: migrated; granted access to ${role}\n`);
+
+  const options = { pool: postgres.newPool({ connectionString: url }), schema: postgres.schema };
+  const [attempts, workflows] = [postgresAttemptStore(options), postgresWorkflowStore(options)];
+  await Promise.all([attempts.open(), workflows.open()]);
+  await attempts.begin('key', { attempt: 1, alone: false });
+  const workflow = { version: 1, input: null, seed: 's', attributes: {} };
+  expect(await workflows.start({ name: 'job', id: '1' }, workflow, 0)).toBe(true);
+  await Promise.all([attempts.close(), workflows.close()]);
+});
+
+test('the printed SQL brings every older schema to the current structure, and is repeatable', async ({ postgres }) => {
+  const { pool, schema } = postgres;
+  const unreachable = postgres.newPool();
+  await unreachable.end();
+  const { stdout } = await runCli(['migrate', '--print'], { config: twoStores({ pool: unreachable, schema }) });
+  await runCli(['migrate'], { config: twoStores(postgres) });
+  const current = await structureOf(postgres);
+  const client = await pool.connect();
+
+  for (let steps = 0; steps <= MIGRATIONS.length + ADDITIONS.length; steps++) {
+    await pool.query(`DROP SCHEMA ${schema} CASCADE`);
+    const additions = ADDITIONS.slice(0, Math.max(0, steps - MIGRATIONS.length));
+    await migrate(client, schema, 'test', MIGRATIONS.slice(0, steps), additions);
+    await client.query(stdout);
+    expect(await structureOf(postgres)).toEqual(current);
+  }
+  client.release();
+});
+
+test("the printed SQL rejects another application's schema", async ({ postgres }) => {
+  await postgres.pool.query(`CREATE SCHEMA ${postgres.schema}; CREATE TABLE ${postgres.schema}.theirs (x integer)`);
+  const { stdout } = await runCli(['migrate', '--print'], { config: twoStores(postgres) });
+
+  await expect(postgres.pool.query(stdout)).rejects.toThrow('tables that Pulsework did not create');
+});
+
+test('migrate fails if its role may not add the missing indexes', async ({ postgres }) => {
+  const { schema } = postgres;
+  const { role, url } = await postgres.newRole();
+  await runCli(['migrate', '--grant', role], { config: twoStores(postgres) });
+  await postgres.pool.query(`UPDATE ${schema}.format SET additions = 0`);
+  const pool = postgres.newPool({ connectionString: url });
+
+  const { code, stderr } = await runCli(['migrate'], { config: twoStores({ pool, schema }) });
+  expect([code, stderr]).toEqual([1, expect.stringContaining('as an administrator')]);
+});
+
+test('migrate succeeds with a note if the application has no PostgreSQL store', async () => {
+  const { code, stderr } = await runCli(['migrate'], { config: { handlers: [defineHandler(HANDLER)] } });
+
+  expect([code, stderr]).toEqual([0, expect.stringContaining('nothing to migrate')]);
+});
