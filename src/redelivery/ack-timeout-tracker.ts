@@ -12,9 +12,9 @@ export interface AckTimeoutTrackerOptions extends Pick<
   'redeliver' | 'random' | 'maxIdsPerRequest' | 'retryRequestMs' | 'onRequestFailed'
 > {
   readonly clock: Pick<Clock, 'elapsedMs' | 'setTimer'>;
-  /** Milliseconds that a message may stay unacknowledged, at least 1,000 as in the Java client (A-01). */
+  /** Milliseconds that a message may stay unacknowledged, at least 1,000 as in the Java client. */
   readonly timeoutMs: number;
-  /** Extra time added to `timeoutMs`, based on the redelivery count (A-06). @default none */
+  /** Extra time added to `timeoutMs`, based on the redelivery count. @default none */
   readonly backoff?: Backoff | undefined;
   /** Called if `backoff` throws or returns an invalid delay. Only `timeoutMs` then applies. @default none */
   readonly onBackoffFailed?: ((error: Error) => void) | undefined;
@@ -23,12 +23,12 @@ export interface AckTimeoutTrackerOptions extends Pick<
 export const MIN_ACK_TIMEOUT_MS = seconds(1);
 
 /**
- * Tracks an ack timeout per entry, from the delivery of its first message (A-04) until its last is settled. Timeouts
- * have millisecond precision and never fire early; other clients round up to a tick (A-02). Each entry uses about 100
+ * Tracks an ack timeout per entry, from the delivery of its first message until its last is settled. Timeouts
+ * have millisecond precision and never fire early; other clients round up to a tick. Each entry uses about 100
  * bytes, and all share one timer.
  */
 export class AckTimeoutTracker {
-  readonly #held: NegativeAckTracker;
+  readonly #deadlines: NegativeAckTracker;
   readonly #now: () => number;
   readonly #timeoutMs: number;
   readonly #backoff: Backoff | undefined;
@@ -46,9 +46,9 @@ export class AckTimeoutTracker {
     const { clock, redeliver, maxIdsPerRequest, retryRequestMs, onRequestFailed } = options;
     // Use monotonic time, so that an ack timeout cannot fire before the handler timeout.
     const now = (): number => clock.elapsedMs();
-    const passing = { now, setTimer: clock.setTimer.bind(clock) };
-    this.#held = new NegativeAckTracker({
-      clock: passing,
+    const monotonicClock = { now, setTimer: clock.setTimer.bind(clock) };
+    this.#deadlines = new NegativeAckTracker({
+      clock: monotonicClock,
       redeliver,
       maxIdsPerRequest,
       retryRequestMs,
@@ -63,44 +63,44 @@ export class AckTimeoutTracker {
 
   /** Tracked entries, including those with a redelivery request in flight. */
   get size(): number {
-    return this.#held.size;
+    return this.#deadlines.size;
   }
 
   /** Whether this message is tracked; without a batch index: any message of the entry. */
   has(id: MessageId): boolean {
-    return this.#held.has(id);
+    return this.#deadlines.has(id);
   }
 
   /**
-   * Starts the timeout when the application receives the message, not when it is queued (A-03). Does not extend a
-   * running timeout (A-04). Does nothing after `close()`.
+   * Starts the timeout when the application receives the message, not when it is queued. Does not extend a
+   * running timeout. Does nothing after `close()`.
    */
   add(message: NackedMessage): void {
-    if (this.#held.isPending(message.id)) return;
-    this.#held.add(message.id, this.#dueMs(message.redeliveryCount));
+    if (this.#deadlines.isPending(message.id)) return;
+    this.#deadlines.add(message.id, this.#dueMs(message.redeliveryCount));
   }
 
   /**
-   * The message was acknowledged (A-07), negatively acknowledged (N-25), or its handler has ended. Other messages of its
+   * The message was acknowledged, negatively acknowledged, or its handler has ended. Other messages of its
    * batch stay; without a batch index the whole entry goes.
    */
   remove(id: MessageId): void {
-    this.#held.acknowledge(id);
+    this.#deadlines.acknowledge(id);
   }
 
-  /** Removes all messages up to `id` on its partition (A-07). O(size). */
+  /** Removes all messages up to `id` on its partition. O(size). */
   removeThrough(id: MessageId): void {
-    this.#held.acknowledgeCumulative(id);
+    this.#deadlines.acknowledgeCumulative(id);
   }
 
   /** Clears one topic or all topics. Use it when the broker will redeliver everything anyway. */
   clear(topic?: string): void {
-    this.#held.clear(topic);
+    this.#deadlines.clear(topic);
   }
 
   /** Clears the tracker and ignores further messages. */
   close(): void {
-    this.#held.close();
+    this.#deadlines.close();
   }
 
   #dueMs(redeliveryCount: number | undefined): number {

@@ -22,12 +22,12 @@ export function withIndex(scope: BatchScope, batchIndex: number): BatchScope {
 
 /** Removes an index. Returns undefined if none remains. WHOLE_ENTRY is unchanged. */
 export function withoutIndex(scope: BatchScope, batchIndex: number): BatchScope | undefined {
-  return left(scope, (index) => index !== batchIndex);
+  return filterScope(scope, (index) => index !== batchIndex);
 }
 
 /** Removes all indexes up to `batchIndex`. Returns undefined if none remains. */
 export function withoutIndexesUpTo(scope: BatchScope, batchIndex: number): BatchScope | undefined {
-  return left(scope, (index) => index > batchIndex);
+  return filterScope(scope, (index) => index > batchIndex);
 }
 
 export function scopeHas(scope: BatchScope, batchIndex: number): boolean {
@@ -35,9 +35,9 @@ export function scopeHas(scope: BatchScope, batchIndex: number): boolean {
   return scope.includes(batchIndex);
 }
 
-function left(scope: BatchScope, stays: (index: number) => boolean): BatchScope | undefined {
+function filterScope(scope: BatchScope, keep: (index: number) => boolean): BatchScope | undefined {
   if (scope === WHOLE_ENTRY) return scope;
-  if (typeof scope === 'number') return stays(scope) ? scope : undefined;
-  const indexes = scope.filter(stays);
+  if (typeof scope === 'number') return keep(scope) ? scope : undefined;
+  const indexes = scope.filter(keep);
   return indexes.length > 1 ? indexes : indexes[0];
 }

@@ -7,7 +7,7 @@ export class DueHeap {
   /** By slot: when it is due. Meaningful while the slot is in the heap. */
   #dueTimes = new Float64Array(0);
   /** By slot: its place in the heap, or ABSENT. */
-  #place = new Int32Array(0);
+  #positions = new Int32Array(0);
   /** Slots in heap order: none is due before its parent. */
   #slots = new Int32Array(0);
   #size = 0;
@@ -27,7 +27,7 @@ export class DueHeap {
   }
 
   has(slot: number): boolean {
-    return (this.#place[slot] ?? ABSENT) !== ABSENT;
+    return (this.#positions[slot] ?? ABSENT) !== ABSENT;
   }
 
   /** When a slot that is in the heap is due. */
@@ -37,10 +37,10 @@ export class DueHeap {
 
   /** Grows the arrays to hold `capacity` slots. */
   reserve(capacity: number): void {
-    const before = this.#place.length;
+    const before = this.#positions.length;
     if (capacity <= before) return;
     this.#dueTimes = grown(this.#dueTimes, new Float64Array(capacity));
-    this.#place = grown(this.#place, new Int32Array(capacity)).fill(ABSENT, before);
+    this.#positions = grown(this.#positions, new Int32Array(capacity)).fill(ABSENT, before);
     this.#slots = grown(this.#slots, new Int32Array(capacity));
   }
 
@@ -54,13 +54,13 @@ export class DueHeap {
   moveEarlier(slot: number, dueMs: number): void {
     if (dueMs >= this.#due(slot)) return;
     this.#dueTimes[slot] = dueMs;
-    this.#siftUp(slot, this.#place[slot] as number);
+    this.#siftUp(slot, this.#positions[slot] as number);
   }
 
   /** The slot must be in the heap. */
   remove(slot: number): void {
-    const gap = this.#place[slot] as number;
-    this.#place[slot] = ABSENT;
+    const gap = this.#positions[slot] as number;
+    this.#positions[slot] = ABSENT;
     const last = this.#slots[--this.#size] as number;
     if (last === slot) return;
     if (this.#due(last) < this.#due(slot)) this.#siftUp(last, gap);
@@ -68,39 +68,40 @@ export class DueHeap {
   }
 
   /** Sifts `slot` up from `place`. */
-  #siftUp(slot: number, place: number): void {
+  #siftUp(slot: number, position: number): void {
     const dueMs = this.#due(slot);
-    while (place > 0) {
-      const above = (place - 1) >> 1;
-      const upper = this.#slots[above] as number;
-      if (this.#due(upper) <= dueMs) break;
-      this.#put(upper, place);
-      place = above;
+    while (position > 0) {
+      const parentPosition = (position - 1) >> 1;
+      const parent = this.#slots[parentPosition] as number;
+      if (this.#due(parent) <= dueMs) break;
+      this.#put(parent, position);
+      position = parentPosition;
     }
-    this.#put(slot, place);
+    this.#put(slot, position);
   }
 
   /** Sifts `slot` down from `place`. */
-  #siftDown(slot: number, place: number): void {
+  #siftDown(slot: number, position: number): void {
     const dueMs = this.#due(slot);
     for (;;) {
-      let below = 2 * place + 1;
-      if (below >= this.#size) break;
-      if (below + 1 < this.#size && this.#dueAt(below + 1) < this.#dueAt(below)) below++;
-      if (this.#dueAt(below) >= dueMs) break;
-      this.#put(this.#slots[below] as number, place);
-      place = below;
+      let childPosition = 2 * position + 1;
+      if (childPosition >= this.#size) break;
+      if (childPosition + 1 < this.#size && this.#dueAt(childPosition + 1) < this.#dueAt(childPosition))
+        childPosition++;
+      if (this.#dueAt(childPosition) >= dueMs) break;
+      this.#put(this.#slots[childPosition] as number, position);
+      position = childPosition;
     }
-    this.#put(slot, place);
+    this.#put(slot, position);
   }
 
-  #put(slot: number, place: number): void {
-    this.#slots[place] = slot;
-    this.#place[slot] = place;
+  #put(slot: number, position: number): void {
+    this.#slots[position] = slot;
+    this.#positions[slot] = position;
   }
 
-  #dueAt(place: number): number {
-    return this.#due(this.#slots[place] as number);
+  #dueAt(position: number): number {
+    return this.#due(this.#slots[position] as number);
   }
 
   #due(slot: number): number {

@@ -9,16 +9,16 @@ import { seconds } from '../core/base/options.js';
 import type { Clock } from '../ports/clock.js';
 import { WHOLE_ENTRY, scopeHas, scopeOf, withIndex, withoutIndex, type BatchScope } from './batch-scope.js';
 
-/** How long a guard outlasts the retry delay. Another consumer may handle the retry unnoticed (K-46). */
+/** How long a guard outlasts the retry delay. Another consumer may handle the retry unnoticed. */
 const GUARD_AFTER_DELAY_MS = seconds(60);
 
 export type KeyedMessage = Pick<ReceivedMessage, 'id' | 'key' | 'orderingKey'>;
 
 /** An entry with messages that failed here and are not known to be acknowledged. */
 interface NackedEntry {
-  readonly at: EntryPosition;
+  readonly position: EntryPosition;
   readonly guard: Guard;
-  open: BatchScope;
+  unacknowledged: BatchScope;
 }
 
 interface Guard {
@@ -33,7 +33,7 @@ interface Guard {
 }
 
 /**
- * Tracks a subscription's keys that have a failed, unacknowledged message (K-43 to K-47). Report every nack to it, and
+ * Tracks a subscription's keys that have a failed, unacknowledged message. Report every nack to it, and
  * consult it before each delivery.
  */
 export class KeyGuards {
@@ -55,7 +55,7 @@ export class KeyGuards {
 
   /**
    * Guards the key of a message that will be retried after `delayMs`. With `Infinity`, the guard never expires.
-   * @returns false for a keyless or chunked message, which is not guarded (K-43).
+   * @returns false for a keyless or chunked message, which is not guarded.
    */
   add(message: KeyedMessage, delayMs: number): boolean {
     const { id } = message;
@@ -65,12 +65,12 @@ export class KeyGuards {
     guard.expiresMs = Math.max(guard.expiresMs, this.#clock.now() + delayMs + GUARD_AFTER_DELAY_MS);
     const known = this.#entries.get(id);
     if (known === undefined) this.#insert(guard, id);
-    else known.open = withIndex(known.open, id.batchIndex);
+    else known.unacknowledged = withIndex(known.unacknowledged, id.batchIndex);
     return true;
   }
 
   /**
-   * Whether the message must be returned because an earlier one of its key failed (K-44). Earlier messages, the failed
+   * Whether the message must be returned because an earlier one of its key failed. Earlier messages, the failed
    * entry and its retry are let through.
    */
   turnsBack(message: KeyedMessage): boolean {
@@ -81,10 +81,10 @@ export class KeyGuards {
     if (guard === undefined) return false;
     const returned = guard.returned.get(id);
     if (returned !== undefined && scopeHas(returned, id.batchIndex)) {
-      this.#returnedCameAgain(guard, id);
+      this.#returnedMessageRedelivered(guard, id);
       return false;
     }
-    const earliest = guard.nacked[0]?.at ?? earliestOf(guard.returned);
+    const earliest = guard.nacked[0]?.position ?? earliestOf(guard.returned);
     if (earliest === undefined || !isLater(id, earliest)) return false;
     if (guard.expiresMs <= this.#clock.now()) {
       this.#end(guard);
@@ -105,18 +105,22 @@ export class KeyGuards {
   acknowledged(id: MessageId): void {
     const nacked = this.#entries.get(id);
     if (nacked === undefined) return;
-    const left = id.batchIndex < 0 ? undefined : withoutIndex(nacked.open, id.batchIndex);
-    if (left === undefined) this.#resolve(nacked);
-    else nacked.open = left;
+    const remaining = id.batchIndex < 0 ? undefined : withoutIndex(nacked.unacknowledged, id.batchIndex);
+    if (remaining === undefined) this.#resolve(nacked);
+    else nacked.unacknowledged = remaining;
   }
 
-  /** Records a redelivered entry. Messages missing from it have been acknowledged (K-47). */
+  /** Records a redelivered entry. Messages missing from it have been acknowledged. */
   cameAgain(entry: EntryPosition, unacknowledged: readonly number[]): void {
     const nacked = this.#entries.get(entry);
-    if (nacked === undefined || nacked.open === WHOLE_ENTRY) return;
-    const left = unacknowledged.filter((index) => scopeHas(nacked.open, index));
-    if (left.length === 0) this.#resolve(nacked);
-    else nacked.open = left.reduce<BatchScope>((scope, index) => withIndex(scope, index), left[0] ?? WHOLE_ENTRY);
+    if (nacked === undefined || nacked.unacknowledged === WHOLE_ENTRY) return;
+    const remaining = unacknowledged.filter((index) => scopeHas(nacked.unacknowledged, index));
+    if (remaining.length === 0) this.#resolve(nacked);
+    else
+      nacked.unacknowledged = remaining.reduce<BatchScope>(
+        (scope, index) => withIndex(scope, index),
+        remaining[0] ?? WHOLE_ENTRY,
+      );
   }
 
   /** Drops the topic's guards, because the broker resends everything in order. */
@@ -134,23 +138,23 @@ export class KeyGuards {
     this.#topics.set(topic, guards);
     const known = guards.get(key);
     if (known !== undefined) return known;
-    const made = { topic, key, nacked: [], returned: new EntryMap<BatchScope>(), expiresMs: 0 };
-    guards.set(key, made);
-    return made;
+    const created = { topic, key, nacked: [], returned: new EntryMap<BatchScope>(), expiresMs: 0 };
+    guards.set(key, created);
+    return created;
   }
 
   #insert(guard: Guard, { ledgerId, entryId, partition, batchIndex }: MessageId): void {
-    const nacked = { at: { ledgerId, entryId, partition }, guard, open: scopeOf(batchIndex) };
-    const later = guard.nacked.findIndex(({ at }) => isLater(at, nacked.at));
+    const nacked = { position: { ledgerId, entryId, partition }, guard, unacknowledged: scopeOf(batchIndex) };
+    const later = guard.nacked.findIndex(({ position }) => isLater(position, nacked.position));
     guard.nacked.splice(later < 0 ? guard.nacked.length : later, 0, nacked);
     // Messages returned before this failure may already be in transit, so their arrival proves nothing.
-    for (const [at] of guard.returned.entries()) if (isLater(at, nacked.at)) guard.returned.delete(at);
-    this.#entries.set(nacked.at, nacked);
+    for (const [at] of guard.returned.entries()) if (isLater(at, nacked.position)) guard.returned.delete(at);
+    this.#entries.set(nacked.position, nacked);
   }
 
   #resolve(nacked: NackedEntry): void {
     const { guard } = nacked;
-    this.#entries.delete(nacked.at);
+    this.#entries.delete(nacked.position);
     guard.nacked.splice(guard.nacked.indexOf(nacked), 1);
     // Keep the guard while returned messages are outstanding, or queued later messages would overtake them.
     if (guard.nacked.length === 0 && guard.returned.size === 0) this.#end(guard);
@@ -160,16 +164,16 @@ export class KeyGuards {
    * The broker resent a returned message, so earlier failures no longer block the key. Other returned messages are
    * still in transit and must not be overtaken.
    */
-  #returnedCameAgain(guard: Guard, entry: EntryPosition): void {
-    const before = guard.nacked.filter(({ at }) => isLater(entry, at));
-    for (const { at } of before) this.#entries.delete(at);
+  #returnedMessageRedelivered(guard: Guard, entry: EntryPosition): void {
+    const before = guard.nacked.filter(({ position }) => isLater(entry, position));
+    for (const { position } of before) this.#entries.delete(position);
     guard.nacked.splice(0, before.length);
     for (const [at] of guard.returned.entries()) if (!isLater(at, entry)) guard.returned.delete(at);
     if (guard.nacked.length === 0 && guard.returned.size === 0) this.#end(guard);
   }
 
   #end({ topic, key, nacked }: Guard): void {
-    for (const { at } of nacked) this.#entries.delete(at);
+    for (const { position } of nacked) this.#entries.delete(position);
     const guards = this.#topics.get(topic);
     guards?.delete(key);
     if (guards?.size === 0) this.#topics.delete(topic);
@@ -186,7 +190,7 @@ function earliestOf(entries: EntryMap<BatchScope>): EntryPosition | undefined {
   return first && others.reduce((least, at) => (isLater(least, at) ? at : least), first);
 }
 
-/** The key to guard if the message fails. Undefined for a keyless or chunked message (K-43). */
+/** The key to guard if the message fails. Undefined for a keyless or chunked message. */
 export function guardKeyOf(message: KeyedMessage): string | undefined {
   return message.id.firstChunk === undefined ? orderKeyOf(message) : undefined;
 }

@@ -8,24 +8,24 @@ import type { Clock } from '../ports/clock.js';
 export interface NegativeAckTrackerOptions {
   readonly clock: Pick<Clock, 'now' | 'setTimer'>;
   /**
-   * Requests redelivery of whole entries (N-22), with one id each. `batchIndex` is -1 if several messages of the entry
+   * Requests redelivery of whole entries, with one id each. `batchIndex` is -1 if several messages of the entry
    * were held. Resolve once the request is sent. A rejection means that nothing was sent; the tracker retries after
    * `retryRequestMs`. To postpone an entry, for example while another message of its batch is running, omit it from the
    * request and call `add` for it.
    */
   readonly redeliver: (ids: readonly MessageId[]) => Promise<void>;
   /**
-   * The delay in milliseconds if there is no `backoff` or the redelivery count is unknown (N-13). May be 0.
-   * @default 60 seconds, as other Pulsar clients (N-10)
+   * The delay in milliseconds if there is no `backoff` or the redelivery count is unknown. May be 0.
+   * @default 60 seconds, as other Pulsar clients
    */
   readonly delayMs?: number | undefined;
   /** The wait by redelivery count, called once per negative acknowledgement. @default none: always `delayMs` */
   readonly backoff?: Backoff | undefined;
   /** Numbers in [0, 1) for the jitter of `backoff`; required with it, e.g. `Math.random`. */
   readonly random?: (() => number) | undefined;
-  /** Ids in one request, at most 1,000, as the Java client splits them (N-21). @default 1000 */
+  /** Ids in one request, at most 1,000, as the Java client splits them. @default 1000 */
   readonly maxIdsPerRequest?: number | undefined;
-  /** Milliseconds until a request that failed is made again (N-24). @default 500 */
+  /** Milliseconds until a request that failed is made again. @default 500 */
   readonly retryRequestMs?: number | undefined;
   /** Called after a request succeeds and its entries are released. @default none */
   readonly onReleased?: (() => void) | undefined;

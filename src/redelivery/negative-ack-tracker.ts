@@ -3,7 +3,7 @@ import type { Backoff } from '../core/outcome/backoff.js';
 import { PulseworkError, containRejection, describeValue, toError } from '../core/base/errors.js';
 import type { MessageId } from '../core/message/message-id.js';
 import type { Clock, Timer } from '../ports/clock.js';
-import { HeldEntries } from './held-entries.js';
+import { NackedEntries } from './nacked-entries.js';
 import {
   DEFAULT_NEGATIVE_ACK_TRACKER,
   MAX_IDS_PER_TURN,
@@ -11,7 +11,7 @@ import {
   type NegativeAckTrackerOptions,
 } from './negative-ack-options.js';
 
-/** A nacked message. `redeliveryCount` comes from the broker and starts at 0 (N-09). */
+/** A nacked message. `redeliveryCount` comes from the broker and starts at 0. */
 export interface NackedMessage {
   readonly id: MessageId;
   readonly redeliveryCount?: number | undefined;
@@ -24,7 +24,7 @@ export interface HeldMessage {
 }
 
 /** An empty tracker frees its arrays if their capacity exceeds this. */
-const KEPT_CAPACITY = 1_024;
+const MAX_IDLE_CAPACITY = 1_024;
 
 /**
  * Delays redelivery by id. Each entry is pending until due, in flight while its request is made, then gone. All
@@ -41,7 +41,7 @@ export class NegativeAckTracker {
   readonly #onRequestFailed: ((error: Error, ids: readonly MessageId[]) => void) | undefined;
   readonly #onBackoffFailed: ((error: Error) => void) | undefined;
   readonly #onReleased: (() => void) | undefined;
-  #held = new HeldEntries();
+  #entries = new NackedEntries();
   #timer: Timer | undefined;
   /** When the timer wakes; never later than the first due time. */
   #timerDueMs = Infinity;
@@ -67,45 +67,45 @@ export class NegativeAckTracker {
 
   /** Entries held: pending and in flight. Messages of one producer batch share an entry. */
   get size(): number {
-    return this.#held.size;
+    return this.#entries.size;
   }
 
   /** When the next pending entry is due, epoch milliseconds; undefined when none is pending. */
   get nextDueMs(): number | undefined {
-    return this.#held.nextDueMs;
+    return this.#entries.nextDueMs;
   }
 
   /** Whether the message is pending or in flight. Without a batch index, matches any message of the entry. */
   has(id: MessageId): boolean {
-    return this.#held.has(id);
+    return this.#entries.has(id);
   }
 
   /** Whether the message is waiting for its due time, with no request in flight. */
   isPending(id: MessageId): boolean {
-    return this.#held.has(id) && !this.#held.isInFlight(id);
+    return this.#entries.has(id) && !this.#entries.isInFlight(id);
   }
 
   /** Returns the pending entries, unordered. O(size). */
   pending(): HeldMessage[] {
-    return this.#held.pending();
+    return this.#entries.pending();
   }
 
   /**
-   * Holds `id` until `dueMs` (epoch milliseconds), ignoring the backoff. A pending entry keeps the earlier due time
-   * (N-23). An in-flight entry becomes pending again, regardless of its request. Does nothing after `close()`.
+   * Holds `id` until `dueMs` (epoch milliseconds), ignoring the backoff. A pending entry keeps the earlier due time.
+   * An in-flight entry becomes pending again, regardless of its request. Does nothing after `close()`.
    * @throws RangeError when `dueMs` is not finite.
    */
   add(id: MessageId, dueMs: number): void {
     if (!Number.isFinite(dueMs)) throw new RangeError(`dueMs must be epoch milliseconds, got ${describeValue(dueMs)}`);
     if (this.#closed) return;
-    this.#held.hold(id, dueMs);
+    this.#entries.schedule(id, dueMs);
     this.#setTimer();
   }
 
   /**
    * Holds a message for its backoff delay, or for `delayMs` without a backoff or a count. An in-flight entry stays in
-   * flight, because a second request would raise its redelivery count again (N-24).
-   * @returns the end of this delay in epoch milliseconds. The entry may be due earlier (N-23).
+   * flight, because a second request would raise its redelivery count again.
+   * @returns the end of this delay in epoch milliseconds. The entry may be due earlier.
    */
   negativeAcknowledge(message: NackedMessage): number {
     const { id, redeliveryCount } = message;
@@ -134,16 +134,16 @@ export class NegativeAckTracker {
 
   /**
    * Cancels redelivery of an acknowledged message: of its own batch index, or of the whole entry when the id has none.
-   * Other messages of the batch, and an entry held as a whole, stay (N-27).
+   * Other messages of the batch, and an entry held as a whole, stay.
    */
   acknowledge(id: MessageId): void {
-    this.#held.acknowledge(id);
+    this.#entries.acknowledge(id);
     this.#afterRemoval();
   }
 
-  /** Cancels all messages up to `id` on its partition (N-28). O(size). */
+  /** Cancels all messages up to `id` on its partition. O(size). */
   acknowledgeCumulative(id: MessageId): void {
-    this.#held.acknowledgeCumulative(id);
+    this.#entries.acknowledgeCumulative(id);
     this.#afterRemoval();
   }
 
@@ -159,30 +159,30 @@ export class NegativeAckTracker {
   }
 
   /**
-   * Drops pending and in-flight entries. Use it when the broker will redeliver them anyway (N-29).
+   * Drops pending and in-flight entries. Use it when the broker will redeliver them anyway.
    * @param topic the full name of the only topic to clear. O(size).
    * @default all topics
    */
   clear(topic?: string): void {
-    if (topic === undefined) this.#held = new HeldEntries();
-    else this.#held.forgetTopic(topic);
+    if (topic === undefined) this.#entries = new NackedEntries();
+    else this.#entries.removeTopic(topic);
     this.#afterRemoval();
   }
 
-  /** Clears the tracker and ignores further messages, which return to the broker on close (N-16). */
+  /** Clears the tracker and ignores further messages, which return to the broker on close. */
   close(): void {
     this.#closed = true;
     this.clear();
   }
 
   #nack(id: MessageId, dueMs: number): void {
-    if (!this.#held.isInFlight(id)) this.add(id, dueMs);
-    else this.#held.widen(id);
+    if (!this.#entries.isInFlight(id)) this.add(id, dueMs);
+    else this.#entries.addToScope(id);
   }
 
   /** Sets one timer for the earliest due time. Cancelling an entry may cause a harmless early wake-up. */
   #setTimer(): void {
-    const dueMs = this.#held.nextDueMs ?? Infinity;
+    const dueMs = this.#entries.nextDueMs ?? Infinity;
     if (this.#timerDueMs <= dueMs && dueMs !== Infinity) return;
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -197,28 +197,28 @@ export class NegativeAckTracker {
     const nowMs = this.#clock.now();
     let room = MAX_IDS_PER_TURN;
     while (room > 0) {
-      const asked = this.#askForDue(nowMs, Math.min(room, this.#maxIdsPerRequest));
-      if (asked === 0) break;
-      room -= asked;
+      const requested = this.#requestDue(nowMs, Math.min(room, this.#maxIdsPerRequest));
+      if (requested === 0) break;
+      room -= requested;
     }
     // Remaining due entries are handled in a later turn.
     this.#setTimer();
   }
 
   /** Sends one request for up to `limit` due entries and returns their count. */
-  #askForDue(nowMs: number, limit: number): number {
+  #requestDue(nowMs: number, limit: number): number {
     const request = ++this.#request;
-    const slots = this.#held.takeDue(nowMs, limit, request);
+    const slots = this.#entries.takeDue(nowMs, limit, request);
     if (slots.length === 0) return 0;
-    const ids = slots.map((slot) => this.#held.idOf(slot));
-    this.#ask(ids).then(
+    const ids = slots.map((slot) => this.#entries.idOf(slot));
+    this.#sendRequest(ids).then(
       () => {
-        this.#held.release(slots, request);
+        this.#entries.release(slots, request);
         this.#afterRemoval();
         this.#onReleased?.();
       },
       (error: unknown) => {
-        this.#held.takeBack(slots, request, this.#clock.now() + this.#retryRequestMs);
+        this.#entries.reschedule(slots, request, this.#clock.now() + this.#retryRequestMs);
         this.#setTimer();
         if (!this.#closed) this.#onRequestFailed?.(toError(error), ids);
       },
@@ -227,17 +227,17 @@ export class NegativeAckTracker {
   }
 
   /** Turns a synchronous throw into a rejection. */
-  async #ask(ids: readonly MessageId[]): Promise<void> {
+  async #sendRequest(ids: readonly MessageId[]): Promise<void> {
     await this.#redeliver(ids);
   }
 
   #afterRemoval(): void {
-    if (this.#held.size === 0 && this.#held.capacity > KEPT_CAPACITY) this.#held = new HeldEntries();
-    if (this.#held.nextDueMs === undefined) this.#setTimer();
+    if (this.#entries.size === 0 && this.#entries.capacity > MAX_IDLE_CAPACITY) this.#entries = new NackedEntries();
+    if (this.#entries.nextDueMs === undefined) this.#setTimer();
   }
 }
 
-/** @throws PulseworkError POLICY_FAILED if `delayMs` is invalid or the due time overflows (N-24). */
+/** @throws PulseworkError POLICY_FAILED if `delayMs` is invalid or the due time overflows. */
 export function dueAfter(fromMs: number, delayMs: unknown): number {
   const dueMs = typeof delayMs === 'number' && delayMs >= 0 ? fromMs + delayMs : NaN;
   if (dueMs <= Number.MAX_SAFE_INTEGER) return dueMs;

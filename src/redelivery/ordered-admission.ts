@@ -33,35 +33,35 @@ export interface OrderedAdmissionOptions {
 }
 
 /** An unacknowledged message's position in its key's order, kept even while the broker has the message. */
-interface Place {
+interface TrackedMessage {
   readonly id: MessageId;
   readonly order: KeyOrder;
   /** Undefined while this consumer has no copy. */
-  copy: Copy | undefined;
+  copy: LocalCopy | undefined;
   awaitsRetry: boolean;
   /** Whether this message keeps the key's state alive. */
-  isHeld: boolean;
+  retainsKey: boolean;
   /** Sequence number of the nack or return. `Infinity` until the broker is notified. */
-  leftAt: number;
+  returnSequence: number;
 }
 
 /** One arrival of a message. */
-interface Copy {
-  readonly place: Place;
-  answer: Admission | undefined;
+interface LocalCopy {
+  readonly tracked: TrackedMessage;
+  decision: Admission | undefined;
 }
 
 interface KeyOrder {
   readonly key: string;
-  readonly link: Link;
+  readonly topicState: TopicState;
   /** By position. */
-  readonly places: Place[];
-  /** Number of places with `isHeld` set. */
-  held: number;
+  readonly messagesInOrder: TrackedMessage[];
+  /** Number of places with `retainsKey` set. */
+  retainCount: number;
 }
 
 /** A topic's state on its current connection. */
-interface Link {
+interface TopicState {
   readonly connection: number;
   readonly keepsOrder: boolean;
   readonly keys: Map<string, KeyOrder>;
@@ -74,7 +74,7 @@ const AWAITING_RETRY: Admission = { outcome: 'returned', reason: 'key-awaiting-r
 const UNRESOLVED: Admission = { outcome: 'returned', reason: 'earlier-message-unresolved' };
 
 /**
- * Admits a message once all earlier messages of its key, by ledger, entry and batch index, are acknowledged (K-51).
+ * Admits a message once all earlier messages of its key, by ledger, entry and batch index, are acknowledged.
  * Report every message event to it, starting with the first arrival. A key is forgotten when it has no local copies and
  * no pending retries. State never expires, so messages may be queued indefinitely.
  *
@@ -82,21 +82,21 @@ const UNRESOLVED: Admission = { outcome: 'returned', reason: 'earlier-message-un
  * broker preserves key order after failures.
  */
 export class OrderedAdmission {
-  readonly #giveBack: OrderedAdmissionOptions['giveBack'];
-  readonly #links = new Map<string, Link>();
+  readonly #returnToBroker: OrderedAdmissionOptions['giveBack'];
+  readonly #topics = new Map<string, TopicState>();
   /** Places by entry, in arrival order, which is usually also the order of removal. */
-  readonly #entries = new EntryMap<Place[]>();
+  readonly #entries = new EntryMap<TrackedMessage[]>();
   /** Distinguishes deliveries of the same message by object identity. */
-  readonly #copies = new WeakMap<object, Copy>();
-  #left = 0;
+  readonly #copies = new WeakMap<object, LocalCopy>();
+  #lastReturnSequence = 0;
 
   constructor(options: OrderedAdmissionOptions) {
-    this.#giveBack = options.giveBack;
+    this.#returnToBroker = options.giveBack;
   }
 
   /** Number of tracked messages. */
   get size(): number {
-    return this.#entries.values().reduce((size, places) => size + places.length, 0);
+    return this.#entries.values().reduce((size, messagesInOrder) => size + messagesInOrder.length, 0);
   }
 
   /** Whether nothing is tracked. */
@@ -110,27 +110,27 @@ export class OrderedAdmission {
    * @param keepsOrder whether the broker preserves key order after a failure.
    */
   connected(topic: string, connection: number, keepsOrder: boolean): void {
-    if (this.#links.get(topic)?.connection === connection) return;
+    if (this.#topics.get(topic)?.connection === connection) return;
     this.connectionLost(topic);
-    this.#links.set(topic, { connection, keepsOrder, keys: new Map() });
+    this.#topics.set(topic, { connection, keepsOrder, keys: new Map() });
   }
 
   /** Supersedes the topic's local copies, because the broker resends everything in order. */
   connectionLost(topic: string): void {
-    for (const order of this.#links.get(topic)?.keys.values() ?? []) this.#forget(order);
-    this.#links.delete(topic);
+    for (const order of this.#topics.get(topic)?.keys.values() ?? []) this.#forget(order);
+    this.#topics.delete(topic);
   }
 
   /** Records the messages of one entry. Known messages missing from it were acknowledged elsewhere. */
   arrived(messages: readonly ReceivedMessage[]): void {
     const [first] = messages;
     if (first === undefined) return;
-    const link = this.#links.get(first.id.topic);
-    if (link?.keepsOrder !== true || link.connection !== first.connection) return;
-    const came = new Set(messages.map(({ id }) => id.batchIndex));
-    const gone = this.#placesOf(first.id).filter((place) => !came.has(place.id.batchIndex));
-    for (const place of gone) this.#resolve(place);
-    for (const message of messages) this.#track(message, link);
+    const topicState = this.#topics.get(first.id.topic);
+    if (topicState?.keepsOrder !== true || topicState.connection !== first.connection) return;
+    const arrivedIndexes = new Set(messages.map(({ id }) => id.batchIndex));
+    const resolved = this.#trackedInEntry(first.id).filter((tracked) => !arrivedIndexes.has(tracked.id.batchIndex));
+    for (const tracked of resolved) this.#resolve(tracked);
+    for (const message of messages) this.#track(message, topicState);
   }
 
   /**
@@ -138,180 +138,195 @@ export class OrderedAdmission {
    * returned to the broker only once.
    */
   acquire(message: ReceivedMessage): Admission {
-    const link = this.#links.get(message.id.topic);
-    if (link === undefined || link.connection !== message.connection) return SUPERSEDED;
-    if (!link.keepsOrder || orderKeyOf(message) === undefined) return WITHOUT_GUARANTEE;
-    const copy = this.#copies.get(message) ?? this.#placeOf(message.id)?.copy;
+    const topicState = this.#topics.get(message.id.topic);
+    if (topicState === undefined || topicState.connection !== message.connection) return SUPERSEDED;
+    if (!topicState.keepsOrder || orderKeyOf(message) === undefined) return WITHOUT_GUARANTEE;
+    const copy = this.#copies.get(message) ?? this.#findTracked(message.id)?.copy;
     // The message was returned or acknowledged.
     if (copy === undefined) return AWAITING_RETRY;
-    copy.answer ??= this.#decide(copy.place, message);
-    return copy.answer;
+    copy.decision ??= this.#decide(copy.tracked, message);
+    return copy.decision;
   }
 
   /** Whether a copy of the message is here: in a queue, or handled. */
   isHere(id: MessageId): boolean {
-    return this.#placeOf(id)?.copy !== undefined;
+    return this.#findTracked(id)?.copy !== undefined;
   }
 
   /** The only thing that resolves a message. An id without a batch index acknowledges its whole entry. */
   acknowledged(id: MessageId): void {
-    for (const place of this.#covered(id)) this.#resolve(place);
+    for (const tracked of this.#coveredBy(id)) this.#resolve(tracked);
   }
 
   /** Records a nack. @param isBrokerTold whether the broker knows, and withholds the key's later messages. */
   failed(id: MessageId, isBrokerTold: boolean): void {
-    for (const place of this.#covered(id)) this.#fail(place, isBrokerTold);
+    for (const tracked of this.#coveredBy(id)) this.#fail(tracked, isBrokerTold);
   }
 
   /** Records a redelivery request, whether immediate or after a nack delay or ack timeout. */
   askedBack(id: MessageId): void {
-    for (const place of this.#covered(id)) {
-      this.#fail(place, false);
-      if (place.leftAt === Infinity) place.leftAt = this.#nextLeft();
+    for (const tracked of this.#coveredBy(id)) {
+      this.#fail(tracked, false);
+      if (tracked.returnSequence === Infinity) tracked.returnSequence = this.#nextReturnSequence();
     }
   }
 
   /** Records that the entry went back to the broker. Messages already admitted are still handled. */
   wentBack(id: MessageId): void {
-    const places = this.#placesOf(id).filter(({ copy }) => copy !== undefined && copy.answer === undefined);
-    for (const place of places) this.#goBack(place, reasonToReturn(place) ?? AWAITING_RETRY);
+    const messagesInOrder = this.#trackedInEntry(id).filter(
+      ({ copy }) => copy !== undefined && copy.decision === undefined,
+    );
+    for (const tracked of messagesInOrder) this.#markReturned(tracked, reasonToReturn(tracked) ?? AWAITING_RETRY);
   }
 
   clear(): void {
-    this.#links.clear();
+    this.#topics.clear();
     this.#entries.clear();
   }
 
-  #track(message: ReceivedMessage, link: Link): void {
+  #track(message: ReceivedMessage, topicState: TopicState): void {
     const key = orderKeyOf(message);
     if (key === undefined) return;
-    const place = this.#placeOf(message.id) ?? this.#newPlace(message.id, link, key);
-    const { copy: before, order } = place;
-    const copy: Copy = { place, answer: undefined };
+    const tracked = this.#findTracked(message.id) ?? this.#startTracking(message.id, topicState, key);
+    const { copy: before, order } = tracked;
+    const copy: LocalCopy = { tracked, decision: undefined };
     this.#copies.set(message, copy);
-    if (before?.answer === ADMITTED) {
-      copy.answer = UNRESOLVED; // An earlier copy is still being handled.
+    if (before?.decision === ADMITTED) {
+      copy.decision = UNRESOLVED; // An earlier copy is still being handled.
       return;
     }
-    if (before === undefined) this.#resolveWaitedFor(place);
-    else before.answer = AWAITING_RETRY;
-    if (!place.isHeld) order.held += 1;
-    place.isHeld = true;
-    place.copy = copy;
-    place.awaitsRetry = false;
-    place.leftAt = 0;
+    if (before === undefined) this.#resolveEarlierReturns(tracked);
+    else before.decision = AWAITING_RETRY;
+    if (!tracked.retainsKey) order.retainCount += 1;
+    tracked.retainsKey = true;
+    tracked.copy = copy;
+    tracked.awaitsRetry = false;
+    tracked.returnSequence = 0;
   }
 
-  #decide(place: Place, message: ReceivedMessage): Admission {
-    const reason = reasonToReturn(place);
+  #decide(tracked: TrackedMessage, message: ReceivedMessage): Admission {
+    const reason = reasonToReturn(tracked);
     if (reason === undefined) return ADMITTED;
-    const comesWithRetry = this.#placesOf(message.id).some(({ awaitsRetry }) => awaitsRetry);
-    this.#goBack(place, reason);
+    const isRedeliveredWithRetry = this.#trackedInEntry(message.id).some(({ awaitsRetry }) => awaitsRetry);
+    this.#markReturned(tracked, reason);
     // Another message of the entry failed, so the entry is redelivered with that retry.
-    if (comesWithRetry) return reason;
+    if (isRedeliveredWithRetry) return reason;
     this.wentBack(message.id);
-    this.#giveBack(message);
+    this.#returnToBroker(message);
     return reason;
   }
 
   /**
    * If the broker resends a message, earlier messages that were nacked or returned before it no longer block the key.
    */
-  #resolveWaitedFor({ order, id, leftAt }: Place): void {
-    if (leftAt === 0 || leftAt === Infinity) return;
-    const gone = order.places.filter((one) => one.copy === undefined && compareMessageIds(one.id, id) < 0);
-    for (const one of gone) if (one.leftAt < leftAt) this.#resolve(one);
+  #resolveEarlierReturns({ order, id, returnSequence }: TrackedMessage): void {
+    if (returnSequence === 0 || returnSequence === Infinity) return;
+    const resolved = order.messagesInOrder.filter((one) => one.copy === undefined && compareMessageIds(one.id, id) < 0);
+    for (const one of resolved) if (one.returnSequence < returnSequence) this.#resolve(one);
   }
 
-  #fail(place: Place, isBrokerTold: boolean): void {
-    if (place.copy === undefined) return;
-    place.copy.answer = AWAITING_RETRY;
-    place.copy = undefined;
-    place.awaitsRetry = true;
-    place.leftAt = isBrokerTold ? this.#nextLeft() : Infinity;
+  #fail(tracked: TrackedMessage, isBrokerTold: boolean): void {
+    if (tracked.copy === undefined) return;
+    tracked.copy.decision = AWAITING_RETRY;
+    tracked.copy = undefined;
+    tracked.awaitsRetry = true;
+    tracked.returnSequence = isBrokerTold ? this.#nextReturnSequence() : Infinity;
     // If the broker was notified, keep the state to catch later messages already in transit.
-    if (!isBrokerTold) this.#release(place);
+    if (!isBrokerTold) this.#release(tracked);
   }
 
-  #goBack(place: Place, answer: Admission): void {
-    if (place.copy === undefined) return;
-    place.copy.answer = answer;
-    place.copy = undefined;
-    place.leftAt = this.#nextLeft();
-    this.#release(place);
+  #markReturned(tracked: TrackedMessage, decision: Admission): void {
+    if (tracked.copy === undefined) return;
+    tracked.copy.decision = decision;
+    tracked.copy = undefined;
+    tracked.returnSequence = this.#nextReturnSequence();
+    this.#release(tracked);
   }
 
-  #resolve(place: Place): void {
-    const { order, copy } = place;
-    remove(order.places, place);
-    this.#removeFromEntry(place);
+  #resolve(tracked: TrackedMessage): void {
+    const { order, copy } = tracked;
+    remove(order.messagesInOrder, tracked);
+    this.#removeFromEntry(tracked);
     // It is acknowledged: there is nothing to handle.
-    if (copy !== undefined) copy.answer ??= AWAITING_RETRY;
-    this.#release(place);
+    if (copy !== undefined) copy.decision ??= AWAITING_RETRY;
+    this.#release(tracked);
   }
 
-  #release(place: Place): void {
-    if (!place.isHeld) return;
-    place.isHeld = false;
-    place.order.held -= 1;
-    if (place.order.held === 0) this.#forget(place.order);
+  #release(tracked: TrackedMessage): void {
+    if (!tracked.retainsKey) return;
+    tracked.retainsKey = false;
+    tracked.order.retainCount -= 1;
+    if (tracked.order.retainCount === 0) this.#forget(tracked.order);
   }
 
-  #forget({ link, key, places }: KeyOrder): void {
-    for (const place of places) this.#removeFromEntry(place);
-    link.keys.delete(key);
+  #forget({ topicState, key, messagesInOrder }: KeyOrder): void {
+    for (const tracked of messagesInOrder) this.#removeFromEntry(tracked);
+    topicState.keys.delete(key);
   }
 
-  #newPlace(id: MessageId, link: Link, key: string): Place {
-    const order = link.keys.get(key) ?? { key, link, places: [], held: 0 };
-    link.keys.set(key, order);
-    const place: Place = { id, order, copy: undefined, awaitsRetry: false, isHeld: false, leftAt: 0 };
-    order.places.splice(order.places.findLastIndex((one) => compareMessageIds(one.id, id) < 0) + 1, 0, place);
+  #startTracking(id: MessageId, topicState: TopicState, key: string): TrackedMessage {
+    const order = topicState.keys.get(key) ?? { key, topicState, messagesInOrder: [], retainCount: 0 };
+    topicState.keys.set(key, order);
+    const tracked: TrackedMessage = {
+      id,
+      order,
+      copy: undefined,
+      awaitsRetry: false,
+      retainsKey: false,
+      returnSequence: 0,
+    };
+    order.messagesInOrder.splice(
+      order.messagesInOrder.findLastIndex((one) => compareMessageIds(one.id, id) < 0) + 1,
+      0,
+      tracked,
+    );
     const entry = this.#entries.get(id);
-    if (entry === undefined) this.#entries.set(id, [place]);
-    else entry.push(place);
-    return place;
+    if (entry === undefined) this.#entries.set(id, [tracked]);
+    else entry.push(tracked);
+    return tracked;
   }
 
-  #removeFromEntry(place: Place): void {
-    const entry = this.#entries.get(place.id);
+  #removeFromEntry(tracked: TrackedMessage): void {
+    const entry = this.#entries.get(tracked.id);
     if (entry === undefined) return;
-    remove(entry, place);
-    if (entry.length === 0) this.#entries.delete(place.id);
+    remove(entry, tracked);
+    if (entry.length === 0) this.#entries.delete(tracked.id);
   }
 
-  #placesOf(id: MessageId): readonly Place[] {
+  #trackedInEntry(id: MessageId): readonly TrackedMessage[] {
     return this.#entries.get(id) ?? [];
   }
 
   /** Without a batch index `id` means all of its entry. */
-  #covered(id: MessageId): readonly Place[] {
-    if (id.batchIndex < 0) return [...this.#placesOf(id)];
-    const place = this.#placeOf(id);
-    return place === undefined ? [] : [place];
+  #coveredBy(id: MessageId): readonly TrackedMessage[] {
+    if (id.batchIndex < 0) return [...this.#trackedInEntry(id)];
+    const tracked = this.#findTracked(id);
+    return tracked === undefined ? [] : [tracked];
   }
 
-  #placeOf(id: MessageId): Place | undefined {
-    return this.#placesOf(id).find((place) => place.id.batchIndex === id.batchIndex);
+  #findTracked(id: MessageId): TrackedMessage | undefined {
+    return this.#trackedInEntry(id).find((tracked) => tracked.id.batchIndex === id.batchIndex);
   }
 
-  #nextLeft(): number {
-    this.#left += 1;
-    return this.#left;
+  #nextReturnSequence(): number {
+    this.#lastReturnSequence += 1;
+    return this.#lastReturnSequence;
   }
 }
 
 /** Undefined for the earliest of its key. */
-function reasonToReturn(place: Place): Admission | undefined {
-  const { places } = place.order;
-  if (places[0] === place) return undefined;
-  const isRetryAwaited = places.slice(0, places.indexOf(place)).some(({ awaitsRetry }) => awaitsRetry);
+function reasonToReturn(tracked: TrackedMessage): Admission | undefined {
+  const { messagesInOrder } = tracked.order;
+  if (messagesInOrder[0] === tracked) return undefined;
+  const isRetryAwaited = messagesInOrder
+    .slice(0, messagesInOrder.indexOf(tracked))
+    .some(({ awaitsRetry }) => awaitsRetry);
   return isRetryAwaited ? AWAITING_RETRY : UNRESOLVED;
 }
 
 /** Fast path for the first element. */
-function remove(places: Place[], place: Place): void {
-  const at = places.indexOf(place);
-  if (at === 0) places.shift();
-  else if (at > 0) places.splice(at, 1);
+function remove(messagesInOrder: TrackedMessage[], tracked: TrackedMessage): void {
+  const at = messagesInOrder.indexOf(tracked);
+  if (at === 0) messagesInOrder.shift();
+  else if (at > 0) messagesInOrder.splice(at, 1);
 }

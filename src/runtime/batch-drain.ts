@@ -39,11 +39,11 @@ export class BatchDrain {
   readonly #options: BatchDrainOptions;
   readonly #started: readonly BatchEntry[];
   /** The started batches that can still be finished. */
-  readonly #open: Set<BatchEntry>;
+  readonly #finishable: Set<BatchEntry>;
   readonly #abandoned: Set<BatchEntry> = new Set();
   readonly #byPosition: EntryMap<BatchEntry> = new EntryMap();
   /** The open batches whose last message has not been received, by topic. */
-  readonly #arriving: Map<string, BatchEntry> = new Map();
+  readonly #partlyReceived: Map<string, BatchEntry> = new Map();
   readonly #lastStartMs: number;
   readonly #lastRetryMs: number;
   readonly #deadline: Timer | undefined;
@@ -59,31 +59,31 @@ export class BatchDrain {
     this.#lastStartMs = clock.now() + budgetMs;
     this.#lastRetryMs = clock.now() + Math.min(budgetMs, MAX_RETRY_WAIT_MS);
     this.#started = registry.batches().filter((batch) => batch.hasStarted);
-    this.#open = new Set(this.#started);
+    this.#finishable = new Set(this.#started);
     for (const batch of this.#started) {
       this.#byPosition.set(batch.id, batch);
-      if (receiver.isInside(batch.id)) this.#arriving.set(batch.id.topic, batch);
+      if (receiver.isReceivingBatch(batch.id)) this.#partlyReceived.set(batch.id.topic, batch);
     }
     this.#abandonSlowBatches();
-    this.#deadline = budgetMs === Infinity || this.#open.size === 0 ? undefined : clock.setTimer(budgetMs, wake);
+    this.#deadline = budgetMs === Infinity || this.#finishable.size === 0 ? undefined : clock.setTimer(budgetMs, wake);
   }
 
   /** Whether the transport may still hold messages of an open batch. */
   wantsMessage(): boolean {
-    for (const [topic, { id }] of this.#arriving)
-      if (!this.#options.receiver.isInside(id)) this.#arriving.delete(topic);
-    return this.#arriving.size > 0;
+    for (const [topic, { id }] of this.#partlyReceived)
+      if (!this.#options.receiver.isReceivingBatch(id)) this.#partlyReceived.delete(topic);
+    return this.#partlyReceived.size > 0;
   }
 
   /** Whether the delivery may run. All others are left for the next worker. */
   includes(id: MessageId): boolean {
     const batch = this.#byPosition.get(id);
-    return batch !== undefined && this.#open.has(batch) && this.#hasTime;
+    return batch !== undefined && this.#finishable.has(batch) && this.#hasTime;
   }
 
   /** Call when a message arrives from the transport. */
   received(id: MessageId): void {
-    if (!this.#arriving.has(id.topic)) return;
+    if (!this.#partlyReceived.has(id.topic)) return;
     this.#receiveTimeout?.cancel();
     this.#receiveTimeout = undefined;
   }
@@ -93,18 +93,18 @@ export class BatchDrain {
     const batch = this.#byPosition.get(record.message.id);
     if (batch === undefined) return;
     this.#longestRunMs = Math.max(this.#longestRunMs, this.#options.clock.now() - record.startedMs);
-    if (kind === 'left' || this.#waitsTooLong(record)) this.#abandon(batch);
+    if (kind === 'left-unacked' || this.#waitsTooLong(record)) this.#abandon(batch);
     const { failures } = record.history;
     if (kind === 'settled' && failures > 0) this.#failedRetries = 0;
-    if (kind === 'keep' && failures > 1 && ++this.#failedRetries === MAX_FAILED_RETRIES) this.#abandonSlowBatches();
+    if (kind === 'delayed' && failures > 1 && ++this.#failedRetries === MAX_FAILED_RETRIES) this.#abandonSlowBatches();
   }
 
   /** Whether waiting can still finish a batch. Call after starting all work that is possible now. */
-  continues(): boolean {
+  shouldContinue(): boolean {
     const { pauses, receiver } = this.#options;
     if (!this.#hasTime || pauses.stopsRuns) return false;
-    if (this.wantsMessage() && !pauses.any && !receiver.hasEnded) {
-      if (!receiver.isReady) this.#limitReceive();
+    if (this.wantsMessage() && !pauses.isPaused && !receiver.hasEnded) {
+      if (!receiver.isReady) this.#startReceiveTimeout();
       return true;
     }
     return this.#hasActiveMember();
@@ -113,11 +113,12 @@ export class BatchDrain {
   #hasActiveMember(): boolean {
     const { pauses, slots, scheduler, plan } = this.#options;
     const isWorking = slots.inProgress > 0 || (scheduler.hasReady && !pauses.has('outage'));
-    for (const batch of this.#open) {
-      if (batch.records.size === 0 && this.#arriving.get(batch.id.topic) !== batch) this.#open.delete(batch);
+    for (const batch of this.#finishable) {
+      if (batch.records.size === 0 && this.#partlyReceived.get(batch.id.topic) !== batch)
+        this.#finishable.delete(batch);
       // With a retry topic, the second phase moves the waiting retries there.
       for (const { state } of batch.records.values())
-        if (state === 'waiting' ? isWorking : state !== 'kept' || plan.retry === undefined) return true;
+        if (state === 'queued' ? isWorking : state !== 'delayed' || plan.retry === undefined) return true;
     }
     return false;
   }
@@ -127,15 +128,15 @@ export class BatchDrain {
     const { plan, logger, receiver } = this.#options;
     this.#deadline?.cancel();
     this.#receiveTimeout?.cancel();
-    const isLeft = ({ state, dueMs }: DeliveryRecord): boolean =>
-      state === 'waiting' || (state === 'kept' && (plan.retry === undefined || dueMs === Infinity));
+    const isUnfinished = ({ state, dueMs }: DeliveryRecord): boolean =>
+      state === 'queued' || (state === 'delayed' && (plan.retry === undefined || dueMs === Infinity));
     const unfinished = this.#started.filter(
       (batch) =>
-        (this.#arriving.has(batch.id.topic) && receiver.isInside(batch.id)) ||
+        (this.#partlyReceived.has(batch.id.topic) && receiver.isReceivingBatch(batch.id)) ||
         this.#abandoned.has(batch) ||
-        [...batch.records.values()].some(isLeft),
+        [...batch.records.values()].some(isUnfinished),
     );
-    const messages = unfinished.reduce((sum, { done }) => sum + done.size, 0);
+    const messages = unfinished.reduce((sum, { acknowledged }) => sum + acknowledged.size, 0);
     if (messages === 0) return;
     logger.warn(
       'shutting down with unfinished producer batches, whose finished messages may run again; set "retryTopic", raise "drainDeadlineMs" or enable batch index acknowledgement on the brokers',
@@ -148,37 +149,40 @@ export class BatchDrain {
   }
 
   #abandonSlowBatches(): void {
-    for (const batch of this.#open)
+    for (const batch of this.#finishable)
       if ([...batch.records.values()].some((record) => this.#waitsTooLong(record))) this.#abandon(batch);
   }
 
   #waitsTooLong({ state, dueMs, startedMs, attempt }: DeliveryRecord): boolean {
     const { retry, policy } = this.#options.plan;
-    if (state === 'kept' && retry !== undefined) return dueMs === Infinity;
-    if (state === 'kept' && attempt > 1 && this.#failedRetries >= MAX_FAILED_RETRIES) {
+    if (state === 'delayed' && retry !== undefined) return dueMs === Infinity;
+    if (state === 'delayed' && attempt > 1 && this.#failedRetries >= MAX_FAILED_RETRIES) {
       // Only a dead letter would finish the batch. Assume that the delay does not shrink.
       const lastAttemptMs = dueMs + (policy.maxDeliveries - attempt) * (dueMs - startedMs);
       if (lastAttemptMs > this.#lastRetryMs) return true;
     }
-    return (state === 'kept' || state === 'unsettled' || state === 'returning') && dueMs > this.#lastRetryMs;
+    return (
+      (state === 'delayed' || state === 'retrying-settlement' || state === 'awaiting-redelivery') &&
+      dueMs > this.#lastRetryMs
+    );
   }
 
   /** The batch is redelivered anyway, so running more of it would only add repeats. */
   #abandon(batch: BatchEntry): void {
-    this.#open.delete(batch);
+    this.#finishable.delete(batch);
     this.#abandoned.add(batch);
-    if (this.#arriving.get(batch.id.topic) === batch) this.#arriving.delete(batch.id.topic);
+    if (this.#partlyReceived.get(batch.id.topic) === batch) this.#partlyReceived.delete(batch.id.topic);
   }
 
   /** The official client does not report batch sizes, and a redelivered batch can lack its last message. */
-  #limitReceive(): void {
+  #startReceiveTimeout(): void {
     const { clock, wake } = this.#options;
     if (this.#receiveTimeout !== undefined) return;
     // After a blocked event loop, timers fire before a message that is already waiting.
     const timeout: Timer = clock.setTimer(RECEIVE_WAIT_MS, () =>
       clock.nextTurn(() => {
         if (this.#receiveTimeout !== timeout) return;
-        this.#arriving.clear();
+        this.#partlyReceived.clear();
         wake();
       }),
     );

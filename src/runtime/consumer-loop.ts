@@ -10,7 +10,7 @@ import type { Scheduler } from './schedule/scheduler.js';
 import { SentAcknowledgement } from './settle/sent-acknowledgement.js';
 import type { Settler } from './settle/settler.js';
 import { DeliveryRecord } from './state/delivery-record.js';
-import { NOT_NOW, type Disposition } from './state/disposition.js';
+import { POSTPONED, type Disposition } from './state/disposition.js';
 
 export interface ConsumerLoopOptions {
   readonly receiver: Receiver;
@@ -27,10 +27,10 @@ export interface ConsumerLoopOptions {
 
 export class ConsumerLoop {
   readonly #options: ConsumerLoopOptions;
-  #isAwake = false;
+  #isProcessing = false;
   #hasWork = false;
   /** Settlements in progress that no handler run started, such as retries. They hold no slot. */
-  #detached = 0;
+  #backgroundSettlements = 0;
   /** Set during the first phase of a shutdown. */
   #batchDrain: BatchDrain | undefined;
   #onDrained: (() => void) | undefined;
@@ -42,19 +42,19 @@ export class ConsumerLoop {
   /** Does all work that is possible now. A nested call is handled by the outer one. */
   wake(): void {
     this.#hasWork = true;
-    if (this.#isAwake) return;
-    this.#isAwake = true;
+    if (this.#isProcessing) return;
+    this.#isProcessing = true;
     try {
       while (this.#hasWork) {
         this.#hasWork = false;
         this.#receiveAndSchedule();
       }
     } finally {
-      this.#isAwake = false;
+      this.#isProcessing = false;
     }
     if (this.#onDrained === undefined) return;
-    if (this.#batchDrain?.continues() === false) this.stopStarting();
-    else if (this.#batchDrain === undefined && this.#detached === 0 && this.#options.scheduler.isIdle)
+    if (this.#batchDrain?.shouldContinue() === false) this.stopReceiving();
+    else if (this.#batchDrain === undefined && this.#backgroundSettlements === 0 && this.#options.scheduler.isIdle)
       this.#onDrained();
   }
 
@@ -63,12 +63,12 @@ export class ConsumerLoop {
     if (receiver.arrivedId !== undefined) this.#batchDrain?.received(receiver.arrivedId);
     const arrival = receiver.take();
     if (arrival instanceof DeliveryRecord) scheduler.add(arrival);
-    else if (arrival !== undefined) settler.acknowledgeAgain(arrival.duplicateId);
+    else if (arrival !== undefined) settler.acknowledgeDuplicate(arrival.duplicateId);
 
     for (let due = scheduler.nextSettlement(); due !== undefined; due = scheduler.nextSettlement())
-      void this.#settleDetached(due, settler.resume(due));
+      void this.#settleInBackground(due, settler.resume(due));
     for (let record = scheduler.next(); record !== undefined; record = scheduler.next()) {
-      if (this.#batchDrain?.includes(record.message.id) === false) this.#leave(record);
+      if (this.#batchDrain?.includes(record.message.id) === false) this.#leaveUnstarted(record);
       else void this.#deliver(record);
     }
 
@@ -102,17 +102,17 @@ export class ConsumerLoop {
     this.#complete(record, disposition);
   }
 
-  /** Finishes started producer batches, then calls `stopStarting`. Resolves when all started deliveries are settled. */
+  /** Finishes started producer batches, then calls `stopReceiving`. Resolves when all started deliveries are settled. */
   drain(deadlineMs: number = Infinity): Promise<void> {
     const drained = new Promise<void>((resolve) => (this.#onDrained = resolve));
     this.#options.settler.drain();
     this.#batchDrain = this.#options.drainBatches(deadlineMs);
-    if (!this.#batchDrain.continues()) this.stopStarting();
+    if (!this.#batchDrain.shouldContinue()) this.stopReceiving();
     return drained;
   }
 
   /** Ends the first phase of `drain`: stops receiving and releases the deliveries that have not started. */
-  stopStarting(): void {
+  stopReceiving(): void {
     const { receiver, scheduler } = this.#options;
     if (this.#batchDrain === undefined) return;
     this.#batchDrain.end();
@@ -136,38 +136,38 @@ export class ConsumerLoop {
     const { scheduler, settler } = this.#options;
     const record = scheduler.blockedKeys.take(key);
     if (record?.blockedBy === undefined) return false;
-    void this.#settleDetached(record, settler.skipBlocked(record, record.blockedBy));
+    void this.#settleInBackground(record, settler.skipBlocked(record, record.blockedBy));
     return true;
   }
 
-  async #settleDetached(record: DeliveryRecord, settling: Promise<Disposition>): Promise<void> {
+  async #settleInBackground(record: DeliveryRecord, settling: Promise<Disposition>): Promise<void> {
     const { settler, attempts } = this.#options;
-    this.#detached++;
+    this.#backgroundSettlements++;
     const disposition = await settling.catch((error: unknown) => settler.internalError(record, error));
-    this.#detached--;
+    this.#backgroundSettlements--;
     void attempts?.recordEnd(record, disposition);
     this.#complete(record, disposition);
   }
 
   async #resetAttempts(record: DeliveryRecord): Promise<void> {
-    this.#detached++;
+    this.#backgroundSettlements++;
     record.resetAttempts();
     await this.#options.attempts?.forget(record);
-    this.#detached--;
-    this.#complete(record, NOT_NOW);
+    this.#backgroundSettlements--;
+    this.#complete(record, POSTPONED);
   }
 
   async #republish(record: DeliveryRecord): Promise<void> {
-    this.#detached++;
+    this.#backgroundSettlements++;
     await this.#options.settler.republish(record);
-    this.#detached--;
+    this.#backgroundSettlements--;
     this.wake();
   }
 
   /** Leaves a scheduled delivery for the next worker. Its key stays blocked. */
-  #leave(record: DeliveryRecord): void {
+  #leaveUnstarted(record: DeliveryRecord): void {
     this.#options.scheduler.release(record);
-    this.#complete(record, this.#options.settler.leave(record));
+    this.#complete(record, this.#options.settler.leaveUnacked(record));
   }
 
   #complete(record: DeliveryRecord, disposition: Disposition): void {
@@ -179,9 +179,9 @@ export class ConsumerLoop {
       scheduler.complete(record, settler.internalError(record, error));
     }
     this.#batchDrain?.completed(record, disposition);
-    if (disposition.kind === 'left' && disposition.fatal !== undefined) {
+    if (disposition.kind === 'left-unacked' && disposition.fatal !== undefined) {
       onFatal(disposition.fatal);
-      this.stopStarting();
+      this.stopReceiving();
     }
     this.wake();
   }

@@ -1,7 +1,5 @@
 // Builds the delivery pipeline of one handler: first the state that the stages share, then the stages. A feature that
 // the handler does not use is not constructed.
-// The stages read their options for every message, so spreads come last in them. V8 gives `{ ...a, b }` a new hidden
-// class each time, and a worker with several handlers would then lose its optimised property reads.
 import { isClosed } from '../core/base/errors.js';
 import type { MessageId } from '../core/message/message-id.js';
 import type { Clock } from '../ports/clock.js';
@@ -25,7 +23,6 @@ import type { Publishers } from './publish/publishers.js';
 import { Receiver } from './receive/receiver.js';
 import { DeliveryPause } from './schedule/delivery-pause.js';
 import type { Dependencies } from './schedule/dependencies.js';
-import type { HoldingLimits } from './schedule/holding-limits.js';
 import { Outage } from './schedule/outage.js';
 import { Pauses } from './schedule/pauses.js';
 import { Scheduler } from './schedule/scheduler.js';
@@ -59,18 +56,24 @@ export interface RunnerContext {
   readonly isInternal: boolean;
 }
 
-interface Services extends Omit<RunnerContext, 'stalls'> {
+/** The stages, and the shared state that the runner reports on or closes. */
+export interface Pipeline extends SharedState {
+  readonly receiver: Receiver;
+  readonly scheduler: Scheduler;
+  readonly invoker: HandlerInvoker;
+  readonly settler: Settler;
+  readonly loop: ConsumerLoop;
+}
+
+interface SharedState {
   readonly plan: HandlerPlan;
   readonly subscription: Subscription;
+  readonly calls: PortCalls;
   readonly clock: Clock;
-  readonly random: () => number;
   readonly logger: HandlerLog;
   readonly stalls: SubscriptionStalls;
   readonly meter: RunMeter;
   readonly wake: () => void;
-}
-
-interface Shared extends Services {
   readonly connections: TopicConnections;
   readonly registry: DeliveryRegistry;
   readonly orderedNegativeAcks: OrderedNegativeAcks | undefined;
@@ -84,49 +87,66 @@ interface Shared extends Services {
   readonly deadLetters: DeadLetterPublisher;
 }
 
-export interface Pipeline extends Shared {
-  readonly receiver: Receiver;
-  readonly scheduler: Scheduler;
-  readonly invoker: HandlerInvoker;
-  readonly settler: Settler;
-  readonly loop: ConsumerLoop;
-}
-
 export function createPipeline(plan: HandlerPlan, subscription: Subscription, context: RunnerContext): Pipeline {
-  const { clock, logger, maxLogRepeats: maxRepeats, attemptStore: store, environment } = context.options;
-  const { stalls, ...runtime } = context;
-  const shared = createShared({
+  const state = createSharedState(plan, subscription, context, () => loop.wake());
+  const { calls, clock, logger, stalls, meter, wake, connections, registry, orderedNegativeAcks } = state;
+  const { slots, pauses, outage, stalled, gate, deliveryPause } = state;
+  const { telemetry, publishers, onFatal } = context;
+  const { attemptStore: store } = context.options;
+  const source = withWriterSchemas(subscription, plan, publishers.registry);
+  const receiver = new Receiver({
     plan,
-    subscription,
+    source,
+    connections,
+    registry,
+    orderedNegativeAcks,
+    stalls,
     clock,
-    random: environment.random,
-    logger: new HandlerLog({ logger, handler: plan.name, redact: plan.redact, maxRepeats, clock }),
-    stalls: new SubscriptionStalls(plan, stalls, clock),
-    meter: new RunMeter(),
-    wake: () => loop.wake(),
-    ...runtime,
+    logger,
+    wake,
   });
-  const source = withWriterSchemas(subscription, plan, context.publishers.registry);
-  const receiver = new Receiver({ source, ...shared });
-  const scheduler = new Scheduler(shared);
-  const invoker = createInvoker(shared);
-  const settler = createSettler(shared, scheduler.limits);
+  const scheduler = new Scheduler({
+    plan,
+    registry,
+    connections,
+    orderedNegativeAcks,
+    slots,
+    pauses,
+    outage,
+    gate,
+    deliveryPause,
+    stalled,
+    telemetry,
+    clock,
+    logger,
+    wake,
+  });
+  const invoker = createInvoker(state, context);
+  const settler = createSettler(state, context, scheduler);
   const loop: ConsumerLoop = new ConsumerLoop({
     receiver,
     scheduler,
     invoke: invoker.invoke,
     settler,
-    meter: shared.meter,
-    attempts: store && new AttemptRecorder({ ...shared, store, stalls: shared.stalls.attemptStore }),
-    drainBatches: (deadlineMs) => new BatchDrain({ ...shared, receiver, scheduler }, deadlineMs),
-    onFatal: context.onFatal,
+    meter,
+    attempts: store && new AttemptRecorder({ store, plan, calls, stalls: stalls.attemptStore, clock, logger, gate }),
+    drainBatches: (deadlineMs) =>
+      new BatchDrain({ plan, registry, receiver, scheduler, slots, pauses, clock, logger, wake }, deadlineMs),
+    onFatal,
   });
-  return { ...shared, receiver, scheduler, invoker, settler, loop };
+  return { ...state, receiver, scheduler, invoker, settler, loop };
 }
 
-function createShared(services: Services): Shared {
-  const { plan, subscription, stalls, dependencies, clock, logger, wake } = services;
-  const { environment, transport, duplicateWindowMs } = services.options;
+function createSharedState(
+  plan: HandlerPlan,
+  subscription: Subscription,
+  context: RunnerContext,
+  wake: () => void,
+): SharedState {
+  const { options, calls, publishers, telemetry, dependencies, fullName } = context;
+  const { clock, environment, transport, duplicateWindowMs, maxLogRepeats: maxRepeats } = options;
+  const logger = new HandlerLog({ logger: options.logger, handler: plan.name, redact: plan.redact, maxRepeats, clock });
+  const stalls = new SubscriptionStalls(plan, context.stalls, clock);
   const connections = new TopicConnections();
   const pauses = new Pauses(plan.name, logger, {
     pause: () => subscription.pause(),
@@ -143,43 +163,86 @@ function createShared(services: Services): Shared {
     duplicateWindowMs,
     confirmsAcks: transport.capabilities.has('ack-receipts'),
     isTransactional: plan.transactional !== undefined,
-    brokerCounts: plan.transactional === undefined,
-    isConnected: (message) => connections.has(message),
+    usesBrokerCount: plan.transactional === undefined,
+    isConnected: (message) => connections.isConnected(message),
     hasReconnected: (message) => connections.hasReconnected(message),
-    holdsAgain: (message) => plan.ordering === 'none' || orderedNegativeAcks?.failedBefore(message) === true,
-    redeliver: (ids) => requestRedelivery(services, ids),
+    canResumeNack: (message) => plan.ordering === 'none' || orderedNegativeAcks?.reportEarlierFailure(message) === true,
+    redeliver: (ids) => requestRedelivery(calls, subscription, ids),
     onReleased: wake,
     onRequestFailed: (error, { length: deliveries }) =>
       logger.warn('redelivery request failed; retrying', { handler: plan.name, deliveries, error }),
   });
+  const { maxMessageBytes } = transport;
   return {
+    plan,
+    subscription,
+    calls,
+    clock,
+    logger,
+    stalls,
+    meter: new RunMeter(),
+    wake,
     connections,
     registry,
     orderedNegativeAcks,
     pauses,
     outage,
-    stalled: new StalledDeliveries({ plan, reporter: services.calls.stalls, clock, wake }),
+    stalled: new StalledDeliveries({ plan, reporter: calls.stalls, clock, wake }),
     slots: new Slots(plan, wake),
     gate: new StartGate(pauses, outage, connections),
     deliveryPause: plan.deliveryPause && new DeliveryPause({ policy: plan.deliveryPause, pauses, clock, wake }),
-    followUps: new FollowUps(plan, services),
-    deadLetters: new DeadLetterPublisher({ ...services, environment, maxMessageBytes: transport.maxMessageBytes }),
-    ...services,
+    followUps: new FollowUps(plan, { publishers, fullName, clock, calls }),
+    deadLetters: new DeadLetterPublisher({
+      plan,
+      publishers,
+      calls,
+      fullName,
+      telemetry,
+      clock,
+      logger,
+      environment,
+      maxMessageBytes,
+    }),
   };
 }
 
-function createInvoker(shared: Shared): HandlerInvoker {
-  const { plan, followUps, clock, calls, logger, random, stalls } = shared;
-  const { currentDelivery, environment } = shared.options;
-  const processName = `${environment.host}:${environment.processId}`;
-  const services = { clock, calls, storeStalls: stalls.handlerStore, logger, processName, random };
+function createInvoker(state: SharedState, { options, plugins, telemetry, isInternal }: RunnerContext): HandlerInvoker {
+  const { plan, followUps, registry, pauses, outage, gate, clock, calls, logger, stalls, wake } = state;
+  const { currentDelivery, environment } = options;
+  const { random, host, processId } = environment;
+  const { timeoutMs, ackTimeoutMs } = plan;
+  const services = {
+    clock,
+    calls,
+    storeStalls: stalls.handlerStore,
+    logger,
+    processName: `${host}:${processId}`,
+    random,
+  };
+  // The subscription pauses while abandoned runs exceed `concurrency`, so that they do not pile up.
+  const onAbandoned = (count: number): void => {
+    if (!pauses.set('abandoned-runs', count > plan.concurrency)) return;
+    if (pauses.has('abandoned-runs')) outage.releaseProbes();
+    wake();
+  };
+  // Both kinds of timeout report hanging runs themselves.
+  const warnsOfBusySlots = !isInternal && timeoutMs === undefined && ackTimeoutMs === undefined;
+  const limit = (): number => outage.maxInFlight / (plan.batch?.maxMessages ?? 1);
   return new HandlerInvoker({
-    ...shared,
+    plan,
+    plugins,
+    telemetry,
+    gate,
+    clock,
+    logger,
     currentDelivery,
-    timeouts: plan.timeoutMs === undefined ? undefined : createTimeouts(shared, plan.timeoutMs),
+    timeouts:
+      timeoutMs === undefined ? undefined : new RunTimeouts({ plan, timeoutMs, telemetry, clock, logger, onAbandoned }),
     ackTimeouts:
-      plan.ackTimeoutMs === undefined ? undefined : new AckTimeouts({ ...shared, timeoutMs: plan.ackTimeoutMs }),
-    busySlots: createBusySlots(shared),
+      ackTimeoutMs === undefined
+        ? undefined
+        : new AckTimeouts({ plan, timeoutMs: ackTimeoutMs, registry, clock, random, logger }),
+    busySlots: warnsOfBusySlots ? new BusySlots({ handler: plan.name, limit, clock, logger }) : undefined,
     idempotency: (record) => ({
       ...services,
       prepare: (message, index) => followUps.prepare(record, message, index),
@@ -188,36 +251,47 @@ function createInvoker(shared: Shared): HandlerInvoker {
   });
 }
 
-/** Both kinds of timeout report hanging runs themselves. */
-function createBusySlots({ plan, outage, isInternal, clock, logger }: Shared): BusySlots | undefined {
-  if (isInternal || plan.timeoutMs !== undefined || plan.ackTimeoutMs !== undefined) return undefined;
-  const messagesPerSlot = plan.batch?.maxMessages ?? 1;
-  return new BusySlots({ handler: plan.name, limit: () => outage.maxInFlight / messagesPerSlot, clock, logger });
-}
-
-/** The subscription pauses while abandoned runs exceed `concurrency`, so that they do not pile up. */
-function createTimeouts(shared: Shared, timeoutMs: number): RunTimeouts {
-  const { plan, pauses, outage, wake } = shared;
-  const onAbandoned = (count: number): void => {
-    if (!pauses.set('abandoned-runs', count > plan.concurrency)) return;
-    if (pauses.has('abandoned-runs')) outage.handOver();
-    wake();
-  };
-  return new RunTimeouts({ ...shared, timeoutMs, onAbandoned });
-}
-
-function createSettler(shared: Shared, limits: HoldingLimits): Settler {
-  const { plan, publishers, clock, options } = shared;
+function createSettler(state: SharedState, context: RunnerContext, { limits }: Scheduler): Settler {
+  const { plan, subscription, registry, orderedNegativeAcks, slots, followUps, deadLetters, stalled } = state;
+  const { calls, clock, logger, meter, deliveryPause } = state;
+  const { plugins, telemetry, publishers } = context;
+  const { transport, environment } = context.options;
   return new Settler({
+    plan,
+    subscription,
+    registry,
+    orderedNegativeAcks,
+    slots,
+    followUps,
+    deadLetters,
+    calls,
+    telemetry,
+    clock,
+    stalled,
     limits,
-    reporter: new SettlementReporter(shared),
-    transactions: plan.transactional && new TransactionalSettlement({ ...shared, transport: options.transport }),
+    random: environment.random,
+    reporter: new SettlementReporter({ plan, plugins, telemetry, meter, logger, clock, deliveryPause }),
+    transactions:
+      plan.transactional &&
+      new TransactionalSettlement({
+        plan,
+        transport,
+        subscription,
+        registry,
+        orderedNegativeAcks,
+        followUps,
+        calls,
+        telemetry,
+      }),
     retryLetters: plan.retry && new RetryLetterPublisher(plan.retry, publishers, clock),
-    ...shared,
   });
 }
 
-async function requestRedelivery({ calls, subscription }: Services, ids: readonly MessageId[]): Promise<void> {
+async function requestRedelivery(
+  calls: PortCalls,
+  subscription: Subscription,
+  ids: readonly MessageId[],
+): Promise<void> {
   try {
     await calls.run('asking for redelivery', () => subscription.redeliver(ids));
   } catch (error) {

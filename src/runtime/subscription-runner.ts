@@ -25,13 +25,13 @@ export class SubscriptionRunner {
       stalls.stateChanged(change);
       // The broker sends the messages of a standby consumer to the new active consumer.
       if (change.state !== 'lost' && change.state !== 'standby') connections.set(change);
-      else if (connections.lose(change.topic)) scheduler.connectionLost(change.topic);
+      else if (connections.markDisconnected(change.topic)) scheduler.connectionLost(change.topic);
     });
     loop.wake();
   }
 
   pause(): void {
-    if (this.#pipeline.pauses.set('operator', true)) this.#pipeline.outage.handOver();
+    if (this.#pipeline.pauses.set('operator', true)) this.#pipeline.outage.releaseProbes();
   }
 
   resume(): void {
@@ -72,8 +72,8 @@ export class SubscriptionRunner {
   health(): SubscriptionHealth {
     const { plan, subscription, scheduler, invoker, registry, connections, pauses, outage } = this.#pipeline;
     const counts = scheduler.health();
-    const degradedBy = this.#degradedBy(counts.blocked);
-    const working = degradedBy !== undefined ? 'degraded' : pauses.any ? 'paused' : 'running';
+    const degradedBy = this.#degradedReason(counts.blocked);
+    const working = degradedBy !== undefined ? 'degraded' : pauses.isPaused ? 'paused' : 'running';
     return {
       handler: plan.name,
       subscription: plan.spec.subscription,
@@ -83,10 +83,10 @@ export class SubscriptionRunner {
       pausedBy: pauses.reasons,
       dependenciesDown: outage.down,
       ...counts,
-      oldestRunMs: this.#since(registry.oldestRunMs),
+      oldestRunMs: this.#ageMs(registry.oldestRunMs),
       lastDeliveryMs: invoker.lastRunMs,
-      held: registry.heldCount,
-      oldestFailureMs: this.#since(registry.oldestFailureMs),
+      held: registry.delayedNackCount,
+      oldestFailureMs: this.#ageMs(registry.oldestFailureMs),
       deliveryPause: this.#pipeline.deliveryPause?.health,
       backlog: this.#readStatus('backlog', () => subscription.backlog?.()),
     };
@@ -101,7 +101,7 @@ export class SubscriptionRunner {
 
   /** Aborts the signal of every running handler with `reason`. */
   interrupt(reason: Error): void {
-    this.#pipeline.loop.stopStarting();
+    this.#pipeline.loop.stopReceiving();
     this.#pipeline.invoker.interruptAll(reason);
   }
 
@@ -115,7 +115,7 @@ export class SubscriptionRunner {
     await calls.run(closing, () => subscription.close()).finally(() => logger.close());
   }
 
-  #degradedBy(blocked: number): string | undefined {
+  #degradedReason(blocked: number): string | undefined {
     const { receiver, pauses, connections, deadLetters, stalls } = this.#pipeline;
     if (receiver.hasEnded)
       return 'the transport closed the subscription unexpectedly; restart the worker to resume consuming';
@@ -143,7 +143,7 @@ export class SubscriptionRunner {
     }
   }
 
-  #since(momentMs: number | undefined): number | undefined {
-    return momentMs === undefined ? undefined : this.#pipeline.clock.now() - momentMs;
+  #ageMs(timeMs: number | undefined): number | undefined {
+    return timeMs === undefined ? undefined : this.#pipeline.clock.now() - timeMs;
   }
 }

@@ -7,14 +7,14 @@ import type { RuntimeStall } from '../ports/stall-slot.js';
 import type { SubscriptionState } from '../ports/transport.js';
 import type { StallRegistry } from '../system/stall-registry.js';
 import { OperationStalls } from './base/operation-stalls.js';
-import { STORE_AGAIN_MS } from './invoke/attempt-recorder.js';
+import { STORE_RETRY_MS } from './invoke/attempt-recorder.js';
 import type { HandlerPlan } from './plan/handler-plan.js';
-import { RECEIVE_AGAIN_MS } from './receive/receive-retry.js';
+import { RECEIVE_RETRY_MS } from './receive/receive-retry.js';
 
 /** A failure that has not recurred within this many retry intervals is over. */
 const EXPIRY_INTERVALS = 3;
 /** Calls to an idempotency or effect store are retried with their message, at no fixed interval. */
-const HANDLER_STORE_AGAIN_MS = 30_000;
+const HANDLER_STORE_RETRY_MS = 30_000;
 
 const PAUSE_CAUSES: Readonly<Record<Exclude<PauseReason, 'operator'>, string>> = {
   outage: 'a dependency is down',
@@ -33,7 +33,7 @@ export class SubscriptionStalls {
   readonly #registry: StallRegistry;
   readonly #scope: Pick<RuntimeStall, 'handler' | 'subscription'>;
   /** Ends the stall of a topic name or a pause reason. */
-  readonly #ends = new Map<string, () => void>();
+  readonly #clearCallbacks = new Map<string, () => void>();
 
   constructor(plan: HandlerPlan, stalls: StallRegistry, clock: Clock) {
     this.#plan = plan;
@@ -41,9 +41,9 @@ export class SubscriptionStalls {
     this.#scope = { handler: plan.name, subscription: plan.spec.subscription };
     const retried = (kind: RuntimeStall['kind'], intervalMs: number): OperationStalls =>
       new OperationStalls({ clock, stalls, scope: { ...this.#scope, kind }, expiryMs: EXPIRY_INTERVALS * intervalMs });
-    this.attemptStore = retried('storage', STORE_AGAIN_MS);
-    this.handlerStore = retried('storage', HANDLER_STORE_AGAIN_MS);
-    this.#receiving = retried('connection', RECEIVE_AGAIN_MS);
+    this.attemptStore = retried('storage', STORE_RETRY_MS);
+    this.handlerStore = retried('storage', HANDLER_STORE_RETRY_MS);
+    this.#receiving = retried('connection', RECEIVE_RETRY_MS);
   }
 
   /** Why the handler is stalled. A pause or a slow call is often the symptom of another stall, which takes precedence. */
@@ -55,18 +55,21 @@ export class SubscriptionStalls {
   stateChanged({ topic, state }: SubscriptionState): void {
     // Under a pattern, `lost` also means that the topic was deleted. Only the transport can tell the difference.
     if (this.#plan.spec.pattern !== undefined) return;
-    if (state !== 'lost') return this.#end(topic);
-    if (this.#ends.has(topic)) return;
+    if (state !== 'lost') return this.#clearStall(topic);
+    if (this.#clearCallbacks.has(topic)) return;
     const error = new Error(`the consumer of ${topic} is disconnected; check the broker and the network`);
-    this.#ends.set(topic, this.#registry.stalled({ ...this.#scope, kind: 'connection', topic, error, fallback: true }));
+    this.#clearCallbacks.set(
+      topic,
+      this.#registry.stalled({ ...this.#scope, kind: 'connection', topic, error, fallback: true }),
+    );
   }
 
   pauseChanged(reason: PauseReason, paused: boolean, dependenciesDown: readonly string[]): void {
-    this.#end(reason);
+    this.#clearStall(reason);
     if (!paused || reason === 'operator') return;
     const names = reason === 'outage' ? ` (${dependenciesDown.join(', ') || 'the broker or an output topic'})` : '';
     const error = new Error(`the subscription is paused: ${PAUSE_CAUSES[reason]}${names}`);
-    this.#ends.set(reason, this.#registry.stalled({ ...this.#scope, kind: 'paused', error }));
+    this.#clearCallbacks.set(reason, this.#registry.stalled({ ...this.#scope, kind: 'paused', error }));
   }
 
   receiveFailed(error: Error): void {
@@ -74,15 +77,15 @@ export class SubscriptionStalls {
   }
 
   close(): void {
-    for (const key of this.#ends.keys()) this.#end(key);
+    for (const key of this.#clearCallbacks.keys()) this.#clearStall(key);
     this.attemptStore.close();
     this.handlerStore.close();
     this.#receiving.close();
   }
 
-  #end(key: string): void {
-    this.#ends.get(key)?.();
-    this.#ends.delete(key);
+  #clearStall(key: string): void {
+    this.#clearCallbacks.get(key)?.();
+    this.#clearCallbacks.delete(key);
   }
 
   #isAffectedBy({ kind, handler, subscription, topic }: StallHealth): boolean {

@@ -9,3 +9,8 @@ export function samePosition(a: EntryPosition, b: EntryPosition): boolean {
 export function comparePositions(a: EntryPosition, b: EntryPosition): number {
   return a.ledgerId - b.ledgerId || a.entryId - b.entryId;
 }
+
+/** A map key for an entry. Ledger ids are unique in a cluster. */
+export function positionKey({ ledgerId, entryId, partition }: EntryPosition): string {
+  return `${ledgerId}:${entryId}:${partition}`;
+}

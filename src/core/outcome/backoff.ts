@@ -1,4 +1,4 @@
-// Redelivery backoff (PIP-106). The redelivery count starts at 0, so the first delay is the minimum (N-09). Delays are
+// Redelivery backoff (PIP-106). The redelivery count starts at 0, so the first delay is the minimum. Delays are
 // whole milliseconds.
 import { describeValue } from '../base/errors.js';
 import { OptionChecker, hours, minutes, seconds } from '../base/options.js';
@@ -29,8 +29,8 @@ export const DEFAULT_BACKOFF = { minMs: seconds(1), maxMs: minutes(10), multipli
 /**
  * Starts at `minMs` and multiplies the delay on each redelivery, up to `maxMs`.
  *
- * Matches MultiplierRedeliveryBackoff in the Java and Rust clients (Java starts at 10 s, N-02) and the Go client's
- * schedule (N-04). A minimum of 0 stays 0 (N-06). Delays are truncated to whole milliseconds (N-01) and cannot
+ * Matches MultiplierRedeliveryBackoff in the Java and Rust clients (Java starts at 10 s) and the Go client's
+ * schedule. A minimum of 0 stays 0. Delays are truncated to whole milliseconds and cannot
  * overflow.
  * @throws ConfigurationError if an option is invalid or unknown.
  * @example

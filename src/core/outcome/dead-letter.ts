@@ -45,7 +45,7 @@ export const DEAD_LETTER_VERSION = '1';
 const MAX_CAUSE_CHAIN_BYTES = 4 * 1024;
 
 /** Properties to drop from an oversized letter, least important first. Original properties and CUT_LAST follow. */
-const CUT_ORDER = [
+const DROP_ORDER = [
   'pulsework-stack',
   'pulsework-cause-chain',
   'pulsework-version',
@@ -63,10 +63,10 @@ const CUT_ORDER = [
 ] as const;
 
 /** Dropped only as a last resort, so that the broker still accepts a payload at its size limit. */
-const CUT_LAST = ['pulsework-dead-letter-version', 'ORIGIN_MESSAGE_ID', 'REAL_TOPIC', 'pulsework-cause'];
+const DROP_LAST = ['pulsework-dead-letter-version', 'ORIGIN_MESSAGE_ID', 'REAL_TOPIC', 'pulsework-cause'];
 
 /** Every property that a dead letter adds to the original ones. */
-export const DEAD_LETTER_PROPERTIES: readonly string[] = [...CUT_ORDER, ...CUT_LAST];
+export const DEAD_LETTER_PROPERTIES: readonly string[] = [...DROP_ORDER, ...DROP_LAST];
 
 /** Properties are not encrypted, and a reason or an error may quote the payload. */
 const WITHHELD: Failure = { reason: 'withheld because the message is encrypted; see the worker log', error: undefined };
@@ -79,7 +79,7 @@ export function deadLetterMessage(message: ReceivedMessage, facts: DeadLetterFac
   properties['ORIGIN_MESSAGE_ID'] ??= facts.originId;
   // Remove the details of an earlier dead letter: an old stack next to a new reason would mislead.
   // oxlint-disable-next-line typescript/no-dynamic-delete -- a set without prototype, used as a map
-  for (const name of CUT_ORDER) delete properties[name];
+  for (const name of DROP_ORDER) delete properties[name];
   const originals = Object.keys(properties);
   Object.assign(
     properties,
@@ -102,12 +102,12 @@ function roomForProperties(message: ReceivedMessage, maxMessageBytes: number): n
 function reasonProperties(facts: DeadLetterFacts): Record<string, string> {
   const { error, reason } = facts.failure;
   const redacted = (text: string): string => redactText(text, facts.redact);
-  const shown = (text: string): string => cutText(redacted(text));
-  const always = {
+  const truncated = (text: string): string => cutText(redacted(text));
+  const common = {
     'pulsework-dead-letter-version': DEAD_LETTER_VERSION,
     'pulsework-cause': facts.cause,
-    'pulsework-reason': shown(reason),
-    'pulsework-fingerprint': shown(failureFingerprint(facts.failure)),
+    'pulsework-reason': truncated(reason),
+    'pulsework-fingerprint': truncated(failureFingerprint(facts.failure)),
     'pulsework-handler': facts.handler,
     'pulsework-subscription': facts.subscription,
     'pulsework-attempt': String(facts.attempt),
@@ -117,12 +117,12 @@ function reasonProperties(facts: DeadLetterFacts): Record<string, string> {
     'pulsework-process-id': String(facts.processId),
     'pulsework-version': VERSION,
   };
-  if (error === undefined) return always;
+  if (error === undefined) return common;
   const chain = causeChain(error);
   return {
-    ...always,
-    'pulsework-error-name': shown(errorName(error)),
-    'pulsework-error-message': shown(errorMessage(error)),
+    ...common,
+    'pulsework-error-name': truncated(errorName(error)),
+    'pulsework-error-message': truncated(errorMessage(error)),
     'pulsework-stack': cutStack(redacted(errorStack(error))),
     ...(chain === '' ? {} : { 'pulsework-cause-chain': cutToBytes(redacted(chain), MAX_CAUSE_CHAIN_BYTES) }),
   };
@@ -132,8 +132,8 @@ function reasonProperties(facts: DeadLetterFacts): Record<string, string> {
 function fitInto(properties: Record<string, string>, originals: readonly string[], maxBytes: number): void {
   const sizeOf = (name: string): number => propertyBytes(name, properties[name] ?? '');
   let size = Object.keys(properties).reduce((sum, name) => sum + sizeOf(name), 0);
-  const others = originals.filter((name) => !CUT_LAST.includes(name)).toReversed();
-  for (const name of [...CUT_ORDER, ...others, ...CUT_LAST]) {
+  const others = originals.filter((name) => !DROP_LAST.includes(name)).toReversed();
+  for (const name of [...DROP_ORDER, ...others, ...DROP_LAST]) {
     if (size <= maxBytes) return;
     if (properties[name] === undefined) continue;
     size -= sizeOf(name);

@@ -26,17 +26,17 @@ export function cutStack(stack: string): string {
 }
 
 export function errorName(error: Error): string {
-  const name = textOf(() => error.name, 'Error');
+  const name = readString(() => error.name, 'Error');
   // `class CardDeclined extends Error {}` inherits the name "Error". The class name is more useful.
-  return name === 'Error' ? textOf(() => error.constructor.name, name) || name : name;
+  return name === 'Error' ? readString(() => error.constructor.name, name) || name : name;
 }
 
 export function errorMessage(error: Error): string {
-  return textOf(() => error.message, '');
+  return readString(() => error.message, '');
 }
 
 export function errorStack(error: Error): string {
-  return textOf(() => error.stack, '');
+  return readString(() => error.stack, '');
 }
 
 /** `Name: message` of each cause, outermost first, joined by ` <- `; '' when there is none. */
@@ -58,21 +58,21 @@ export function causeChain(error: Error): string {
 export function failureFingerprint(failure: Failure): string {
   const { error, reason } = failure;
   if (error === undefined) return withoutNumbers(reason);
-  const frame = topOwnFrame(errorStack(error));
+  const frame = topUserFrame(errorStack(error));
   return frame === undefined
     ? `${errorName(error)}: ${withoutNumbers(errorMessage(error))}`
     : `${errorName(error)} at ${frame}`;
 }
 
 /** Node's own files, packages, built-in functions, and the `index 0` of `async Promise.all (index 0)`. */
-const NOT_OWN = /^node:|node_modules|^<anonymous>$|^native$|^index \d+$/;
+const LIBRARY_FRAME = /^node:|node_modules|^<anonymous>$|^native$|^index \d+$/;
 
 /** `function (file)` of the first frame outside Node and node_modules; undefined when the stack shows none. */
-function topOwnFrame(stack: string): string | undefined {
+function topUserFrame(stack: string): string | undefined {
   for (const line of stack.split('\n')) {
     const match = /^\s+at (?:async )?(?:(.*) \()?([^()]+?)(?::\d+)?(?::\d+)?\)?$/.exec(line);
     const file = match?.[2];
-    if (file === undefined || NOT_OWN.test(file)) continue;
+    if (file === undefined || LIBRARY_FRAME.test(file)) continue;
     const base = file.slice(Math.max(file.lastIndexOf('/'), file.lastIndexOf('\\')) + 1).replace(/\?.*$/, '');
     return withoutNumbers(match?.[1] === undefined ? base : `${match[1]} (${base})`);
   }
@@ -96,12 +96,12 @@ export function causeOf(error: Error): unknown {
   }
 }
 
-function textOf(read: () => unknown, absent: string): string {
+function readString(read: () => unknown, fallback: string): string {
   try {
     const value = read();
-    return typeof value === 'string' ? value : absent;
+    return typeof value === 'string' ? value : fallback;
   } catch {
-    return absent;
+    return fallback;
   }
 }
 
@@ -117,7 +117,7 @@ export interface ShownError {
 
 /** @param shown redacts each string before it is truncated. */
 export function shownError(error: Error, shown: (text: string) => string = (text) => text): ShownError {
-  const code = textOf(() => (error as { readonly code?: unknown }).code ?? '', '');
+  const code = readString(() => (error as { readonly code?: unknown }).code ?? '', '');
   const chain = causeChain(error);
   return {
     name: cutText(shown(errorName(error))),

@@ -109,8 +109,8 @@ export interface RetryOptions {
  * if (!response.ok) return retry('payment gateway error');
  */
 export function retry(reason?: string | Error, options?: RetryOptions): Retry {
-  const made = retryWith(failureOf(reason ?? 'retry requested'), 'redeliveries-exhausted', options?.backoff);
-  return withProblem(made, optionsProblem('retry()', options, ['backoff']));
+  const outcome = retryWith(failureOf(reason ?? 'retry requested'), 'redeliveries-exhausted', options?.backoff);
+  return withProblem(outcome, optionsProblem('retry()', options, ['backoff']));
 }
 
 function retryWith(failure: Failure, cause: DeadLetterCause, backoff?: Backoff): Retry {
@@ -164,8 +164,8 @@ export interface DependencyDownOptions {
 export function dependencyDown(dependency: string, options?: DependencyDownOptions): DependencyDown {
   const { retryAfterMs, scope = 'subscription', reason = `${dependency} is down` } = options ?? {};
   const failure = failureOf(reason);
-  const made: DependencyDown = { [BRAND]: true, kind: 'dependency-down', dependency, retryAfterMs, scope, failure };
-  return withProblem(made, optionsProblem('dependencyDown()', options, ['retryAfterMs', 'reason', 'scope']));
+  const outcome: DependencyDown = { [BRAND]: true, kind: 'dependency-down', dependency, retryAfterMs, scope, failure };
+  return withProblem(outcome, optionsProblem('dependencyDown()', options, ['retryAfterMs', 'reason', 'scope']));
 }
 
 function optionsProblem(call: string, options: unknown, known: readonly string[]): string | undefined {
@@ -175,8 +175,8 @@ function optionsProblem(call: string, options: unknown, known: readonly string[]
   return check.problems.length === 0 ? undefined : check.problems.join('; ');
 }
 
-function withProblem<O extends Branded>(made: O, problem: string | undefined): O {
-  return problem === undefined ? made : { ...made, [PROBLEM]: problem };
+function withProblem<O extends Branded>(outcome: O, problem: string | undefined): O {
+  return problem === undefined ? outcome : { ...outcome, [PROBLEM]: problem };
 }
 
 /** Shuts down the runtime and rejects `runtime.closed` with this reason. The message stays unacknowledged. */
@@ -210,8 +210,9 @@ export function isOutcome(value: unknown): value is Outcome {
 /** Describes an invalid outcome, which untyped handlers can return. Undefined if it is valid. */
 export function outcomeProblem(outcome: Outcome): string | undefined {
   const { messages, failure } = outcome as { messages?: unknown; failure?: unknown };
-  const whole = outcome.kind === 'success' ? Array.isArray(messages) : typeof failure === 'object' && failure !== null;
-  return whole ? (outcome[PROBLEM] ?? valueProblem(outcome)) : malformedOutcome(outcome);
+  const isWellFormed =
+    outcome.kind === 'success' ? Array.isArray(messages) : typeof failure === 'object' && failure !== null;
+  return isWellFormed ? (outcome[PROBLEM] ?? valueProblem(outcome)) : malformedOutcome(outcome);
 }
 
 function valueProblem(outcome: Outcome): string | undefined {
@@ -225,7 +226,7 @@ function valueProblem(outcome: Outcome): string | undefined {
         ? undefined
         : `retryAfter() expects a delay of 0 ms or more, such as seconds(30), got ${describeValue(outcome.delayMs)}`;
     case 'defer':
-      return isDue(outcome.until)
+      return isValidDueTime(outcome.until)
         ? undefined
         : `defer() expects a valid Date or a delay of 0 ms or more, got ${describeValue(outcome.until)}`;
     case 'dependency-down':
@@ -260,7 +261,7 @@ function isMessage(value: unknown): boolean {
   return isTopic((value as Partial<OutgoingMessage> | null | undefined)?.topic);
 }
 
-function isDue(until: number | Date): boolean {
+function isValidDueTime(until: number | Date): boolean {
   return until instanceof Date ? !Number.isNaN(until.getTime()) : isDurationMs(until);
 }
 

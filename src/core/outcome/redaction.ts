@@ -19,7 +19,7 @@ export function redactText(text: string, redact: Redact | undefined): string {
       return FAILED;
     }
   }
-  return redact.reduce((result, pattern) => result.replace(everywhere(pattern), REPLACEMENT), text);
+  return redact.reduce((result, pattern) => result.replace(globalPattern(pattern), REPLACEMENT), text);
 }
 
 export function checkRedact(value: unknown, check: OptionChecker): void {
@@ -29,6 +29,6 @@ export function checkRedact(value: unknown, check: OptionChecker): void {
 }
 
 /** A pattern that finds every match: with `g`, and without `y`, which would end the search at the first gap. */
-function everywhere(pattern: RegExp): RegExp {
+function globalPattern(pattern: RegExp): RegExp {
   return new RegExp(pattern.source, `${pattern.flags.replace(/[gy]/g, '')}g`);
 }

@@ -80,23 +80,24 @@ export function readRetryLetter(message: ReceivedMessage): {
   readonly letter: RetryLetter;
   readonly properties: MessageProperties;
 } {
-  const written = message.properties;
-  const republished = count(written['RECONSUMETIMES']);
-  const firstFailureMs = Date.parse(written['pulsework-first-failure-time'] ?? '');
+  const stored = message.properties;
+  const republished = parseCount(stored['RECONSUMETIMES']);
+  const firstFailureMs = Date.parse(stored['pulsework-first-failure-time'] ?? '');
   const letter = {
-    originId: written['ORIGIN_MESSAGE_ID'] ?? formatMessageId(message.id),
-    originTopic: topicOf(written['REAL_TOPIC']),
+    originId: stored['ORIGIN_MESSAGE_ID'] ?? formatMessageId(message.id),
+    originTopic: validTopicName(stored['REAL_TOPIC']),
     // Add the retries made by Java clients, which update only RECONSUMETIMES. Our own letters may be deferrals.
-    attempts: count(written['pulsework-attempt']) + Math.max(0, republished - count(written['pulsework-republished'])),
+    attempts:
+      parseCount(stored['pulsework-attempt']) + Math.max(0, republished - parseCount(stored['pulsework-republished'])),
     republished,
-    dueMs: count(written['pulsework-not-before']),
+    dueMs: parseCount(stored['pulsework-not-before']),
     firstFailureMs: Number.isNaN(firstFailureMs) ? undefined : firstFailureMs,
   };
-  return { letter, properties: originalProperties(written) };
+  return { letter, properties: originalProperties(stored) };
 }
 
 /** Ignores an invalid name, because retry and dead letter topic names are derived from it. */
-function topicOf(name: string | undefined): string | undefined {
+function validTopicName(name: string | undefined): string | undefined {
   try {
     return name === undefined ? undefined : withoutPartition(fullTopicOrSegmentName(name));
   } catch {
@@ -104,8 +105,8 @@ function topicOf(name: string | undefined): string | undefined {
   }
 }
 
-function originalProperties(written: MessageProperties): MessageProperties {
-  const properties = copyProperties(written);
+function originalProperties(stored: MessageProperties): MessageProperties {
+  const properties = copyProperties(stored);
   for (const name of LETTER_PROPERTIES) {
     // oxlint-disable-next-line typescript/no-dynamic-delete -- a set without prototype, used as a map
     delete properties[name];
@@ -120,6 +121,6 @@ function originalProperties(written: MessageProperties): MessageProperties {
 }
 
 /** Parses a non-negative integer. Returns 0 for anything else. */
-function count(text: string | undefined): number {
+function parseCount(text: string | undefined): number {
   return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : 0;
 }

@@ -45,7 +45,7 @@ export interface DeadLetterSettlement {
  * A permanent failure without a dead letter. `skip` acknowledges the message. `block` keeps it until an operator
  * intervenes, and with `onDeadLetter: 'block-key'` also blocks its key.
  */
-export interface GiveUp {
+export interface PermanentFailure {
   readonly kind: 'skip' | 'block';
   readonly cause: DeadLetterCause;
   readonly failure: Failure;
@@ -56,7 +56,7 @@ export interface Leave {
   readonly failure: Failure;
 }
 
-export type Settlement = Acknowledge | Redeliver | DeadLetterSettlement | GiveUp | Leave;
+export type Settlement = Acknowledge | Redeliver | DeadLetterSettlement | PermanentFailure | Leave;
 
 /** The action for a message that failed permanently. */
 export type DeadLetterChoice = 'publish' | 'block' | 'skip';
@@ -69,7 +69,7 @@ export interface SettlementFacts {
   readonly type: SubscriptionType;
   readonly ordering: Ordering;
   /** Whether the broker can redeliver the message. False on non-persistent topics. */
-  readonly comesAgain: boolean;
+  readonly canRedeliver: boolean;
   /** With `ordering: 'key'`, whether the broker withholds the key's later messages until the ack (PIP-493). */
   readonly brokerKeepsOrder: boolean;
   readonly deadLetter: DeadLetterChoice;
@@ -78,7 +78,7 @@ export interface SettlementFacts {
   /** Whether there is a retry letter topic to publish to. */
   readonly republishes: boolean;
   /** Whether the limit on waiting deliveries is reached. */
-  readonly heldFull: boolean;
+  readonly isWaitLimitReached: boolean;
   /** Epoch milliseconds. */
   readonly now: number;
   readonly random: () => number;
@@ -106,9 +106,9 @@ export function settlementFor(outcome: Outcome, facts: SettlementFacts): Settlem
     case 'defer':
       return deferred(outcome, facts);
     case 'dependency-down':
-      return { ...keep(outcome.failure, outcome.retryAfterMs ?? PROBE_MIN_MS), outage: outageOf(outcome) };
+      return { ...inMemoryRetry(outcome.failure, outcome.retryAfterMs ?? PROBE_MIN_MS), outage: outageOf(outcome) };
     case 'poison':
-      return givenUp(outcome.cause, outcome.failure, facts);
+      return permanentFailure(outcome.cause, outcome.failure, facts);
     case 'fatal':
       return { kind: 'leave', failure: outcome.failure };
   }
@@ -131,7 +131,7 @@ export function probeDelayMs(delayMs: number, probes: number): number {
 function failedRun(outcome: Retry | RetryAfter, facts: SettlementFacts): Settlement {
   const { failure } = outcome;
   if (facts.attempt >= facts.policy.maxDeliveries) {
-    return givenUp(outcome.kind === 'retry' ? outcome.cause : 'redeliveries-exhausted', failure, facts);
+    return permanentFailure(outcome.kind === 'retry' ? outcome.cause : 'redeliveries-exhausted', failure, facts);
   }
   const delayMs =
     outcome.kind === 'retry-after'
@@ -145,23 +145,23 @@ function policyOf({ backoff }: Retry, { policy }: SettlementFacts): RedeliveryPo
   return backoff === undefined ? policy : { ...policy, backoff };
 }
 
-function givenUp(cause: DeadLetterCause, failure: Failure, facts: SettlementFacts): Settlement {
+function permanentFailure(cause: DeadLetterCause, failure: Failure, facts: SettlementFacts): Settlement {
   return facts.keyBlocks
     ? { kind: 'block', cause, failure }
-    : settlementOfGivenUp({ cause, failure }, facts.deadLetter);
+    : settlementOfPermanentFailure({ cause, failure }, facts.deadLetter);
 }
 
 /** The settlement for a permanent failure, or for a blocked message that an operator skips. */
-export function settlementOfGivenUp(
-  { cause, failure }: Pick<GiveUp, 'cause' | 'failure'>,
+export function settlementOfPermanentFailure(
+  { cause, failure }: Pick<PermanentFailure, 'cause' | 'failure'>,
   deadLetter: DeadLetterChoice,
-): DeadLetterSettlement | GiveUp {
+): DeadLetterSettlement | PermanentFailure {
   return deadLetter === 'publish' ? { kind: 'dead-letter', cause, failure } : { kind: deadLetter, cause, failure };
 }
 
 export type StrategyFacts = Pick<
   SettlementFacts,
-  'type' | 'ordering' | 'comesAgain' | 'brokerKeepsOrder' | 'republishes'
+  'type' | 'ordering' | 'canRedeliver' | 'brokerKeepsOrder' | 'republishes'
 >;
 
 /**
@@ -171,12 +171,12 @@ export type StrategyFacts = Pick<
  */
 export function redeliveryStrategy(facts: StrategyFacts): RedeliveryStrategy {
   if (facts.republishes) return 'republish';
-  const orderHolds = facts.ordering === 'none' || facts.brokerKeepsOrder;
-  return facts.comesAgain && redeliversSingly(facts.type) && orderHolds ? 'hold' : 'local';
+  const preservesOrder = facts.ordering === 'none' || facts.brokerKeepsOrder;
+  return facts.canRedeliver && redeliversSingly(facts.type) && preservesOrder ? 'hold' : 'local';
 }
 
-function isPublishedAgain(delayMs: number, { type, republishes, heldFull }: SettlementFacts): boolean {
-  return republishes && (heldFull || delayMs > longestHoldMs(type));
+function needsRetryTopic(delayMs: number, { type, republishes, isWaitLimitReached }: SettlementFacts): boolean {
+  return republishes && (isWaitLimitReached || delayMs > longestHoldMs(type));
 }
 
 /** Longer deferrals use the retry topic, if there is one. */
@@ -186,11 +186,11 @@ export function longestHoldMs(type: SubscriptionType): number {
 
 /** A deferral must not raise the broker's redelivery count, so it waits in memory or on the retry topic. */
 function deferred({ until, failure }: Defer, facts: SettlementFacts): Redeliver {
-  const kept = keep(failure, deferMs(until, facts.now));
-  return isPublishedAgain(kept.delayMs, facts) ? { ...kept, strategy: 'republish' } : kept;
+  const retry = inMemoryRetry(failure, deferMs(until, facts.now));
+  return needsRetryTopic(retry.delayMs, facts) ? { ...retry, strategy: 'republish' } : retry;
 }
 
-function keep(failure: Failure, delayMs: number): Redeliver {
+function inMemoryRetry(failure: Failure, delayMs: number): Redeliver {
   return { kind: 'redeliver', strategy: 'local', delayMs, spendsAttempt: false, failure, outage: undefined };
 }
 

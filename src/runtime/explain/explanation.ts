@@ -69,7 +69,7 @@ export function explainHandler(plan: HandlerPlan, facts: ExplanationFacts): Hand
 function waitsOf({ policy, spec, ordering, retry, brokerMayKeepOrder }: HandlerPlan): readonly WaitExplanation[] {
   const where = { type: spec.type, ordering, brokerKeepsOrder: brokerMayKeepOrder };
   const facts = { ...where, republishes: retry !== undefined };
-  const kinds = COMES_AGAIN[nonPersistentTopics(spec)].map((comesAgain) => ({ ...facts, comesAgain }));
+  const kinds = COMES_AGAIN[nonPersistentTopics(spec)].map((canRedeliver) => ({ ...facts, canRedeliver }));
   const count = Math.min(policy.maxDeliveries - 1, MAX_WAITS);
   return Array.from({ length: count }, (_, i) => waitAfter(i + 1, policy, kinds));
 }

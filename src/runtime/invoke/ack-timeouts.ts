@@ -22,7 +22,7 @@ export interface AckTimeoutsOptions {
   readonly logger: Logger;
 }
 
-interface Watch {
+interface WatchedRun {
   readonly record: DeliveryRecord;
   readonly run: HandlerRun;
   readonly resolve: (result: RunResult) => void;
@@ -34,7 +34,7 @@ interface Watch {
 
 export class AckTimeouts {
   readonly #options: AckTimeoutsOptions;
-  readonly #timers: Map<Watch, Timer> = new Map();
+  readonly #timers: Map<WatchedRun, Timer> = new Map();
 
   constructor(options: AckTimeoutsOptions) {
     this.#options = options;
@@ -43,8 +43,8 @@ export class AckTimeouts {
   /** Time spent waiting for a handler's batch to fill does not count. */
   limit(record: DeliveryRecord, run: HandlerRun, running: Promise<RunResult>): Promise<RunResult> {
     return new Promise((resolve, reject) => {
-      const watch: Watch = { record, run, resolve, attempt: record.attempt, offered: undefined };
-      run.whenCollecting((collecting) => (collecting ? this.#stop(watch) : this.#start(watch)));
+      const watch: WatchedRun = { record, run, resolve, attempt: record.attempt, offered: undefined };
+      run.onCollectingChange((collecting) => (collecting ? this.#stop(watch) : this.#start(watch)));
       if (!run.collecting) this.#start(watch);
       running.finally(() => this.#stop(watch)).then(resolve, reject);
     });
@@ -54,32 +54,32 @@ export class AckTimeouts {
     for (const watch of this.#timers.keys()) this.#stop(watch);
   }
 
-  #start(watch: Watch): void {
+  #start(watch: WatchedRun): void {
     this.#stop(watch);
     const timer = this.#options.clock.setTimer(this.#timeoutMs(watch.attempt), () => this.#expired(watch));
     this.#timers.set(watch, timer);
   }
 
-  #stop(watch: Watch): void {
+  #stop(watch: WatchedRun): void {
     this.#timers.get(watch)?.cancel();
     this.#timers.delete(watch);
   }
 
-  #expired(watch: Watch): void {
+  #expired(watch: WatchedRun): void {
     const { plan, timeoutMs: ackTimeoutMs, registry, logger } = this.#options;
     const { record, run } = watch;
     this.#timers.delete(watch);
     if (run.isInterruptedBy('DRAIN_DEADLINE_PASSED')) return;
-    const isHere = record.message !== watch.offered;
-    if (isHere) {
+    const ownsMessage = record.message !== watch.offered;
+    if (ownsMessage) {
       record.restoreAttempts(watch.attempt - 1);
       watch.attempt = record.attempt;
     }
     // The last attempt gets a new run, because this one may never end.
-    if (watch.attempt >= plan.policy.maxDeliveries - 1) return this.#abandon(watch, isHere);
+    if (watch.attempt >= plan.policy.maxDeliveries - 1) return this.#abandon(watch, ownsMessage);
     watch.attempt++;
     this.#start(watch);
-    if (!isHere) return;
+    if (!ownsMessage) return;
     logger.warn('ack timeout exceeded; the handler is still running', {
       ...record.lineFields(plan.name),
       ackTimeoutMs,
@@ -92,7 +92,7 @@ export class AckTimeouts {
   }
 
   /** Frees the slot. Only the worker that has the message may fail it, because another may have completed it. */
-  #abandon({ record, run, resolve }: Watch, isHere: boolean): void {
+  #abandon({ record, run, resolve }: WatchedRun, ownsMessage: boolean): void {
     const { plan, timeoutMs: ackTimeoutMs, registry, logger } = this.#options;
     const text = `handler ${JSON.stringify(plan.name)} exceeded its ack timeout of ${ackTimeoutMs} ms`;
     const error = new PulseworkError('HANDLER_TIMED_OUT', text);
@@ -101,11 +101,11 @@ export class AckTimeouts {
       ackTimeoutMs,
     });
     run.interrupt(error);
-    run.giveUp();
-    if (isHere) return resolve(retryAfter(0, error));
+    run.abandon();
+    if (ownsMessage) return resolve(retryAfter(0, error));
     record.restoreAttempts(record.attempt);
     // Drop the record now, so that a copy that arrives before the settlement starts a new delivery.
-    registry.giveBack(record);
+    registry.leaveUnacked(record);
     resolve('reassigned');
   }
 

@@ -10,11 +10,11 @@ import type { OperationStalls } from '../base/operation-stalls.js';
 import type { PortCalls } from '../base/port-calls.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
-import { NOT_NOW, type Disposition } from '../state/disposition.js';
-import { gateOf, type Pass, type SuspectGate } from './crash-suspects.js';
+import { POSTPONED, type Disposition } from '../state/disposition.js';
+import { gateOf, type RunPermit, type SuspectGate } from './crash-suspects.js';
 
 /** Retry interval for a failing store. Handlers cannot run until it recovers. */
-export const STORE_AGAIN_MS = 5_000;
+export const STORE_RETRY_MS = 5_000;
 
 export interface AttemptRecorderOptions {
   readonly store: AttemptStore;
@@ -54,13 +54,13 @@ export class AttemptRecorder {
       known = found instanceof Promise ? await this.#options.calls.run('reading an attempt', () => found) : found;
       this.#options.stalls.clear('find');
     } catch (error) {
-      return this.#notRecorded(record, 'find', error);
+      return this.#storeFailed(record, 'find', error);
     }
     if (known !== undefined) {
       const { attempts, notBeforeMs = 0, deaths } = known;
       record.restoreAttempts(attempts);
       const waitMs = notBeforeMs - clock.now();
-      if (waitMs > 0) return { postponed: { kind: 'keep', delayMs: waitMs, outage: undefined } };
+      if (waitMs > 0) return { postponed: { kind: 'delayed', delayMs: waitMs, outage: undefined } };
       if (deaths > 0 && attempts >= plan.policy.maxDeliveries)
         return {
           outcome: processDied(attempts, deaths),
@@ -77,55 +77,55 @@ export class AttemptRecorder {
 
   async #recordStart(record: DeliveryRecord, key: string, alone: boolean): Promise<Attempt> {
     const { store, calls, stalls, gate, clock } = this.#options;
-    const pass = await new Promise<Pass>((admitted) => this.#suspects.admit(key, alone, admitted));
+    const permit = await new Promise<RunPermit>((admitted) => this.#suspects.admit(key, alone, admitted));
     if (!gate.mayStart(record)) {
-      pass.leave();
-      return { postponed: NOT_NOW };
+      permit.release();
+      return { postponed: POSTPONED };
     }
     try {
       await calls.run('recording an attempt', () => store.begin(key, { attempt: record.attempt, alone }));
       stalls.clear('begin');
     } catch (error) {
-      pass.leave();
-      return this.#notRecorded(record, 'begin', error);
+      permit.release();
+      return this.#storeFailed(record, 'begin', error);
     }
-    record.restartClock(clock.now());
+    record.resetStartTime(clock.now());
     return {
       // A getter, because a pause or a disconnect can occur before the caller resumes.
       get postponed() {
-        return gate.mayStart(record) ? undefined : NOT_NOW;
+        return gate.mayStart(record) ? undefined : POSTPONED;
       },
       end: (disposition) => {
         const written = this.recordEnd(record, disposition);
         // Until the end is recorded, a crash caused by another message would be blamed on this one.
-        if (alone) return written.finally(() => pass.leave());
-        pass.leave();
+        if (alone) return written.finally(() => permit.release());
+        permit.release();
         return undefined;
       },
     };
   }
 
   /** The handler must not run unrecorded, because a crash would not be counted. */
-  #notRecorded(record: DeliveryRecord, call: 'find' | 'begin', error: unknown): Attempt {
+  #storeFailed(record: DeliveryRecord, call: 'find' | 'begin', error: unknown): Attempt {
     const { logger, plan, store, stalls } = this.#options;
     stalls.failed(call, toError(error));
-    const fields = { ...record.lineFields(plan.name), store: store.name, againInMs: STORE_AGAIN_MS };
+    const fields = { ...record.lineFields(plan.name), store: store.name, againInMs: STORE_RETRY_MS };
     logger.error('the attempt store failed; the message waits until its attempt can be recorded', {
       ...fields,
       error: toError(error),
     });
-    return { postponed: { kind: 'keep', delayMs: STORE_AGAIN_MS, outage: undefined } };
+    return { postponed: { kind: 'delayed', delayMs: STORE_RETRY_MS, outage: undefined } };
   }
 
   /** Records the result of a run or settlement. Never rejects. */
   async recordEnd(record: DeliveryRecord, disposition: Disposition): Promise<void> {
     const { store, logger, plan, calls } = this.#options;
     const key = this.#keyOf(record);
-    const spent = attemptsSpent(record, disposition);
-    const waits = disposition.kind === 'held' || disposition.kind === 'keep';
+    const attempts = attemptsUsed(record, disposition);
+    const waits = disposition.kind === 'nacked' || disposition.kind === 'delayed';
     const notBeforeMs = waits && Number.isFinite(record.dueMs) && record.dueMs > 0 ? record.dueMs : undefined;
     try {
-      const end = { attempts: spent, notBeforeMs };
+      const end = { attempts: attempts, notBeforeMs };
       await calls.run('recording the end of an attempt', () =>
         disposition.kind === 'settled' ? store.delete(key) : store.end(key, end),
       );
@@ -141,9 +141,9 @@ export class AttemptRecorder {
   }
 }
 
-function attemptsSpent(record: DeliveryRecord, disposition: Disposition): number {
+function attemptsUsed(record: DeliveryRecord, disposition: Disposition): number {
   if (disposition.kind === 'republished') return disposition.attempts;
   // `fatal` counts as an attempt only here, because the next process receives the same message first.
-  const isFatal = disposition.kind === 'left' && disposition.fatal !== undefined;
+  const isFatal = disposition.kind === 'left-unacked' && disposition.fatal !== undefined;
   return isFatal ? record.attempt : record.attempt - 1;
 }

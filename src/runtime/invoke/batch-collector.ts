@@ -160,7 +160,7 @@ export class BatchCollector {
     });
     for (const { run } of members) run.begin(batch);
     try {
-      this.#answer(members, await this.#handle(members));
+      this.#resolveAll(members, await this.#handle(members));
     } catch (error) {
       rest.unshift(...this.#splitOrReject(members, error));
     }
@@ -177,23 +177,23 @@ export class BatchCollector {
   /** The halves run within the same attempt. An interrupted run cannot continue, because its signal has aborted. */
   #splitOrReject(members: readonly WaitingMember[], error: unknown): Parts {
     const { splitsOn, onSplit } = this.#options;
-    const mayContinue = ({ run }: WaitingMember): boolean => run.begun && run.interruption === undefined;
+    const mayContinue = ({ run }: WaitingMember): boolean => run.hasStarted && run.interruption === undefined;
     const splits = members.length > 1 && members.some(mayContinue) && splitsOn?.(error) === true;
     for (const member of members) if (!splits || !mayContinue(member)) member.reject(error);
     if (!splits) return [];
-    const again = members.filter(mayContinue);
-    for (const { delivery, run } of again) {
+    const remaining = members.filter(mayContinue);
+    for (const { delivery, run } of remaining) {
       onSplit?.(delivery);
       run.collect();
     }
-    const middle = Math.ceil(again.length / 2);
-    return [again.slice(0, middle), again.slice(middle)];
+    const middle = Math.ceil(remaining.length / 2);
+    return [remaining.slice(0, middle), remaining.slice(middle)];
   }
 
   /** A pause, disconnect or interruption may have occurred since the delivery joined. */
   #mayStart({ delivery, run, reject }: WaitingMember): boolean {
     if (run.interruption === undefined && this.#options.mayStart(delivery)) return true;
-    reject(run.interruption ?? run.putOff());
+    reject(run.interruption ?? run.postpone());
     return false;
   }
 
@@ -205,9 +205,9 @@ export class BatchCollector {
     );
   }
 
-  #answer(members: readonly WaitingMember[], result: unknown): void {
-    if (Array.isArray(result)) return this.#answerEach(members, result);
-    const problem = problemForAll(result);
+  #resolveAll(members: readonly WaitingMember[], result: unknown): void {
+    if (Array.isArray(result)) return this.#resolveEach(members, result);
+    const problem = sharedOutcomeProblem(result);
     for (const { resolve } of members) resolve(problem === undefined ? (result as Outcome) : this.#failed(problem));
   }
 
@@ -215,7 +215,7 @@ export class BatchCollector {
    * Deliveries without an outcome are retried. The others keep theirs, because their work may be done. If there are too
    * many outcomes, none can be matched, so all deliveries are retried.
    */
-  #answerEach(members: readonly WaitingMember[], outcomes: readonly unknown[]): void {
+  #resolveEach(members: readonly WaitingMember[], outcomes: readonly unknown[]): void {
     const deliveries = members.length;
     if (outcomes.length !== deliveries) {
       this.#options.logger.error('a batch handler returned a wrong number of outcomes', {
@@ -245,19 +245,19 @@ export class BatchCollector {
 /** One call of the batch handler. Frees its slot when it ends or is abandoned. */
 class RunningBatch implements BatchRun {
   readonly size: number;
-  readonly #free: () => void;
-  #state: 'running' | 'given up' | 'ended' = 'running';
+  readonly #freeSlot: () => void;
+  #state: 'running' | 'abandoned' | 'ended' = 'running';
 
-  constructor(size: number, free: () => void) {
+  constructor(size: number, freeSlot: () => void) {
     this.size = size;
-    this.#free = free;
+    this.#freeSlot = freeSlot;
   }
 
-  giveUp(): boolean {
-    if (this.#state === 'given up') return false;
+  abandon(): boolean {
+    if (this.#state === 'abandoned') return false;
     if (this.#state === 'running') {
-      this.#state = 'given up';
-      this.#free();
+      this.#state = 'abandoned';
+      this.#freeSlot();
     }
     return true;
   }
@@ -265,11 +265,11 @@ class RunningBatch implements BatchRun {
   end(): void {
     const wasRunning = this.#state === 'running';
     this.#state = 'ended';
-    if (wasRunning) this.#free();
+    if (wasRunning) this.#freeSlot();
   }
 }
 
-function problemForAll(result: unknown): string | undefined {
+function sharedOutcomeProblem(result: unknown): string | undefined {
   if (!isOutcome(result)) {
     return `a batch handler must return a single outcome or an array with one per delivery, got ${describeValue(result)}`;
   }

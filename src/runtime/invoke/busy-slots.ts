@@ -18,7 +18,7 @@ export class BusySlots {
   readonly #options: BusySlotsOptions;
   #running = 0;
   /** The checks so far in which no run finished, as a duration. */
-  #quietMs = 0;
+  #noProgressMs = 0;
   #timer: Timer | undefined;
   #hasWarned = false;
   #isClosed = false;
@@ -30,14 +30,14 @@ export class BusySlots {
   started(): void {
     this.#running++;
     if (this.#timer !== undefined || this.#hasWarned || this.#running < this.#options.limit()) return;
-    this.#quietMs = 0;
+    this.#noProgressMs = 0;
     this.#schedule();
   }
 
   ended(): void {
     this.#running--;
     // The current interval does not count.
-    this.#quietMs = -CHECK_INTERVAL_MS;
+    this.#noProgressMs = -CHECK_INTERVAL_MS;
     if (!this.#hasWarned) return;
     this.#hasWarned = false;
     this.#options.logger.info('handler runs are finishing again', { handler: this.#options.handler });
@@ -57,8 +57,8 @@ export class BusySlots {
     const { handler, limit, logger } = this.#options;
     this.#timer = undefined;
     if (this.#running < limit()) return;
-    this.#quietMs += CHECK_INTERVAL_MS;
-    if (this.#quietMs < WARN_AFTER_MS) return this.#schedule();
+    this.#noProgressMs += CHECK_INTERVAL_MS;
+    if (this.#noProgressMs < WARN_AFTER_MS) return this.#schedule();
     this.#hasWarned = true;
     logger.warn('all handler slots are busy and no run has finished for a minute; set "timeoutMs" to limit runs', {
       handler,

@@ -3,19 +3,19 @@
 import type { AttemptStore } from '../../ports/attempt-store.js';
 
 /** A place in the gate: waiting, then running. */
-export interface Pass {
+export interface RunPermit {
   /** Releases or withdraws the pass. Safe to call twice. */
-  leave(): void;
+  release(): void;
 }
 
 /** One gate per process and AttemptStore. It cannot hold back runtimes that do not use the store. */
 export class SuspectGate {
   /** Places that run now: any number of ordinary ones, or one suspect. */
-  readonly #running = new Set<Place>();
+  readonly #running = new Set<QueuedPermit>();
   /** Waiting passes and their callbacks, oldest first. */
-  readonly #waiting = new Map<Place, (pass: Pass) => void>();
-  #alone: Place | undefined;
-  #opening = false;
+  readonly #waiting = new Map<QueuedPermit, (permit: RunPermit) => void>();
+  #alone: QueuedPermit | undefined;
+  #isAdmitting = false;
 
   /** The key of the suspect that runs alone now; undefined when none does. */
   get alone(): string | undefined {
@@ -33,56 +33,56 @@ export class SuspectGate {
    * @param key the attempt key, for reports.
    * @param suspect whether the message must run alone.
    */
-  admit(key: string, suspect: boolean, start: (pass: Pass) => void): Pass {
-    const place = new Place(this, key, suspect);
-    if (this.#waiting.size === 0 && this.#mayRun(place)) {
-      this.#take(place);
-      start(place);
+  admit(key: string, suspect: boolean, start: (permit: RunPermit) => void): RunPermit {
+    const permit = new QueuedPermit(this, key, suspect);
+    if (this.#waiting.size === 0 && this.#mayRun(permit)) {
+      this.#take(permit);
+      start(permit);
     } else {
-      this.#waiting.set(place, start);
+      this.#waiting.set(permit, start);
     }
-    return place;
+    return permit;
   }
 
   /** @internal */
-  left(place: Place): void {
-    if (this.#running.delete(place)) {
-      if (this.#alone === place) this.#alone = undefined;
+  released(permit: QueuedPermit): void {
+    if (this.#running.delete(permit)) {
+      if (this.#alone === permit) this.#alone = undefined;
     } else {
-      this.#waiting.delete(place);
+      this.#waiting.delete(permit);
     }
-    this.#letIn();
+    this.#admitWaiting();
   }
 
-  #mayRun({ suspect }: Place): boolean {
+  #mayRun({ suspect }: QueuedPermit): boolean {
     return this.#alone === undefined && (!suspect || this.#running.size === 0);
   }
 
-  #take(place: Place): void {
-    this.#running.add(place);
-    if (place.suspect) this.#alone = place;
+  #take(permit: QueuedPermit): void {
+    this.#running.add(permit);
+    if (permit.suspect) this.#alone = permit;
   }
 
   /** A callback may re-enter this method. The outer call then does the work. */
-  #letIn(): void {
-    if (this.#opening) return;
-    this.#opening = true;
+  #admitWaiting(): void {
+    if (this.#isAdmitting) return;
+    this.#isAdmitting = true;
     // Map iteration includes entries added during the loop.
-    for (const [place, start] of this.#waiting) {
-      if (!this.#mayRun(place)) break;
-      this.#waiting.delete(place);
-      this.#take(place);
-      start(place);
+    for (const [permit, start] of this.#waiting) {
+      if (!this.#mayRun(permit)) break;
+      this.#waiting.delete(permit);
+      this.#take(permit);
+      start(permit);
     }
-    this.#opening = false;
+    this.#isAdmitting = false;
   }
 }
 
-class Place implements Pass {
+class QueuedPermit implements RunPermit {
   readonly key: string;
   readonly suspect: boolean;
   readonly #gate: SuspectGate;
-  #left = false;
+  #isReleased = false;
 
   constructor(gate: SuspectGate, key: string, suspect: boolean) {
     this.#gate = gate;
@@ -90,10 +90,10 @@ class Place implements Pass {
     this.suspect = suspect;
   }
 
-  leave(): void {
-    if (this.#left) return;
-    this.#left = true;
-    this.#gate.left(this);
+  release(): void {
+    if (this.#isReleased) return;
+    this.#isReleased = true;
+    this.#gate.released(this);
   }
 }
 

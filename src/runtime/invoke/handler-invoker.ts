@@ -113,13 +113,13 @@ export class HandlerInvoker {
 
   /** Outcomes from error rules are recorded too. A run that is interrupted before completing its work is not. */
   #withIdempotency(handle: Handle, guard: Idempotency | Effects): Handle {
-    const ruled = (error: Error): Outcome | undefined => this.#rules.ruled(error);
+    const ruled = (error: Error): Outcome | undefined => this.#rules.matchRule(error);
     return (delivery) => {
       const { record, run } = RunDelivery.partsOf(delivery);
       const work = async (): Promise<Outcome> => {
         let outcome: Outcome;
         try {
-          outcome = this.#rules.ofResult(await handle(delivery));
+          outcome = this.#rules.fromResult(await handle(delivery));
         } catch (error) {
           outcome = this.#outcomeOfError(run, error);
         }
@@ -134,9 +134,9 @@ export class HandlerInvoker {
     return (record, run) => {
       try {
         const result = call(record, run);
-        return isPromiseLike(result) ? this.#awaitOutcome(run, result) : this.#rules.ofResult(result);
+        return isPromiseLike(result) ? this.#awaitOutcome(run, result) : this.#rules.fromResult(result);
       } catch (error) {
-        return this.#rules.ofError(error);
+        return this.#rules.fromError(error);
       }
     };
   }
@@ -147,7 +147,7 @@ export class HandlerInvoker {
     this.#running[position] = run;
     this.#busySlots?.started();
     try {
-      outcome = this.#rules.ofResult(await result);
+      outcome = this.#rules.fromResult(await result);
     } catch (error) {
       outcome = this.#outcomeOfError(run, error);
     }
@@ -162,7 +162,7 @@ export class HandlerInvoker {
 
   /** Error rules do not apply to an interrupted run. */
   #outcomeOfError(run: HandlerRun, error: unknown): Outcome {
-    return run.interruption === undefined ? this.#rules.ofError(error) : retry(toError(error));
+    return run.interruption === undefined ? this.#rules.fromError(error) : retry(toError(error));
   }
 }
 
@@ -220,8 +220,8 @@ function withTimeoutSplit(step: Step, { maxDeliveries }: HandlerPlan['policy']):
 function withBatchTiming(step: Step, { plan, telemetry, clock }: HandlerInvokerOptions): Step {
   return (record, run) => {
     let hasBatchStarted = false;
-    run.whenCollecting((collecting) => {
-      record.restartClock(clock.now());
+    run.onCollectingChange((collecting) => {
+      record.resetStartTime(clock.now());
       hasBatchStarted = !collecting;
     });
     const ended = (result: RunResult): RunResult => {
@@ -241,7 +241,7 @@ function newCollector(limits: BatchLimits, rules: OutcomeRules, options: Handler
     limits,
     concurrency: plan.concurrency,
     mayStart: (delivery) => gate.mayJoinBatch(RunDelivery.partsOf(delivery).record),
-    splitsOn: (error) => !['dependency-down', 'defer', 'fatal'].includes(rules.ofError(error).kind),
+    splitsOn: (error) => !['dependency-down', 'defer', 'fatal'].includes(rules.fromError(error).kind),
     onSplit: (delivery) => {
       const { record } = RunDelivery.partsOf(delivery);
       telemetry.dropped(record.observer);
@@ -270,5 +270,5 @@ function handlerOf(plan: HandlerPlan, batches: BatchCollector | undefined): Hand
 
 /** Completed work counts even if the run was interrupted. */
 function isDone(run: HandlerRun, { kind }: Outcome): boolean {
-  return run.begun && (kind === 'success' || kind === 'skip');
+  return run.hasStarted && (kind === 'success' || kind === 'skip');
 }

@@ -12,7 +12,7 @@ import type { DeliveryRecord } from '../state/delivery-record.js';
 export interface BatchRun {
   readonly size: number;
   /** Abandons the run and frees its slot. Returns false if its batch was already abandoned. */
-  giveUp(): boolean;
+  abandon(): boolean;
 }
 
 export class HandlerRun {
@@ -20,8 +20,8 @@ export class HandlerRun {
   #interruption: Error | undefined;
   #phase: 'reading' | 'collecting' | 'running' | 'ended' = 'reading';
   #batch: BatchRun | undefined;
-  #limited = true;
-  #onLimited: ((limited: boolean) => void) | undefined;
+  #isTimeoutActive = true;
+  #onTimeoutChange: ((isTimeoutActive: boolean) => void) | undefined;
   #onCollecting: ((collecting: boolean) => void) | undefined;
 
   get signal(): AbortSignal {
@@ -50,17 +50,17 @@ export class HandlerRun {
   }
 
   /** Whether the timeout applies. It does not during batch collection or a database begin or commit. */
-  get limited(): boolean {
-    return this.#limited;
+  get isTimeoutActive(): boolean {
+    return this.#isTimeoutActive;
   }
 
   /** Whether the handler has started. No work can have been done before that. */
-  get begun(): boolean {
+  get hasStarted(): boolean {
     return this.#phase === 'running';
   }
 
   /** Calls `changed` when the wait for a batch begins and when it is over. */
-  whenCollecting(changed: (collecting: boolean) => void): void {
+  onCollectingChange(changed: (collecting: boolean) => void): void {
     const earlier = this.#onCollecting;
     this.#onCollecting = (collecting) => {
       earlier?.(collecting);
@@ -69,14 +69,14 @@ export class HandlerRun {
   }
 
   /** Calls `changed` with each change of `limited`. */
-  whenLimited(changed: (limited: boolean) => void): void {
-    this.#onLimited = changed;
+  onTimeoutChange(changed: (isTimeoutActive: boolean) => void): void {
+    this.#onTimeoutChange = changed;
   }
 
   /** Restarts or suspends the timeout. */
-  limit(counts: boolean): void {
-    this.#limited = counts;
-    this.#onLimited?.(counts);
+  limit(isActive: boolean): void {
+    this.#isTimeoutActive = isActive;
+    this.#onTimeoutChange?.(isActive);
   }
 
   /** Marks the run as waiting for its batch. */
@@ -96,7 +96,7 @@ export class HandlerRun {
   }
 
   /** Postpones the run. @returns the error that plugins receive. */
-  putOff(): Error {
+  postpone(): Error {
     const reason = new PulseworkError(
       'DELIVERY_PUT_OFF',
       'the delivery was postponed because the subscription is paused or disconnected',
@@ -110,8 +110,8 @@ export class HandlerRun {
   }
 
   /** Abandons the run and frees its slot. Returns false if its batch was already abandoned. */
-  giveUp(): boolean {
-    return this.#batch?.giveUp() ?? true;
+  abandon(): boolean {
+    return this.#batch?.abandon() ?? true;
   }
 
   /** Aborts the signal. Only the first reason is kept. */

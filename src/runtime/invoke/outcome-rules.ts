@@ -22,7 +22,7 @@ export class OutcomeRules {
   }
 
   /** Validates a handler's return value. */
-  ofResult(result: unknown): Outcome {
+  fromResult(result: unknown): Outcome {
     const problem = this.#problemOf(result);
     if (problem === undefined) return result as Outcome;
     return retry(
@@ -31,14 +31,14 @@ export class OutcomeRules {
   }
 
   /** Applies the first matching rule, or retries. */
-  ofError(thrown: unknown): Outcome {
+  fromError(thrown: unknown): Outcome {
     const error = toError(thrown);
     if (hasErrorClass(error, RoundedKeyError)) return undecodable(error);
-    return this.ruled(error) ?? retry(error);
+    return this.matchRule(error) ?? retry(error);
   }
 
   /** The outcome of the first matching rule, if any. */
-  ruled(error: Error): Outcome | undefined {
+  matchRule(error: Error): Outcome | undefined {
     try {
       const rule = this.#plan.onError.find(({ errorClass }) => hasErrorClass(error, errorClass));
       if (rule === undefined) return this.#outageOf(error);

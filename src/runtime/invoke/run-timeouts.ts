@@ -42,7 +42,7 @@ export class RunTimeouts {
       let deadline: Deadline | undefined;
       const abandon = (): void => {
         record.abandonRun(running);
-        isCounted = run.giveUp();
+        isCounted = run.abandon();
         if (isCounted) this.#reportAbandoned(record);
         resolve(retry(this.#timeoutError()));
       };
@@ -52,11 +52,11 @@ export class RunTimeouts {
         run.interrupt(this.#timeoutError());
         deadline = this.#abandonments.add(abandon);
       };
-      run.whenLimited((limited) => {
+      run.onTimeoutChange((isActive) => {
         deadline?.remove();
-        if (limited) deadline = this.#timeouts.add(expired);
+        if (isActive) deadline = this.#timeouts.add(expired);
       });
-      if (run.limited) deadline = this.#timeouts.add(expired);
+      if (run.isTimeoutActive) deadline = this.#timeouts.add(expired);
       void running.then((result) => {
         deadline?.remove();
         if (isCounted) this.#options.onAbandoned(--this.#abandoned);

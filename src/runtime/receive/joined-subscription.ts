@@ -10,7 +10,7 @@ import type { InTransaction } from '../../ports/transaction.js';
 import type { Subscription, SubscriptionState, Transport } from '../../ports/transport.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { ArrivedMessage } from '../state/arrived-message.js';
-import { receiveAgain } from './receive-retry.js';
+import { retryReceive } from './receive-retry.js';
 import { subscribeWithSchema } from '../plan/schema-checks.js';
 
 export interface OpeningOptions {
@@ -21,10 +21,10 @@ export interface OpeningOptions {
 }
 
 export interface JoinedSubscriptionOptions {
-  readonly own: Subscription;
-  readonly letters: Subscription;
+  readonly source: Subscription;
+  readonly retries: Subscription;
   /** Full names of the topics that `letters` is on. */
-  readonly letterTopics: readonly string[];
+  readonly retryTopics: readonly string[];
   /** The handler's name. */
   readonly handler: string;
   readonly clock: Clock;
@@ -43,18 +43,18 @@ export async function openSubscription(plan: HandlerPlan, options: OpeningOption
   const subscribeToSource = (): Promise<Subscription> =>
     subscribeWithSchema(plan, options, (schema) => subscribe(schema === undefined ? spec : { ...spec, schema }));
   if (retry === undefined) return subscribeToSource();
-  const letters = await subscribe(retry.spec);
+  const retries = await subscribe(retry.spec);
   try {
-    const own = await subscribeToSource();
-    return new JoinedSubscription({ own, letters, letterTopics: retry.spec.topics, handler: plan.name, ...watch });
+    const source = await subscribeToSource();
+    return new JoinedSubscription({ source, retries, retryTopics: retry.spec.topics, handler: plan.name, ...watch });
   } catch (error) {
-    await letters.close();
+    await retries.close();
     throw error;
   }
 }
 
 /** One of the two subscriptions, with at most one `receive` in flight and one buffered message. */
-interface Side {
+interface SubscriptionPart {
   readonly subscription: Subscription;
   readonly read: (message: ReceivedMessage) => ArrivedMessage;
   receiving: boolean;
@@ -64,29 +64,29 @@ interface Side {
 
 export class JoinedSubscription implements Subscription {
   readonly #options: JoinedSubscriptionOptions;
-  readonly #own: Side;
-  readonly #letters: Side;
-  readonly #letterTopics: ReadonlySet<string>;
+  readonly #source: SubscriptionPart;
+  readonly #retries: SubscriptionPart;
+  readonly #retryTopics: ReadonlySet<string>;
   /** Alternates, so that a busy subscription cannot starve the other. */
-  #lettersFirst = true;
+  #retriesFirst = true;
   /** Wakes `receive`. Promise.race would leak a reaction per message on the idle subscription. */
   #changed: () => void = () => undefined;
 
   constructor(options: JoinedSubscriptionOptions) {
-    const { own, letters, letterTopics } = options;
-    const side = { receiving: false, arrived: undefined, ended: false };
+    const { source, retries, retryTopics } = options;
+    const part = { receiving: false, arrived: undefined, ended: false };
     this.#options = options;
-    this.#own = { ...side, subscription: own, read: (message) => message };
-    this.#letters = {
-      ...side,
-      subscription: letters,
+    this.#source = { ...part, subscription: source, read: (message) => message };
+    this.#retries = {
+      ...part,
+      subscription: retries,
       read: (message) => ({ ...message, ...readRetryLetter(message) }),
     };
-    this.#letterTopics = new Set(letterTopics);
+    this.#retryTopics = new Set(retryTopics);
   }
 
   get parts(): readonly Subscription[] {
-    return [this.#own.subscription, this.#letters.subscription];
+    return [this.#source.subscription, this.#retries.subscription];
   }
 
   /** Keeps receiving from one subscription while the other fails. Ends when either ends. */
@@ -94,115 +94,115 @@ export class JoinedSubscription implements Subscription {
     for (;;) {
       const message = this.#take();
       if (message !== undefined) return message;
-      if (this.#own.ended || this.#letters.ended || signal.aborted) return undefined;
-      this.#receiveFrom(this.#own, signal);
-      this.#receiveFrom(this.#letters, signal);
+      if (this.#source.ended || this.#retries.ended || signal.aborted) return undefined;
+      this.#receiveFrom(this.#source, signal);
+      this.#receiveFrom(this.#retries, signal);
       await new Promise<void>((resolve) => (this.#changed = resolve));
     }
   }
 
   async acknowledge(ids: readonly MessageId[], where?: InTransaction): Promise<void> {
-    await this.#bySide(ids, (subscription, own) => subscription.acknowledge(own, where));
+    await this.#forEachPart(ids, (subscription, source) => subscription.acknowledge(source, where));
   }
 
   acknowledgeCumulative(id: MessageId): Promise<void> {
-    return this.#sideOf(id).subscription.acknowledgeCumulative(id);
+    return this.#partOf(id).subscription.acknowledgeCumulative(id);
   }
 
   async redeliver(ids: readonly MessageId[]): Promise<void> {
-    await this.#bySide(ids, (subscription, own) => subscription.redeliver(own));
+    await this.#forEachPart(ids, (subscription, source) => subscription.redeliver(source));
   }
 
   pause(): void {
-    for (const { subscription } of this.#sides()) subscription.pause();
+    for (const { subscription } of this.#partsInOrder()) subscription.pause();
   }
 
   resume(): void {
-    for (const { subscription } of this.#sides()) subscription.resume();
+    for (const { subscription } of this.#partsInOrder()) subscription.resume();
   }
 
   /** Includes the retry topic, whose messages are still unprocessed. */
   backlog(): number | undefined {
-    const [own, letters] = [this.#own, this.#letters].map(({ subscription }) => subscription.backlog?.());
-    return own === undefined || letters === undefined ? undefined : own + letters;
+    const [source, retries] = [this.#source, this.#retries].map(({ subscription }) => subscription.backlog?.());
+    return source === undefined || retries === undefined ? undefined : source + retries;
   }
 
   /** The retry topic is never terminated. Its backlog must be empty, if the transport reports it. */
   hasReachedEnd(): boolean {
-    return this.#own.subscription.hasReachedEnd?.() === true && (this.#letters.subscription.backlog?.() ?? 0) === 0;
+    return this.#source.subscription.hasReachedEnd?.() === true && (this.#retries.subscription.backlog?.() ?? 0) === 0;
   }
 
   /** Seeks only the source topics. */
   seek(to: Parameters<Subscription['seek']>[0]): Promise<void> {
-    return this.#own.subscription.seek(to);
+    return this.#source.subscription.seek(to);
   }
 
   onState(report: (state: SubscriptionState) => void): void {
-    for (const side of this.#sides()) {
-      side.subscription.onState((state) => {
+    for (const part of this.#partsInOrder()) {
+      part.subscription.onState((state) => {
         // Drop the stale copy. The broker redelivers it after the reconnect.
-        if (state.state === 'lost' && side.arrived?.id.topic === state.topic) side.arrived = undefined;
+        if (state.state === 'lost' && part.arrived?.id.topic === state.topic) part.arrived = undefined;
         report(state);
       });
     }
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#sides().map(({ subscription }) => subscription.close()));
+    await Promise.all(this.#partsInOrder().map(({ subscription }) => subscription.close()));
   }
 
-  #sides(): readonly Side[] {
-    return this.#lettersFirst ? [this.#letters, this.#own] : [this.#own, this.#letters];
+  #partsInOrder(): readonly SubscriptionPart[] {
+    return this.#retriesFirst ? [this.#retries, this.#source] : [this.#source, this.#retries];
   }
 
   #take(): ArrivedMessage | undefined {
-    for (const side of this.#sides()) {
-      const message = side.arrived;
+    for (const part of this.#partsInOrder()) {
+      const message = part.arrived;
       if (message === undefined) continue;
-      side.arrived = undefined;
-      this.#lettersFirst = side !== this.#letters;
-      return side.read(message);
+      part.arrived = undefined;
+      this.#retriesFirst = part !== this.#retries;
+      return part.read(message);
     }
     return undefined;
   }
 
-  #receiveFrom(side: Side, signal: AbortSignal): void {
-    if (side.receiving) return;
-    const { subscription } = side;
+  #receiveFrom(part: SubscriptionPart, signal: AbortSignal): void {
+    if (part.receiving) return;
+    const { subscription } = part;
     const { handler, clock, logger } = this.#options;
-    side.receiving = true;
+    part.receiving = true;
     void subscription
       .receive(signal)
-      .catch((error: unknown) => receiveAgain(error, { subscription, signal, handler, clock, logger }))
+      .catch((error: unknown) => retryReceive(error, { subscription, signal, handler, clock, logger }))
       .then((message) => {
-        side.receiving = false;
-        if (message !== undefined) side.arrived = message;
-        else if (!signal.aborted) this.#ended(side);
+        part.receiving = false;
+        if (message !== undefined) part.arrived = message;
+        else if (!signal.aborted) this.#ended(part);
         this.#changed();
       });
   }
 
-  #ended(side: Side): void {
-    side.ended = true;
-    if (side !== this.#letters) return;
-    const { handler, letterTopics, logger } = this.#options;
+  #ended(part: SubscriptionPart): void {
+    part.ended = true;
+    if (part !== this.#retries) return;
+    const { handler, retryTopics, logger } = this.#options;
     logger.error('the transport closed the retry topic subscription unexpectedly; restart the worker', {
       handler,
-      topics: letterTopics,
+      topics: retryTopics,
     });
   }
 
-  #sideOf(id: MessageId): Side {
-    return this.#letterTopics.has(withoutPartition(id.topic)) ? this.#letters : this.#own;
+  #partOf(id: MessageId): SubscriptionPart {
+    return this.#retryTopics.has(withoutPartition(id.topic)) ? this.#retries : this.#source;
   }
 
-  async #bySide(
+  async #forEachPart(
     ids: readonly MessageId[],
     call: (subscription: Subscription, ids: readonly MessageId[]) => Promise<void>,
   ): Promise<void> {
-    const calls = [this.#own, this.#letters].map(async (side) => {
-      const own = ids.filter((id) => this.#sideOf(id) === side);
-      if (own.length > 0) await call(side.subscription, own);
+    const calls = [this.#source, this.#retries].map(async (part) => {
+      const source = ids.filter((id) => this.#partOf(id) === part);
+      if (source.length > 0) await call(part.subscription, source);
     });
     await Promise.all(calls);
   }

@@ -1,4 +1,5 @@
 // Logs and retries a failed `receive` until a message arrives or the subscription ends.
+import { sleep } from '../../core/base/waits.js';
 import { isClosed, toError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { Clock } from '../../ports/clock.js';
@@ -6,7 +7,7 @@ import type { Logger } from '../../ports/logger.js';
 import type { Subscription } from '../../ports/transport.js';
 
 /** Long enough not to spin, short enough to go on soon after a reconnect. */
-export const RECEIVE_AGAIN_MS = 1_000;
+export const RECEIVE_RETRY_MS = 1_000;
 
 export interface ReceiveContext {
   readonly subscription: Pick<Subscription, 'receive'>;
@@ -19,32 +20,18 @@ export interface ReceiveContext {
 }
 
 /** @returns the next message; undefined once the subscription is closed or `signal` aborted. */
-export async function receiveAgain(failure: unknown, context: ReceiveContext): Promise<ReceivedMessage | undefined> {
+export async function retryReceive(failure: unknown, context: ReceiveContext): Promise<ReceivedMessage | undefined> {
   const { subscription, signal, handler, logger } = context;
   let error = toError(failure);
   while (!signal.aborted && !isClosed(error)) {
-    logger.warn('receiving failed', { handler, againInMs: RECEIVE_AGAIN_MS, error });
+    logger.warn('receiving failed', { handler, againInMs: RECEIVE_RETRY_MS, error });
     context.onReceiveFailed?.(error);
-    await waited(context);
+    await sleep(context.clock, RECEIVE_RETRY_MS, signal);
     try {
       return await subscription.receive(signal);
-    } catch (again) {
-      error = toError(again);
+    } catch (retryError) {
+      error = toError(retryError);
     }
   }
   return undefined;
-}
-
-function waited({ clock, signal }: ReceiveContext): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = clock.setTimer(RECEIVE_AGAIN_MS, () => {
-      signal.removeEventListener('abort', ended);
-      resolve();
-    });
-    const ended = (): void => {
-      timer.cancel();
-      resolve();
-    };
-    signal.addEventListener('abort', ended, { once: true });
-  });
 }

@@ -13,8 +13,8 @@ import type { DeliveryRegistry } from '../state/delivery-registry.js';
 import { NonPersistentIds, isNonPersistent, nonPersistentTopics } from '../state/non-persistent-messages.js';
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
 import type { TopicConnections } from '../state/topic-connections.js';
-import { MixedEntries } from './mixed-entries.js';
-import { receiveAgain } from './receive-retry.js';
+import { MixedKeyBatches } from './mixed-key-batches.js';
+import { retryReceive } from './receive-retry.js';
 
 /** Yield after this many messages, so that a handler that feeds its own topic cannot starve I/O and timers. */
 const MESSAGES_PER_TURN = 256;
@@ -39,9 +39,9 @@ export class Receiver {
   readonly #stop: AbortController = new AbortController();
   readonly #signal: AbortSignal = this.#stop.signal;
   readonly #localIds: NonPersistentIds | undefined;
-  readonly #mixedEntries: MixedEntries | undefined;
+  readonly #mixedKeyBatches: MixedKeyBatches | undefined;
   /** The latest message of each topic, if more of its producer batch may follow. */
-  readonly #midBatch: Map<string, ReceivedMessage> = new Map();
+  readonly #lastOfOpenBatch: Map<string, ReceivedMessage> = new Map();
   #arrived: ReceivedMessage | undefined;
   #isReceiving = false;
   #isStopped = false;
@@ -57,7 +57,7 @@ export class Receiver {
       (spec) => spec.pattern === undefined && nonPersistentTopics(spec) === 'none',
     );
     this.#localIds = isPersistent ? undefined : new NonPersistentIds(clock);
-    this.#mixedEntries = plan.ordering === 'key' ? new MixedEntries(plan.name, logger) : undefined;
+    this.#mixedKeyBatches = plan.ordering === 'key' ? new MixedKeyBatches(plan.name, logger) : undefined;
     this.#warnsOfBatches = plan.transactional !== undefined;
   }
 
@@ -77,9 +77,9 @@ export class Receiver {
   }
 
   /** Whether more messages of this producer batch may follow. A topic delivers them one after the other. */
-  isInside(batch: MessageId): boolean {
-    const latest = this.#midBatch.get(batch.topic);
-    return latest !== undefined && sameEntry(latest.id, batch) && this.#options.connections.has(latest);
+  isReceivingBatch(batch: MessageId): boolean {
+    const latest = this.#lastOfOpenBatch.get(batch.topic);
+    return latest !== undefined && sameEntry(latest.id, batch) && this.#options.connections.isConnected(latest);
   }
 
   /** Asks the transport for the next message. Calls `wake` when it can be taken. */
@@ -125,27 +125,27 @@ export class Receiver {
     const { plan, source: subscription, stalls } = this.#options;
     const onReceiveFailed = (error: Error): void => stalls.receiveFailed(error);
     const context = { ...this.#options, subscription, handler: plan.name, signal: this.#signal, onReceiveFailed };
-    this.#onReceived(await receiveAgain(failure, context));
+    this.#onReceived(await retryReceive(failure, context));
   };
 
   #admit(message: ReceivedMessage): Admitted | undefined {
     const { connections, registry } = this.#options;
     if (connections.isOutdated(message)) return undefined;
     const { topic, batchIndex, batchSize } = message.id;
-    if (batchIndex + 1 < batchSize) this.#midBatch.set(topic, message);
-    else if (this.#midBatch.size > 0) this.#midBatch.delete(topic);
-    this.#mixedEntries?.arrived(message);
+    if (batchIndex + 1 < batchSize) this.#lastOfOpenBatch.set(topic, message);
+    else if (this.#lastOfOpenBatch.size > 0) this.#lastOfOpenBatch.delete(topic);
+    this.#mixedKeyBatches?.arrived(message);
     if (this.#warnsOfBatches && batchSize > 1) this.#warnOfBatches(message);
     const arrival = registry.admit(this.#localIds?.assign(message) ?? message);
     if (arrival instanceof DeliveryRecord) return this.#admitNew(arrival, message);
-    if (arrival.copyOf === 'acknowledged') return { duplicateId: message.id };
-    return arrival.copyOf === 'alive' && arrival.record.awaitsRedelivery ? arrival.record : undefined;
+    if (arrival.duplicateOf === 'acknowledged') return { duplicateId: message.id };
+    return arrival.duplicateOf === 'in-progress' && arrival.record.awaitsRedelivery ? arrival.record : undefined;
   }
 
   #admitNew(record: DeliveryRecord, received: ReceivedMessage): DeliveryRecord | undefined {
     const { registry, orderedNegativeAcks } = this.#options;
-    if (orderedNegativeAcks?.sendsBack(received) !== true) return this.#delayIfEarly(record);
-    registry.giveBack(record);
+    if (orderedNegativeAcks?.returnIfKeyBlocked(received) !== true) return this.#delayIfEarly(record);
+    registry.leaveUnacked(record);
     return undefined;
   }
 
@@ -166,7 +166,7 @@ export class Receiver {
     if (dueMs <= 0) return record;
     if (dueMs <= clock.now()) {
       // Another worker may have nacked the message only to delay it. Assume the lower attempt count.
-      if (record.history.uncounted === 0) record.discountRedelivery();
+      if (record.history.uncountedRedeliveries === 0) record.discountRedelivery();
       return record;
     }
     record.delayUntil(Math.max(record.dueMs, dueMs));

@@ -22,7 +22,8 @@ export function withWriterSchemas(source: Source, plan: HandlerPlan, registry: P
       const message = (waiting ??= await source.receive(signal));
       if (message === undefined || signal.aborted) return undefined;
       const found = registry.schemaOf === undefined ? declaredSchema(message, plan) : schemas.of(message);
-      const schema = found instanceof Promise ? await found.catch((error: unknown) => failed(message, error)) : found;
+      const schema =
+        found instanceof Promise ? await found.catch((error: unknown) => throwLookupError(message, error)) : found;
       waiting = undefined;
       if (schema !== 'deleted') return withSchema(message, schema);
       return { ...message, unreadable: `its schema version 0x${message.schemaVersion} was deleted from the registry` };
@@ -48,7 +49,7 @@ function declaredSchema(
   return reader?.codec.pulsar?.schema;
 }
 
-function failed({ id }: ReceivedMessage, thrown: unknown): never {
+function throwLookupError({ id }: ReceivedMessage, thrown: unknown): never {
   const cause = toError(thrown);
   if (isClosed(cause)) throw cause;
   const code = cause instanceof PulseworkError ? cause.code : 'BROKER_ERROR';

@@ -6,8 +6,8 @@ import { formatMessageId } from '../../core/message/message-id.js';
 import { orderKeyOf } from '../../core/message/message-key.js';
 import type { BlockedKey } from '../../ports/runtime-view.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
-import type { KeptDeliveries } from './kept-deliveries.js';
-import type { Lanes } from './lanes.js';
+import type { DelayedDeliveries } from './delayed-deliveries.js';
+import type { KeyQueues } from './key-queues.js';
 
 const STILL_RUNNING = 'a timed-out handler is still running; the key continues when it ends or after release(key)';
 
@@ -18,18 +18,18 @@ interface AbandonedRun {
 }
 
 export class BlockedKeys {
-  readonly #lanes: Lanes | undefined;
-  readonly #kept: KeptDeliveries;
-  /** By lane. Outlives the message's settlement and its connection. */
+  readonly #keyQueues: KeyQueues | undefined;
+  readonly #delayed: DelayedDeliveries;
+  /** By key queue. Outlives the message's settlement and its connection. */
   readonly #abandoned: Map<string, AbandonedRun> = new Map();
 
-  constructor(lanes: Lanes | undefined, kept: KeptDeliveries) {
-    this.#lanes = lanes;
-    this.#kept = kept;
+  constructor(keyQueues: KeyQueues | undefined, delayed: DelayedDeliveries) {
+    this.#keyQueues = keyQueues;
+    this.#delayed = delayed;
   }
 
   get size(): number {
-    return this.#kept.blocked.length + this.#onlyAbandoned().length;
+    return this.#delayed.blocked.length + this.#blockedOnlyByAbandonedRun().length;
   }
 
   list(): readonly BlockedKey[] {
@@ -39,73 +39,73 @@ export class BlockedKeys {
         ? []
         : this.#describe(record, { cause: blockedBy.cause, reason: blockedBy.failure.reason });
     });
-    const why = { cause: 'redeliveries-exhausted', reason: STILL_RUNNING, stillRunning: true } as const;
-    return [...failed, ...this.#onlyAbandoned().flatMap(({ record }) => this.#describe(record, why))];
+    const details = { cause: 'redeliveries-exhausted', reason: STILL_RUNNING, stillRunning: true } as const;
+    return [...failed, ...this.#blockedOnlyByAbandonedRun().flatMap(({ record }) => this.#describe(record, details))];
   }
 
   /** Call after each run. If the run was abandoned, blocks its key until it ends. */
   invoked(record: DeliveryRecord): void {
     const ended = record.takeAbandonedRun();
-    const lane = ended && this.#lanes?.keyOf(record);
-    if (ended === undefined || lane === undefined) return;
+    const queueKey = ended && this.#keyQueues?.keyOf(record);
+    if (ended === undefined || queueKey === undefined) return;
     const run: AbandonedRun = { record, next: undefined };
-    this.#abandoned.set(lane, run);
-    void ended.then(() => this.#abandoned.get(lane) === run && this.#resume(lane));
+    this.#abandoned.set(queueKey, run);
+    void ended.then(() => this.#abandoned.get(queueKey) === run && this.#resume(queueKey));
   }
 
   /** Keeps a due record if an abandoned run blocks its key. @returns whether it does. */
-  holdBack(record: DeliveryRecord): boolean {
-    const lane = this.#abandoned.size === 0 ? undefined : this.#lanes?.keyOf(record);
-    const run = lane === undefined ? undefined : this.#abandoned.get(lane);
+  delayIfBlocked(record: DeliveryRecord): boolean {
+    const queueKey = this.#abandoned.size === 0 ? undefined : this.#keyQueues?.keyOf(record);
+    const run = queueKey === undefined ? undefined : this.#abandoned.get(queueKey);
     if (run === undefined) return false;
     run.next = record;
-    record.keep('kept');
-    this.#kept.add(record, Infinity);
-    this.#lanes?.delay(record);
+    record.enterWait('delayed');
+    this.#delayed.add(record, Infinity);
+    this.#keyQueues?.markHeadDelayed(record);
     return true;
   }
 
   /** Stops waiting for the abandoned run of `key`. @returns false if there is none. */
   ignoreAbandonedRun(key: MessageKey): boolean {
-    const lane = this.#laneOf(key);
-    return lane !== undefined && this.#resume(lane);
+    const queueKey = this.#queueKeyOf(key);
+    return queueKey !== undefined && this.#resume(queueKey);
   }
 
   /** Removes and returns the failed message that blocks `key`, if any. */
   take(key: MessageKey): DeliveryRecord | undefined {
-    const wanted = this.#laneOf(key);
-    const record = this.#blocked().find((blocked) => this.#lanes?.keyOf(blocked) === wanted);
-    if (record !== undefined) this.#kept.remove(record);
+    const wanted = this.#queueKeyOf(key);
+    const record = this.#blocked().find((blocked) => this.#keyQueues?.keyOf(blocked) === wanted);
+    if (record !== undefined) this.#delayed.remove(record);
     return record;
   }
 
   /** @throws ConfigurationError for an invalid key. */
-  #laneOf(key: MessageKey): string | undefined {
+  #queueKeyOf(key: MessageKey): string | undefined {
     if (typeof key !== 'string' && !((key as unknown) instanceof Uint8Array))
       throw new ConfigurationError([`"key" must be a string or a Uint8Array, got ${describeValue(key)}`]);
-    return this.#lanes?.byPartition === true && typeof key === 'string' ? key : orderKeyOf({ key });
+    return this.#keyQueues?.byPartition === true && typeof key === 'string' ? key : orderKeyOf({ key });
   }
 
-  #resume(lane: string): boolean {
-    const next = this.#abandoned.get(lane)?.next;
-    if (next !== undefined) this.#kept.expedite(next);
-    return this.#abandoned.delete(lane);
+  #resume(queueKey: string): boolean {
+    const next = this.#abandoned.get(queueKey)?.next;
+    if (next !== undefined) this.#delayed.expedite(next);
+    return this.#abandoned.delete(queueKey);
   }
 
-  #describe(record: DeliveryRecord, why: Pick<BlockedKey, 'cause' | 'reason' | 'stillRunning'>): BlockedKey[] {
+  #describe(record: DeliveryRecord, details: Pick<BlockedKey, 'cause' | 'reason' | 'stillRunning'>): BlockedKey[] {
     const { id, orderingKey, key: messageKey } = record.message;
-    const key = this.#lanes?.byPartition === true ? id.topic : (orderingKey ?? messageKey);
-    const waiting = this.#lanes?.waitingBehind(record) ?? 0;
-    return key === undefined ? [] : [{ key, topic: id.topic, messageId: formatMessageId(id), ...why, waiting }];
+    const key = this.#keyQueues?.byPartition === true ? id.topic : (orderingKey ?? messageKey);
+    const waiting = this.#keyQueues?.waitingBehind(record) ?? 0;
+    return key === undefined ? [] : [{ key, topic: id.topic, messageId: formatMessageId(id), ...details, waiting }];
   }
 
   /** Excludes runs whose message also failed permanently, so that each key is reported once. */
-  #onlyAbandoned(): readonly AbandonedRun[] {
+  #blockedOnlyByAbandonedRun(): readonly AbandonedRun[] {
     return [...this.#abandoned.values()].filter(({ record }) => record.blockedBy === undefined);
   }
 
   /** A message without a key never blocks a key. */
   #blocked(): readonly DeliveryRecord[] {
-    return this.#kept.blocked.filter((record) => this.#lanes?.keyOf(record) !== undefined);
+    return this.#delayed.blocked.filter((record) => this.#keyQueues?.keyOf(record) !== undefined);
   }
 }

@@ -17,18 +17,18 @@ export interface DeliveryPauseParts {
 
 export class DeliveryPause {
   readonly #parts: DeliveryPauseParts;
-  readonly #failure: CircuitBreaker;
+  readonly #breaker: CircuitBreaker;
   /** Times the pause while open, and the wait for trial results while half-open. */
   #timer: Timer | undefined;
   #closed = false;
 
   constructor(parts: DeliveryPauseParts) {
     this.#parts = parts;
-    this.#failure = new CircuitBreaker(parts.policy);
+    this.#breaker = new CircuitBreaker(parts.policy);
   }
 
   get health(): DeliveryPauseHealth {
-    const { state, opened, delayMs } = this.#failure;
+    const { state, opened, delayMs } = this.#breaker;
     return { state, opened, delayMs };
   }
 
@@ -36,9 +36,9 @@ export class DeliveryPause {
    * Whether another message may be received while `inProgress` are ready or running. Half-open, the limit is the number
    * of missing results. Messages that wait for a delay or their key do not count.
    */
-  mayTake(inProgress: number): boolean {
-    const failure = this.#failure;
-    if (failure.state !== 'half-open' || inProgress < failure.missing) return true;
+  canReceive(inProgress: number): boolean {
+    const breaker = this.#breaker;
+    if (breaker.state !== 'half-open' || inProgress < breaker.missing) return true;
     this.#waitForResults();
     return false;
   }
@@ -47,7 +47,7 @@ export class DeliveryPause {
   settled(settlement: Settlement): void {
     if (this.#closed) return;
     const failed = failedOf(settlement);
-    if (failed !== undefined) this.#change((failure) => failure.add(failed));
+    if (failed !== undefined) this.#change((breaker) => breaker.add(failed));
   }
 
   close(): void {
@@ -55,20 +55,20 @@ export class DeliveryPause {
     this.#timer?.cancel();
   }
 
-  #change(change: (failure: CircuitBreaker) => void): void {
-    const failure = this.#failure;
-    const { state } = failure;
-    change(failure);
-    if (failure.state !== state) this.#entered(failure);
+  #change(change: (breaker: CircuitBreaker) => void): void {
+    const breaker = this.#breaker;
+    const { state } = breaker;
+    change(breaker);
+    if (breaker.state !== state) this.#stateChanged(breaker);
   }
 
-  #entered({ state, delayMs }: CircuitBreaker): void {
+  #stateChanged({ state, delayMs }: CircuitBreaker): void {
     const { pauses, clock, wake } = this.#parts;
     this.#timer?.cancel();
     this.#timer = undefined;
     if (state === 'open') {
       this.#timer = clock.setTimer(delayMs, () => {
-        this.#change((failure) => failure.delayOver());
+        this.#change((breaker) => breaker.delayOver());
         wake();
       });
     }
@@ -81,7 +81,7 @@ export class DeliveryPause {
     const { policy, clock, wake } = this.#parts;
     this.#timer = clock.setTimer(policy.maxDelayMs, () => {
       this.#timer = undefined;
-      this.#change((failure) => failure.judge());
+      this.#change((breaker) => breaker.judge());
       wake();
     });
   }

@@ -26,26 +26,26 @@ export class Dependencies {
   }
 
   /** Returns true for the first subscription to report the outage, which must then probe it. */
-  wentDown(dependency: string, finder: DependencyWatcher): boolean {
-    this.watch(dependency, finder);
+  reportDown(dependency: string, reporter: DependencyWatcher): boolean {
+    this.watch(dependency, reporter);
     if (this.#probedBy.has(dependency)) return false;
-    this.#probedBy.set(dependency, finder);
-    this.#tell(dependency);
+    this.#probedBy.set(dependency, reporter);
+    this.#notifyWatchers(dependency);
     return true;
   }
 
   /** Call when the probe succeeds or is removed. The next delivery that reports an outage becomes the new probe. */
-  cameBack(dependency: string, finder: DependencyWatcher): void {
-    if (this.#probedBy.get(dependency) !== finder) return;
+  reportRecovered(dependency: string, reporter: DependencyWatcher): void {
+    if (this.#probedBy.get(dependency) !== reporter) return;
     this.#probedBy.delete(dependency);
-    this.#tell(dependency);
+    this.#notifyWatchers(dependency);
   }
 
   watchersOf(dependency: string): Iterable<DependencyWatcher> {
     return this.#watchers.get(dependency) ?? [];
   }
 
-  #tell(dependency: string): void {
+  #notifyWatchers(dependency: string): void {
     for (const watcher of this.watchersOf(dependency)) watcher.dependenciesChanged();
   }
 }

@@ -1,5 +1,5 @@
 // Limits concurrency and rate per key or tenant, without delaying other keys. With `ordering`, a delivery arrives here
-// only once it is first in its lane.
+// only once it is first in its key queue.
 import { containRejection, describeValue, toError } from '../../core/base/errors.js';
 import type { FairnessMessage } from '../../core/handler/fairness.js';
 import { orderKeyOf, shownKey } from '../../core/message/message-key.js';
@@ -10,22 +10,22 @@ import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 
 /** A queue counts as full until it drops below this fraction, to avoid pausing and resuming for each message. */
-const FULL_UNTIL = 0.9;
+const RESUME_FRACTION = 0.9;
 /** Minimum number of tracked keys before idle ones are evicted. */
-const MIN_SWEEP = 1_000;
+const MIN_KEYS_BEFORE_EVICTION = 1_000;
 
 export interface FairnessParts {
   readonly plan: Pick<HandlerPlan, 'name' | 'fairness' | 'maxLaneMessages'>;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Called when a delivery is admitted. */
-  readonly onTurn: (record: DeliveryRecord) => void;
+  readonly onAdmitted: (record: DeliveryRecord) => void;
   /** Called after the rate limit timer has admitted deliveries. */
-  readonly onTime: () => void;
+  readonly onRateLimitTimer: () => void;
 }
 
 /** The quota state of one key. */
-interface Share {
+interface KeyQuota {
   readonly key: string;
   /** Number of admitted deliveries that wait for a slot. */
   admitted: number;
@@ -39,11 +39,11 @@ interface Share {
 
 export class Fairness {
   readonly #parts: FairnessParts;
-  readonly #shares = new Map<string, Share>();
+  readonly #quotas = new Map<string, KeyQuota>();
   /** Holds each record from admission until its run ends. */
-  readonly #shareOf = new Map<DeliveryRecord, Share>();
-  #sweepAt = MIN_SWEEP;
-  #fullShares = 0;
+  readonly #quotaByRecord = new Map<DeliveryRecord, KeyQuota>();
+  #evictionThreshold = MIN_KEYS_BEFORE_EVICTION;
+  #fullQuotaCount = 0;
   #waiting = 0;
   #waitingBytes = 0;
 
@@ -62,61 +62,61 @@ export class Fairness {
 
   /** A key whose quota queue is full, if any. */
   get fullKey(): string | undefined {
-    if (this.#fullShares === 0) return undefined;
-    for (const { key, full } of this.#shares.values()) if (full) return key;
+    if (this.#fullQuotaCount === 0) return undefined;
+    for (const { key, full } of this.#quotas.values()) if (full) return key;
     return undefined;
   }
 
   /** Number of tracked keys. */
   get size(): number {
-    return this.#shares.size;
+    return this.#quotas.size;
   }
 
   /** Admits the record as soon as its key's quota allows. */
   enter(record: DeliveryRecord): void {
     const key = this.#keyOf(record);
-    if (key === undefined) return this.#parts.onTurn(record);
-    const share = this.#shareFor(key);
-    share.waiting.push(record);
+    if (key === undefined) return this.#parts.onAdmitted(record);
+    const quota = this.#quotaFor(key);
+    quota.waiting.push(record);
     this.#waiting++;
     this.#waitingBytes += record.payloadBytes;
-    this.#advance(share);
+    this.#admitWaiting(quota);
   }
 
   /** Call when an admitted record starts running. */
   started(record: DeliveryRecord): void {
-    const share = this.#shareOf.get(record);
-    if (share === undefined) return;
-    share.admitted--;
-    share.running++;
-    share.tokens?.take(this.#parts.clock.now());
-    this.#advance(share);
+    const quota = this.#quotaByRecord.get(record);
+    if (quota === undefined) return;
+    quota.admitted--;
+    quota.running++;
+    quota.tokens?.take(this.#parts.clock.now());
+    this.#admitWaiting(quota);
   }
 
   ended(record: DeliveryRecord): void {
-    const share = this.#shareOf.get(record);
-    if (share === undefined) return;
-    share.running--;
-    this.#left(record, share);
+    const quota = this.#quotaByRecord.get(record);
+    if (quota === undefined) return;
+    quota.running--;
+    this.#releaseQuota(record, quota);
   }
 
   /** Call when an admitted record will not run. */
   withdrawn(record: DeliveryRecord): void {
-    const share = this.#shareOf.get(record);
-    if (share === undefined) return;
-    share.admitted--;
-    this.#left(record, share);
+    const quota = this.#quotaByRecord.get(record);
+    if (quota === undefined) return;
+    quota.admitted--;
+    this.#releaseQuota(record, quota);
   }
 
   /** Admits a matching record regardless of its quota, because other deliveries depend on it. */
   takeWaiting(matches: (record: DeliveryRecord) => boolean): DeliveryRecord | undefined {
-    for (const share of this.#shares.values()) {
-      const at = share.waiting.findIndex(matches);
-      const [record] = at < 0 ? [] : share.waiting.splice(at, 1);
+    for (const quota of this.#quotas.values()) {
+      const at = quota.waiting.findIndex(matches);
+      const [record] = at < 0 ? [] : quota.waiting.splice(at, 1);
       if (record === undefined) continue;
-      this.#leavesWait(record);
-      this.#admit(record, share);
-      this.#advance(share);
+      this.#uncountWaiting(record);
+      this.#admit(record, quota);
+      this.#admitWaiting(quota);
       return record;
     }
     return undefined;
@@ -124,72 +124,72 @@ export class Fairness {
 
   removeWaiting(matches: (record: DeliveryRecord) => boolean): readonly DeliveryRecord[] {
     const removed: DeliveryRecord[] = [];
-    for (const share of this.#shares.values()) {
-      const gone = share.waiting.filter(matches);
-      if (gone.length === 0) continue;
-      share.waiting = share.waiting.filter((record) => !matches(record));
-      for (const record of gone) this.#leavesWait(record);
-      removed.push(...gone);
-      this.#advance(share);
+    for (const quota of this.#quotas.values()) {
+      const matching = quota.waiting.filter(matches);
+      if (matching.length === 0) continue;
+      quota.waiting = quota.waiting.filter((record) => !matches(record));
+      for (const record of matching) this.#uncountWaiting(record);
+      removed.push(...matching);
+      this.#admitWaiting(quota);
     }
     return removed;
   }
 
-  #left(record: DeliveryRecord, share: Share): void {
-    this.#shareOf.delete(record);
-    this.#advance(share);
-    if (isIdle(share) && share.tokens === undefined) this.#shares.delete(share.key);
+  #releaseQuota(record: DeliveryRecord, quota: KeyQuota): void {
+    this.#quotaByRecord.delete(record);
+    this.#admitWaiting(quota);
+    if (isIdle(quota) && quota.tokens === undefined) this.#quotas.delete(quota.key);
   }
 
   /** Admits records up to the quota, then sets the rate limit timer if needed. */
-  #advance(share: Share): void {
-    while (share.waiting.length > 0 && this.#hasRoom(share)) {
-      const record = share.waiting.shift() as DeliveryRecord;
-      this.#leavesWait(record);
-      this.#admit(record, share);
-      this.#parts.onTurn(record);
+  #admitWaiting(quota: KeyQuota): void {
+    while (quota.waiting.length > 0 && this.#hasRoom(quota)) {
+      const record = quota.waiting.shift() as DeliveryRecord;
+      this.#uncountWaiting(record);
+      this.#admit(record, quota);
+      this.#parts.onAdmitted(record);
     }
-    this.#updateFull(share);
-    this.#setTimer(share);
+    this.#updateFull(quota);
+    this.#setTimer(quota);
   }
 
   /** Tokens are consumed when a run starts, so one is reserved for each admitted record. */
-  #hasRoom(share: Share): boolean {
-    if (share.admitted + share.running >= this.#maxConcurrent) return false;
-    return share.tokens === undefined || share.tokens.available(this.#parts.clock.now()) > share.admitted;
+  #hasRoom(quota: KeyQuota): boolean {
+    if (quota.admitted + quota.running >= this.#maxConcurrent) return false;
+    return quota.tokens === undefined || quota.tokens.available(this.#parts.clock.now()) > quota.admitted;
   }
 
-  #admit(record: DeliveryRecord, share: Share): void {
-    share.admitted++;
-    this.#shareOf.set(record, share);
+  #admit(record: DeliveryRecord, quota: KeyQuota): void {
+    quota.admitted++;
+    this.#quotaByRecord.set(record, quota);
   }
 
-  #leavesWait(record: DeliveryRecord): void {
+  #uncountWaiting(record: DeliveryRecord): void {
     this.#waiting--;
     this.#waitingBytes -= record.payloadBytes;
   }
 
-  #updateFull(share: Share): void {
-    const limit = this.#parts.plan.maxLaneMessages * (share.full ? FULL_UNTIL : 1);
-    const full = share.waiting.length >= limit;
-    if (full === share.full) return;
-    share.full = full;
-    this.#fullShares += full ? 1 : -1;
+  #updateFull(quota: KeyQuota): void {
+    const limit = this.#parts.plan.maxLaneMessages * (quota.full ? RESUME_FRACTION : 1);
+    const full = quota.waiting.length >= limit;
+    if (full === quota.full) return;
+    quota.full = full;
+    this.#fullQuotaCount += full ? 1 : -1;
   }
 
-  #setTimer(share: Share): void {
-    const { tokens, waiting, admitted, running } = share;
+  #setTimer(quota: KeyQuota): void {
+    const { tokens, waiting, admitted, running } = quota;
     const waitsForTime = waiting.length > 0 && admitted === 0 && running < this.#maxConcurrent;
     if (tokens === undefined || !waitsForTime) {
-      share.timer?.cancel();
-      share.timer = undefined;
+      quota.timer?.cancel();
+      quota.timer = undefined;
       return;
     }
-    const { clock, onTime } = this.#parts;
-    share.timer ??= clock.setTimer(tokens.untilNextMs(clock.now()), () => {
-      share.timer = undefined;
-      this.#advance(share);
-      onTime();
+    const { clock, onRateLimitTimer } = this.#parts;
+    quota.timer ??= clock.setTimer(tokens.untilNextMs(clock.now()), () => {
+      quota.timer = undefined;
+      this.#admitWaiting(quota);
+      onRateLimitTimer();
     });
   }
 
@@ -197,26 +197,26 @@ export class Fairness {
     return this.#parts.plan.fairness?.maxConcurrent ?? Infinity;
   }
 
-  #shareFor(key: string): Share {
-    const known = this.#shares.get(key);
+  #quotaFor(key: string): KeyQuota {
+    const known = this.#quotas.get(key);
     if (known !== undefined) return known;
-    this.#forgetIdle();
+    this.#evictIdle();
     const { plan, clock } = this.#parts;
     const perSecond = plan.fairness?.ratePerSecond;
     const rate = perSecond === undefined ? undefined : { perSecond, burst: Math.max(1, perSecond) };
     const tokens = rate && new TokenBucket(rate, clock.now());
-    const made = { key, admitted: 0, running: 0, waiting: [], full: false, tokens, timer: undefined };
-    this.#shares.set(key, made);
-    return made;
+    const created = { key, admitted: 0, running: 0, waiting: [], full: false, tokens, timer: undefined };
+    this.#quotas.set(key, created);
+    return created;
   }
 
   /** Evicts idle keys whose bucket is full. New keys trigger this, so no timer is needed. */
-  #forgetIdle(): void {
-    if (this.#shares.size < this.#sweepAt) return;
+  #evictIdle(): void {
+    if (this.#quotas.size < this.#evictionThreshold) return;
     const nowMs = this.#parts.clock.now();
-    for (const [key, share] of this.#shares)
-      if (isIdle(share) && share.tokens?.isFull(nowMs) !== false) this.#shares.delete(key);
-    this.#sweepAt = Math.max(MIN_SWEEP, 2 * this.#shares.size);
+    for (const [key, quota] of this.#quotas)
+      if (isIdle(quota) && quota.tokens?.isFull(nowMs) !== false) this.#quotas.delete(key);
+    this.#evictionThreshold = Math.max(MIN_KEYS_BEFORE_EVICTION, 2 * this.#quotas.size);
   }
 
   #keyOf(record: DeliveryRecord): string | undefined {
@@ -236,7 +236,7 @@ export class Fairness {
   }
 }
 
-function isIdle({ admitted, running, waiting }: Share): boolean {
+function isIdle({ admitted, running, waiting }: KeyQuota): boolean {
   return admitted + running + waiting.length === 0;
 }
 

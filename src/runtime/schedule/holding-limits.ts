@@ -3,12 +3,12 @@
 import type { Logger } from '../../ports/logger.js';
 import type { DeliveryRegistry } from '../state/delivery-registry.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
-import type { KeptDeliveries } from './kept-deliveries.js';
-import type { Lanes } from './lanes.js';
+import type { DelayedDeliveries } from './delayed-deliveries.js';
+import type { KeyQueues } from './key-queues.js';
 import type { ReadyDeliveries } from './ready-deliveries.js';
 
 /** Resume below this fraction of the limits, to avoid pausing for each message. */
-const RESUME_AT = 0.9;
+const RESUME_FRACTION = 0.9;
 /** Enough to read past a typical producer batch of one key. */
 const READ_AHEAD_PER_SETTLEMENT = 128;
 /** Well below the broker's default limit of 50,000 unacknowledged messages per consumer. */
@@ -16,9 +16,9 @@ const MAX_READ_AHEAD = 10_000;
 /** Bounds waiting and queued messages together. Leaves room for the prefetch below the same broker limit. */
 const MAX_UNACKNOWLEDGED = 40_000;
 /** Four workers with this many waiting messages approach the 10,000 acknowledged ranges that a broker persists. */
-const MANY_GAPS = 2_000;
+const ACK_GAPS_WARNING = 2_000;
 /** Warn at this fraction of a limit. */
-const WARN_AT = 0.8;
+const WARN_FRACTION = 0.8;
 
 const NEAR_LIMIT =
   'waiting messages are close to "maxHeld" or "maxHeldBytes", where the subscription pauses; fix the failures, set "retryTopic", or raise these limits and the broker\'s maxUnackedMessagesPerConsumer';
@@ -29,9 +29,9 @@ const NEAR_RANGE_LIMIT =
 
 export interface HoldingLimitsOptions {
   readonly plan: HandlerPlan;
-  readonly registry: Pick<DeliveryRegistry, 'heldCount'>;
-  readonly kept: KeptDeliveries;
-  readonly lanes: Lanes | undefined;
+  readonly registry: Pick<DeliveryRegistry, 'delayedNackCount'>;
+  readonly delayed: DelayedDeliveries;
+  readonly keyQueues: KeyQueues | undefined;
   readonly ready: ReadyDeliveries;
   readonly gate: { readonly isDraining: boolean };
   readonly logger: Logger;
@@ -46,55 +46,56 @@ export class HoldingLimits {
   }
 
   /** Whether no more messages should wait in this worker, because `maxHeld` is reached or it is shutting down. */
-  get full(): boolean {
+  get isFull(): boolean {
     const { plan, gate } = this.#options;
-    return gate.isDraining || this.#held >= plan.maxHeld;
+    return gate.isDraining || this.#waitingRetryCount >= plan.maxHeld;
   }
 
   /** A key whose ordering or quota queue is full, if any. */
   get fullKey(): string | undefined {
-    const { lanes, ready } = this.#options;
-    return lanes?.fullKey ?? ready.fullKey;
+    const { keyQueues, ready } = this.#options;
+    return keyQueues?.fullKey ?? ready.fullKey;
   }
 
   /**
    * Whether slots that the settlement window has freed should receive more messages. Those may only queue behind their
    * keys, so reading ahead stops at half of each limit that would pause the subscription.
    */
-  mayReadAhead(inWindow: number): boolean {
-    const { plan, lanes, ready } = this.#options;
-    const queued = (lanes?.waiting ?? 0) + ready.throttled;
+  mayReadAhead(inSettlementWindow: number): boolean {
+    const { plan, keyQueues, ready } = this.#options;
+    const queued = (keyQueues?.waiting ?? 0) + ready.throttled;
     if (queued === 0) return true;
-    if (lanes?.hasHalfFullLane === true || ready.throttled >= plan.maxLaneMessages / 2) return false;
+    if (keyQueues?.hasHalfFullQueue === true || ready.throttled >= plan.maxLaneMessages / 2) return false;
     return (
-      this.#bytes < plan.maxHeldBytes / 2 && queued < Math.min(inWindow * READ_AHEAD_PER_SETTLEMENT, MAX_READ_AHEAD)
+      this.#bytes < plan.maxHeldBytes / 2 &&
+      queued < Math.min(inSettlementWindow * READ_AHEAD_PER_SETTLEMENT, MAX_READ_AHEAD)
     );
   }
 
   /** Excludes delayed messages that the broker released early, usually by less than a second. */
-  get #held(): number {
-    const { plan, registry, kept } = this.#options;
-    return registry.heldCount + kept.size - (plan.delaysInClient ? 0 : kept.early);
+  get #waitingRetryCount(): number {
+    const { plan, registry, delayed } = this.#options;
+    return registry.delayedNackCount + delayed.size - (plan.delaysInClient ? 0 : delayed.earlyCount);
   }
 
   get #bytes(): number {
-    const { kept, lanes, ready } = this.#options;
-    return kept.bytes + (lanes?.waitingBytes ?? 0) + ready.throttledBytes;
+    const { delayed, keyQueues, ready } = this.#options;
+    return delayed.bytes + (keyQueues?.waitingBytes ?? 0) + ready.throttledBytes;
   }
 
   /** Whether receiving must pause. @param waiting whether it is already paused. */
-  mustWait(waiting: boolean): boolean {
-    const { plan, registry, kept, lanes, ready } = this.#options;
-    const held = this.#held;
-    const all = registry.heldCount + kept.size + (lanes?.waiting ?? 0) + ready.throttled;
+  mustPause(waiting: boolean): boolean {
+    const { plan, registry, delayed, keyQueues, ready } = this.#options;
+    const retries = this.#waitingRetryCount;
+    const all = registry.delayedNackCount + delayed.size + (keyQueues?.waiting ?? 0) + ready.throttled;
     if (all === 0 && this.#warned.size === 0) return false;
     const maxAll = Math.max(MAX_UNACKNOWLEDGED, plan.maxHeld, plan.maxLaneMessages);
-    const used = Math.max(held / plan.maxHeld, all / maxAll, this.#bytes / plan.maxHeldBytes);
+    const used = Math.max(retries / plan.maxHeld, all / maxAll, this.#bytes / plan.maxHeldBytes);
     // Full queues without a failed or delayed message are ordinary backpressure.
-    this.#warn(NEAR_LIMIT, held === 0 ? 0 : used / WARN_AT, all);
-    this.#warn(NEAR_RANGE_LIMIT, held / MANY_GAPS, all);
-    this.#warn(NEAR_BATCH_LIMIT, kept.inBatches / MAX_UNACKNOWLEDGED, all);
-    return used >= (waiting ? RESUME_AT : 1);
+    this.#warn(NEAR_LIMIT, retries === 0 ? 0 : used / WARN_FRACTION, all);
+    this.#warn(NEAR_RANGE_LIMIT, retries / ACK_GAPS_WARNING, all);
+    this.#warn(NEAR_BATCH_LIMIT, delayed.pinnedBatchMessages / MAX_UNACKNOWLEDGED, all);
+    return used >= (waiting ? RESUME_FRACTION : 1);
   }
 
   /** Warns when `level` reaches 1, and again only after it has dropped below half. */

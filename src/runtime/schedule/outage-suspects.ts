@@ -1,5 +1,6 @@
 // Identifies messages that report an outage because of their own data, such as a query that always times out. Such a
 // message failed before another message succeeded, and fails again afterwards.
+import { evictOldest } from '../../core/base/bounded.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 
 /** Above this limit the oldest message is forgotten, and has to be identified again. */
@@ -31,13 +32,10 @@ export class OutageSuspects {
   }
 
   /** Call when `record` reports an outage of a dependency that is considered up. */
-  isAtFault(record: DeliveryRecord): boolean {
+  isCausedByMessage(record: DeliveryRecord): boolean {
     const origin = `${record.originTopic} ${record.originId}`;
     if (this.#suspects.has(record)) this.#confirmed.add(origin);
-    if (this.#confirmed.size > MAX_CONFIRMED) {
-      const [oldest = ''] = this.#confirmed;
-      this.#confirmed.delete(oldest);
-    }
+    evictOldest(this.#confirmed, MAX_CONFIRMED);
     return this.#confirmed.has(origin);
   }
 }

@@ -23,7 +23,7 @@ export interface OutageOptions {
 export class Outage implements DependencyWatcher {
   readonly #options: OutageOptions;
   /** Every dependency that the handler has declared or reported. */
-  readonly #needed = new Set<string>();
+  readonly #dependencyNames = new Set<string>();
   /** This subscription's probes, by dependency. */
   readonly #probes = new Map<string, DeliveryRecord>();
   /** A handler that cannot report an outage runs no trial, because a failure would use up an attempt. */
@@ -32,7 +32,7 @@ export class Outage implements DependencyWatcher {
   /** Failed probes since the last trial began. */
   #trialsDue = 0;
   #trial: DeliveryRecord | undefined;
-  #onOverruled: ((probe: DeliveryRecord) => void) | undefined;
+  #onTrialSucceeded: ((probe: DeliveryRecord) => void) | undefined;
   #limit: number;
   #isDown = false;
   #isOutputStalled = false;
@@ -43,12 +43,12 @@ export class Outage implements DependencyWatcher {
     this.#detected = new Set(options.detected);
     this.#limit = options.maxInFlight;
     for (const name of options.names) {
-      this.#needed.add(name);
+      this.#dependencyNames.add(name);
       options.dependencies.watch(name, this);
     }
   }
 
-  get open(): boolean {
+  get isActive(): boolean {
     return this.#isDown;
   }
 
@@ -58,7 +58,7 @@ export class Outage implements DependencyWatcher {
   }
 
   #dependenciesDown(): readonly string[] {
-    return [...this.#needed].filter((name) => this.#options.dependencies.isDown(name));
+    return [...this.#dependencyNames].filter((name) => this.#options.dependencies.isDown(name));
   }
 
   /** Restarts at 1 after an outage and doubles with each run that reports none, to protect the dependency. */
@@ -71,7 +71,7 @@ export class Outage implements DependencyWatcher {
   }
 
   /** Prefers a message that has not reported the outage, unless none arrived between two probes. */
-  suitsTrial(record: DeliveryRecord): boolean {
+  isTrialCandidate(record: DeliveryRecord): boolean {
     return record.probes === 0 || this.#trialsDue > 1;
   }
 
@@ -81,8 +81,8 @@ export class Outage implements DependencyWatcher {
   }
 
   /** `retryNow` is called for a waiting probe after a successful trial. Its next result shows whether it is at fault. */
-  onOverruled(retryNow: (probe: DeliveryRecord) => void): void {
-    this.#onOverruled = retryNow;
+  onTrialSucceeded(retryNow: (probe: DeliveryRecord) => void): void {
+    this.#onTrialSucceeded = retryNow;
   }
 
   trialDue(dependency: string): void {
@@ -95,8 +95,8 @@ export class Outage implements DependencyWatcher {
     const probe = this.#probes.get(dependency);
     this.#suspects.otherMessageSucceeded(probe?.state === 'running' ? [probe] : []);
     if (probe === undefined) return;
-    this.#onOverruled?.(probe);
-    this.end(probe);
+    this.#onTrialSucceeded?.(probe);
+    this.removeProbe(probe);
   }
 
   /** Whether the record may run during the outage, as a probe or a trial. */
@@ -106,15 +106,15 @@ export class Outage implements DependencyWatcher {
   }
 
   /** Reports an outage. The first record to report it is the probe for as long as it stays in memory. */
-  found(dependency: string, record: DeliveryRecord): void {
-    if (record.state !== 'kept') return this.end(record);
+  report(dependency: string, record: DeliveryRecord): void {
+    if (record.state !== 'delayed') return this.removeProbe(record);
     const { dependencies, pauses } = this.#options;
-    this.#needed.add(dependency);
+    this.#dependencyNames.add(dependency);
     this.#detected.add(dependency);
     this.#suspects.reported(record);
     dependencies.watch(dependency, this);
     // A subscription that cannot run handlers cannot probe.
-    if (!pauses.stopsRuns && dependencies.wentDown(dependency, this)) this.#probes.set(dependency, record);
+    if (!pauses.stopsRuns && dependencies.reportDown(dependency, this)) this.#probes.set(dependency, record);
     // Another subscription may probe it already.
     this.dependenciesChanged();
     if (record.probes > 1 && this.#probes.get(dependency) === record)
@@ -122,15 +122,15 @@ export class Outage implements DependencyWatcher {
   }
 
   /** Releases the probes of a paused subscription, so that another can take over. */
-  handOver(): void {
+  releaseProbes(): void {
     for (const dependency of this.#probes.keys()) {
       this.#probes.delete(dependency);
-      this.#options.dependencies.cameBack(dependency, this);
+      this.#options.dependencies.reportRecovered(dependency, this);
     }
   }
 
   /** Learns from an outcome whether a dependency has recovered. Turns an outage that the message caused into a retry. */
-  judge(record: DeliveryRecord, outcome: Outcome): Outcome {
+  classifyOutcome(record: DeliveryRecord, outcome: Outcome): Outcome {
     const down = outcome.kind === 'dependency-down' ? outcome.dependency : undefined;
     if (down === undefined && this.#limit < this.#options.maxInFlight)
       this.#limit = Math.min(this.#limit * 2, this.#options.maxInFlight);
@@ -138,11 +138,11 @@ export class Outage implements DependencyWatcher {
     if (record.probes > 0 && outcome.kind === 'success') this.#suspects.clear();
     if (this.#probes.size > 0) this.#endProbes(record, down);
     if (outcome.kind !== 'dependency-down' || outcome.scope === 'key' || this.#isDown) return outcome;
-    return this.#suspects.isAtFault(record) ? retry(outcome.failure.error ?? outcome.failure.reason) : outcome;
+    return this.#suspects.isCausedByMessage(record) ? retry(outcome.failure.error ?? outcome.failure.reason) : outcome;
   }
 
   /** Stops using the record as a probe, because another worker may now own it. */
-  end(record: DeliveryRecord): void {
+  removeProbe(record: DeliveryRecord): void {
     this.#endProbes(record, undefined);
   }
 
@@ -193,7 +193,7 @@ export class Outage implements DependencyWatcher {
     for (const [dependency, probe] of this.#probes) {
       if (probe !== record || dependency === except) continue;
       this.#probes.delete(dependency);
-      this.#options.dependencies.cameBack(dependency, this);
+      this.#options.dependencies.reportRecovered(dependency, this);
     }
   }
 }

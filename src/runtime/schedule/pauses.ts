@@ -22,7 +22,7 @@ export class Pauses {
     this.#target = target;
   }
 
-  get any(): boolean {
+  get isPaused(): boolean {
     return this.#reasons.size > 0;
   }
 
@@ -37,7 +37,7 @@ export class Pauses {
   }
 
   has(reason: PauseReason): boolean {
-    return this.any && this.#reasons.has(reason);
+    return this.isPaused && this.#reasons.has(reason);
   }
 
   /** Whether messages that were already received must wait too. Other reasons only stop receiving. */

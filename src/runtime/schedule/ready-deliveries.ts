@@ -6,9 +6,9 @@ export class ReadyDeliveries {
   #records: DeliveryRecord[] = [];
   readonly #fairness: Fairness | undefined;
 
-  constructor(parts: Omit<FairnessParts, 'onTurn'>) {
-    const onTurn = (record: DeliveryRecord): void => void this.#records.push(record);
-    this.#fairness = parts.plan.fairness && new Fairness({ ...parts, onTurn });
+  constructor(parts: Omit<FairnessParts, 'onAdmitted'>) {
+    const onAdmitted = (record: DeliveryRecord): void => void this.#records.push(record);
+    this.#fairness = parts.plan.fairness && new Fairness({ ...parts, onAdmitted });
   }
 
   /** Number of admitted deliveries that wait for a slot. */

@@ -6,7 +6,7 @@ import type { SubscriptionHealth } from '../../ports/runtime-view.js';
 import type { StallCause } from '../base/topic-stalls.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
-import type { DeliveryRecord, KeptState } from '../state/delivery-record.js';
+import type { DeliveryRecord, WaitState } from '../state/delivery-record.js';
 import type { DeliveryRegistry } from '../state/delivery-registry.js';
 import type { Disposition, RunResult } from '../state/disposition.js';
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
@@ -15,8 +15,8 @@ import type { TopicConnections } from '../state/topic-connections.js';
 import { BlockedKeys } from './blocked-keys.js';
 import type { DeliveryPause } from './delivery-pause.js';
 import { HoldingLimits } from './holding-limits.js';
-import { KeptDeliveries } from './kept-deliveries.js';
-import { Lanes } from './lanes.js';
+import { DelayedDeliveries } from './delayed-deliveries.js';
+import { KeyQueues } from './key-queues.js';
 import type { Outage } from './outage.js';
 import type { Pauses } from './pauses.js';
 import { ReadyDeliveries } from './ready-deliveries.js';
@@ -54,9 +54,9 @@ export class Scheduler {
   readonly blockedKeys: BlockedKeys;
   readonly #options: SchedulerOptions;
   /** Undefined without `ordering`. */
-  readonly #lanes: Lanes | undefined;
+  readonly #keyQueues: KeyQueues | undefined;
   readonly #ready: ReadyDeliveries;
-  readonly #kept: KeptDeliveries;
+  readonly #delayed: DelayedDeliveries;
   readonly #dueSettlements: DeliveryRecord[] = [];
   readonly #slice: TimeSlice;
   /** Once set, unfinished settlements are left for redelivery. */
@@ -65,21 +65,26 @@ export class Scheduler {
   constructor(options: SchedulerOptions) {
     const { plan, clock, logger, wake } = options;
     this.#options = options;
-    this.#lanes =
+    this.#keyQueues =
       plan.ordering === 'none'
         ? undefined
-        : new Lanes(plan.ordering, plan.maxLaneMessages, plan.maxDelayedLaneMessages);
-    this.#ready = new ReadyDeliveries({ plan, clock, logger, onTime: wake });
-    this.#kept = new KeptDeliveries(clock, (record) => this.#due(record));
+        : new KeyQueues(plan.ordering, plan.maxLaneMessages, plan.maxDelayedLaneMessages);
+    this.#ready = new ReadyDeliveries({ plan, clock, logger, onRateLimitTimer: wake });
+    this.#delayed = new DelayedDeliveries(clock, (record) => this.#delayEnded(record));
     this.#slice = new TimeSlice(clock, wake);
-    this.limits = new HoldingLimits({ kept: this.#kept, lanes: this.#lanes, ready: this.#ready, ...options });
-    this.blockedKeys = new BlockedKeys(this.#lanes, this.#kept);
-    options.outage.onOverruled((probe) => this.#kept.expedite(probe));
+    this.limits = new HoldingLimits({
+      delayed: this.#delayed,
+      keyQueues: this.#keyQueues,
+      ready: this.#ready,
+      ...options,
+    });
+    this.blockedKeys = new BlockedKeys(this.#keyQueues, this.#delayed);
+    options.outage.onTrialSucceeded((probe) => this.#delayed.expedite(probe));
   }
 
   /** Whether a drain has nothing left to wait for. */
   get isIdle(): boolean {
-    return this.#options.slots.inProgress === 0 && !this.#kept.unsettled;
+    return this.#options.slots.inProgress === 0 && !this.#delayed.hasSettlementRetry;
   }
 
   /** Whether a delivery waits only for a slot or its quota. */
@@ -93,9 +98,9 @@ export class Scheduler {
     return {
       running,
       pendingSettlements: slots.inProgress - running,
-      kept: this.#kept.size,
+      kept: this.#delayed.size,
       blocked: this.blockedKeys.size,
-      waitingKeys: this.#lanes?.blocked ?? 0,
+      waitingKeys: this.#keyQueues?.waitingKeyCount ?? 0,
       fullKey: this.limits.fullKey,
       throttled: this.#ready.throttled,
     };
@@ -104,25 +109,25 @@ export class Scheduler {
   /** Whether another message should be received. Pauses or resumes the subscription according to its limits. */
   wantsMessage(): boolean {
     const { slots, pauses, outage, deliveryPause } = this.#options;
-    const busy = this.limits.mayReadAhead(slots.inWindow) ? slots.occupied : slots.inProgress;
+    const busy = this.limits.mayReadAhead(slots.inSettlementWindow) ? slots.occupied : slots.inProgress;
     if (busy >= outage.maxInFlight || this.#slice.isOver) return false;
-    if (deliveryPause?.mayTake(slots.unfinished + this.#ready.size) === false) return false;
-    const isHeldFull = this.limits.mustWait(pauses.has('held-full'));
-    const isLaneFull = this.limits.fullKey !== undefined;
-    if (!isHeldFull && !isLaneFull && !pauses.any) return true;
-    pauses.set('held-full', isHeldFull);
-    pauses.set('lane-full', isLaneFull);
+    if (deliveryPause?.canReceive(slots.unfinished + this.#ready.size) === false) return false;
+    const isLimitReached = this.limits.mustPause(pauses.has('held-full'));
+    const isKeyQueueFull = this.limits.fullKey !== undefined;
+    if (!isLimitReached && !isKeyQueueFull && !pauses.isPaused) return true;
+    pauses.set('held-full', isLimitReached);
+    pauses.set('lane-full', isKeyQueueFull);
     return !pauses.stopsReceiving;
   }
 
   /** Queues a new delivery, or a delivery whose awaited redelivery has arrived. */
   add(record: DeliveryRecord): void {
-    if (record.state === 'returning') {
-      this.#kept.remove(record);
+    if (record.state === 'awaiting-redelivery') {
+      this.#delayed.remove(record);
       this.#requeue(record);
-    } else if (this.#lanes?.enter(record) ?? true) {
+    } else if (this.#keyQueues?.enter(record) ?? true) {
       if (this.#options.stalled.wantsTrial) this.#options.stalled.trialStarted();
-      this.#proceed(record);
+      this.#scheduleHead(record);
     }
   }
 
@@ -130,11 +135,11 @@ export class Scheduler {
   next(): DeliveryRecord | undefined {
     const { slots, outage, pauses, stalled, clock } = this.#options;
     outage.setOutputStalled(stalled.mustPause, stalled.wantsTrial);
-    if (this.#ready.size === 0 && !outage.open) return undefined;
+    if (this.#ready.size === 0 && !outage.isActive) return undefined;
     if (slots.occupied >= outage.maxInFlight || pauses.stopsRuns) return undefined;
     const nowMs = clock.now();
     if (!this.#slice.allows(nowMs)) return undefined;
-    const record = outage.open ? this.#takeProbe() : this.#ready.take();
+    const record = outage.isActive ? this.#takeProbe() : this.#ready.take();
     if (record === undefined) return undefined;
     slots.take();
     record.beginRun(nowMs);
@@ -149,7 +154,7 @@ export class Scheduler {
   /** Call before settling. @returns the result to settle, which differs if a reported outage is the message's fault. */
   invoked(record: DeliveryRecord, result: RunResult): RunResult {
     this.blockedKeys.invoked(record);
-    return typeof result === 'string' ? result : this.#options.outage.judge(record, result);
+    return typeof result === 'string' ? result : this.#options.outage.classifyOutcome(record, result);
   }
 
   /** Frees the slot and the quota that `next` assigned. */
@@ -164,27 +169,27 @@ export class Scheduler {
     switch (disposition.kind) {
       case 'settled':
       case 'republished':
-        return this.#leaveLane(record);
-      case 'held':
+        return this.#advanceKeyQueue(record);
+      case 'nacked':
         return this.#nackLater(record);
-      case 'left':
-        // The lane stays blocked, so that later messages cannot overtake the unsettled one.
+      case 'left-unacked':
+        // The key queue stays blocked, so that later messages cannot overtake the unsettled one.
         return stalled.delete(record);
       case 'blocked':
-        // Let the broker hold later messages, so that the lane does not fill up.
+        // Let the broker hold later messages, so that the key queue does not fill up.
         if (plan.keyBlocks) this.#nackInOrder(record);
-        return this.#keep(record, 'kept');
-      case 'keep':
+        return this.#wait(record, 'delayed');
+      case 'delayed':
         record.delayUntil(clock.now() + disposition.delayMs);
-        this.#keep(record, 'kept', disposition.stalledBy);
-        if (disposition.outage !== undefined) outage.found(disposition.outage, record);
+        this.#wait(record, 'delayed', disposition.stalledBy);
+        if (disposition.outage !== undefined) outage.report(disposition.outage, record);
         return;
-      case 'returns':
+      case 'awaiting-redelivery':
         record.delayUntil(clock.now() + (plan.transactional?.timeoutMs ?? 0) + REDELIVERY_WAIT_MS);
-        return this.#keep(record, 'returning');
-      case 'again':
+        return this.#wait(record, 'awaiting-redelivery');
+      case 'retrying-settlement':
         record.delayUntil(clock.now() + disposition.delayMs);
-        return this.#keep(record, 'unsettled');
+        return this.#wait(record, 'retrying-settlement');
     }
   }
 
@@ -196,13 +201,14 @@ export class Scheduler {
     const { registry, outage, orderedNegativeAcks, wake } = this.#options;
     orderedNegativeAcks?.connectionLost(topic);
     const isOfTopic = ({ message }: DeliveryRecord): boolean => message.id.topic === topic;
-    this.#lanes?.removeWaiting(isOfTopic);
+    this.#keyQueues?.removeWaiting(isOfTopic);
     for (const record of this.#ready.remove(isOfTopic)) {
-      // The next message in the lane may belong to another connection.
-      this.#leaveLane(record);
-      outage.end(record);
+      // The next message in the key queue may belong to another connection.
+      this.#advanceKeyQueue(record);
+      outage.removeProbe(record);
     }
-    for (const record of this.#kept.take((kept) => isOfTopic(kept) && !kept.outlivesConnection)) this.#suspend(record);
+    for (const record of this.#delayed.take((delayed) => isOfTopic(delayed) && !delayed.survivesReconnect))
+      this.#suspend(record);
     registry.connectionLost(topic);
     wake();
   }
@@ -211,51 +217,52 @@ export class Scheduler {
   drain(): readonly DeliveryRecord[] {
     const { plan, registry, gate, clock } = this.#options;
     gate.drain();
-    const delayed = plan.retry === undefined ? [] : this.#kept.take((record) => record.needsRetryLetter(clock.now()));
+    const delayed =
+      plan.retry === undefined ? [] : this.#delayed.take((record) => record.needsRetryLetter(clock.now()));
     const released = [
       ...this.#ready.remove(() => true),
-      ...(this.#lanes?.removeWaiting(() => true) ?? []),
-      ...this.#kept.take(({ pending }) => pending === undefined),
+      ...(this.#keyQueues?.removeWaiting(() => true) ?? []),
+      ...this.#delayed.take(({ pending }) => pending === undefined),
     ];
-    for (const record of released) registry.giveBack(record);
+    for (const record of released) registry.leaveUnacked(record);
     return delayed;
   }
 
   /** Leaves all waiting deliveries for redelivery. */
   close(): void {
     this.#isClosed = true;
-    for (const record of this.#kept.take(() => true)) this.#giveBack(record);
+    for (const record of this.#delayed.take(() => true)) this.#leaveUnacked(record);
   }
 
   #takeProbe(): DeliveryRecord | undefined {
     const { outage } = this.#options;
     const probe = this.#ready.takeFirst((record) => outage.isProbe(record));
     if (probe !== undefined || !outage.wantsTrial) return probe;
-    const trial = this.#ready.takeAdmitted((record) => outage.suitsTrial(record));
+    const trial = this.#ready.takeAdmitted((record) => outage.isTrialCandidate(record));
     if (trial !== undefined) outage.beginTrial(trial);
     return trial;
   }
 
-  /** The record is first in its lane. Run it, or resume a delay that began before a disconnect. */
-  #proceed(record: DeliveryRecord): void {
+  /** The record is first in its key queue. Run it, or resume a delay that began before a disconnect. */
+  #scheduleHead(record: DeliveryRecord): void {
     // After a reconnect the broker does not know that the key is blocked.
     if (record.blockedBy !== undefined) this.#nackInOrder(record);
-    if (record.pending !== undefined) this.#keep(record, 'unsettled');
-    else if (record.dueMs > 0 && record.dueMs > this.#options.clock.now()) this.#keep(record, 'kept');
-    else if (!this.blockedKeys.holdBack(record)) this.#ready.add(record);
+    if (record.pending !== undefined) this.#wait(record, 'retrying-settlement');
+    else if (record.dueMs > 0 && record.dueMs > this.#options.clock.now()) this.#wait(record, 'delayed');
+    else if (!this.blockedKeys.delayIfBlocked(record)) this.#ready.add(record);
   }
 
-  #leaveLane(record: DeliveryRecord): void {
+  #advanceKeyQueue(record: DeliveryRecord): void {
     this.#options.stalled.delete(record);
-    const next = this.#lanes?.leave(record);
-    if (next !== undefined) this.#proceed(next);
+    const next = this.#keyQueues?.removeHead(record);
+    if (next !== undefined) this.#scheduleHead(next);
   }
 
   #nackLater(record: DeliveryRecord): void {
-    // The connection may have changed since the settlement was decided. Only the lane can then preserve the order.
-    if (this.#lanes !== undefined && !this.#nackInOrder(record)) return this.#keep(record, 'kept');
-    this.#options.registry.hold(record, record.dueMs);
-    this.#leaveLane(record);
+    // The connection may have changed since the settlement was decided. Only the key queue can then preserve the order.
+    if (this.#keyQueues !== undefined && !this.#nackInOrder(record)) return this.#wait(record, 'delayed');
+    this.#options.registry.scheduleNack(record, record.dueMs);
+    this.#advanceKeyQueue(record);
   }
 
   /**
@@ -264,47 +271,47 @@ export class Scheduler {
    */
   #nackInOrder(record: DeliveryRecord): boolean {
     const { orderedNegativeAcks, registry } = this.#options;
-    if (orderedNegativeAcks?.covers(record.message) !== true) return false;
-    const behind = this.#lanes?.takeBehind(record) ?? [];
-    for (const waiting of behind) registry.giveBack(waiting);
+    if (orderedNegativeAcks?.canNack(record.message) !== true) return false;
+    const behind = this.#keyQueues?.takeBehind(record) ?? [];
+    for (const waiting of behind) registry.leaveUnacked(waiting);
     const returned = behind.map(({ message }) => message);
-    orderedNegativeAcks.failed(record.message, returned);
+    orderedNegativeAcks.reportFailure(record.message, returned);
     return true;
   }
 
   /** Keeps the record until `dueMs`. During shutdown, only settlement retries are kept. */
-  #keep(record: DeliveryRecord, state: KeptState, stalledBy: StallCause | undefined = record.pending?.stalledBy): void {
+  #wait(record: DeliveryRecord, state: WaitState, stalledBy: StallCause | undefined = record.pending?.stalledBy): void {
     const { connections, stalled, registry, gate } = this.#options;
-    record.keep(state);
-    if (this.#isClosed || (gate.isDraining && state !== 'unsettled')) return this.#giveBack(record);
-    if (!record.outlivesConnection && !connections.has(record.message)) return this.#suspend(record);
-    this.#kept.add(record);
-    this.#lanes?.delay(record);
+    record.enterWait(state);
+    if (this.#isClosed || (gate.isDraining && state !== 'retrying-settlement')) return this.#leaveUnacked(record);
+    if (!record.survivesReconnect && !connections.isConnected(record.message)) return this.#suspend(record);
+    this.#delayed.add(record);
+    this.#keyQueues?.markHeadDelayed(record);
     if (stalledBy === undefined) stalled.delete(record);
     else stalled.set(record, stalledBy);
-    registry.resting(record);
+    registry.recordIdle(record);
   }
 
-  #due(record: DeliveryRecord): void {
+  #delayEnded(record: DeliveryRecord): void {
     const { registry, clock, wake } = this.#options;
-    if (record.state === 'returning') registry.hold(record, clock.now());
-    if (record.state === 'unsettled') this.#dueSettlements.push(record);
-    else if (record.state === 'gone') this.#leaveLane(record);
+    if (record.state === 'awaiting-redelivery') registry.scheduleNack(record, clock.now());
+    if (record.state === 'retrying-settlement') this.#dueSettlements.push(record);
+    else if (record.state === 'ended') this.#advanceKeyQueue(record);
     else this.#requeue(record);
     wake();
   }
 
   #requeue(record: DeliveryRecord): void {
-    if (this.blockedKeys.holdBack(record)) return;
+    if (this.blockedKeys.delayIfBlocked(record)) return;
     record.requeue();
     this.#ready.add(record);
   }
 
-  #giveBack(record: DeliveryRecord): void {
+  #leaveUnacked(record: DeliveryRecord): void {
     const { stalled, telemetry, registry } = this.#options;
     stalled.delete(record);
     telemetry.dropped(record.detachSettlementObserver());
-    registry.giveBack(record);
+    registry.leaveUnacked(record);
   }
 
   /** After a disconnect another consumer may own the message. Wait for its redelivery. */
@@ -312,7 +319,7 @@ export class Scheduler {
     const { telemetry, registry, outage } = this.#options;
     telemetry.dropped(record.detachSettlementObserver());
     registry.suspend(record);
-    outage.end(record);
-    this.#leaveLane(record);
+    outage.removeProbe(record);
+    this.#advanceKeyQueue(record);
   }
 }

@@ -29,11 +29,11 @@ export class StalledDeliveries {
   readonly #options: StalledDeliveriesOptions;
   readonly #stalls: TopicStalls<DeliveryRecord>;
   /** The deliveries that count towards the pause. */
-  readonly #counted: Set<DeliveryRecord> = new Set();
+  readonly #countedTowardsPause: Set<DeliveryRecord> = new Set();
   readonly #rejected: Map<string, RejectedTopic> = new Map();
   readonly #rejectedByRecord: Map<DeliveryRecord, RejectedTopic> = new Map();
   /** The rejected topics that every message may need. */
-  readonly #needed: Set<RejectedTopic> = new Set();
+  readonly #requiredTopics: Set<RejectedTopic> = new Set();
   #lastPublished: PendingSettlement['publishes'];
   #trialTimer: Timer | undefined;
   #isTrialDue = false;
@@ -46,7 +46,7 @@ export class StalledDeliveries {
 
   /** Whether as many deliveries wait for an outage to end as the handler may run at once. */
   get mustPause(): boolean {
-    return this.#counted.size >= this.#options.plan.maxInFlight;
+    return this.#countedTowardsPause.size >= this.#options.plan.maxInFlight;
   }
 
   /** Whether one new message may run despite the pause. */
@@ -63,15 +63,16 @@ export class StalledDeliveries {
     this.#stalls.set(record, cause);
     const rejected = hasOutput(record) ? this.#rejectedTopicOf(cause) : undefined;
     this.#assign(record, rejected);
-    if (rejected === undefined ? hasOutput(record) : this.#needed.has(rejected)) this.#counted.add(record);
-    else this.#counted.delete(record);
+    if (rejected === undefined ? hasOutput(record) : this.#requiredTopics.has(rejected))
+      this.#countedTowardsPause.add(record);
+    else this.#countedTowardsPause.delete(record);
     this.#scheduleTrial();
   }
 
   delete(record: DeliveryRecord): void {
     if (this.#stalls.isEmpty) return;
     this.#stalls.delete(record);
-    this.#counted.delete(record);
+    this.#countedTowardsPause.delete(record);
     this.#assign(record, undefined);
     this.#scheduleTrial();
   }
@@ -80,11 +81,11 @@ export class StalledDeliveries {
   acknowledged({ outcome, publishes, startedMs }: PendingSettlement): void {
     if (outcome.kind !== 'success') return;
     this.#lastPublished = publishes ?? this.#lastPublished;
-    if (this.#needed.size === 0) return;
-    for (const rejected of this.#needed) {
+    if (this.#requiredTopics.size === 0) return;
+    for (const rejected of this.#requiredTopics) {
       if (startedMs <= rejected.sinceMs && !this.#publishedWithout(rejected.name)) continue;
-      this.#needed.delete(rejected);
-      for (const record of rejected.waiting) this.#counted.delete(record);
+      this.#requiredTopics.delete(rejected);
+      for (const record of rejected.waiting) this.#countedTowardsPause.delete(record);
     }
     this.#scheduleTrial();
   }
@@ -97,7 +98,7 @@ export class StalledDeliveries {
     if (known !== undefined) return known;
     const rejected: RejectedTopic = { name, sinceMs: clock.now(), waiting: new Set() };
     this.#rejected.set(name, rejected);
-    if (!this.#publishedWithout(name)) this.#needed.add(rejected);
+    if (!this.#publishedWithout(name)) this.#requiredTopics.add(rejected);
     return rejected;
   }
 
@@ -115,12 +116,12 @@ export class StalledDeliveries {
     earlier?.waiting.delete(record);
     if (earlier?.waiting.size !== 0) return;
     this.#rejected.delete(earlier.name);
-    this.#needed.delete(earlier);
+    this.#requiredTopics.delete(earlier);
   }
 
   #scheduleTrial(): void {
     const { clock, wake } = this.#options;
-    if (!this.mustPause || this.#needed.size === 0) {
+    if (!this.mustPause || this.#requiredTopics.size === 0) {
       this.#trialTimer?.cancel();
       this.#trialTimer = undefined;
       this.#isTrialDue = false;

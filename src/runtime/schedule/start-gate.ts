@@ -30,7 +30,7 @@ export class StartGate {
 
   /** Unlike `mayStart`, this allows partial batches to start during shutdown. */
   mayJoinBatch(record: DeliveryRecord): boolean {
-    const waitsForProbe = this.#outage.open && !this.#outage.isProbe(record);
-    return !this.#pauses.stopsRuns && !waitsForProbe && this.#connections.has(record.message);
+    const waitsForProbe = this.#outage.isActive && !this.#outage.isProbe(record);
+    return !this.#pauses.stopsRuns && !waitsForProbe && this.#connections.isConnected(record.message);
   }
 }

@@ -3,7 +3,7 @@
 import { deadLetterMessage } from '../../core/outcome/dead-letter.js';
 import { isClosed, toError } from '../../core/base/errors.js';
 import type { EncodedMessage } from '../../core/message/message.js';
-import type { DeadLetterSettlement, GiveUp } from '../../core/outcome/settlement.js';
+import type { DeadLetterSettlement, PermanentFailure } from '../../core/outcome/settlement.js';
 import type { Clock } from '../../ports/clock.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
 import type { Environment } from '../../system/environment.js';
@@ -32,7 +32,7 @@ export interface DeadLetterPublisherOptions {
 export class DeadLetterPublisher {
   readonly #options: DeadLetterPublisherOptions;
   readonly #sender: LetterSender;
-  #failing: string | undefined;
+  #failureReason: string | undefined;
 
   constructor(options: DeadLetterPublisherOptions) {
     this.#options = options;
@@ -41,13 +41,13 @@ export class DeadLetterPublisher {
 
   /** The reason, if the last dead letter could not be published. */
   get degraded(): string | undefined {
-    return this.#failing;
+    return this.#failureReason;
   }
 
   /** Fails the remote workflow step that sent an abandoned message, if any. Returns a failure that is worth a retry. */
   async failRemoteStep(
     record: DeliveryRecord,
-    settlement: DeadLetterSettlement | GiveUp,
+    settlement: DeadLetterSettlement | PermanentFailure,
     { observer }: PendingSettlement,
   ): Promise<PublishFailure | undefined> {
     const { plan, publishers, logger, clock } = this.#options;
@@ -73,19 +73,19 @@ export class DeadLetterPublisher {
     const [letter] = pending.publishes;
     if (letter === undefined || letter.receipt !== undefined) return undefined;
     const failure = await this.#sender.send(letter, record, pending.observer);
-    this.#failing =
+    this.#failureReason =
       failure === undefined ? undefined : `dead letters cannot be published to ${topic}: ${failure.error.message}`;
     if (failure === undefined) return undefined;
     if (!isClosed(failure.error)) this.#logFailure(record, settlement, pending, topic, failure);
     if (failure.kind === 'transient') return failure;
-    const left = await this.#refused(record, settlement, pending, failure);
+    const unresolved = await this.#applyRejectionPolicy(record, settlement, pending, failure);
     // `onDeadLetterRefused` resolved the failure.
-    if (left === undefined) this.#failing = undefined;
-    return left;
+    if (unresolved === undefined) this.#failureReason = undefined;
+    return unresolved;
   }
 
   /** Applies `onDeadLetterRefused`. */
-  async #refused(
+  async #applyRejectionPolicy(
     record: DeliveryRecord,
     { cause }: DeadLetterSettlement,
     pending: PendingSettlement,
@@ -96,7 +96,7 @@ export class DeadLetterPublisher {
     const { topic, message } = letter;
     const { plan, logger, calls, fullName } = this.#options;
     const { originId } = record;
-    const said = this.#lineFields(record, pending, topic);
+    const fields = this.#lineFields(record, pending, topic);
     const rule = plan.onDeadLetterRefused;
     const decide = typeof rule === 'function' ? rule : () => rule;
     try {
@@ -106,22 +106,22 @@ export class DeadLetterPublisher {
       if (decision === 'acknowledge') {
         // A stale token or a missing topic is no reason to drop a message.
         if (!isPermanent(failure)) return failure;
-        logger.error('dead letter rejected; dropping the message as "onDeadLetterRefused" requested', said);
+        logger.error('dead letter rejected; dropping the message as "onDeadLetterRefused" requested', fields);
         return undefined;
       }
       const fallback = this.#publishTo(fullName(decision.fallbackTopic), message);
-      const second = await this.#sender.send(fallback, record, pending.observer);
-      if (second !== undefined) throw second.error;
+      const fallbackFailure = await this.#sender.send(fallback, record, pending.observer);
+      if (fallbackFailure !== undefined) throw fallbackFailure.error;
       // Prevents a second publish if the acknowledgement has to be retried.
       pending.publishes = [fallback];
       logger.error('dead letter rejected; published to the fallback topic instead', {
-        ...said,
+        ...fields,
         fallbackTopic: fallback.topic,
       });
       return undefined;
     } catch (error) {
       logger.error('"onDeadLetterRefused" failed; the message stays unacknowledged', {
-        ...said,
+        ...fields,
         error: toError(error),
       });
       return failure;

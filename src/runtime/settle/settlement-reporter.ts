@@ -58,10 +58,10 @@ export class SettlementReporter {
   }
 
   /** Logs a failed broker call. @param delayMs the retry delay, or undefined if there is no retry. */
-  callFailed(call: string, id: MessageId, error: Error, delayMs: number | undefined, more?: LogFields): void {
+  callFailed(call: string, id: MessageId, error: Error, delayMs: number | undefined, extraFields?: LogFields): void {
     const { logger, plan } = this.#options;
     const fields = { handler: plan.name, messageId: formatMessageId(id), againInMs: delayMs, error };
-    logger.warn(`${call} failed`, { ...fields, ...more });
+    logger.warn(`${call} failed`, { ...fields, ...extraFields });
   }
 
   /** Reports a failed settlement call. @param delayMs the retry delay, or undefined if the message is redelivered. */
@@ -73,8 +73,11 @@ export class SettlementReporter {
     delayMs: number | undefined,
   ): void {
     const { observer } = pending;
-    const more = { ...record.lineFields(this.#options.plan.name), ...this.#options.telemetry.logFields(observer) };
-    this.callFailed(call, record.message.id, error, delayMs, more);
+    const extraFields = {
+      ...record.lineFields(this.#options.plan.name),
+      ...this.#options.telemetry.logFields(observer),
+    };
+    this.callFailed(call, record.message.id, error, delayMs, extraFields);
     this.traceFailure(record, pending, call, error);
   }
 
@@ -111,7 +114,8 @@ export class SettlementReporter {
 
   #report(record: DeliveryRecord, { outcome, settlement, startedMs }: PendingSettlement): SettlementReport {
     const { plan, clock } = this.#options;
-    const givesUp = settlement.kind === 'dead-letter' || settlement.kind === 'skip' || settlement.kind === 'block';
+    const isPermanentFailure =
+      settlement.kind === 'dead-letter' || settlement.kind === 'skip' || settlement.kind === 'block';
     const redeliver = settlement.kind === 'redeliver' ? settlement : undefined;
     return {
       handler: plan.name,
@@ -126,7 +130,7 @@ export class SettlementReporter {
       settlement: settlement.kind,
       strategy: redeliver?.strategy,
       delayMs: redeliver?.delayMs,
-      cause: givesUp ? settlement.cause : undefined,
+      cause: isPermanentFailure ? settlement.cause : undefined,
       failure: failureOf(outcome),
       durationMs: clock.now() - startedMs,
     };
@@ -153,13 +157,13 @@ export class SettlementReporter {
       error: failure?.error,
       ...this.#options.telemetry.logFields(observer),
     };
-    this.#options.logger[level](LINES[report.settlement], fields);
+    this.#options.logger[level](LOG_MESSAGES[report.settlement], fields);
   }
 }
 
 type Level = 'debug' | 'info' | 'error';
 
-const LINES: Readonly<Record<SettlementReport['settlement'], string>> = {
+const LOG_MESSAGES: Readonly<Record<SettlementReport['settlement'], string>> = {
   acknowledge: 'delivery acknowledged',
   redeliver: 'delivery will run again',
   'dead-letter': 'delivery dead-lettered',

@@ -11,10 +11,10 @@ import { DEFAULT_REDELIVERY_POLICY } from '../../core/outcome/redelivery-policy.
 import {
   probeDelayMs,
   settlementFor,
-  settlementOfGivenUp,
+  settlementOfPermanentFailure,
   settlementOfSuccess,
   type DeadLetterSettlement,
-  type GiveUp,
+  type PermanentFailure,
   type Redeliver,
   type Settlement,
   type SettlementFacts,
@@ -27,13 +27,13 @@ import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord, FinalFailure } from '../state/delivery-record.js';
 import type { DeliveryRegistry } from '../state/delivery-registry.js';
-import { NOT_NOW, type Disposition, type RunResult } from '../state/disposition.js';
+import { POSTPONED, type Disposition, type RunResult } from '../state/disposition.js';
 import { isNonPersistent } from '../state/non-persistent-messages.js';
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
 import { PendingSettlement } from '../state/pending-settlement.js';
 import type { Slots } from '../state/slots.js';
 import { AckGroups, type AckReceipt } from './ack-groups.js';
-import { CopyAcknowledgements } from './copy-acknowledgements.js';
+import { DuplicateAcks } from './duplicate-acks.js';
 import type { DeadLetterPublisher } from './dead-letter-publisher.js';
 import type { FollowUps } from './follow-ups.js';
 import type { RetryLetterPublisher } from './retry-letter-publisher.js';
@@ -42,17 +42,17 @@ import type { SettlementReporter } from './settlement-reporter.js';
 import type { TransactionEnd, TransactionalSettlement } from './transactional-settlement.js';
 
 const SETTLED: Disposition = { kind: 'settled' };
-const HELD: Disposition = { kind: 'held' };
+const DELAYED_NACK: Disposition = { kind: 'nacked' };
 const BLOCKED: Disposition = { kind: 'blocked' };
-const RETURNS: Disposition = { kind: 'returns' };
-const GIVEN_BACK: Disposition = { kind: 'left', fatal: undefined };
+const AWAITING_REDELIVERY: Disposition = { kind: 'awaiting-redelivery' };
+const LEFT_UNACKED: Disposition = { kind: 'left-unacked', fatal: undefined };
 
 /** Retry delay after an internal error. Long enough to avoid flooding the log. */
 const INTERNAL_ERROR_DELAY_MS = 60_000;
 /** Settlement retries start quickly, because most failures are reconnects. */
-const REPEAT_BACKOFF = exponentialBackoff({ minMs: 1_000, maxMs: 60_000 });
+const RETRY_BACKOFF = exponentialBackoff({ minMs: 1_000, maxMs: 60_000 });
 /** A rejected dead letter needs manual intervention, so frequent retries would only fill the log. */
-const REFUSED_BACKOFF = exponentialBackoff({ minMs: 10_000, maxMs: 600_000 });
+const REJECTION_BACKOFF = exponentialBackoff({ minMs: 10_000, maxMs: 600_000 });
 
 export interface SettlerOptions {
   readonly plan: HandlerPlan;
@@ -72,20 +72,20 @@ export interface SettlerOptions {
   readonly random: () => number;
   readonly stalled: { acknowledged(pending: PendingSettlement): void };
   /** Whether `maxHeld` is reached. */
-  readonly limits: { readonly full: boolean };
+  readonly limits: { readonly isFull: boolean };
 }
 
 export class Settler {
   readonly #options: SettlerOptions;
   readonly #acks: AckGroups;
-  readonly #copies: CopyAcknowledgements;
+  readonly #duplicateAcks: DuplicateAcks;
   /** The latest failed acknowledgement call. The members of its group finish one after the other. */
   #failedReceipt: AckReceipt | undefined;
 
   constructor(options: SettlerOptions) {
     this.#options = options;
     this.#acks = new AckGroups(options.subscription, options.calls, options.clock);
-    this.#copies = new CopyAcknowledgements(options);
+    this.#duplicateAcks = new DuplicateAcks(options);
   }
 
   /** Decides and performs the settlement of a run. Returns a disposition at once unless it calls the broker. */
@@ -97,10 +97,10 @@ export class Settler {
     }
     const { telemetry, reporter } = this.#options;
     telemetry.dropped(record.observer);
-    if (result === 'postponed') return NOT_NOW;
-    if (result === 'reassigned') return GIVEN_BACK;
+    if (result === 'postponed') return POSTPONED;
+    if (result === 'reassigned') return LEFT_UNACKED;
     reporter.interrupted(record);
-    return this.leave(record);
+    return this.leaveUnacked(record);
   }
 
   /** Finishes a settlement when the receipt of its acknowledgement has arrived. */
@@ -113,29 +113,29 @@ export class Settler {
       telemetry.failed(observer, error);
       const isLogged = receipt === this.#failedReceipt;
       this.#failedReceipt = receipt;
-      return this.#again(record, pending, 'acknowledging', { kind: 'transient', error, isLogged });
+      return this.#retrySettlement(record, pending, 'acknowledging', { kind: 'transient', error, isLogged });
     }
     telemetry.done(observer);
     return this.#settled(record, pending, atMs);
   }
 
   /** Leaves the message for redelivery after the subscription closes. */
-  leave(record: DeliveryRecord): Disposition {
-    this.#options.registry.giveBack(record);
-    return GIVEN_BACK;
+  leaveUnacked(record: DeliveryRecord): Disposition {
+    this.#options.registry.leaveUnacked(record);
+    return LEFT_UNACKED;
   }
 
   /** An internal error must not lose the message, so it is retried. */
   internalError(record: DeliveryRecord, error: unknown): Disposition {
     this.#options.telemetry.dropped(record.pending?.observer ?? record.observer);
     this.#options.reporter.internalError(record, toError(error));
-    return { kind: 'keep', delayMs: INTERNAL_ERROR_DELAY_MS, outage: undefined };
+    return { kind: 'delayed', delayMs: INTERNAL_ERROR_DELAY_MS, outage: undefined };
   }
 
   /** Resumes a failed settlement. */
   async resume(record: DeliveryRecord): Promise<Disposition> {
     record.beginSettlement(this.#options.clock.now());
-    return record.pending === undefined ? GIVEN_BACK : this.#perform(record, record.pending);
+    return record.pending === undefined ? LEFT_UNACKED : this.#perform(record, record.pending);
   }
 
   /** Applies `deadLetter` to a blocked message that an operator skipped. */
@@ -143,7 +143,7 @@ export class Settler {
     const { plan, clock } = this.#options;
     record.beginSettlement(clock.now());
     record.unblock();
-    const settlement = settlementOfGivenUp(why, deadLetterChoice(plan, record.message));
+    const settlement = settlementOfPermanentFailure(why, deadLetterChoice(plan, record.message));
     const decided = { startedMs: clock.now(), observer: undefined, byOperator: true } as const;
     return this.#perform(record, new PendingSettlement(outcome, settlement, decided));
   }
@@ -157,13 +157,13 @@ export class Settler {
     const facts = { strategy: 'republish', delayMs, spendsAttempt: false, outage: undefined } as const;
     const settlement = { kind: 'redeliver', ...facts, failure: outcome.failure } as const;
     const pending = new PendingSettlement(outcome, settlement, { startedMs: clock.now(), observer: undefined });
-    const disposition = await this.#republish(record, pending, settlement).catch(() => GIVEN_BACK);
-    if (disposition.kind !== 'republished') registry.giveBack(record);
+    const disposition = await this.#republish(record, pending, settlement).catch(() => LEFT_UNACKED);
+    if (disposition.kind !== 'republished') registry.leaveUnacked(record);
   }
 
   /** Acknowledges a duplicate of a recently acknowledged message. */
-  acknowledgeAgain(id: MessageId): void {
-    this.#copies.add(id);
+  acknowledgeDuplicate(id: MessageId): void {
+    this.#duplicateAcks.add(id);
   }
 
   /** Sends acknowledgements at once from now on. */
@@ -173,7 +173,7 @@ export class Settler {
 
   /** Stops retrying acknowledgements of duplicates. */
   close(): void {
-    this.#copies.close();
+    this.#duplicateAcks.close();
   }
 
   #decide(record: DeliveryRecord, outcome: Outcome): Settlement {
@@ -185,10 +185,10 @@ export class Settler {
       policy,
       type: spec.type,
       ordering,
-      comesAgain: isRedeliveredAlone(record.message.id),
-      brokerKeepsOrder: plan.brokerMayKeepOrder && orderedNegativeAcks?.covers(record.message) === true,
+      canRedeliver: isRedeliveredAlone(record.message.id),
+      brokerKeepsOrder: plan.brokerMayKeepOrder && orderedNegativeAcks?.canNack(record.message) === true,
       republishes: plan.retry !== undefined && record.mayRepublish,
-      heldFull: this.#options.limits.full,
+      isWaitLimitReached: this.#options.limits.isFull,
       deadLetter: deadLetterChoice(plan, record.message),
       keyBlocks: blocksKey(plan, record.message),
       now: clock.now(),
@@ -198,8 +198,8 @@ export class Settler {
       return settlementFor(outcome, facts);
     } catch (error) {
       reporter.policyFailed(record, toError(error));
-      const sound = { ...policy, backoff: DEFAULT_REDELIVERY_POLICY.backoff };
-      return settlementFor(withoutBackoff(outcome), { ...facts, policy: sound });
+      const defaultPolicy = { ...policy, backoff: DEFAULT_REDELIVERY_POLICY.backoff };
+      return settlementFor(withoutBackoff(outcome), { ...facts, policy: defaultPolicy });
     }
   }
 
@@ -215,13 +215,13 @@ export class Settler {
         if (settlement.strategy === 'republish') return this.#republish(record, pending, settlement);
         return this.#redeliver(record, pending, settlement);
       case 'skip':
-        return this.#abandon(record, pending, settlement);
+        return this.#acknowledgeFailed(record, pending, settlement);
       case 'block':
         return this.#block(record, pending, settlement);
       case 'leave':
         this.#options.reporter.settled(record, pending);
-        this.#options.registry.giveBack(record);
-        return { kind: 'left', fatal: settlement.failure.error ?? new Error(settlement.failure.reason) };
+        this.#options.registry.leaveUnacked(record);
+        return { kind: 'left-unacked', fatal: settlement.failure.error ?? new Error(settlement.failure.reason) };
     }
   }
 
@@ -233,15 +233,15 @@ export class Settler {
     const { transactions, followUps } = this.#options;
     // A transaction keeps its slot, so that `concurrency` also limits the open transactions.
     if (transactions !== undefined)
-      return this.#transacted(record, pending, await transactions.perform(record, messages, pending));
+      return this.#afterTransaction(record, pending, await transactions.perform(record, messages, pending));
     const failure =
       (await followUps.encode(record, messages, pending)) ??
-      (await this.#inWindow(record, pending, followUps.publish(pending)));
-    return failure === undefined ? this.#acknowledge(record, pending) : this.#followUpFailed(record, pending, failure);
+      (await this.#publishInWindow(record, pending, followUps.publish(pending)));
+    return failure === undefined ? this.#acknowledge(record, pending) : this.#publishFailed(record, pending, failure);
   }
 
   /** Frees the delivery's slot while it waits for the receipts of its outgoing messages. */
-  async #inWindow(
+  async #publishInWindow(
     record: DeliveryRecord,
     pending: PendingSettlement,
     publishing: Promise<PublishFailure | undefined>,
@@ -293,7 +293,7 @@ export class Settler {
   }
 
   /** Converts the result of a transactional settlement to a disposition. */
-  #transacted(
+  #afterTransaction(
     record: DeliveryRecord,
     pending: PendingSettlement,
     end: TransactionEnd,
@@ -303,14 +303,14 @@ export class Settler {
       case 'committed':
         return this.#settled(record, pending);
       case 'not-published':
-        return this.#followUpFailed(record, pending, end.failure);
-      case 'again':
-        return this.#again(record, pending, end.call, { kind: 'transient', error: end.error });
-      case 'comes-again':
+        return this.#publishFailed(record, pending, end.failure);
+      case 'retrying-settlement':
+        return this.#retrySettlement(record, pending, end.call, { kind: 'transient', error: end.error });
+      case 'awaiting-redelivery':
         reporter.settlementFailed(record, pending, end.call, end.error, undefined);
         telemetry.dropped(pending.observer);
         record.discardSettlement();
-        return end.isHere ? NOT_NOW : RETURNS;
+        return end.isRedelivered ? POSTPONED : AWAITING_REDELIVERY;
     }
   }
 
@@ -320,24 +320,24 @@ export class Settler {
     settlement: DeadLetterSettlement,
   ): Promise<Disposition> {
     const failure = await this.#letterInWindow(record, this.#options.deadLetters.publish(record, settlement, pending));
-    if (failure === undefined) return this.#abandon(record, pending, settlement);
-    const backoff = isPermanent(failure) ? REFUSED_BACKOFF : REPEAT_BACKOFF;
-    return this.#again(record, pending, 'publishing the dead letter', failure, backoff);
+    if (failure === undefined) return this.#acknowledgeFailed(record, pending, settlement);
+    const backoff = isPermanent(failure) ? REJECTION_BACKOFF : RETRY_BACKOFF;
+    return this.#retrySettlement(record, pending, 'publishing the dead letter', failure, backoff);
   }
 
   /** Acknowledges a message that failed permanently, after telling the workflow that waits for it, if any. */
-  async #abandon(
+  async #acknowledgeFailed(
     record: DeliveryRecord,
     pending: PendingSettlement,
-    settlement: DeadLetterSettlement | GiveUp,
+    settlement: DeadLetterSettlement | PermanentFailure,
   ): Promise<Disposition> {
     const failure = await this.#options.deadLetters.failRemoteStep(record, settlement, pending);
     if (failure === undefined) return this.#acknowledge(record, pending);
-    return this.#again(record, pending, 'publishing the failure of a remote step', failure);
+    return this.#retrySettlement(record, pending, 'publishing the failure of a remote step', failure);
   }
 
   /** Keeps the message unacknowledged until an operator intervenes. With `ordering`, its key is blocked. */
-  #block(record: DeliveryRecord, pending: PendingSettlement, { cause, failure }: GiveUp): Disposition {
+  #block(record: DeliveryRecord, pending: PendingSettlement, { cause, failure }: PermanentFailure): Disposition {
     this.#options.reporter.settled(record, pending);
     record.block({ cause, failure, outcome: pending.outcome }, this.#options.clock.now());
     return BLOCKED;
@@ -353,7 +353,8 @@ export class Settler {
       const disposition = await this.#acknowledge(record, pending);
       return disposition.kind === 'settled' ? { kind: 'republished', attempts } : disposition;
     }
-    if (failure.kind === 'transient') return this.#again(record, pending, 'publishing the retry letter', failure);
+    if (failure.kind === 'transient')
+      return this.#retrySettlement(record, pending, 'publishing the retry letter', failure);
     reporter.callFailed('publishing the retry letter', record.message.id, failure.error, undefined);
     record.retryLetterRejected();
     const strategy = settlement.spendsAttempt && isRedeliveredAlone(record.message.id) ? 'hold' : 'local';
@@ -363,17 +364,17 @@ export class Settler {
   #redeliver(record: DeliveryRecord, pending: PendingSettlement, settlement: Redeliver): Disposition {
     const { clock, reporter } = this.#options;
     // Retries that use no attempt are unlimited, so a zero delay would cause a busy loop.
-    const leastMs = settlement.spendsAttempt ? settlement.delayMs : Math.max(settlement.delayMs, 1);
-    const delayMs = settlement.outage === undefined ? leastMs : probeDelayMs(leastMs, record.probes);
+    const minDelayMs = settlement.spendsAttempt ? settlement.delayMs : Math.max(settlement.delayMs, 1);
+    const delayMs = settlement.outage === undefined ? minDelayMs : probeDelayMs(minDelayMs, record.probes);
     const delayed = { ...settlement, delayMs };
     reporter.settled(record, pending.with({ settlement: delayed }));
     record.scheduleRetry(delayed, clock.now());
-    if (settlement.strategy !== 'local') return HELD;
+    if (settlement.strategy !== 'local') return DELAYED_NACK;
     const { outage } = settlement;
     const stalledBy = outage && outageBehind(settlement.failure.error);
-    // An outage scoped to a key needs no pause, because the lane already waits for this delivery.
+    // An outage scoped to a key needs no pause, because the key queue already waits for this delivery.
     return {
-      kind: 'keep',
+      kind: 'delayed',
       delayMs,
       outage: outage?.scope === 'subscription' ? outage.dependency : undefined,
       stalledBy,
@@ -381,39 +382,39 @@ export class Settler {
   }
 
   /** An invalid outgoing message or a plugin error fails the run. Other failures retry the publish. */
-  #followUpFailed(
+  #publishFailed(
     record: DeliveryRecord,
     pending: PendingSettlement,
     failure: PublishFailure,
   ): Promise<Disposition> | Disposition {
     if (isOutage(failure) && !this.#options.followUps.hasUnknownReplyAddress(pending, failure))
-      return this.#again(record, pending, 'publishing', failure);
+      return this.#retrySettlement(record, pending, 'publishing', failure);
     const outcome = failure.kind === 'user-code' ? retry(failure.error) : publishRefused(failure.error);
     return this.#perform(record, new PendingSettlement(outcome, this.#decide(record, outcome), pending));
   }
 
   /** Saves progress for a retry, unless the subscription has closed and released the message. */
-  #again(
+  #retrySettlement(
     record: DeliveryRecord,
     pending: PendingSettlement,
     call: string,
     { kind, error, topic, isLogged }: PublishFailure & { readonly isLogged?: boolean },
-    backoff: typeof REPEAT_BACKOFF = REPEAT_BACKOFF,
+    backoff: typeof RETRY_BACKOFF = RETRY_BACKOFF,
   ): Disposition {
     const { registry, reporter, telemetry, random, calls } = this.#options;
     if (calls.closed || (call === 'acknowledging' && isClosed(error))) {
       telemetry.dropped(pending.observer);
-      registry.giveBack(record);
-      return GIVEN_BACK;
+      registry.leaveUnacked(record);
+      return LEFT_UNACKED;
     }
     const delayMs = backoff(pending.failures, random);
     pending.failures += 1;
-    pending.refused = kind !== 'transient';
+    pending.isRejected = kind !== 'transient';
     pending.stalledBy = { error, topic };
     record.settlementFailed(pending);
     if (isLogged === true) reporter.traceFailure(record, pending, call, error);
     else reporter.settlementFailed(record, pending, call, error, delayMs);
-    return { kind: 'again', delayMs };
+    return { kind: 'retrying-settlement', delayMs };
   }
 }
 

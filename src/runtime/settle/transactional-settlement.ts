@@ -11,7 +11,7 @@ import type { DeliveryRegistry } from '../state/delivery-registry.js';
 import type { FollowUps } from './follow-ups.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
-import type { AcknowledgedIn, PendingSettlement } from '../state/pending-settlement.js';
+import type { TransactionalAck, PendingSettlement } from '../state/pending-settlement.js';
 import type { PortCalls } from '../base/port-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
@@ -22,15 +22,20 @@ export type TransactionEnd =
   /** Nothing was committed and the message is still owned, so the outcome can be retried in a new transaction. */
   | { readonly kind: 'not-published'; readonly failure: PublishFailure }
   /** Call `perform` later to finish this transaction or begin another, depending on `pending`. */
-  | { readonly kind: 'again'; readonly call: string; readonly error: Error }
+  | { readonly kind: 'retrying-settlement'; readonly call: string; readonly error: Error }
   /** The message will be redelivered, unless the transaction did commit. */
-  | { readonly kind: 'comes-again'; readonly call: string; readonly error: Error; readonly isHere: boolean };
+  | {
+      readonly kind: 'awaiting-redelivery';
+      readonly call: string;
+      readonly error: Error;
+      readonly isRedelivered: boolean;
+    };
 
 /** On the first commit these codes mean aborted. On a retry they only mean that the transaction has ended. */
 const NOT_COMMITTED: readonly ErrorCode[] = ['TRANSACTION_ABORTED', 'TRANSACTION_ENDED'];
 
 const ACKNOWLEDGING = 'acknowledging';
-const WORDS: Readonly<Record<TransactionCall, string>> = {
+const CALL_DESCRIPTIONS: Readonly<Record<TransactionCall, string>> = {
   begin: 'beginning a transaction',
   commit: 'committing a transaction',
   abort: 'aborting a transaction',
@@ -62,11 +67,11 @@ export class TransactionalSettlement {
   ): Promise<TransactionEnd> {
     if (pending.transaction !== undefined) return this.#end(record, pending, pending.transaction);
 
-    const unreadable = await this.#options.followUps.encode(record, messages, pending);
-    if (unreadable !== undefined) return { kind: 'not-published', failure: unreadable };
+    const encodingFailure = await this.#options.followUps.encode(record, messages, pending);
+    if (encodingFailure !== undefined) return { kind: 'not-published', failure: encodingFailure };
 
     const transaction = await this.#begin(pending);
-    if (isError(transaction)) return { kind: 'again', call: WORDS.begin, error: transaction };
+    if (isError(transaction)) return { kind: 'retrying-settlement', call: CALL_DESCRIPTIONS.begin, error: transaction };
 
     const failure = await this.#options.followUps.publishIn(transaction, pending);
     if (failure !== undefined) {
@@ -77,23 +82,23 @@ export class TransactionalSettlement {
     const acknowledged = await this.#acknowledge(record, transaction, pending);
     if (isNotSent(acknowledged.failure)) {
       await this.#discard(transaction, pending);
-      return { kind: 'again', call: ACKNOWLEDGING, error: acknowledged.failure };
+      return { kind: 'retrying-settlement', call: ACKNOWLEDGING, error: acknowledged.failure };
     }
     return this.#end(record, pending, acknowledged);
   }
 
   async #begin(pending: PendingSettlement): Promise<Transaction | Error> {
     const { transport, plan } = this.#options;
-    let begun: Promise<Transaction> | undefined;
+    let beginning: Promise<Transaction> | undefined;
     const begin = (): Promise<Transaction> => {
       if (transport.newTransaction === undefined) throw new Error('the transport does not support transactions');
-      return (begun = transport.newTransaction({ timeoutMs: plan.transactional?.timeoutMs }));
+      return (beginning = transport.newTransaction({ timeoutMs: plan.transactional?.timeoutMs }));
     };
     try {
       return await this.#call('begin', pending, begin);
     } catch (error) {
       // Abort a transaction that begins after the timeout, so that consumers do not wait for it.
-      containRejection(begun?.then((late) => late.abort()));
+      containRejection(beginning?.then((late) => late.abort()));
       return toError(error);
     }
   }
@@ -109,7 +114,7 @@ export class TransactionalSettlement {
     record: DeliveryRecord,
     transaction: Transaction,
     pending: PendingSettlement,
-  ): Promise<AcknowledgedIn> {
+  ): Promise<TransactionalAck> {
     const { subscription, orderedNegativeAcks, telemetry, calls } = this.#options;
     const { message: copy } = record;
     const observed = telemetry.startAcknowledge(pending.observer);
@@ -117,26 +122,26 @@ export class TransactionalSettlement {
     try {
       await calls.run(ACKNOWLEDGING, () => subscription.acknowledge([copy.id], { transaction }));
       telemetry.done(observed);
-      return { transaction, copy, failure: undefined, mayBeCommitted: false };
+      return { transaction, message: copy, failure: undefined, mayBeCommitted: false };
     } catch (error) {
       const failure = toError(error);
       telemetry.failed(observed, failure);
-      return { transaction, copy, failure, mayBeCommitted: false };
+      return { transaction, message: copy, failure, mayBeCommitted: false };
     }
   }
 
   /** Commits, or aborts if the acknowledgement failed. The transaction stays in `pending` until it has ended. */
-  async #end(record: DeliveryRecord, pending: PendingSettlement, open: AcknowledgedIn): Promise<TransactionEnd> {
+  async #end(record: DeliveryRecord, pending: PendingSettlement, open: TransactionalAck): Promise<TransactionEnd> {
     pending.transaction = open;
     const end =
       open.failure === undefined
         ? await this.#commit(record, pending, open)
         : await this.#abort(record, pending, open, open.failure);
-    if (end.kind !== 'again') pending.transaction = undefined;
+    if (end.kind !== 'retrying-settlement') pending.transaction = undefined;
     return end;
   }
 
-  async #commit(record: DeliveryRecord, pending: PendingSettlement, open: AcknowledgedIn): Promise<TransactionEnd> {
+  async #commit(record: DeliveryRecord, pending: PendingSettlement, open: TransactionalAck): Promise<TransactionEnd> {
     try {
       await this.#call('commit', pending, () => open.transaction.commit());
       return { kind: 'committed' };
@@ -144,19 +149,19 @@ export class TransactionalSettlement {
       const error = toError(thrown);
       // The commit succeeded and only the response was lost.
       if (open.transaction.state === 'committed') return { kind: 'committed' };
-      if (!isFinal(error)) {
+      if (!isNonRetriable(error)) {
         open.mayBeCommitted = true;
-        return { kind: 'again', call: WORDS.commit, error };
+        return { kind: 'retrying-settlement', call: CALL_DESCRIPTIONS.commit, error };
       }
       const isAborted = !open.mayBeCommitted && NOT_COMMITTED.includes(error.code);
-      return this.#comesAgain(record, open, { isAborted, call: WORDS.commit, error });
+      return this.#expectRedelivery(record, open, { isAborted, call: CALL_DESCRIPTIONS.commit, error });
     }
   }
 
   async #abort(
     record: DeliveryRecord,
     pending: PendingSettlement,
-    open: AcknowledgedIn,
+    open: TransactionalAck,
     failure: Error,
   ): Promise<TransactionEnd> {
     try {
@@ -164,35 +169,36 @@ export class TransactionalSettlement {
     } catch (thrown) {
       const error = toError(thrown);
       // No commit was requested, so an ended transaction must have been aborted.
-      if (!isFinal(error)) return { kind: 'again', call: WORDS.abort, error };
+      if (!isNonRetriable(error)) return { kind: 'retrying-settlement', call: CALL_DESCRIPTIONS.abort, error };
     }
-    return this.#comesAgain(record, open, { isAborted: true, call: ACKNOWLEDGING, error: failure });
+    return this.#expectRedelivery(record, open, { isAborted: true, call: ACKNOWLEDGING, error: failure });
   }
 
   /**
    * On Shared and Key_Shared, an abort redelivers the messages that the transaction has acknowledged. Other types, unknown
    * results and failed acknowledgements need a request. That is safe because an acknowledged message is not resent (S-22).
    */
-  #comesAgain(
+  #expectRedelivery(
     record: DeliveryRecord,
-    { copy, failure }: AcknowledgedIn,
+    { message, failure }: TransactionalAck,
     { isAborted, ...why }: { readonly isAborted: boolean; readonly call: string; readonly error: Error },
   ): TransactionEnd {
     const { plan, registry } = this.#options;
     // An unrequested copy may belong to an acknowledged message. Run it only after a known abort.
-    const isHere = isAborted && record.message !== copy;
+    const isRedelivered = isAborted && record.message !== message;
     // This transaction holds the message, or another one does after a conflict.
-    const isHeldByTransaction = failure === undefined || (isFinal(failure) && failure.code === 'TRANSACTION_CONFLICT');
-    const comesByItself = isAborted && isHeldByTransaction && redeliversSingly(plan.spec.type);
-    if (!isHere && !comesByItself) registry.requestRedelivery(record);
-    return { kind: 'comes-again', isHere, ...why };
+    const isHeldByTransaction =
+      failure === undefined || (isNonRetriable(failure) && failure.code === 'TRANSACTION_CONFLICT');
+    const isRedeliveredByBroker = isAborted && isHeldByTransaction && redeliversSingly(plan.spec.type);
+    if (!isRedelivered && !isRedeliveredByBroker) registry.requestRedelivery(record);
+    return { kind: 'awaiting-redelivery', isRedelivered, ...why };
   }
 
   async #call<T>(call: TransactionCall, { observer }: PendingSettlement, run: () => Promise<T>): Promise<T> {
     const { calls, telemetry } = this.#options;
     const observed = telemetry.startTransaction(observer, call);
     try {
-      const result = await calls.run(WORDS[call], run);
+      const result = await calls.run(CALL_DESCRIPTIONS[call], run);
       telemetry.done(observed);
       return result;
     } catch (error) {
@@ -208,6 +214,6 @@ function isNotSent(failure: Error | undefined): failure is TransportError {
 }
 
 /** Whether a retry cannot help. */
-function isFinal(error: Error): error is TransportError {
+function isNonRetriable(error: Error): error is TransportError {
   return error instanceof TransportError && !error.retriable;
 }

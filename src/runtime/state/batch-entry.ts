@@ -5,17 +5,17 @@ import type { MessageId } from '../../core/message/message-id.js';
 export class BatchEntry {
   readonly id: MessageId;
   /** Acknowledged batch indexes. The broker may redeliver them with the entry. */
-  readonly done = new Set<number>();
+  readonly acknowledged = new Set<number>();
   /** Messages that are in this process with their payload, by batch index. */
   readonly records = new Map<number, DeliveryRecord>();
   /** Due times of delayed nacks by batch index, in epoch milliseconds. */
-  readonly holds = new Map<number, number>();
+  readonly nackDueTimes = new Map<number, number>();
   /** Redelivery is due, and will be requested once no message of the entry is queued or running. */
-  askWhenQuiet = false;
+  redeliverWhenIdle = false;
   /** A disconnect has suspended one of its retries. */
-  hasSuspended = false;
+  hasSuspendedRetry = false;
   /** The indexes that were acknowledged before the last disconnect. */
-  #doneEarlier: ReadonlySet<number> | undefined;
+  #acknowledgedBeforeDisconnect: ReadonlySet<number> | undefined;
   #isRepeating = false;
 
   constructor(id: MessageId) {
@@ -23,17 +23,17 @@ export class BatchEntry {
   }
 
   /** Whether no message is queued or running, so a redelivery would not duplicate work in progress. */
-  get quiet(): boolean {
+  get isIdle(): boolean {
     for (const record of this.records.values()) {
-      if (record.state === 'waiting' || record.state === 'running') return false;
+      if (record.state === 'queued' || record.state === 'running') return false;
     }
     return true;
   }
 
   /** Whether a redelivery of the entry would repeat work. */
   get hasStarted(): boolean {
-    if (this.done.size > 0) return true;
-    return [...this.records.values()].some(({ state }) => state === 'running' || state === 'unsettled');
+    if (this.acknowledged.size > 0) return true;
+    return [...this.records.values()].some(({ state }) => state === 'running' || state === 'retrying-settlement');
   }
 
   /** Whether acknowledged messages are running again. Later messages must then run again too, to stay in order. */
@@ -42,23 +42,23 @@ export class BatchEntry {
   }
 
   get hasEarlierAcks(): boolean {
-    return this.#doneEarlier !== undefined;
+    return this.#acknowledgedBeforeDisconnect !== undefined;
   }
 
-  wasDoneEarlier(index: number): boolean {
-    return this.#doneEarlier?.has(index) === true;
+  wasAcknowledgedBeforeDisconnect(index: number): boolean {
+    return this.#acknowledgedBeforeDisconnect?.has(index) === true;
   }
 
   /** The disconnect may be a cursor reset, so the acknowledgements so far no longer identify duplicates. */
   connectionLost(): void {
-    if (this.done.size > 0) this.#doneEarlier = new Set(this.done);
+    if (this.acknowledged.size > 0) this.#acknowledgedBeforeDisconnect = new Set(this.acknowledged);
   }
 
   /** Runs the entry again from `first`. Forgets later acknowledgements, and the later records that are outdated. */
   repeatFrom(first: number, isOutdated: (record: DeliveryRecord) => boolean): void {
     this.#isRepeating = true;
-    this.#doneEarlier = undefined;
-    for (const index of this.done) if (index >= first) this.done.delete(index);
+    this.#acknowledgedBeforeDisconnect = undefined;
+    for (const index of this.acknowledged) if (index >= first) this.acknowledged.delete(index);
     for (const [index, record] of this.records) if (index > first && isOutdated(record)) this.records.delete(index);
   }
 
@@ -69,10 +69,10 @@ export class BatchEntry {
   }
 
   hasSeen(index: number): boolean {
-    return this.done.has(index) || this.records.has(index) || this.holds.has(index);
+    return this.acknowledged.has(index) || this.records.has(index) || this.nackDueTimes.has(index);
   }
 
-  get complete(): boolean {
-    return this.done.size >= this.id.batchSize;
+  get isComplete(): boolean {
+    return this.acknowledged.size >= this.id.batchSize;
   }
 }

@@ -7,18 +7,18 @@ import type { Redeliver } from '../../core/outcome/settlement.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { RunObserver } from '../../ports/telemetry.js';
 import type { ArrivedMessage } from './arrived-message.js';
-import { NO_FAILURES, afterFailure, withUncounted, type FailureHistory } from './failure-histories.js';
+import { NO_FAILURES, afterFailure, withUncountedRedelivery, type FailureHistory } from './failure-histories.js';
 import type { PendingSettlement } from './pending-settlement.js';
 
 /**
- * - `waiting`: received but not started.
+ * - `queued`: received but not started.
  * - `running`: the handler or the settlement is in progress.
- * - `kept`: waiting for an in-memory retry.
- * - `unsettled`: waiting to retry a failed settlement.
- * - `returning`: acknowledged in a transaction that may not have committed; waiting for redelivery.
- * - `gone`: settled or left for redelivery.
+ * - `delayed`: waiting for an in-memory retry.
+ * - `retrying-settlement`: waiting to retry a failed settlement.
+ * - `awaiting-redelivery`: acknowledged in a transaction that may not have committed; waiting for redelivery.
+ * - `ended`: settled or left for redelivery.
  */
-export type RecordState = 'waiting' | 'running' | 'kept' | 'unsettled' | 'returning' | 'gone';
+export type RecordState = 'queued' | 'running' | 'delayed' | 'retrying-settlement' | 'awaiting-redelivery' | 'ended';
 
 /** The final failure of a message that needs manual intervention. */
 export interface FinalFailure {
@@ -30,15 +30,15 @@ export interface FinalFailure {
 }
 
 /** The states in which a record waits in memory without a slot. */
-export type KeptState = Extract<RecordState, 'kept' | 'unsettled' | 'returning'>;
+export type WaitState = Extract<RecordState, 'delayed' | 'retrying-settlement' | 'awaiting-redelivery'>;
 
 /** The state that an in-memory retry keeps across a disconnect. */
 export type RetryState = Pick<DeliveryRecord, 'history' | 'probes' | 'pending' | 'blockedBy'>;
 
 export class DeliveryRecord {
-  readonly #brokerCounts: boolean;
+  readonly #usesBrokerCount: boolean;
   #message: ArrivedMessage;
-  #state: RecordState = 'waiting';
+  #state: RecordState = 'queued';
   #history: FailureHistory;
   #probes = 0;
   #pending: PendingSettlement | undefined;
@@ -52,15 +52,15 @@ export class DeliveryRecord {
   #maxBatchSize: number | undefined;
   #abandonedRun: Promise<unknown> | undefined;
 
-  /** @param brokerCounts whether the broker's redelivery count includes only failures. */
-  constructor(message: ArrivedMessage, history: FailureHistory, brokerCounts = true) {
-    this.#brokerCounts = brokerCounts;
+  /** @param usesBrokerCount whether the broker's redelivery count includes only failures. */
+  constructor(message: ArrivedMessage, history: FailureHistory, usesBrokerCount = true) {
+    this.#usesBrokerCount = usesBrokerCount;
     this.#message = message;
     this.#history = history;
     const { letter } = message;
     if (letter === undefined) return;
     const { attempts: failures, firstFailureMs } = letter;
-    if (history === NO_FAILURES) this.#history = { failures, firstFailureMs, uncounted: 0 };
+    if (history === NO_FAILURES) this.#history = { failures, firstFailureMs, uncountedRedeliveries: 0 };
     this.#dueMs = letter.dueMs;
   }
 
@@ -129,7 +129,7 @@ export class DeliveryRecord {
 
   /** Full name of the original topic, without the partition suffix. */
   get originTopic(): string {
-    return this.message.letter?.originTopic ?? topicOf(this.message.id.topic);
+    return this.message.letter?.originTopic ?? withoutPartitionCached(this.message.id.topic);
   }
 
   /**
@@ -138,8 +138,11 @@ export class DeliveryRecord {
    */
   get attempt(): number {
     const { id, redeliveryCount, letter } = this.message;
-    const { failures, uncounted } = this.history;
-    const counted = !this.#brokerCounts || id.batchSize > 1 ? 0 : (letter?.attempts ?? 0) + redeliveryCount - uncounted;
+    const { failures, uncountedRedeliveries } = this.history;
+    const counted =
+      !this.#usesBrokerCount || id.batchSize > 1
+        ? 0
+        : (letter?.attempts ?? 0) + redeliveryCount - uncountedRedeliveries;
     return Math.max(counted, failures) + 1;
   }
 
@@ -148,13 +151,13 @@ export class DeliveryRecord {
   }
 
   /** A message acknowledged in an open transaction is not redelivered after a reconnect. */
-  get outlivesConnection(): boolean {
-    return this.state === 'returning' || this.pending?.transaction !== undefined;
+  get survivesReconnect(): boolean {
+    return this.state === 'awaiting-redelivery' || this.pending?.transaction !== undefined;
   }
 
   /** Whether the next copy may run. A copy that arrives before the request may belong to an acknowledged message. */
   get awaitsRedelivery(): boolean {
-    return this.#state === 'returning' && !this.#needsRedeliveryRequest;
+    return this.#state === 'awaiting-redelivery' && !this.#needsRedeliveryRequest;
   }
 
   /**
@@ -162,7 +165,7 @@ export class DeliveryRecord {
    * worker knows. The delay of an outage probe may be lost.
    */
   needsRetryLetter(nowMs: number): boolean {
-    if (this.#state !== 'kept' || this.#pending !== undefined || this.#dueMs === Infinity) return false;
+    if (this.#state !== 'delayed' || this.#pending !== undefined || this.#dueMs === Infinity) return false;
     const { id, letter, deliverAtMs = 0 } = this.#message;
     return id.batchSize > 1 || (this.#probes === 0 && this.#dueMs > Math.max(nowMs, letter?.dueMs ?? 0, deliverAtMs));
   }
@@ -190,7 +193,7 @@ export class DeliveryRecord {
   }
 
   /** Excludes the wait for a batch or for the attempt store from the run's duration. */
-  restartClock(nowMs: number): void {
+  resetStartTime(nowMs: number): void {
     this.#startedMs = nowMs;
   }
 
@@ -209,7 +212,7 @@ export class DeliveryRecord {
     this.#observer = observer;
   }
 
-  keep(state: KeptState): void {
+  enterWait(state: WaitState): void {
     this.#state = state;
     // A payload may be a view of a socket buffer or a producer batch, which `maxHeldBytes` does not count.
     const { payload } = this.#message;
@@ -218,12 +221,12 @@ export class DeliveryRecord {
   }
 
   requeue(): void {
-    this.#state = 'waiting';
+    this.#state = 'queued';
   }
 
   /** The message is settled or left for redelivery. */
   end(): void {
-    this.#state = 'gone';
+    this.#state = 'ended';
   }
 
   delayUntil(dueMs: number): void {
@@ -231,7 +234,7 @@ export class DeliveryRecord {
   }
 
   /** Replaces the message with a later copy, because the acknowledgement must use the current connection. */
-  adopt(copy: ArrivedMessage): void {
+  replaceMessage(copy: ArrivedMessage): void {
     this.#message = copy;
   }
 
@@ -252,7 +255,7 @@ export class DeliveryRecord {
 
   /** Records a redelivery that no failure caused. */
   discountRedelivery(): void {
-    this.#history = withUncounted(this.#history);
+    this.#history = withUncountedRedelivery(this.#history);
   }
 
   /** The handler runs again after the delay. */
@@ -281,7 +284,7 @@ export class DeliveryRecord {
   resetAttempts(): void {
     this.#blockedBy = undefined;
     this.#dueMs = 0;
-    this.#history = { ...NO_FAILURES, uncounted: this.#message.redeliveryCount };
+    this.#history = { ...NO_FAILURES, uncountedRedeliveries: this.#message.redeliveryCount };
   }
 
   /** The next step is to resume `pending` instead of running the handler. */
@@ -320,7 +323,7 @@ export class DeliveryRecord {
 let lastTopic = { partition: '', topic: '' };
 
 /** Consecutive messages usually come from the same partition, so the last result is cached. */
-function topicOf(partition: string): string {
+function withoutPartitionCached(partition: string): string {
   if (partition !== lastTopic.partition) lastTopic = { partition, topic: withoutPartition(partition) };
   return lastTopic.topic;
 }

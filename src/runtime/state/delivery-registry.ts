@@ -1,5 +1,6 @@
 // Tracks the queued, running, nacked and recently acknowledged messages of a subscription. Detects duplicates so that
 // each message is settled once, and decides when to request redelivery of an entry.
+import { evictOldest } from '../../core/base/bounded.js';
 import { EntryMap } from '../../core/client/entry-map.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { Clock } from '../../ports/clock.js';
@@ -14,13 +15,13 @@ import { SuspendedDeliveries, type SuspendedDelivery } from './suspended-deliver
 /**
  * A new record to run, or a duplicate:
  * - `acknowledged`: acknowledge it again.
- * - `held`: a delayed nack is pending.
- * - `alive`: an existing record adopted the copy, and can continue if it was waiting for it.
+ * - `nacked`: a delayed nack is pending.
+ * - `in-progress`: an existing record adopted the copy, and can continue if it was waiting for it.
  */
 export type Arrival =
   | DeliveryRecord
-  | { readonly copyOf: 'acknowledged' | 'held' }
-  | { readonly copyOf: 'alive'; readonly record: DeliveryRecord };
+  | { readonly duplicateOf: 'acknowledged' | 'nacked' }
+  | { readonly duplicateOf: 'in-progress'; readonly record: DeliveryRecord };
 
 /** A message that waits in this worker to run again. */
 export interface WaitingRetry {
@@ -30,11 +31,11 @@ export interface WaitingRetry {
   readonly failures: number;
 }
 
-const COPY_OF_ACKNOWLEDGED = { copyOf: 'acknowledged' } as const;
-const COPY_OF_HELD = { copyOf: 'held' } as const;
+const DUPLICATE_OF_ACKNOWLEDGED = { duplicateOf: 'acknowledged' } as const;
+const DUPLICATE_OF_NACKED = { duplicateOf: 'nacked' } as const;
 
 /** Maximum number of idle, partly acknowledged batches kept for duplicate detection. The oldest is evicted. */
-const MAX_QUIET_BATCHES = 10_000;
+const MAX_IDLE_BATCHES = 10_000;
 
 export interface DeliveryRegistryOptions {
   readonly clock: Clock;
@@ -54,12 +55,12 @@ export interface DeliveryRegistryOptions {
   /** Whether the message's topic is attached on a newer connection. @default always false */
   readonly hasReconnected?: ((message: ArrivedMessage) => boolean) | undefined;
   /** False if transactions can raise the redelivery count without a failure. @default true */
-  readonly brokerCounts?: boolean | undefined;
+  readonly usesBrokerCount?: boolean | undefined;
   /**
    * Whether a delayed nack may resume after a reconnect. Otherwise the message waits in memory.
    * @default always true
    */
-  readonly holdsAgain?: ((message: ArrivedMessage) => boolean) | undefined;
+  readonly canResumeNack?: ((message: ArrivedMessage) => boolean) | undefined;
   /** Called when the number of delayed nacks drops. */
   readonly onReleased: () => void;
   /** Called when a redelivery request fails. The request is retried. */
@@ -69,33 +70,33 @@ export interface DeliveryRegistryOptions {
 export class DeliveryRegistry {
   readonly histories: FailureHistories = new FailureHistories((id) => this.isUnsettled(id));
   readonly #clock: Clock;
-  readonly #brokerCounts: boolean;
+  readonly #usesBrokerCount: boolean;
   readonly #isConnected: (message: ArrivedMessage) => boolean;
   readonly #hasReconnected: (message: ArrivedMessage) => boolean;
-  readonly #holdsAgain: (message: ArrivedMessage) => boolean;
+  readonly #canResumeNack: (message: ArrivedMessage) => boolean;
   readonly #confirmsAcks: boolean;
   readonly #isTransactional: boolean;
   readonly #duplicates: DuplicateFilter;
-  readonly #tracker: NegativeAckTracker;
+  readonly #nacks: NegativeAckTracker;
   /** A record for each unbatched message and an entry for each batch. */
   readonly #live = new EntryMap<DeliveryRecord | BatchEntry>();
   /** Batches without live records, oldest first. */
-  readonly #quietBatches = new Set<BatchEntry>();
+  readonly #idleBatches = new Set<BatchEntry>();
   readonly #suspended = new SuspendedDeliveries();
 
   constructor(options: DeliveryRegistryOptions) {
     this.#clock = options.clock;
-    this.#brokerCounts = options.brokerCounts ?? true;
+    this.#usesBrokerCount = options.usesBrokerCount ?? true;
     this.#isConnected = options.isConnected ?? (() => true);
     this.#hasReconnected = options.hasReconnected ?? (() => false);
-    this.#holdsAgain = options.holdsAgain ?? (() => true);
+    this.#canResumeNack = options.canResumeNack ?? (() => true);
     this.#confirmsAcks = options.confirmsAcks ?? true;
     this.#isTransactional = options.isTransactional ?? false;
     this.#duplicates = new DuplicateFilter(options.clock, this.#confirmsAcks ? options.duplicateWindowMs : 0);
-    this.#tracker = new NegativeAckTracker({
+    this.#nacks = new NegativeAckTracker({
       clock: options.clock,
       redeliver: (ids) => {
-        const ready = ids.filter((id) => this.#mayRequest(id));
+        const ready = ids.filter((id) => this.#canRequestRedelivery(id));
         for (const id of ready) this.#markRequested(id);
         return ready.length === 0 ? Promise.resolve() : options.redeliver(ready);
       },
@@ -105,8 +106,8 @@ export class DeliveryRegistry {
   }
 
   /** Number of entries with a delayed nack. */
-  get heldCount(): number {
-    return this.#tracker.size;
+  get delayedNackCount(): number {
+    return this.#nacks.size;
   }
 
   /** Start of the oldest run in progress, in epoch milliseconds. */
@@ -125,7 +126,7 @@ export class DeliveryRegistry {
     let oldestMs = Infinity;
     for (const { history, pending } of this.#records())
       oldestMs = Math.min(oldestMs, history.firstFailureMs ?? pending?.startedMs ?? Infinity);
-    for (const { id } of this.#heldMessages())
+    for (const { id } of this.#delayedNacks())
       oldestMs = Math.min(oldestMs, this.histories.get(id).firstFailureMs ?? Infinity);
     return oldestMs === Infinity ? undefined : oldestMs;
   }
@@ -133,8 +134,8 @@ export class DeliveryRegistry {
   /** In-memory retries and delayed nacks, in no particular order. */
   *waitingRetries(): Generator<WaitingRetry> {
     for (const { state, message, dueMs, history } of this.#records())
-      if (state === 'kept' && dueMs < Infinity) yield { id: message.id, dueMs, failures: history.failures };
-    for (const { id, dueMs } of this.#heldMessages()) yield { id, dueMs, failures: this.histories.get(id).failures };
+      if (state === 'delayed' && dueMs < Infinity) yield { id: message.id, dueMs, failures: history.failures };
+    for (const { id, dueMs } of this.#delayedNacks()) yield { id, dueMs, failures: this.histories.get(id).failures };
   }
 
   /** The producer batches that are not known to be fully acknowledged. */
@@ -146,14 +147,14 @@ export class DeliveryRegistry {
     const known = this.#live.get(message.id);
     if (known === undefined) return this.#admitUnknown(message);
     if (known instanceof BatchEntry) return this.#admitToBatch(known, message);
-    return adopt(known, message);
+    return attachDuplicate(known, message);
   }
 
   /** Whether the message has a live record or a delayed nack. */
   isUnsettled(id: MessageId): boolean {
     const known = this.#live.get(id);
-    if (known instanceof BatchEntry) return known.records.has(id.batchIndex) || known.holds.has(id.batchIndex);
-    return known !== undefined || this.#tracker.isPending(id);
+    if (known instanceof BatchEntry) return known.records.has(id.batchIndex) || known.nackDueTimes.has(id.batchIndex);
+    return known !== undefined || this.#nacks.isPending(id);
   }
 
   /** Marks the message as acknowledged and remembers it for duplicate detection. */
@@ -164,10 +165,10 @@ export class DeliveryRegistry {
     const known = this.#live.get(id);
     if (known instanceof BatchEntry) {
       if (!known.remove(record)) return;
-      known.holds.delete(id.batchIndex);
-      known.done.add(id.batchIndex);
-      if (!known.complete) return this.#afterRun(known);
-      this.#quietBatches.delete(known);
+      known.nackDueTimes.delete(id.batchIndex);
+      known.acknowledged.add(id.batchIndex);
+      if (!known.isComplete) return this.#checkBatchIdle(known);
+      this.#idleBatches.delete(known);
     }
     this.#live.delete(id);
     if (known instanceof BatchEntry && known.hasEarlierAcks) return;
@@ -177,23 +178,23 @@ export class DeliveryRegistry {
   }
 
   /** Drops the payload and schedules a nack for `dueMs`. */
-  hold(record: DeliveryRecord, dueMs: number): void {
+  scheduleNack(record: DeliveryRecord, dueMs: number): void {
     const { id } = record.message;
     // A reconnect does not redeliver a message that is pending in a transaction.
-    const isAsked = record.state === 'returning' || this.#isConnected(record.message);
+    const needsNack = record.state === 'awaiting-redelivery' || this.#isConnected(record.message);
     record.end();
     this.histories.remember(id, record.history);
     const known = this.#live.get(id);
     if (known instanceof BatchEntry) {
       known.records.delete(id.batchIndex);
-      known.holds.set(id.batchIndex, dueMs);
+      known.nackDueTimes.set(id.batchIndex, dueMs);
     } else {
       this.#live.delete(id);
     }
     // A lost connection needs no nack. The broker redelivers the message, and the delay then resumes.
-    if (isAsked) this.#tracker.add(id, dueMs);
-    else if (!(known instanceof BatchEntry)) this.#suspended.add(id, { dueMs, kept: undefined });
-    if (known instanceof BatchEntry) this.#afterRun(known);
+    if (needsNack) this.#nacks.add(id, dueMs);
+    else if (!(known instanceof BatchEntry)) this.#suspended.add(id, { dueMs, retryState: undefined });
+    if (known instanceof BatchEntry) this.#checkBatchIdle(known);
   }
 
   /** The redelivered copy may arrive long after the slow run has acknowledged the message. */
@@ -207,29 +208,29 @@ export class DeliveryRegistry {
    */
   requestRedelivery(record: DeliveryRecord): void {
     record.redeliveryScheduled();
-    this.#tracker.add(record.message.id, this.#clock.now());
+    this.#nacks.add(record.message.id, this.#clock.now());
   }
 
   /** Schedules a nack for a message that arrived early. The redelivery is not an attempt (Y-22). */
   defer(record: DeliveryRecord, dueMs: number): void {
     record.discountRedelivery();
-    this.hold(record, dueMs);
+    this.scheduleNack(record, dueMs);
   }
 
   /** Call when a record becomes idle, so that a due redelivery of its batch can be requested. */
-  resting(record: DeliveryRecord): void {
+  recordIdle(record: DeliveryRecord): void {
     const known = this.#live.get(record.message.id);
-    if (known instanceof BatchEntry) this.#afterRun(known);
+    if (known instanceof BatchEntry) this.#checkBatchIdle(known);
   }
 
   /** Drops the record. The broker redelivers the message when the subscription closes. */
-  giveBack(record: DeliveryRecord): void {
+  leaveUnacked(record: DeliveryRecord): void {
     const { id } = record.message;
     record.end();
     if (record.history !== NO_FAILURES) this.histories.remember(id, record.history);
     const known = this.#live.get(id);
     if (known instanceof BatchEntry) {
-      if (known.remove(record)) this.#afterRun(known);
+      if (known.remove(record)) this.#checkBatchIdle(known);
     } else if (known === record) {
       this.#live.delete(id);
     }
@@ -239,19 +240,19 @@ export class DeliveryRegistry {
   connectionLost(topic: string): void {
     for (const batch of this.batches()) {
       if (batch.id.topic !== topic) continue;
-      const isInProgress = batch.records.size > 0 || batch.hasSuspended;
+      const isInProgress = batch.records.size > 0 || batch.hasSuspendedRetry;
       if (!this.#isTransactional || !isInProgress) batch.connectionLost();
-      batch.askWhenQuiet = batch.hasSuspended = false;
+      batch.redeliverWhenIdle = batch.hasSuspendedRetry = false;
     }
     for (const record of [...this.#records()]) {
       if (record.message.id.topic !== topic) continue;
       record.redeliveryRequested();
-      if (record.state === 'waiting') this.giveBack(record);
+      if (record.state === 'queued') this.leaveUnacked(record);
     }
     this.#duplicates.connectionLost(topic);
-    for (const { id, dueMs } of this.#tracker.takeAll(topic)) {
+    for (const { id, dueMs } of this.#nacks.takeAll(topic)) {
       // A BatchEntry keeps its own due times.
-      if (id.batchSize <= 1) this.#suspended.add(id, { dueMs, kept: undefined });
+      if (id.batchSize <= 1) this.#suspended.add(id, { dueMs, retryState: undefined });
     }
   }
 
@@ -260,15 +261,15 @@ export class DeliveryRegistry {
     const { history, probes, pending, blockedBy, dueMs } = record;
     const { id, connection } = record.message;
     const known = this.#live.get(id);
-    if (known instanceof BatchEntry) known.hasSuspended = true;
-    this.giveBack(record);
-    this.#suspended.add(id, { connection, dueMs, kept: { history, probes, pending, blockedBy } });
+    if (known instanceof BatchEntry) known.hasSuspendedRetry = true;
+    this.leaveUnacked(record);
+    this.#suspended.add(id, { connection, dueMs, retryState: { history, probes, pending, blockedBy } });
   }
 
   close(): void {
-    this.#tracker.close();
+    this.#nacks.close();
     this.#live.clear();
-    this.#quietBatches.clear();
+    this.#idleBatches.clear();
     this.#suspended.clear();
     this.#duplicates.clear();
     this.histories.clear();
@@ -281,30 +282,31 @@ export class DeliveryRegistry {
   }
 
   /** Excludes nacks that were already sent, because another worker may own those messages. */
-  *#heldMessages(): Generator<Pick<WaitingRetry, 'id' | 'dueMs'>> {
-    for (const held of this.#tracker.pending()) {
-      const known = this.#live.get(held.id);
+  *#delayedNacks(): Generator<Pick<WaitingRetry, 'id' | 'dueMs'>> {
+    for (const nack of this.#nacks.pending()) {
+      const known = this.#live.get(nack.id);
       if (known instanceof BatchEntry)
-        for (const [batchIndex, dueMs] of known.holds) yield { id: { ...known.id, batchIndex }, dueMs };
-      else yield held;
+        for (const [batchIndex, dueMs] of known.nackDueTimes) yield { id: { ...known.id, batchIndex }, dueMs };
+      else yield nack;
     }
   }
 
   #admitUnknown(message: ArrivedMessage): Arrival {
     const { id } = message;
-    if (this.#duplicates.isDuplicate(id)) return COPY_OF_ACKNOWLEDGED;
-    this.#answered(id);
-    if (this.#tracker.isPending(id)) return COPY_OF_HELD;
+    if (this.#duplicates.isDuplicate(id)) return DUPLICATE_OF_ACKNOWLEDGED;
+    this.#completeRedeliveryRequest(id);
+    if (this.#nacks.isPending(id)) return DUPLICATE_OF_NACKED;
     const suspended = this.#suspended.take(id);
-    const isStillHeld = suspended !== undefined && suspended.kept === undefined && suspended.dueMs > this.#clock.now();
-    if (isStillHeld && this.#holdsAgain(message)) {
-      this.#tracker.add(id, suspended.dueMs);
-      return COPY_OF_HELD;
+    const isNackPending =
+      suspended !== undefined && suspended.retryState === undefined && suspended.dueMs > this.#clock.now();
+    if (isNackPending && this.#canResumeNack(message)) {
+      this.#nacks.add(id, suspended.dueMs);
+      return DUPLICATE_OF_NACKED;
     }
     if (id.batchSize > 1) {
       const batch = new BatchEntry(id);
       this.#live.set(id, batch);
-      return this.#newInBatch(batch, message, suspended);
+      return this.#newBatchRecord(batch, message, suspended);
     }
     const record = this.#newRecord(message, suspended);
     this.#live.set(id, record);
@@ -312,52 +314,56 @@ export class DeliveryRegistry {
   }
 
   /** A copy that arrives during a redelivery request completes that request. */
-  #answered(id: MessageId): void {
-    if (this.#tracker.size === 0) return;
+  #completeRedeliveryRequest(id: MessageId): void {
+    if (this.#nacks.size === 0) return;
     const entry = { ...id, batchIndex: -1 };
-    if (this.#tracker.has(entry) && !this.#tracker.isPending(entry)) this.#tracker.acknowledge(entry);
+    if (this.#nacks.has(entry) && !this.#nacks.isPending(entry)) this.#nacks.acknowledge(entry);
   }
 
   #admitToBatch(batch: BatchEntry, message: ArrivedMessage): Arrival {
     const index = message.id.batchIndex;
     // A message seen for the first time may have been in the receiver queue, so it is not a redelivery.
-    if (batch.hasSeen(index)) this.#answered(message.id);
-    if (batch.done.has(index)) {
-      if (this.#confirmsAcks && !batch.wasDoneEarlier(index)) return COPY_OF_ACKNOWLEDGED;
-      batch.repeatFrom(index, (later) => !later.outlivesConnection && !this.#isConnected(later.message));
+    if (batch.hasSeen(index)) this.#completeRedeliveryRequest(message.id);
+    if (batch.acknowledged.has(index)) {
+      if (this.#confirmsAcks && !batch.wasAcknowledgedBeforeDisconnect(index)) return DUPLICATE_OF_ACKNOWLEDGED;
+      batch.repeatFrom(index, (later) => !later.survivesReconnect && !this.#isConnected(later.message));
     }
     const record = batch.records.get(index);
-    if (record !== undefined) return adopt(record, message);
-    const dueMs = batch.holds.get(index);
+    if (record !== undefined) return attachDuplicate(record, message);
+    const dueMs = batch.nackDueTimes.get(index);
     if (dueMs !== undefined && dueMs > this.#clock.now()) {
-      this.#tracker.add(message.id, dueMs);
-      return COPY_OF_HELD;
+      this.#nacks.add(message.id, dueMs);
+      return DUPLICATE_OF_NACKED;
     }
-    batch.holds.delete(index);
-    return this.#newInBatch(batch, message, this.#suspended.take(message.id));
+    batch.nackDueTimes.delete(index);
+    return this.#newBatchRecord(batch, message, this.#suspended.take(message.id));
   }
 
   #newRecord(message: ArrivedMessage, suspended: SuspendedDelivery | undefined): DeliveryRecord {
-    const record = new DeliveryRecord(message, this.histories.get(message.id), this.#brokerCounts);
+    const record = new DeliveryRecord(message, this.histories.get(message.id), this.#usesBrokerCount);
     if (suspended === undefined) return record;
-    record.restore(suspended.dueMs, suspended.kept);
+    record.restore(suspended.dueMs, suspended.retryState);
     // The message did not return on the next connection. Another worker may have settled it before a cursor reset.
     if (message.connection > (suspended.connection ?? Infinity) + 1) record.discardSettlement();
     return record;
   }
 
-  #newInBatch(batch: BatchEntry, message: ArrivedMessage, suspended: SuspendedDelivery | undefined): DeliveryRecord {
+  #newBatchRecord(
+    batch: BatchEntry,
+    message: ArrivedMessage,
+    suspended: SuspendedDelivery | undefined,
+  ): DeliveryRecord {
     const record = this.#newRecord(message, suspended);
     if (batch.isRepeating) record.discardSettlement();
     batch.records.set(message.id.batchIndex, record);
-    this.#quietBatches.delete(batch);
+    this.#idleBatches.delete(batch);
     return record;
   }
 
-  #mayRequest(id: MessageId): boolean {
+  #canRequestRedelivery(id: MessageId): boolean {
     const known = this.#live.get(id);
-    if (!(known instanceof BatchEntry) || known.quiet) return true;
-    known.askWhenQuiet = true;
+    if (!(known instanceof BatchEntry) || known.isIdle) return true;
+    known.redeliverWhenIdle = true;
     return false;
   }
 
@@ -368,22 +374,23 @@ export class DeliveryRegistry {
     else if (known !== undefined) known.redeliveryRequested();
   }
 
-  #afterRun(batch: BatchEntry): void {
-    if (batch.askWhenQuiet && batch.quiet) {
-      batch.askWhenQuiet = false;
-      this.#tracker.add(batch.id, this.#clock.now());
+  #checkBatchIdle(batch: BatchEntry): void {
+    if (batch.redeliverWhenIdle && batch.isIdle) {
+      batch.redeliverWhenIdle = false;
+      this.#nacks.add(batch.id, this.#clock.now());
     }
     if (batch.records.size > 0) return;
-    this.#quietBatches.add(batch);
-    if (this.#quietBatches.size <= MAX_QUIET_BATCHES) return;
-    const [oldest] = this.#quietBatches;
-    if (oldest === undefined) return;
-    this.#quietBatches.delete(oldest);
-    this.#live.delete(oldest.id);
+    this.#idleBatches.add(batch);
+    evictOldest(this.#idleBatches, MAX_IDLE_BATCHES, this.#forgetBatch);
   }
+
+  readonly #forgetBatch = (batch: BatchEntry): void => {
+    this.#idleBatches.delete(batch);
+    this.#live.delete(batch.id);
+  };
 }
 
-function adopt(record: DeliveryRecord, copy: ArrivedMessage): Arrival {
-  record.adopt(copy);
-  return { copyOf: 'alive', record };
+function attachDuplicate(record: DeliveryRecord, copy: ArrivedMessage): Arrival {
+  record.replaceMessage(copy);
+  return { duplicateOf: 'in-progress', record };
 }

@@ -12,25 +12,25 @@ export type RunResult = Outcome | 'interrupted' | 'postponed' | 'reassigned';
 
 /**
  * The next step for a record:
- * - `settled`, `republished`, `left`: none.
- * - `held`: drop the payload and nack the message when it is due.
+ * - `settled`, `republished`, `left-unacked`: none.
+ * - `nacked`: drop the payload and nack the message when it is due.
  * - `blocked`: keep the message until an operator intervenes.
- * - `keep`: retry the handler in memory.
- * - `again`: `resume` the failed settlement.
- * - `returns`: block the key and wait for redelivery, because the transaction may not have committed.
+ * - `delayed`: retry the handler in memory.
+ * - `retrying-settlement`: `resume` the failed settlement.
+ * - `awaiting-redelivery`: block the key and wait for redelivery, because the transaction may not have committed.
  */
 export type Disposition =
-  | { readonly kind: 'settled' | 'held' | 'blocked' | 'returns' }
+  | { readonly kind: 'settled' | 'nacked' | 'blocked' | 'awaiting-redelivery' }
   /** The message is acknowledged, and its retry letter carries `attempts`. */
   | { readonly kind: 'republished'; readonly attempts: number }
-  | { readonly kind: 'left'; readonly fatal: Error | undefined }
+  | { readonly kind: 'left-unacked'; readonly fatal: Error | undefined }
   | {
-      readonly kind: 'keep';
+      readonly kind: 'delayed';
       readonly delayMs: number;
       readonly outage: string | undefined;
       readonly stalledBy?: StallCause | undefined;
     }
-  | { readonly kind: 'again'; readonly delayMs: number };
+  | { readonly kind: 'retrying-settlement'; readonly delayMs: number };
 
 /** The run could not start because of shutdown, a disconnect or a pause. */
-export const NOT_NOW: Disposition = { kind: 'keep', delayMs: 0, outage: undefined };
+export const POSTPONED: Disposition = { kind: 'delayed', delayMs: 0, outage: undefined };

@@ -1,4 +1,6 @@
 // Recognises duplicates of acknowledged entries, so that they do not run the handler again.
+import { positionKey } from '../../core/client/entry-order.js';
+import { evictOldest } from '../../core/base/bounded.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { Clock } from '../../ports/clock.js';
 import { AcknowledgementTimes } from './acknowledgement-times.js';
@@ -8,7 +10,7 @@ const MAX_PER_GENERATION = 50_000;
 /** Above this limit the oldest expected duplicate is evicted, and would run again. */
 const MAX_EXPECTED = 10_000;
 
-interface Expected {
+interface ExpectedDuplicate {
   readonly topic: string;
   isAcknowledged: boolean;
 }
@@ -24,7 +26,7 @@ export class DuplicateFilter {
    * Entries whose redelivery was requested while they ran. Such a duplicate can stay in the receiver queue for the life
    * of the connection, long after the window.
    */
-  readonly #expected: Map<string, Expected> = new Map();
+  readonly #expected: Map<string, ExpectedDuplicate> = new Map();
 
   constructor(clock: Clock, windowMs: number) {
     this.#clock = clock;
@@ -50,9 +52,8 @@ export class DuplicateFilter {
 
   /** Records a redelivery request. @param isLive whether the entry is still being processed. */
   expect(id: MessageId, isLive: boolean): void {
-    this.#expected.set(keyOf(id), { topic: id.topic, isAcknowledged: !isLive && this.#isRecent(id) });
-    const [oldest] = this.#expected.keys();
-    if (this.#expected.size > MAX_EXPECTED && oldest !== undefined) this.#expected.delete(oldest);
+    this.#expected.set(positionKey(id), { topic: id.topic, isAcknowledged: !isLive && this.#isRecent(id) });
+    evictOldest(this.#expected, MAX_EXPECTED);
   }
 
   /** A cursor reset looks like any other disconnect, so messages that arrive afterwards must run. */
@@ -74,12 +75,7 @@ export class DuplicateFilter {
     return acknowledgedMs !== undefined && Math.abs(this.#clock.now() - acknowledgedMs) <= this.#windowMs;
   }
 
-  #findExpected(id: MessageId): Expected | undefined {
-    return this.#expected.size === 0 ? undefined : this.#expected.get(keyOf(id));
+  #findExpected(id: MessageId): ExpectedDuplicate | undefined {
+    return this.#expected.size === 0 ? undefined : this.#expected.get(positionKey(id));
   }
-}
-
-/** Ledger ids are unique in a cluster. */
-function keyOf({ ledgerId, entryId, partition }: MessageId): string {
-  return `${ledgerId}:${entryId}:${partition}`;
 }

@@ -9,15 +9,15 @@ export interface FailureHistory {
   /** Epoch milliseconds of the first failure; undefined before it. */
   readonly firstFailureMs: number | undefined;
   /** Redeliveries requested without a failure. The broker's count includes them. */
-  readonly uncounted: number;
+  readonly uncountedRedeliveries: number;
 }
 
-export const NO_FAILURES: FailureHistory = { failures: 0, firstFailureMs: undefined, uncounted: 0 };
+export const NO_FAILURES: FailureHistory = { failures: 0, firstFailureMs: undefined, uncountedRedeliveries: 0 };
 
 /** A broker's default limit of unacknowledged messages per consumer. Evicted messages fall back to the broker's count. */
 const MAX_PER_GENERATION = 50_000;
 
-interface Remembered {
+interface StoredHistory {
   readonly id: MessageId;
   readonly history: FailureHistory;
 }
@@ -25,8 +25,8 @@ interface Remembered {
 export class FailureHistories {
   readonly #isWaiting: (id: MessageId) => boolean;
   /** Two generations allow eviction without tracking age. */
-  #current = new EntryMap<Remembered>();
-  #previous = new EntryMap<Remembered>();
+  #current = new EntryMap<StoredHistory>();
+  #previous = new EntryMap<StoredHistory>();
 
   constructor(isWaiting: (id: MessageId) => boolean) {
     this.#isWaiting = isWaiting;
@@ -59,7 +59,7 @@ export class FailureHistories {
     for (const [key, old] of this.#previous.entries())
       if (!this.#current.has(key) && this.#isWaiting(old.id)) this.#current.set(key, old);
     this.#previous = this.#current;
-    this.#current = new EntryMap<Remembered>();
+    this.#current = new EntryMap<StoredHistory>();
   }
 
   get #isEmpty(): boolean {
@@ -68,8 +68,8 @@ export class FailureHistories {
 }
 
 /** Records a redelivery that no failure caused. */
-export function withUncounted(history: FailureHistory): FailureHistory {
-  return { ...history, uncounted: history.uncounted + 1 };
+export function withUncountedRedelivery(history: FailureHistory): FailureHistory {
+  return { ...history, uncountedRedeliveries: history.uncountedRedeliveries + 1 };
 }
 
 /** Records that delivery number `attempt` failed. */

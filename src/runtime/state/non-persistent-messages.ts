@@ -31,7 +31,7 @@ export class NonPersistentIds {
   assign(message: ArrivedMessage): ArrivedMessage {
     if (!isNonPersistent(message.id)) return message;
     this.#lastEntryId += 1;
-    const place = { ledgerId: this.#ledgerId, entryId: this.#lastEntryId, batchIndex: -1, batchSize: 0 };
-    return { ...message, id: { ...message.id, ...place } };
+    const position = { ledgerId: this.#ledgerId, entryId: this.#lastEntryId, batchIndex: -1, batchSize: 0 };
+    return { ...message, id: { ...message.id, ...position } };
   }
 }

@@ -1,5 +1,5 @@
 // The runtime's side of ordered nacks (PIP-493). Reports a failed message to the broker and returns later messages with
-// its key, so that none has to wait in memory. Without broker support they wait in their lane.
+// its key, so that none has to wait in memory. Without broker support they wait in their key queue.
 import { isClosed } from '../../core/base/errors.js';
 import { sameEntry, type MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
@@ -24,14 +24,14 @@ export class OrderedNegativeAcks {
   }
 
   /** Whether an ordered nack can be used. Batched and chunked messages are excluded (K-43). */
-  covers(message: ReceivedMessage): boolean {
+  canNack(message: ReceivedMessage): boolean {
     if (message.id.batchSize > 1 || guardKeyOf(message) === undefined) return false;
     const { subscription, connections } = this.#options;
     return subscription.negativeAcknowledgeOrdered !== undefined && connections.keepsOrder(message);
   }
 
   /** Reports a failure that `covers` accepts and returns `behind`. Must precede the redelivery request (K-41). */
-  failed(message: ReceivedMessage, behind: readonly ReceivedMessage[]): void {
+  reportFailure(message: ReceivedMessage, behind: readonly ReceivedMessage[]): void {
     // The expiry of K-46 is not used. Messages can stay in the receiver queue for longer, during a pause or slow runs,
     // and would overtake. A needlessly returned message is redelivered at once, which ends the guard.
     this.#guards.add(message, Infinity);
@@ -43,14 +43,14 @@ export class OrderedNegativeAcks {
    * Reports an earlier failure on a new connection, before later messages with the key can run.
    * @returns false if the broker cannot preserve the order.
    */
-  failedBefore(message: ReceivedMessage): boolean {
-    if (!this.covers(message)) return false;
-    this.failed(message, []);
+  reportEarlierFailure(message: ReceivedMessage): boolean {
+    if (!this.canNack(message)) return false;
+    this.reportFailure(message, []);
     return true;
   }
 
   /** Returns `message` to the broker if an unacknowledged failure precedes it (K-44). @returns whether it did. */
-  sendsBack(message: ReceivedMessage): boolean {
+  returnIfKeyBlocked(message: ReceivedMessage): boolean {
     if (!this.#guards.turnsBack(message)) return false;
     this.#send([], [message.id]);
     return true;
@@ -58,7 +58,7 @@ export class OrderedNegativeAcks {
 
   /**
    * Lifts the guard just before the acknowledgement, after which the broker sends the key in order. If the call fails,
-   * the lane still preserves the order.
+   * the key queue still preserves the order.
    */
   acknowledging(id: MessageId): void {
     if (this.#guards.size > 0) this.#guards.acknowledged(id);

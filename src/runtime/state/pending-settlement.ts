@@ -28,9 +28,9 @@ export class PendingSettlement {
   /** Messages to publish before the acknowledgement. Undefined until encoded. */
   publishes: PendingPublish[] | undefined;
   /** The transaction that holds the acknowledgement. While set, only its commit or abort is retried. */
-  transaction: AcknowledgedIn | undefined;
+  transaction: TransactionalAck | undefined;
   /** The broker rejected the last publish. A drain does not wait for the retry. */
-  refused = false;
+  isRejected = false;
   /** Whether the circuit breaker has seen the result, or must not see it. */
   isCounted: boolean;
   /** Why the last call failed. */
@@ -53,10 +53,10 @@ export class PendingSettlement {
 }
 
 /** A transaction that the message is acknowledged in, or may be. */
-export interface AcknowledgedIn {
+export interface TransactionalAck {
   readonly transaction: Transaction;
   /** The acknowledged copy. If the record has a different copy, the message was redelivered. */
-  readonly copy: ArrivedMessage;
+  readonly message: ArrivedMessage;
   /** The acknowledgement error. If set, the transaction must be aborted. */
   readonly failure: Error | undefined;
   /** A commit was requested and its result is unknown. */

@@ -46,7 +46,7 @@ export class Slots {
     return this.#inProgress - this.#acknowledging;
   }
 
-  get inWindow(): number {
+  get inSettlementWindow(): number {
     if (this.#bytes > this.#plan.maxPendingSettlementBytes) return 0;
     const allowance = this.#outgoingMessages > MAX_OUTGOING_MESSAGES ? 0 : this.#publishAllowance;
     const publishing = Math.min(this.#publishing, allowance) + Math.min(this.#letters, this.#maxPublishing);
@@ -55,7 +55,7 @@ export class Slots {
 
   /** Can exceed the concurrency, because the window may shrink. */
   get occupied(): number {
-    return this.#inProgress - this.inWindow;
+    return this.#inProgress - this.inSettlementWindow;
   }
 
   take(): void {

@@ -1,5 +1,6 @@
 // Remembers the retry state of deliveries whose connection was lost. Another consumer may own them, so they resume only
 // when redelivered to this worker.
+import { evictOldest } from '../../core/base/bounded.js';
 import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import type { RetryState } from './delivery-record.js';
 
@@ -9,7 +10,7 @@ export interface SuspendedDelivery {
   /** Epoch milliseconds. */
   readonly dueMs: number;
   /** The state of an in-memory retry. Undefined for a delayed nack. */
-  readonly kept: RetryState | undefined;
+  readonly retryState: RetryState | undefined;
 }
 
 /** A broker's default limit of unacknowledged messages per consumer. Above it, the oldest entry is evicted and loses its delay. */
@@ -20,9 +21,7 @@ export class SuspendedDeliveries {
 
   add(id: MessageId, suspended: SuspendedDelivery): void {
     this.#byMessage.set(formatMessageId(id), suspended);
-    if (this.#byMessage.size <= MAX_SUSPENDED) return;
-    const oldest = this.#byMessage.keys().next();
-    if (oldest.done !== true) this.#byMessage.delete(oldest.value);
+    evictOldest(this.#byMessage, MAX_SUSPENDED);
   }
 
   /** Removes and returns the state of a redelivered message. */

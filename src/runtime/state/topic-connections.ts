@@ -34,7 +34,7 @@ export class TopicConnections {
   }
 
   /** False when it was not attached. */
-  lose(topic: string): boolean {
+  markDisconnected(topic: string): boolean {
     const known = this.#topics.get(topic);
     if (known?.attached !== true) return false;
     this.#topics.set(topic, { ...known, attached: false });
@@ -42,7 +42,7 @@ export class TopicConnections {
   }
 
   /** Whether the message's connection is still open. */
-  has({ id, connection }: ReceivedMessage): boolean {
+  isConnected({ id, connection }: ReceivedMessage): boolean {
     const known = this.#topics.get(id.topic);
     return known?.attached === true && known.connection === connection;
   }
@@ -55,7 +55,7 @@ export class TopicConnections {
 
   /** Whether the message's connection is still open and its broker supports ordered nacks. */
   keepsOrder(message: ReceivedMessage): boolean {
-    return this.has(message) && this.#topics.get(message.id.topic)?.keepsOrder === true;
+    return this.isConnected(message) && this.#topics.get(message.id.topic)?.keepsOrder === true;
   }
 
   /**

@@ -227,9 +227,9 @@ export class WireClient {
       {
         subscription,
         deadLetters,
-        singly: redeliversSingly(spec.type),
+        redeliversIndividually: redeliversSingly(spec.type),
         subject: `subscription "${spec.subscription}"`,
-        askedFor: (ids) => order?.askedBack(ids),
+        onRedeliveryRequested: (ids) => order?.redeliveryRequested(ids),
       },
       resolved.redelivery,
       options,

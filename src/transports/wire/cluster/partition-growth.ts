@@ -37,10 +37,10 @@ export class PartitionGrowth {
     const { clock, random } = this.#context.options;
     const { everyMs } = this.#parts;
     if (everyMs === 0 || this.#closed) return;
-    this.#timer = clock.setTimer(withJitter(everyMs, random), () => void this.#look());
+    this.#timer = clock.setTimer(withJitter(everyMs, random), () => void this.#poll());
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { topic, grew } = this.#parts;
     const { lookup, options } = this.#context;
     try {

@@ -84,7 +84,7 @@ export class PatternTopics implements TopicSource {
   #counts = new Map<string, { readonly listed: number; readonly count: number }>();
   #changed: (topics: readonly string[]) => void = () => undefined;
   /** Serializes updates, so that a slow partition lookup cannot restore an older list. */
-  #line: Promise<unknown> = Promise.resolve();
+  #updates: Promise<unknown> = Promise.resolve();
 
   constructor(context: WireContext, pattern: TopicPattern, { patternUpdateMs }: Intervals) {
     this.#context = context;
@@ -111,8 +111,8 @@ export class PatternTopics implements TopicSource {
 
   #listChanged(listed: ReadonlySet<string>): Promise<unknown> {
     const snapshot = [...listed];
-    this.#line = this.#line.then(async () => this.#changed(await this.#attachable(snapshot)));
-    return this.#line;
+    this.#updates = this.#updates.then(async () => this.#changed(await this.#attachable(snapshot)));
+    return this.#updates;
   }
 
   async #attachable(listed: Iterable<string>): Promise<readonly string[]> {

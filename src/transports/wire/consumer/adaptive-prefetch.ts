@@ -60,13 +60,13 @@ export class AdaptivePrefetch {
 
   /** Records that the application took a message from `topic`, and returns that topic's new prefetch. */
   taken(topic: PrefetchedTopic, topicCount: number): number {
-    let own = this.#byTopic.get(topic);
-    if (own === undefined) this.#byTopic.set(topic, (own = new RecentCount()));
+    let topicRate = this.#byTopic.get(topic);
+    if (topicRate === undefined) this.#byTopic.set(topic, (topicRate = new RecentCount()));
     const nowMs = this.#clock.elapsedMs();
     const roundTripsMs = ROUND_TRIPS_PER_PERIOD * topic.roundTripMs;
     const periodMs = Math.min(Math.max(MIN_PERIOD_MS, roundTripsMs), MAX_PERIOD_MS);
     // Topics share one queue. Without an even share as its minimum, a topic could not catch up with a busier one.
-    const wanted = Math.max(own.add(nowMs, periodMs), this.#total.add(nowMs, MIN_PERIOD_MS) / topicCount);
+    const wanted = Math.max(topicRate.add(nowMs, periodMs), this.#total.add(nowMs, MIN_PERIOD_MS) / topicCount);
     const limit = Math.min(MAX_MESSAGES, MAX_BYTES / this.#messageBytes) / topicCount;
     return Math.floor(Math.min(this.#readsAhead ? limit : wanted, limit, MAX_PER_TOPIC));
   }

@@ -1,7 +1,8 @@
 // Tracks the unacknowledged messages of each batch. Broker-side tracking is optional and is lost when a topic moves, so
 // the whole entry is acknowledged once this consumer has acknowledged all its messages. A batch is kept until the
 // broker confirms, so that a lost acknowledgement can be repeated unchanged.
-import { comparePositions } from '../../../core/client/entry-order.js';
+import { evictOldest } from '../../../core/base/bounded.js';
+import { comparePositions, positionKey } from '../../../core/client/entry-order.js';
 import { PulseworkError } from '../../../core/base/errors.js';
 import { EntryMap } from '../../../core/client/entry-map.js';
 import { formatMessageId, type EntryPosition, type MessageId } from '../../../core/message/message-id.js';
@@ -10,37 +11,37 @@ import { AckSet, MAX_BATCH_SIZE } from '../../../core/client/ack-set.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
 
 /** How many partly acknowledged batches to remember that were returned or delivered to another consumer. */
-const MAX_ELSEWHERE = 1_000;
+const MAX_RETURNED_BATCHES = 1_000;
 
 /** The acknowledgement state of one batch. */
 export class BatchEntry {
   readonly position: EntryPosition;
   /** Deliverable messages. A message that the broker withholds may be redelivered if its transaction aborts. */
-  left: AckSet;
+  deliverable: AckSet;
   /** Messages that this consumer has not acknowledged. Only this set is sent to the broker. */
-  readonly own: AckSet;
+  readonly unacknowledged: AckSet;
 
-  constructor(position: EntryPosition, left: AckSet) {
+  constructor(position: EntryPosition, deliverable: AckSet) {
     this.position = position;
-    this.left = left;
-    this.own = new AckSet(left.size);
+    this.deliverable = deliverable;
+    this.unacknowledged = new AckSet(deliverable.size);
   }
 
   acknowledge(index: number): void {
-    this.left.clear(index);
-    this.own.clear(index);
+    this.deliverable.clear(index);
+    this.unacknowledged.clear(index);
   }
 
   acknowledgeThrough(index: number): void {
-    this.left.clearThrough(index);
-    this.own.clearThrough(index);
+    this.deliverable.clearThrough(index);
+    this.unacknowledged.clearThrough(index);
   }
 
   /** Builds an id that covers every acknowledgement so far. */
   idData(): MessageIdData {
     const { ledgerId, entryId } = this.position;
-    if (this.own.isEmpty) return { ledgerId, entryId };
-    return { ledgerId, entryId, ackSet: this.own.words(), batchSize: this.own.size };
+    if (this.unacknowledged.isEmpty) return { ledgerId, entryId };
+    return { ledgerId, entryId, ackSet: this.unacknowledged.words(), batchSize: this.unacknowledged.size };
   }
 }
 
@@ -52,29 +53,29 @@ export function idDataOf(item: AckItem): MessageIdData {
 }
 
 export class BatchAcks {
-  readonly #here = new EntryMap<BatchEntry>();
+  readonly #current = new EntryMap<BatchEntry>();
   /** Keyed by position, oldest first. */
-  readonly #elsewhere = new Map<string, BatchEntry>();
+  readonly #returned = new Map<string, BatchEntry>();
   /** The `own` sets of partly acknowledged batches from earlier registrations. Keyed by position, oldest first. */
-  readonly #earlier = new Map<string, AckSet>();
+  readonly #fromEarlierRegistrations = new Map<string, AckSet>();
   /** Applies to the next registration only: after that, somebody else may have moved the cursor. */
   #seekTarget: MessageId | undefined;
 
   /**
    * Records an arriving batch. Indexes that this consumer has already acknowledged are not delivered again.
-   * @param left the unacknowledged indexes according to the broker.
-   * @param gone the indexes removed by compaction.
+   * @param deliverable the unacknowledged indexes according to the broker.
+   * @param compacted the indexes removed by compaction.
    */
-  arrived(position: EntryPosition, left: AckSet, gone?: AckSet): BatchEntry {
+  arrived(position: EntryPosition, deliverable: AckSet, compacted?: AckSet): BatchEntry {
     let entry = this.#find(position);
-    if (entry?.left.size === left.size) {
-      left.intersect(entry.own.words());
-      entry.left = left;
-    } else entry = new BatchEntry(position, left);
-    if (this.#earlier.size > 0) this.#restore(entry);
-    if (gone !== undefined) entry.own.subtract(gone);
-    if (this.#elsewhere.size > 0) this.#elsewhere.delete(textOf(position));
-    this.#here.set(position, entry);
+    if (entry?.deliverable.size === deliverable.size) {
+      deliverable.intersect(entry.unacknowledged.words());
+      entry.deliverable = deliverable;
+    } else entry = new BatchEntry(position, deliverable);
+    if (this.#fromEarlierRegistrations.size > 0) this.#restore(entry);
+    if (compacted !== undefined) entry.unacknowledged.subtract(compacted);
+    if (this.#returned.size > 0) this.#returned.delete(positionKey(position));
+    this.#current.set(position, entry);
     return entry;
   }
 
@@ -88,18 +89,18 @@ export class BatchAcks {
 
   /** The size of the message's batch. `id` must have passed `check`. */
   sizeOf(id: MessageId): number {
-    return this.#find(id)?.left.size ?? id.batchSize;
+    return this.#find(id)?.deliverable.size ?? id.batchSize;
   }
 
   /** The batch's ack set in wire format, or undefined for an unknown batch. */
-  leftOf(position: EntryPosition): readonly bigint[] | undefined {
-    return this.#find(position)?.left.words();
+  deliverableOf(position: EntryPosition): readonly bigint[] | undefined {
+    return this.#find(position)?.deliverable.words();
   }
 
   /** Returns the item to send to acknowledge `id`, which must have passed `check`. */
   acknowledge(id: MessageId): AckItem {
-    if (id.batchIndex < 0) return this.#whole(id);
-    const entry = this.#known(id);
+    if (id.batchIndex < 0) return this.#wholeEntryId(id);
+    const entry = this.#findOrCreate(id);
     entry.acknowledge(id.batchIndex);
     return entry;
   }
@@ -109,34 +110,34 @@ export class BatchAcks {
    * acknowledged first, because a broker without batch index tracking ignores a partial acknowledgement.
    */
   acknowledgeThrough(id: MessageId): readonly AckItem[] {
-    for (const entry of this.#here.values())
-      if (comparePositions(entry.position, id) < 0) this.#here.delete(entry.position);
-    if (id.batchIndex < 0) return [this.#whole(id)];
-    const entry = this.#known(id);
+    for (const entry of this.#current.values())
+      if (comparePositions(entry.position, id) < 0) this.#current.delete(entry.position);
+    if (id.batchIndex < 0) return [this.#wholeEntryId(id)];
+    const entry = this.#findOrCreate(id);
     entry.acknowledgeThrough(id.batchIndex);
-    if (entry.own.isEmpty) return [entry];
+    if (entry.unacknowledged.isEmpty) return [entry];
     return [{ ledgerId: id.ledgerId, entryId: id.entryId - 1 }, entry];
   }
 
   /** Call when the broker has confirmed `item`. */
   confirmed(item: AckItem): void {
-    if (item instanceof BatchEntry && item.left.isEmpty) this.#forget(item);
+    if (item instanceof BatchEntry && item.deliverable.isEmpty) this.#forget(item);
   }
 
   /** Call when an entry is returned to the broker, which may deliver it to another consumer. */
-  gaveBack(position: EntryPosition): void {
-    const entry = this.#here.get(position);
+  markReturned(position: EntryPosition): void {
+    const entry = this.#current.get(position);
     if (entry === undefined) return;
-    this.#here.delete(position);
-    if (entry.own.count < entry.own.size) this.#keepElsewhere(entry);
+    this.#current.delete(position);
+    if (entry.unacknowledged.count < entry.unacknowledged.size) this.#rememberReturned(entry);
   }
 
-  gaveBackAll(): void {
-    for (const { position } of this.#here.values()) this.gaveBack(position);
+  markAllReturned(): void {
+    for (const { position } of this.#current.values()) this.markReturned(position);
   }
 
   /** Call after a seek. A broker without batch index acknowledgement also sends the part of a batch before the target. */
-  movedTo(to: SeekTarget, partition: number): void {
+  seekCompleted(to: SeekTarget, partition: number): void {
     const isInBatch =
       typeof to === 'object' && !(to instanceof Date) && to.batchIndex > 0 && to.batchIndex < to.batchSize;
     this.#seekTarget = isInBatch ? { ...to, partition } : undefined;
@@ -144,16 +145,17 @@ export class BatchAcks {
 
   /** Starts a new registration. */
   clear(): void {
-    for (const { position, own } of [...this.#elsewhere.values(), ...this.#here.values()]) {
-      const earlier = this.#earlier.get(textOf(position));
-      if (earlier !== undefined) earlier.intersect(own.words());
-      else if (own.count < own.size) this.#earlier.set(textOf(position), own);
+    for (const { position, unacknowledged } of [...this.#returned.values(), ...this.#current.values()]) {
+      const earlier = this.#fromEarlierRegistrations.get(positionKey(position));
+      if (earlier !== undefined) earlier.intersect(unacknowledged.words());
+      else if (unacknowledged.count < unacknowledged.size)
+        this.#fromEarlierRegistrations.set(positionKey(position), unacknowledged);
     }
-    for (const oldest of this.#earlier.keys()) if (this.#earlier.size > MAX_ELSEWHERE) this.#earlier.delete(oldest);
-    this.#here.clear();
-    this.#elsewhere.clear();
+    evictOldest(this.#fromEarlierRegistrations, MAX_RETURNED_BATCHES);
+    this.#current.clear();
+    this.#returned.clear();
     if (this.#seekTarget !== undefined)
-      this.#known(this.#seekTarget).acknowledgeThrough(this.#seekTarget.batchIndex - 1);
+      this.#findOrCreate(this.#seekTarget).acknowledgeThrough(this.#seekTarget.batchIndex - 1);
     this.#seekTarget = undefined;
   }
 
@@ -161,43 +163,42 @@ export class BatchAcks {
    * A broker without batch index acknowledgement withholds committed messages, but still needs an acknowledgement of the
    * whole entry. Messages that it does redeliver are not restored, because the cursor may have been reset.
    */
-  #restore({ position, left, own }: BatchEntry): void {
-    const earlier = this.#earlier.get(textOf(position));
-    this.#earlier.delete(textOf(position));
-    if (earlier?.size !== own.size) return;
-    for (let index = 0; index < own.size; index++) if (!earlier.has(index) && !left.has(index)) own.clear(index);
+  #restore({ position, deliverable, unacknowledged }: BatchEntry): void {
+    const earlier = this.#fromEarlierRegistrations.get(positionKey(position));
+    this.#fromEarlierRegistrations.delete(positionKey(position));
+    if (earlier?.size !== unacknowledged.size) return;
+    for (let index = 0; index < unacknowledged.size; index++)
+      if (!earlier.has(index) && !deliverable.has(index)) unacknowledged.clear(index);
   }
 
   #find(position: EntryPosition): BatchEntry | undefined {
-    return this.#here.get(position) ?? (this.#elsewhere.size === 0 ? undefined : this.#elsewhere.get(textOf(position)));
-  }
-
-  #known(id: MessageId): BatchEntry {
-    const { ledgerId, entryId, partition } = id;
     return (
-      this.#find(id) ?? this.#keepElsewhere(new BatchEntry({ ledgerId, entryId, partition }, new AckSet(id.batchSize)))
+      this.#current.get(position) ?? (this.#returned.size === 0 ? undefined : this.#returned.get(positionKey(position)))
     );
   }
 
-  #keepElsewhere(entry: BatchEntry): BatchEntry {
-    this.#elsewhere.set(textOf(entry.position), entry);
-    const [oldest] = this.#elsewhere.keys();
-    if (this.#elsewhere.size > MAX_ELSEWHERE && oldest !== undefined) this.#elsewhere.delete(oldest);
+  #findOrCreate(id: MessageId): BatchEntry {
+    const { ledgerId, entryId, partition } = id;
+    return (
+      this.#find(id) ??
+      this.#rememberReturned(new BatchEntry({ ledgerId, entryId, partition }, new AckSet(id.batchSize)))
+    );
+  }
+
+  #rememberReturned(entry: BatchEntry): BatchEntry {
+    this.#returned.set(positionKey(entry.position), entry);
+    evictOldest(this.#returned, MAX_RETURNED_BATCHES);
     return entry;
   }
 
-  #whole(id: MessageId): MessageIdData {
+  #wholeEntryId(id: MessageId): MessageIdData {
     const { ledgerId, entryId } = id;
     return { ledgerId, entryId };
   }
 
   #forget(entry: BatchEntry): void {
-    if (this.#here.get(entry.position) === entry) this.#here.delete(entry.position);
-    if (this.#elsewhere.size === 0) return;
-    if (this.#elsewhere.get(textOf(entry.position)) === entry) this.#elsewhere.delete(textOf(entry.position));
+    if (this.#current.get(entry.position) === entry) this.#current.delete(entry.position);
+    if (this.#returned.size === 0) return;
+    if (this.#returned.get(positionKey(entry.position)) === entry) this.#returned.delete(positionKey(entry.position));
   }
-}
-
-function textOf({ ledgerId, entryId, partition }: EntryPosition): string {
-  return `${ledgerId}:${entryId}:${partition}`;
 }

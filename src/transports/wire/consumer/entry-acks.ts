@@ -9,14 +9,14 @@ import type { SeekTarget } from '../../../core/client/topic-parts.js';
 export type AckItem = BatchAckItem | ChunkedMessage;
 
 /** Estimates how many ids an item adds to a command. */
-export function idsIn(item: AckItem): number {
+export function idCount(item: AckItem): number {
   return item instanceof ChunkedMessage ? item.entries.length : 1;
 }
 
 export function idDataOfAll(items: Iterable<AckItem>): readonly MessageIdData[] {
   const ids: MessageIdData[] = [];
   for (const item of items) {
-    if (item instanceof ChunkedMessage) ids.push(...item.entriesToAcknowledge().map(placeOf));
+    if (item instanceof ChunkedMessage) ids.push(...item.entriesToAcknowledge().map(entryIdData));
     else ids.push(idDataOf(item));
   }
   return ids;
@@ -51,17 +51,17 @@ export class EntryAcks {
   }
 
   /** Call when messages are returned to the broker. @returns their distinct entries. */
-  gaveBack(ids: readonly MessageId[]): readonly EntryPosition[] {
+  markReturned(ids: readonly MessageId[]): readonly EntryPosition[] {
     const entries = this.chunked.releaseForRedelivery(ids);
-    for (const entry of entries) this.batches.gaveBack(entry);
+    for (const entry of entries) this.batches.markReturned(entry);
     return entries;
   }
 
   /** Builds the ids of failed messages. A batched message includes its index and the batch's ack set (K-21). */
-  failed(ids: readonly MessageId[]): readonly MessageIdData[] {
+  nackIdData(ids: readonly MessageId[]): readonly MessageIdData[] {
     return ids.map((id) => {
-      if (id.batchIndex < 0) return placeOf(id);
-      return { ...placeOf(id), batchIndex: id.batchIndex, ackSet: this.batches.leftOf(id) };
+      if (id.batchIndex < 0) return entryIdData(id);
+      return { ...entryIdData(id), batchIndex: id.batchIndex, ackSet: this.batches.deliverableOf(id) };
     });
   }
 
@@ -72,8 +72,8 @@ export class EntryAcks {
   }
 
   /** Call when another consumer takes over all messages. */
-  gaveBackAll(): void {
-    this.batches.gaveBackAll();
+  markAllReturned(): void {
+    this.batches.markAllReturned();
   }
 
   /** Call on each new registration, after which the broker redelivers everything. */
@@ -84,6 +84,6 @@ export class EntryAcks {
 }
 
 /** Omits the partition, which the broker knows from the topic. */
-export function placeOf({ ledgerId, entryId }: EntryPosition): MessageIdData {
+export function entryIdData({ ledgerId, entryId }: EntryPosition): MessageIdData {
   return { ledgerId, entryId };
 }

@@ -10,17 +10,17 @@ import type { CommandBody } from '../protocol/commands.js';
 /** Permits count messages, so without this limit a prefetch of small entries could expand to gigabytes. */
 const MAX_QUEUED_EXPANSION_BYTES = 64 * 1024 * 1024;
 
-export interface EntryArrivalsParts extends Omit<EntryIntakeParts, 'judged'> {
+export interface EntryArrivalsParts extends Omit<EntryIntakeParts, 'onVerdict'> {
   readonly partition: number;
   readonly maxDecompressedBytes: number;
   readonly encryption?: MessageCrypto | undefined;
   /** Whether the entry predates a full redelivery request, or now belongs to another consumer. */
   readonly isStale: (message: CommandBody<'MESSAGE'>) => boolean;
-  /** @param charged the permits that the entry used, or 0 for a verdict reached after its arrival. */
-  readonly judged: (verdict: Verdict, charged: number) => void;
+  /** @param permitsUsed the permits that the entry used, or 0 for a verdict reached after its arrival. */
+  readonly onVerdict: (verdict: Verdict, permitsUsed: number) => void;
 }
 
-const LEAVE: Verdict = { kind: 'leave' };
+const IGNORE: Verdict = { kind: 'ignore' };
 
 export class EntryArrivals {
   readonly #parts: EntryArrivalsParts;
@@ -35,8 +35,8 @@ export class EntryArrivals {
     this.#parts = parts;
     this.#intake = new EntryIntake({
       ...parts,
-      mayArrive: () => this.#waiting.size === 0 && parts.mayArrive(),
-      judged: (verdict) => parts.judged(verdict, 0),
+      canReceive: () => this.#waiting.size === 0 && parts.canReceive(),
+      onVerdict: (verdict) => parts.onVerdict(verdict, 0),
     });
   }
 
@@ -45,7 +45,7 @@ export class EntryArrivals {
     const { topic, partition, chunkLimits, maxDecompressedBytes, encryption } = this.#parts;
     const redeliveryCount = this.#intake.redeliveryCount(position, message.redeliveryCount ?? 0);
     const maxChunkedMessageBytes = chunkLimits.maxMessageBytes;
-    const place = {
+    const context = {
       topic,
       partition,
       redeliveryCount,
@@ -54,8 +54,8 @@ export class EntryArrivals {
       maxChunkedMessageBytes,
       encryption,
     };
-    if (this.#waiting.size === 0 && this.#mayDecode) this.#decode({ position, message, section, place });
-    else this.#waiting.push({ position, message, section: Buffer.from(section), place });
+    if (this.#waiting.size === 0 && this.#mayDecode) this.#decode({ position, message, section, context });
+    else this.#waiting.push({ position, message, section: Buffer.from(section), context });
   }
 
   /** The receive queue holds no more messages of this topic. */
@@ -96,25 +96,25 @@ export class EntryArrivals {
   }
 
   #decode(arrival: Arrival): void {
-    const decoded = decodeArrival(arrival.message, arrival.section, arrival.place);
-    if (!(decoded instanceof Promise)) return this.#judge(arrival, decoded);
+    const decoded = decodeArrival(arrival.message, arrival.section, arrival.context);
+    if (!(decoded instanceof Promise)) return this.#decide(arrival, decoded);
     this.#loading = arrival;
     void decoded.then((entry) => {
       if (this.#loading !== arrival) return;
       this.#loading = undefined;
-      this.#judge(arrival, entry);
+      this.#decide(arrival, entry);
       this.#decodeWaiting();
     });
   }
 
-  #judge(arrival: Arrival, decoded: DecodedEntry): void {
-    const { isStale, judged } = this.#parts;
-    const verdict = isStale(arrival.message) ? LEAVE : this.#intake.judge(arrival, decoded);
-    if (verdict.kind === 'hand-on') {
+  #decide(arrival: Arrival, decoded: DecodedEntry): void {
+    const { isStale, onVerdict } = this.#parts;
+    const verdict = isStale(arrival.message) ? IGNORE : this.#intake.decide(arrival, decoded);
+    if (verdict.kind === 'deliver') {
       let bytes = 0;
       for (const { payload } of verdict.messages) bytes += payload?.length ?? 0;
       this.#expansion += Math.max(0, bytes - arrival.section.length);
     }
-    judged(verdict, decoded.charged);
+    onVerdict(verdict, decoded.permitsUsed);
   }
 }

@@ -19,22 +19,22 @@ export type DecodedEntry =
       /** The unacknowledged messages, in order. */
       readonly messages: readonly ReceivedMessage[];
       /** The permits that the entry used. */
-      readonly charged: number;
+      readonly permitsUsed: number;
       /** The unacknowledged indexes, if the entry is a batch. */
-      readonly left: AckSet | undefined;
+      readonly deliverable: AckSet | undefined;
       /** Indexes removed by compaction. They are never acknowledged, so they must not hold back the entry. */
-      readonly gone: AckSet | undefined;
+      readonly compacted: AckSet | undefined;
     }
   /** A part of a message: see `decodeJoined`. */
-  | { readonly kind: 'chunk'; readonly charged: number; readonly chunk: Chunk; readonly whole: WholeEntry }
+  | { readonly kind: 'chunk'; readonly permitsUsed: number; readonly chunk: Chunk; readonly whole: WholeEntry }
   /** An internal broker marker. Acknowledge it and return its permits. */
-  | { readonly kind: 'marker'; readonly charged: number }
+  | { readonly kind: 'marker'; readonly permitsUsed: number }
   /** Intact but unsupported: encrypted, or in an unknown codec or format. */
-  | { readonly kind: 'unreadable'; readonly charged: number; readonly reason: string }
-  /** Damaged after it was published. Without metadata, `charged` is an estimate. */
-  | { readonly kind: 'corrupt'; readonly charged: number; readonly reason: string };
+  | { readonly kind: 'unreadable'; readonly permitsUsed: number; readonly reason: string }
+  /** Damaged after it was published. Without metadata, `permitsUsed` is an estimate. */
+  | { readonly kind: 'corrupt'; readonly permitsUsed: number; readonly reason: string };
 
-export interface EntryPlace {
+export interface EntryContext {
   readonly topic: string;
   readonly partition: number;
   /** The broker's count, minus redeliveries that the client requested for its own reasons. */
@@ -53,49 +53,60 @@ export interface Arrival {
   readonly position: EntryPosition;
   readonly message: CommandBody<'MESSAGE'>;
   readonly section: Buffer;
-  readonly place: EntryPlace;
+  readonly context: EntryContext;
 }
 
 /** Decodes one entry; a promise only when its codec is not loaded yet. Never throws or rejects. */
 export function decodeArrival(
   message: CommandBody<'MESSAGE'>,
   section: Buffer,
-  place: EntryPlace,
+  context: EntryContext,
 ): DecodedEntry | Promise<DecodedEntry> {
   const entry = decodeEntry(section);
   const inexact = inexactReason(message);
   if ('reason' in entry) {
-    const stays = inexact !== undefined || entry.validationError !== VALIDATION_ERRORS.checksum;
-    return stays ? { kind: 'unreadable', charged: 1, reason: entry.reason } : corrupt(message, section, entry.reason);
+    const isPermanent = inexact !== undefined || entry.validationError !== VALIDATION_ERRORS.checksum;
+    return isPermanent
+      ? { kind: 'unreadable', permitsUsed: 1, reason: entry.reason }
+      : corrupt(message, section, entry.reason);
   }
   const { metadata } = entry;
   const size = metadata.numMessagesInBatch;
   if (size !== undefined && (size < 1 || size > MAX_BATCH_SIZE)) {
-    return { kind: 'unreadable', charged: Math.max(size, 0), reason: `invalid batch size ${size}` };
+    return { kind: 'unreadable', permitsUsed: Math.max(size, 0), reason: `invalid batch size ${size}` };
   }
-  const left = size === undefined ? undefined : new AckSet(size, message.ackSet);
-  const charged = left === undefined ? 1 : left.count;
-  if (metadata.markerType !== undefined && inexact === undefined) return { kind: 'marker', charged };
-  const clear = inexact ?? inClearText(entry, place);
-  if (typeof clear === 'string') return { kind: 'unreadable', charged, reason: clear };
-  const chunk = chunkOf(clear.entry, place.maxChunkedMessageBytes);
-  if (typeof chunk === 'string') return { kind: 'unreadable', charged, reason: chunk };
-  return decodeWithCodec({ entry: clear.entry, message, place: clear.place, left, charged, chunk });
+  const deliverable = size === undefined ? undefined : new AckSet(size, message.ackSet);
+  const permitsUsed = deliverable === undefined ? 1 : deliverable.count;
+  if (metadata.markerType !== undefined && inexact === undefined) return { kind: 'marker', permitsUsed };
+  const decrypted = inexact ?? decryptEntry(entry, context);
+  if (typeof decrypted === 'string') return { kind: 'unreadable', permitsUsed, reason: decrypted };
+  const chunk = chunkOf(decrypted.entry, context.maxChunkedMessageBytes);
+  if (typeof chunk === 'string') return { kind: 'unreadable', permitsUsed, reason: chunk };
+  return decodeWithCodec({
+    entry: decrypted.entry,
+    message,
+    context: decrypted.context,
+    deliverable,
+    permitsUsed,
+    chunk,
+  });
 }
 
 function corrupt({ ackSet }: CommandBody<'MESSAGE'>, section: Buffer, reason: string): DecodedEntry {
   const salvaged = decodeEntry(section, false);
   const size = 'reason' in salvaged ? 0 : (salvaged.metadata.numMessagesInBatch ?? 1);
   const hasMetadata = size >= 1 && size <= MAX_BATCH_SIZE;
-  return { kind: 'corrupt', charged: hasMetadata ? new AckSet(size, ackSet).count : 1, reason };
+  return { kind: 'corrupt', permitsUsed: hasMetadata ? new AckSet(size, ackSet).count : 1, reason };
 }
 
 /** The whole entry as one message with its stored payload. If even the metadata is unreadable, the payload includes it. */
-export function unreadableMessage({ message, section, place }: Arrival, reason: string): ReceivedMessage {
+export function unreadableMessage({ message, section, context }: Arrival, reason: string): ReceivedMessage {
   const entry = decodeEntry(section, false);
-  if (!('reason' in entry)) return withStoredPayload({ entry, message, place }, Buffer.from(entry.payload), reason);
+  if (!('reason' in entry)) return withStoredPayload({ entry, message, context }, Buffer.from(entry.payload), reason);
   const bare = { metadata: { producerName: '', sequenceId: 0, publishTime: 0 }, payload: section };
-  return markUnreadable(single({ entry: bare, message, place }, section), reason, { [ENTRY_PROPERTY]: 'null' });
+  return markUnreadable(singleMessage({ entry: bare, message, context }, section), reason, {
+    [ENTRY_PROPERTY]: 'null',
+  });
 }
 
 /** An unreadable message with the fields of an entry, and with the metadata that is needed to decode `payload`. */
@@ -111,7 +122,7 @@ export function withStoredPayload(from: SingleEntry, payload: Buffer, reason: st
     encryptionParam: base64(metadata.encryptionParam),
     schemaVersion: base64(metadata.schemaVersion),
   });
-  return markUnreadable({ ...single(from, NO_BYTES), payload, deliverAtMs: undefined }, reason, {
+  return markUnreadable({ ...singleMessage(from, NO_BYTES), payload, deliverAtMs: undefined }, reason, {
     [ENTRY_PROPERTY]: json,
   });
 }
@@ -121,7 +132,7 @@ function decodeWithCodec(whole: WholeEntry): DecodedEntry | Promise<DecodedEntry
   if (codecNumber === 0 || loadedCodec(codecNumber) !== undefined) return decodeWhole(whole);
   return loadCodec(codecNumber).then(
     () => decodeWhole(whole),
-    (error: unknown) => ({ kind: 'unreadable', charged: whole.charged, reason: toError(error).message }),
+    (error: unknown) => ({ kind: 'unreadable', permitsUsed: whole.permitsUsed, reason: toError(error).message }),
   );
 }
 
@@ -132,55 +143,61 @@ export function inexactReason({ messageId: { ledgerId, entryId } }: CommandBody<
 }
 
 /** Decrypts the entry if it is encrypted, or returns the reason why that failed. */
-function inClearText(entry: Entry, place: EntryPlace): Pick<WholeEntry, 'entry' | 'place'> | string {
-  if (entry.metadata.encryptionKeys === undefined) return { entry, place };
-  const result = place.encryption?.decrypt(entry) ?? 'it is encrypted';
+function decryptEntry(entry: Entry, context: EntryContext): Pick<WholeEntry, 'entry' | 'context'> | string {
+  if (entry.metadata.encryptionKeys === undefined) return { entry, context };
+  const result = context.encryption?.decrypt(entry) ?? 'it is encrypted';
   if (typeof result === 'string') return result;
-  return { entry: result.entry, place: { ...place, producer: { encryptWith: result.encryptWith } } };
+  return { entry: result.entry, context: { ...context, producer: { encryptWith: result.encryptWith } } };
 }
 
 /** A readable entry and its delivery details. */
 export interface WholeEntry {
   readonly entry: Entry;
   readonly message: CommandBody<'MESSAGE'>;
-  readonly place: EntryPlace;
-  readonly left: AckSet | undefined;
-  readonly charged: number;
+  readonly context: EntryContext;
+  readonly deliverable: AckSet | undefined;
+  readonly permitsUsed: number;
   readonly chunk: Chunk | undefined;
 }
 
 function decodeWhole(whole: WholeEntry): DecodedEntry {
-  const { entry, left, charged, place, chunk } = whole;
-  if (chunk !== undefined) return { kind: 'chunk', charged, chunk, whole };
+  const { entry, deliverable, permitsUsed, context, chunk } = whole;
+  if (chunk !== undefined) return { kind: 'chunk', permitsUsed, chunk, whole };
   const size = entry.metadata.uncompressedSize ?? 0;
   const codec = loadedCodec(entry.metadata.compression ?? 0);
-  if (codec !== undefined && size > place.maxDecompressedBytes) {
+  if (codec !== undefined && size > context.maxDecompressedBytes) {
     return {
       kind: 'unreadable',
-      charged,
-      reason: `a payload of ${size} bytes after decompression exceeds "maxDecompressedBytes" (${place.maxDecompressedBytes})`,
+      permitsUsed,
+      reason: `a payload of ${size} bytes after decompression exceeds "maxDecompressedBytes" (${context.maxDecompressedBytes})`,
     };
   }
   try {
     const payload = codec === undefined ? entry.payload : decompress(codec, entry.payload, size);
-    if (left === undefined)
-      return { kind: 'messages', messages: [single(whole, payload)], charged, left, gone: undefined };
-    return { kind: 'messages', ...batched(whole, payload, left), charged, left };
+    if (deliverable === undefined)
+      return {
+        kind: 'messages',
+        messages: [singleMessage(whole, payload)],
+        permitsUsed,
+        deliverable,
+        compacted: undefined,
+      };
+    return { kind: 'messages', ...batchMessages(whole, payload, deliverable), permitsUsed, deliverable };
   } catch (error) {
     if (!(error instanceof WireFormatError)) throw error;
-    return { kind: 'unreadable', charged, reason: error.message };
+    return { kind: 'unreadable', permitsUsed, reason: error.message };
   }
 }
 
 /**
  * Builds a reassembled message, using the metadata of the given chunk. It is marked unreadable if decompression fails.
  * @param payload the concatenated chunks, in a buffer that the message may keep.
- * @param joined its `askedBack` counts redeliveries that were not caused by failures.
+ * @param joined its `clientRedeliveries` counts redeliveries that were not caused by failures.
  */
 export function decodeJoined(
-  { entry, message, place }: WholeEntry,
+  { entry, message, context }: WholeEntry,
   payload: Buffer,
-  joined: { readonly first: EntryPosition; readonly last: EntryPosition; readonly askedBack: number },
+  joined: { readonly first: EntryPosition; readonly last: EntryPosition; readonly clientRedeliveries: number },
 ): ReceivedMessage {
   const { metadata } = entry;
   const { ledgerId, entryId, partition } = joined.last;
@@ -190,31 +207,31 @@ export function decodeJoined(
     partition,
     batchIndex: -1,
     batchSize: 0,
-    topic: place.topic,
+    topic: context.topic,
     firstChunk: joined.first,
   };
   try {
     const codec = loadedCodec(metadata.compression ?? 0);
-    const own = codec === undefined ? payload : decompress(codec, payload, metadata.uncompressedSize ?? 0);
+    const decompressed = codec === undefined ? payload : decompress(codec, payload, metadata.uncompressedSize ?? 0);
     return {
-      ...single({ entry, message, place }, NO_BYTES),
+      ...singleMessage({ entry, message, context }, NO_BYTES),
       id,
-      payload: metadata.nullValue === true ? null : own,
-      redeliveryCount: Math.max(0, place.redeliveryCount - joined.askedBack),
+      payload: metadata.nullValue === true ? null : decompressed,
+      redeliveryCount: Math.max(0, context.redeliveryCount - joined.clientRedeliveries),
     };
   } catch (error) {
     if (!(error instanceof WireFormatError)) throw error;
-    return { ...withStoredPayload({ entry, message, place }, payload, error.message), id };
+    return { ...withStoredPayload({ entry, message, context }, payload, error.message), id };
   }
 }
 
 const NO_BYTES = Buffer.alloc(0);
 
-type SingleEntry = Pick<WholeEntry, 'entry' | 'message' | 'place'>;
+type SingleEntry = Pick<WholeEntry, 'entry' | 'message' | 'context'>;
 
-function single({ entry: { metadata }, message, place }: SingleEntry, payload: Buffer): ReceivedMessage {
+function singleMessage({ entry: { metadata }, message, context }: SingleEntry, payload: Buffer): ReceivedMessage {
   const { ledgerId, entryId } = message.messageId;
-  const { partition, topic } = place;
+  const { partition, topic } = context;
   return {
     id: { ledgerId, entryId, partition, batchIndex: -1, batchSize: 0, topic },
     payload: metadata.nullValue === true ? null : Buffer.from(payload),
@@ -224,11 +241,11 @@ function single({ entry: { metadata }, message, place }: SingleEntry, payload: B
     eventTimeMs: timeOf(metadata.eventTime),
     deliverAtMs: metadata.deliverAtTime,
     publishTimeMs: metadata.publishTime,
-    redeliveryCount: place.redeliveryCount,
+    redeliveryCount: context.redeliveryCount,
     producerName: metadata.producerName,
     schemaVersion: schemaVersionOf(metadata),
-    producer: place.producer,
-    connection: place.connection,
+    producer: context.producer,
+    connection: context.connection,
   };
 }
 
@@ -237,48 +254,49 @@ function schemaVersionOf({ schemaVersion }: Entry['metadata']): string | undefin
   return schemaVersion?.length === 8 ? Buffer.from(schemaVersion).toString('hex') : undefined;
 }
 
-function batched(
+function batchMessages(
   whole: WholeEntry,
   payload: Buffer,
-  left: AckSet,
-): { readonly messages: ReceivedMessage[]; readonly gone: AckSet | undefined } {
+  deliverable: AckSet,
+): { readonly messages: ReceivedMessage[]; readonly compacted: AckSet | undefined } {
   const { compactedBatchIndexes } = whole.entry.metadata;
   const messages: ReceivedMessage[] = [];
-  const gone = new AckSet(left.size);
+  const compacted = new AckSet(deliverable.size);
   const schemaVersion = schemaVersionOf(whole.entry.metadata);
-  const pieces = new CopiedPieces(payload);
-  for (const one of decodeBatch(payload, left.size, compactedBatchIndexes)) {
-    if (one.metadata.compactedOut === true) continue;
-    gone.clear(one.index);
-    if (left.has(one.index)) messages.push(batchedMessage(whole, one, left.size, pieces, schemaVersion));
+  const copier = new BlockCopier(payload);
+  for (const member of decodeBatch(payload, deliverable.size, compactedBatchIndexes)) {
+    if (member.metadata.compactedOut === true) continue;
+    compacted.clear(member.index);
+    if (deliverable.has(member.index))
+      messages.push(batchedMessage(whole, member, deliverable.size, copier, schemaVersion));
   }
-  left.subtract(gone);
-  return { messages, gone: gone.isEmpty ? undefined : gone };
+  deliverable.subtract(compacted);
+  return { messages, compacted: compacted.isEmpty ? undefined : compacted };
 }
 
 /** Hot path: uses one object literal and no spread. */
 function batchedMessage(
-  { message, place, entry }: WholeEntry,
+  { message, context, entry }: WholeEntry,
   { index: batchIndex, metadata, start, end }: BatchedMessage,
   batchSize: number,
-  pieces: CopiedPieces,
+  copier: BlockCopier,
   schemaVersion: string | undefined,
 ): ReceivedMessage {
   const { ledgerId, entryId } = message.messageId;
   return {
-    id: { ledgerId, entryId, partition: place.partition, batchIndex, batchSize, topic: place.topic },
-    payload: metadata.nullValue === true ? null : pieces.copy(start, end),
+    id: { ledgerId, entryId, partition: context.partition, batchIndex, batchSize, topic: context.topic },
+    payload: metadata.nullValue === true ? null : copier.copy(start, end),
     key: keyOf(metadata),
     orderingKey: copyOf(metadata.orderingKey),
     properties: propertiesOf(metadata.properties),
     eventTimeMs: timeOf(metadata.eventTime),
     deliverAtMs: entry.metadata.deliverAtTime,
     publishTimeMs: entry.metadata.publishTime,
-    redeliveryCount: place.redeliveryCount,
+    redeliveryCount: context.redeliveryCount,
     producerName: entry.metadata.producerName,
     schemaVersion,
-    producer: place.producer,
-    connection: place.connection,
+    producer: context.producer,
+    connection: context.connection,
   };
 }
 
@@ -295,15 +313,15 @@ function chunkOf({ metadata, payload }: Entry, maxMessageBytes: number): Chunk |
 }
 
 /** The most extra memory that one message can retain. Matches Node's buffer pool size. */
-const PIECE_BYTES = 8 * 1024;
+const BLOCK_BYTES = 8 * 1024;
 
 /**
  * Copies ranges of a buffer into small shared blocks. A view would let one message retain megabytes, and a separate
  * allocation per message would cost more than decoding it.
  */
-class CopiedPieces {
+class BlockCopier {
   readonly #source: Buffer;
-  #piece = Buffer.alloc(0);
+  #block = Buffer.alloc(0);
   /** The offset of the current block in the source. */
   #start = 0;
 
@@ -313,11 +331,11 @@ class CopiedPieces {
 
   /** Copies `source[start, end)`. Ranges must be requested in ascending order. */
   copy(start: number, end: number): Buffer {
-    if (end > this.#start + this.#piece.length) {
-      const pieceEnd = Math.max(end, start + PIECE_BYTES);
-      this.#piece = Buffer.from(this.#source.subarray(start, pieceEnd));
+    if (end > this.#start + this.#block.length) {
+      const blockEnd = Math.max(end, start + BLOCK_BYTES);
+      this.#block = Buffer.from(this.#source.subarray(start, blockEnd));
       this.#start = start;
     }
-    return this.#piece.subarray(start - this.#start, end - this.#start);
+    return this.#block.subarray(start - this.#start, end - this.#start);
   }
 }

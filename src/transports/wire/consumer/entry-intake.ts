@@ -21,19 +21,19 @@ import {
   type Arrival,
   type DecodedEntry,
 } from './entry-decoder.js';
-import { SuspectEntries } from './suspect-entries.js';
+import { CorruptEntries } from './corrupt-entries.js';
 
 export type Verdict =
-  | { readonly kind: 'hand-on'; readonly messages: readonly ReceivedMessage[] }
+  | { readonly kind: 'deliver'; readonly messages: readonly ReceivedMessage[] }
   /** Acknowledge it. */
-  | { readonly kind: 'get-rid'; readonly entries: readonly EntryPosition[] }
+  | { readonly kind: 'discard'; readonly entries: readonly EntryPosition[] }
   | { readonly kind: 'redeliver'; readonly entries: readonly EntryPosition[] }
   /** Register anew, so that the broker resends everything unacknowledged in order and permits start from zero. */
   | { readonly kind: 'resubscribe' }
   /** Neither delivered nor acknowledged: it is kept here, or another consumer, or a later version of this one, may read it. */
-  | { readonly kind: 'leave' };
+  | { readonly kind: 'ignore' };
 
-const LEAVE: Verdict = { kind: 'leave' };
+const IGNORE: Verdict = { kind: 'ignore' };
 
 export interface EntryIntakeParts {
   readonly topic: string;
@@ -44,35 +44,35 @@ export interface EntryIntakeParts {
   readonly clock: Clock;
   readonly logger: Logger | undefined;
   /** Whether the broker may send more now. */
-  readonly mayArrive: () => boolean;
+  readonly canReceive: () => boolean;
   /** Reports a batch with messages that another consumer has acknowledged. */
   readonly withheld: (batch: BatchEntry) => void;
   /** Applies a verdict that was not triggered by an arrival. */
-  readonly judged: (verdict: Verdict) => void;
+  readonly onVerdict: (verdict: Verdict) => void;
 }
 
 export class EntryIntake {
   readonly #parts: EntryIntakeParts;
   readonly #chunks: ChunkJoiner;
-  readonly #suspects = new SuspectEntries();
+  readonly #corruptEntries = new CorruptEntries();
   readonly #unreadable: UnreadableEntries;
-  readonly #delivers: boolean;
+  readonly #deliversUnreadable: boolean;
   readonly #stall: StallSlot;
 
   constructor(parts: EntryIntakeParts) {
     this.#parts = parts;
-    const { topic, chunkLimits: limits, acks, clock, logger, mayArrive, judged } = parts;
+    const { topic, chunkLimits: limits, acks, clock, logger, canReceive, onVerdict } = parts;
     const { subscription, type, deliverUnreadable = false } = parts.spec;
-    this.#delivers = deliverUnreadable;
+    this.#deliversUnreadable = deliverUnreadable;
     this.#stall = new StallSlot(parts.reports, { kind: 'unreadable-entry', topic, subscription });
     this.#unreadable = new UnreadableEntries(topic, logger);
     this.#chunks = new ChunkJoiner({
-      ...{ limits, acks: acks.chunked, clock, canReceive: mayArrive },
+      ...{ limits, acks: acks.chunked, clock, canReceive },
       unreadable: this.#unreadable,
-      deliver: deliverUnreadable ? (message) => judged({ kind: 'hand-on', messages: [message] }) : undefined,
+      deliver: deliverUnreadable ? (message) => onVerdict({ kind: 'deliver', messages: [message] }) : undefined,
       returnToBroker:
-        deliverUnreadable && type === 'key-shared' ? (entries) => judged({ kind: 'redeliver', entries }) : undefined,
-      discard: (entries) => judged({ kind: 'get-rid', entries }),
+        deliverUnreadable && type === 'key-shared' ? (entries) => onVerdict({ kind: 'redeliver', entries }) : undefined,
+      discard: (entries) => onVerdict({ kind: 'discard', entries }),
     });
   }
 
@@ -89,17 +89,17 @@ export class EntryIntake {
 
   /** The broker's count without the redeliveries that were asked for because of a checksum. */
   redeliveryCount(position: EntryPosition, brokersCount: number): number {
-    return Math.max(0, brokersCount - this.#suspects.askedBack(position));
+    return Math.max(0, brokersCount - this.#corruptEntries.checksumRedeliveries(position));
   }
 
-  judge(arrival: Arrival, entry: DecodedEntry): Verdict {
+  decide(arrival: Arrival, entry: DecodedEntry): Verdict {
     const { position } = arrival;
     this.#unreadable.arrived(position);
     switch (entry.kind) {
       case 'messages':
-        return this.#handOn(position, entry);
+        return this.#deliver(position, entry);
       case 'marker':
-        return { kind: 'get-rid', entries: [position] };
+        return { kind: 'discard', entries: [position] };
       case 'chunk':
         return this.#join(position, entry);
       case 'unreadable':
@@ -109,15 +109,17 @@ export class EntryIntake {
     }
   }
 
-  #handOn(position: EntryPosition, entry: Extract<DecodedEntry, { kind: 'messages' }>): Verdict {
-    if (entry.left === undefined) return { kind: 'hand-on', messages: entry.messages };
-    const batch = this.#parts.acks.batches.arrived(position, entry.left, entry.gone);
-    const { left, own } = batch;
-    if (own.count > left.count && this.#parts.spec.transactionalAcks === false) this.#parts.withheld(batch);
+  #deliver(position: EntryPosition, entry: Extract<DecodedEntry, { kind: 'messages' }>): Verdict {
+    if (entry.deliverable === undefined) return { kind: 'deliver', messages: entry.messages };
+    const batch = this.#parts.acks.batches.arrived(position, entry.deliverable, entry.compacted);
+    const { deliverable, unacknowledged } = batch;
+    if (unacknowledged.count > deliverable.count && this.#parts.spec.transactionalAcks === false)
+      this.#parts.withheld(batch);
     // Every message is already acknowledged or compacted. Acknowledge the entry, or it stays in the backlog.
-    if (own.isEmpty || (left.isEmpty && entry.gone !== undefined)) return { kind: 'get-rid', entries: [position] };
-    if (left.count === entry.messages.length) return { kind: 'hand-on', messages: entry.messages };
-    return { kind: 'hand-on', messages: entry.messages.filter(({ id }) => left.has(id.batchIndex)) };
+    if (unacknowledged.isEmpty || (deliverable.isEmpty && entry.compacted !== undefined))
+      return { kind: 'discard', entries: [position] };
+    if (deliverable.count === entry.messages.length) return { kind: 'deliver', messages: entry.messages };
+    return { kind: 'deliver', messages: entry.messages.filter(({ id }) => deliverable.has(id.batchIndex)) };
   }
 
   #join(position: EntryPosition, entry: Extract<DecodedEntry, { kind: 'chunk' }>): Verdict {
@@ -125,29 +127,29 @@ export class EntryIntake {
     const verdict = this.#chunks.add(position, entry.chunk, entry.whole.entry.payload, fields);
     switch (verdict.kind) {
       case 'buffered':
-        return LEAVE;
+        return IGNORE;
       case 'discard':
-        return { kind: 'get-rid', entries: [position] };
+        return { kind: 'discard', entries: [position] };
       case 'redeliver':
         return verdict;
       case 'joined':
-        return this.#handOnJoined(entry, verdict);
+        return this.#deliverJoined(entry, verdict);
     }
   }
 
-  #handOnJoined(
+  #deliverJoined(
     { whole, chunk }: Extract<DecodedEntry, { kind: 'chunk' }>,
     { message: joined, requestedRedeliveries: askedBack }: Extract<ChunkVerdict, { kind: 'joined' }>,
   ): Verdict {
     const { first, last, entries, payload } = joined;
-    const message = decodeJoined(whole, payload, { first, last, askedBack });
-    if (message.unreadable !== undefined && !this.#delivers) {
+    const message = decodeJoined(whole, payload, { first, last, clientRedeliveries: askedBack });
+    if (message.unreadable !== undefined && !this.#deliversUnreadable) {
       this.#unreadable.leaveUnacknowledged(first, message.unreadable);
-      return LEAVE;
+      return IGNORE;
     }
     const { key, publishTimeMs } = chunk;
     this.#parts.acks.chunked.joined(new ChunkedMessage({ key, publishTimeMs, first, last }, entries));
-    return { kind: 'hand-on', messages: [message] };
+    return { kind: 'deliver', messages: [message] };
   }
 
   #corrupt(arrival: Arrival, reason: string): Verdict {
@@ -156,20 +158,21 @@ export class EntryIntake {
     // On Key_Shared, later messages of the key would overtake a single redelivery. On Exclusive and Failover, the broker
     // can lose a rewind that follows a delivery this closely, and would then never resend the entry.
     const resubscribes = spec.type !== 'shared';
-    const again = topic.startsWith('persistent:') && this.#suspects.arrivedCorrupt(position, !resubscribes);
-    if (!again) return this.#cannotRead(arrival, reason);
+    const shouldRedeliver =
+      topic.startsWith('persistent:') && this.#corruptEntries.arrivedCorrupt(position, !resubscribes);
+    if (!shouldRedeliver) return this.#cannotRead(arrival, reason);
     logger?.error(`${this.#unreadable.nameOf(position)} is corrupt and is requested again: ${reason}`);
     return resubscribes ? { kind: 'resubscribe' } : { kind: 'redeliver', entries: [position] };
   }
 
   #cannotRead(arrival: Arrival, reason: string): Verdict {
-    if (this.#delivers) {
+    if (this.#deliversUnreadable) {
       if (inexactReason(arrival.message) === undefined)
-        return { kind: 'hand-on', messages: [unreadableMessage(arrival, reason)] };
+        return { kind: 'deliver', messages: [unreadableMessage(arrival, reason)] };
       const text = `${this.#unreadable.nameOf(arrival.position)} cannot be acknowledged by this client: ${reason}; consume or skip it with another client, then unload the topic`;
       this.#stall.set(new PulseworkError('MESSAGE_ID_INVALID', text));
     }
     this.#unreadable.leaveUnacknowledged(arrival.position, reason);
-    return LEAVE;
+    return IGNORE;
   }
 }

@@ -7,10 +7,10 @@ export interface LastMessage {
   /** Undefined if the topic is empty. */
   readonly last: MessageId | undefined;
   /** The mark-delete position, after which delivery starts. Undefined if the broker omits it. */
-  readonly behind: Pick<EntryPosition, 'ledgerId' | 'entryId'> | undefined;
+  readonly markDeletePosition: Pick<EntryPosition, 'ledgerId' | 'entryId'> | undefined;
 }
 
-export interface AskingConsumer {
+export interface ConsumerIdentity {
   /** Full name, with its partition. */
   readonly topic: string;
   readonly partition: number;
@@ -18,16 +18,16 @@ export interface AskingConsumer {
 }
 
 /** @throws TransportError; PulseworkError MESSAGE_ID_INVALID above 2^53-1. */
-export async function askLastMessage(connection: Connection, asking: AskingConsumer): Promise<LastMessage> {
-  const { topic, partition, consumerId } = asking;
-  const answer = await connection.request('GET_LAST_MESSAGE_ID', { consumerId }, topic);
-  if (answer.name !== 'GET_LAST_MESSAGE_ID_RESPONSE') {
-    throw connectionLost(`cannot get the last message id of ${topic}: unexpected response ${answer.name}`);
+export async function requestLastMessage(connection: Connection, consumer: ConsumerIdentity): Promise<LastMessage> {
+  const { topic, partition, consumerId } = consumer;
+  const response = await connection.request('GET_LAST_MESSAGE_ID', { consumerId }, topic);
+  if (response.name !== 'GET_LAST_MESSAGE_ID_RESPONSE') {
+    throw connectionLost(`cannot get the last message id of ${topic}: unexpected response ${response.name}`);
   }
-  const { lastMessageId, consumerMarkDeletePosition: behind } = answer.body;
+  const { lastMessageId, consumerMarkDeletePosition: markDeletePosition } = response.body;
   const { ledgerId, entryId, batchIndex = -1 } = lastMessageId;
-  if (entryId < 0) return { last: undefined, behind };
+  if (entryId < 0) return { last: undefined, markDeletePosition };
   const last = { ledgerId, entryId, partition, batchIndex, batchSize: batchIndex + 1, topic };
   checkMessageId(last);
-  return { last, behind };
+  return { last, markDeletePosition };
 }

@@ -9,7 +9,7 @@ import type { Connection } from '../network/connection.js';
 import type { CommandBody } from '../protocol/commands.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
 
-type Wanted = Pick<SubscriptionSpec, 'orderedNegativeAck'>;
+type OrderOption = Pick<SubscriptionSpec, 'orderedNegativeAck'>;
 
 /** The same per-command limit as for acknowledgements. */
 const MAX_IDS = 1_000;
@@ -34,20 +34,20 @@ export function orderedNegativeAcks(
 
 /** Whether ordered negative acknowledgements are both requested and supported on this connection. */
 export function keepsOrder(
-  { orderedNegativeAck: mode = 'disabled' }: Wanted,
+  { orderedNegativeAck: mode = 'disabled' }: OrderOption,
   connection: Connection | undefined,
 ): boolean {
   return mode !== 'disabled' && connection?.supportsOrderedNegativeAck === true;
 }
 
 /** Whether ordered negative acknowledgements are required but unsupported. */
-export function missesOrder({ orderedNegativeAck }: Wanted, connection: Connection): boolean {
+export function lacksRequiredOrder({ orderedNegativeAck }: OrderOption, connection: Connection): boolean {
   return orderedNegativeAck === 'required' && !connection.supportsOrderedNegativeAck;
 }
 
-/** The error for a subscription that cannot keep order. @param isSpoken whether the client option is set. */
-export function orderNotKept(topic: string, isSpoken: boolean): TransportError {
-  const reason = isSpoken
+/** The error for a subscription that cannot keep order. @param isEnabledOnClient whether the client option is set. */
+export function orderUnsupportedError(topic: string, isEnabledOnClient: boolean): TransportError {
+  const reason = isEnabledOnClient
     ? 'the broker does not support it'
     : 'the client option "experimentalOrderedNegativeAck" is not set';
   const text = `${topic}: "orderedNegativeAck" is "required", but ${reason}`;

@@ -1,7 +1,7 @@
 // Groups the acknowledgements of one event loop turn into one command and reports the result to each caller. All
 // pending acknowledgements fail when the consumer disconnects.
 import type { Clock } from '../../../ports/clock.js';
-import { idDataOfAll, idsIn, type AckItem } from './entry-acks.js';
+import { idDataOfAll, idCount, type AckItem } from './entry-acks.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
 
 /** The same per-command limit as in other clients. */
@@ -15,7 +15,7 @@ interface Group {
   /** A set, so that several acknowledgements of one batch produce a single id. */
   readonly items: Set<AckItem>;
   /** An estimate of the extra ids that chunked messages add. */
-  furtherIds: number;
+  extraIds: number;
   readonly settled: Promise<void>;
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
@@ -61,8 +61,8 @@ export class PendingAcks {
   add(item: AckItem): Promise<void> {
     const group = this.#open ?? this.#begin();
     group.items.add(item);
-    group.furtherIds += idsIn(item) - 1;
-    if (group.items.size + group.furtherIds >= MAX_IDS) this.flush();
+    group.extraIds += idCount(item) - 1;
+    if (group.items.size + group.extraIds >= MAX_IDS) this.flush();
     return group.settled;
   }
 
@@ -119,5 +119,5 @@ function newGroup(): Group {
     resolve = onResolve;
     reject = onReject;
   });
-  return { items: new Set(), furtherIds: 0, settled, resolve, reject };
+  return { items: new Set(), extraIds: 0, settled, resolve, reject };
 }

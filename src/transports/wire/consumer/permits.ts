@@ -11,7 +11,7 @@ export class Permits {
   #queued = 0;
 
   /** Whether the broker may send something now. */
-  get areLeft(): boolean {
+  get areAvailable(): boolean {
     return this.#atBroker > 0;
   }
 
@@ -26,9 +26,9 @@ export class Permits {
   }
 
   /** Records an entry that used `charged` permits and added `kept` messages to the queue. */
-  arrived(charged: number, kept: number): void {
-    this.#atBroker -= charged;
-    this.#queued += kept;
+  arrived(permitsUsed: number, queued: number): void {
+    this.#atBroker -= permitsUsed;
+    this.#queued += queued;
   }
 
   /** Adopts the broker's own count. */
@@ -37,7 +37,7 @@ export class Permits {
   }
 
   /** Records messages that left the receive queue, whether delivered or dropped. */
-  left(messages: number): void {
+  dequeued(messages: number): void {
     this.#queued -= messages;
   }
 

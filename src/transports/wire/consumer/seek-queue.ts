@@ -2,34 +2,34 @@
 // position.
 
 export class SeekQueue {
-  #asked: Promise<unknown> | undefined;
-  #line: Promise<unknown> = Promise.resolve();
+  #inFlight: Promise<unknown> | undefined;
+  #tail: Promise<unknown> = Promise.resolve();
 
   /** Whether a seek request is in flight. */
-  get isAsked(): boolean {
-    return this.#asked !== undefined;
+  get isInFlight(): boolean {
+    return this.#inFlight !== undefined;
   }
 
   /** Runs `seek` after all earlier seeks have succeeded or failed. */
   async run(seek: () => Promise<void>): Promise<void> {
-    const inLine = this.#line.then(seek);
-    this.#line = inLine.catch(() => undefined);
-    await inLine;
+    const result = this.#tail.then(seek);
+    this.#tail = result.catch(() => undefined);
+    await result;
   }
 
   /** Tracks a seek request. On success, calls `moved` before other waiters resume. @throws if `answer` rejects. */
-  async ask(answer: Promise<unknown>, moved: () => void): Promise<void> {
-    this.#asked = answer;
+  async track(response: Promise<unknown>, onSuccess: () => void): Promise<void> {
+    this.#inFlight = response;
     try {
-      await answer;
+      await response;
     } finally {
-      this.#asked = undefined;
+      this.#inFlight = undefined;
     }
-    moved();
+    onSuccess();
   }
 
   /** Resolves when no seek request is in flight. */
-  async answered(): Promise<void> {
-    await this.#asked?.catch(() => undefined);
+  async whenIdle(): Promise<void> {
+    await this.#inFlight?.catch(() => undefined);
   }
 }

@@ -6,18 +6,18 @@ import {
   type SubscriptionSpec,
 } from '../../../core/message/subscription-spec.js';
 
-const NOTHING = {
+const UNSET_FIELDS = {
   subscription: undefined,
   type: undefined,
   initialPosition: undefined,
   prefetch: undefined,
   consumerName: undefined,
 };
-/** Callers that support `pattern` or `orderedNegativeAck` add them through `FurtherOptions`. */
+/** Callers that support `pattern` or `orderedNegativeAck` add them through `ExtraOptions`. */
 const KNOWN = SUBSCRIPTION_FIELDS.filter((name) => name !== 'pattern' && name !== 'orderedNegativeAck');
 
 /** Additional option names and their validation. */
-export interface FurtherOptions {
+export interface ExtraOptions {
   readonly names: readonly string[];
   readonly check: (check: OptionChecker) => void;
   /** Whether topics must be named. @default true */
@@ -27,14 +27,14 @@ export interface FurtherOptions {
 /** @throws ConfigurationError with every problem. */
 export function checkSubscriptionSpec(
   spec: { readonly [K in keyof SubscriptionSpec]?: unknown },
-  further?: FurtherOptions,
+  extra?: ExtraOptions,
 ): void {
   const check = new OptionChecker('subscribe');
   if (check.object('spec', spec)) {
-    check.unknownOptions(spec, [...KNOWN, ...(further?.names ?? [])]);
-    const topics = spec.topics === undefined && further?.hasTopics === false ? ['by pattern'] : spec.topics;
-    checkSubscriptionFields({ ...NOTHING, ...spec, topics, pattern: undefined }, check);
+    check.unknownOptions(spec, [...KNOWN, ...(extra?.names ?? [])]);
+    const topics = spec.topics === undefined && extra?.hasTopics === false ? ['by pattern'] : spec.topics;
+    checkSubscriptionFields({ ...UNSET_FIELDS, ...spec, topics, pattern: undefined }, check);
   }
-  further?.check(check);
+  extra?.check(check);
   check.throwIfAny();
 }

@@ -1,5 +1,6 @@
 // The consumer of one topic or partition: registration, reconnects, permits and acknowledgements. Each registration
 // starts a new generation and invalidates the previous one's state.
+import { deferred, endsWithin } from '../../../core/base/waits.js';
 import { TransportError, containRejection, toError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { EntryPosition, MessageId } from '../../../core/message/message-id.js';
@@ -11,12 +12,11 @@ import { StallSlot } from '../../../ports/stall-slot.js';
 import { Attachment } from '../cluster/attachment.js';
 import type { BrokerAddress, Connection, ConsumerListener } from '../network/connection.js';
 import { DEFAULT_CHUNK_LIMITS } from '../../../chunks/chunk.js';
-import { EntryAcks, placeOf } from './entry-acks.js';
+import { EntryAcks, entryIdData } from './entry-acks.js';
 import { EntryArrivals } from './entry-arrivals.js';
 import type { Verdict } from './entry-intake.js';
-import { askLastMessage, type LastMessage } from './last-message.js';
-import { NextOccurrence } from './next-occurrence.js';
-import { keepsOrder, missesOrder, orderNotKept, orderedNegativeAcks } from './ordered-negative-ack.js';
+import { requestLastMessage, type LastMessage } from './last-message.js';
+import { keepsOrder, lacksRequiredOrder, orderUnsupportedError, orderedNegativeAcks } from './ordered-negative-ack.js';
 import { PendingAcks, type AckType } from './pending-acks.js';
 import { Permits } from './permits.js';
 import type { CommandBody } from '../protocol/commands.js';
@@ -67,7 +67,7 @@ export class TopicConsumer implements ConsumerListener {
   readonly #entryAcks = new EntryAcks();
   readonly #arrivals: EntryArrivals;
   readonly #acks: PendingAcks;
-  readonly #inTransactions: TransactionalAcks;
+  readonly #transactionalAcks: TransactionalAcks;
   #connection: Connection | undefined;
   #unackedWatch: UnackedWatch | undefined;
   #withheld: WithheldMessages | undefined;
@@ -81,8 +81,8 @@ export class TopicConsumer implements ConsumerListener {
   #target = 0;
   /** Reconnecting waits for any seek in flight. */
   readonly #seeks = new SeekQueue();
-  readonly #nextRegistration: NextOccurrence;
-  readonly #place: TopicLocation;
+  #nextRegistration = deferred();
+  readonly #location: TopicLocation;
   /** How many messages have left the receive queue. */
   #dequeued = 0;
   #endReached = false;
@@ -95,17 +95,16 @@ export class TopicConsumer implements ConsumerListener {
     this.#owner = owner;
     this.#id = context.nextId();
     this.#partition = partitionOf(topic);
-    this.#place = new TopicLocation(context, topic);
-    this.#nextRegistration = new NextOccurrence(context.options.clock);
+    this.#location = new TopicLocation(context, topic);
     const { clock, logger, maxDecompressedBytes, encryption } = context.options;
     this.#arrivals = new EntryArrivals({
       ...{ topic, partition: this.#partition, acks: this.#entryAcks, clock, logger },
       ...{ spec, reports: context.reports, maxDecompressedBytes, encryption },
       chunkLimits: spec.chunkLimits ?? DEFAULT_CHUNK_LIMITS,
       isStale: ({ consumerEpoch = this.#epoch }) => consumerEpoch < this.#epoch || this.#active === false,
-      mayArrive: () => this.#permits.areLeft && this.#unackedWatch?.isBlocked !== true,
+      canReceive: () => this.#permits.areAvailable && this.#unackedWatch?.isBlocked !== true,
       withheld: (batch) => this.#withheld?.arrived(batch),
-      judged: (verdict, charged) => this.#applyVerdict(verdict, charged),
+      onVerdict: (verdict, permitsUsed) => this.#applyVerdict(verdict, permitsUsed),
     });
     this.#acks = new PendingAcks(
       clock,
@@ -114,7 +113,7 @@ export class TopicConsumer implements ConsumerListener {
       (items) => this.#entryAcks.confirmed(items),
     );
     const settling = { spec, consumerId: () => this.#id, entryAcks: this.#entryAcks, acks: this.#acks };
-    this.#inTransactions = new TransactionalAcks(this, settling);
+    this.#transactionalAcks = new TransactionalAcks(this, settling);
     const parts = {
       subject: `subscription "${spec.subscription}" on ${topic}`,
       attach: () => this.#attach(),
@@ -157,12 +156,12 @@ export class TopicConsumer implements ConsumerListener {
     const connection = this.#connection;
     if (connection === undefined || !topic.startsWith('persistent:')) return false;
     // An aborted transaction gives its messages back to the consumer that held them.
-    if (!this.#inTransactions.isIdle) return false;
+    if (!this.#transactionalAcks.isIdle) return false;
     const dequeued = this.#dequeued;
     const isUndisturbed = (): boolean =>
-      this.#connection === connection && this.#dequeued === dequeued && this.#acks.isIdle && !this.#seeks.isAsked;
+      this.#connection === connection && this.#dequeued === dequeued && this.#acks.isIdle && !this.#seeks.isInFlight;
 
-    if (this.#seeks.isAsked) return false;
+    if (this.#seeks.isInFlight) return false;
     const stats = await connection.request('CONSUMER_STATS', { consumerId: this.#id }, topic).catch(() => undefined);
     const holdsOnlyQueued = stats?.name === 'CONSUMER_STATS_RESPONSE' && stats.body.unackedMessages === queued;
     if (!holdsOnlyQueued || !isUndisturbed()) return false;
@@ -172,7 +171,7 @@ export class TopicConsumer implements ConsumerListener {
     const accepted = await connection.request('SUBSCRIBE', body, topic).catch(() => undefined);
     const replaces = accepted !== undefined && isUndisturbed();
     if (replaces) this.#switchTo(connection, consumerId);
-    else this.#leave(connection, consumerId);
+    else this.#closeOnBroker(connection, consumerId);
     return replaces;
   }
 
@@ -188,9 +187,9 @@ export class TopicConsumer implements ConsumerListener {
   }
 
   /** Records messages that left the receive queue, whether delivered or dropped. */
-  handedOn(messages: number): void {
+  dequeued(messages: number): void {
     this.#dequeued += messages;
-    this.#permits.left(messages);
+    this.#permits.dequeued(messages);
     if (this.#permits.queued <= 0) this.#arrivals.queueEmptied();
   }
 
@@ -207,7 +206,7 @@ export class TopicConsumer implements ConsumerListener {
   /** Not async: calls in one event loop turn share a promise, which avoids a costly allocation per message. */
   acknowledge(ids: readonly MessageId[]): Promise<void> {
     try {
-      this.checkSettles();
+      this.checkCanSettle();
     } catch (error) {
       return Promise.reject(toError(error));
     }
@@ -223,20 +222,20 @@ export class TopicConsumer implements ConsumerListener {
 
   /** Resolves once the acknowledgements are part of `transaction`. @throws TransportError, see `TransactionalAcks`. */
   acknowledgeIn(transaction: OpenTransaction, ids: readonly MessageId[], sending: () => void): Promise<void> {
-    return this.#inTransactions.acknowledge(transaction, ids, sending);
+    return this.#transactionalAcks.acknowledge(transaction, ids, sending);
   }
 
   async acknowledgeCumulative(id: MessageId): Promise<void> {
-    this.checkSettles();
+    this.checkCanSettle();
     const items = this.#entryAcks.acknowledgeThrough(id);
     await Promise.all(items.map((item) => this.#acks.addCumulative(item)));
   }
 
   /** Only on Shared and Key_Shared. */
   redeliver(ids: readonly MessageId[]): void {
-    const connection = this.checkSettles();
+    const connection = this.checkCanSettle();
     this.#acks.flush();
-    const messageIds = this.#giveBack(ids);
+    const messageIds = this.#releaseEntries(ids);
     connection.send('REDELIVER_UNACKNOWLEDGED_MESSAGES', { consumerId: this.#id, messageIds });
     this.grantUpTo(this.#target);
   }
@@ -244,17 +243,17 @@ export class TopicConsumer implements ConsumerListener {
   /** See `Subscription`. Without broker support, `returned` is redelivered normally, which raises its count. */
   negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
     const connection = this.#connection;
-    if (connection === undefined || this.#seeks.isAsked) return; // The broker redelivers everything anyway.
+    if (connection === undefined || this.#seeks.isInFlight) return; // The broker redelivers everything anyway.
     if (!keepsOrder(this.#spec, connection)) return returned.length === 0 ? undefined : this.redeliver(returned);
     this.#acks.flush();
-    const commands = orderedNegativeAcks(this.#id, this.#entryAcks.failed(nacked), this.#giveBack(returned));
+    const commands = orderedNegativeAcks(this.#id, this.#entryAcks.nackIdData(nacked), this.#releaseEntries(returned));
     for (const command of commands) connection.send('NEGATIVE_ACK', command);
     this.grantUpTo(this.#target);
   }
 
   /** Requests redelivery of all unacknowledged messages. */
   redeliverAll(): void {
-    const connection = this.checkSettles();
+    const connection = this.checkCanSettle();
     this.#acks.flush();
     this.#epoch += 1;
     this.#arrivals.forgetIncomplete();
@@ -271,13 +270,13 @@ export class TopicConsumer implements ConsumerListener {
   /** @throws TransportError; PulseworkError MESSAGE_ID_INVALID above 2^53-1. */
   async lastMessage(): Promise<LastMessage> {
     const { topic } = this;
-    return askLastMessage(this.checkConnected(), { topic, partition: this.#partition, consumerId: this.#id });
+    return requestLastMessage(this.checkConnected(), { topic, partition: this.#partition, consumerId: this.#id });
   }
 
   /** @throws TransportError */
   async backlogExtent(): Promise<BacklogExtent> {
     const { last } = await this.lastMessage();
-    const stats = await this.checkSettles().request('CONSUMER_STATS', { consumerId: this.#id }, this.topic);
+    const stats = await this.checkCanSettle().request('CONSUMER_STATS', { consumerId: this.#id }, this.topic);
     return { last, entries: stats.name === 'CONSUMER_STATS_RESPONSE' ? stats.body.msgBacklog : undefined };
   }
 
@@ -291,7 +290,7 @@ export class TopicConsumer implements ConsumerListener {
     this.#closed = true;
     this.#attachment.close();
     this.#unackedWatch?.close();
-    this.#nextRegistration.happened();
+    this.#nextRegistration.resolve();
     this.#arrivals.reset();
     const connection = this.#connection;
     if (connection === undefined) return;
@@ -316,7 +315,7 @@ export class TopicConsumer implements ConsumerListener {
     if (!active) {
       this.#arrivals.forgetIncomplete();
       this.#drop(() => true);
-      this.#entryAcks.gaveBackAll();
+      this.#entryAcks.markAllReturned();
     }
     if (this.#connection !== undefined) this.#changeState(active ? 'active' : 'standby');
   }
@@ -331,18 +330,18 @@ export class TopicConsumer implements ConsumerListener {
   detached(reason: Error, assigned?: BrokerAddress): void {
     this.#connection = undefined;
     this.#unackedWatch?.close();
-    this.#place.left(reason, assigned);
+    this.#location.left(reason, assigned);
     this.#arrivals.reset();
     const lost = connectionLost(`subscription "${this.#spec.subscription}": ${reason.message}`, reason);
     this.#acks.failAll(lost);
-    this.#inTransactions.failAll(lost);
+    this.#transactionalAcks.failAll(lost);
     this.#drop(() => true);
     if (this.#state !== 'lost') this.#changeState('lost');
     this.#attachment.lost(reason);
   }
 
   migrated(cluster: readonly HostPort[]): void {
-    this.#place.migratedTo(cluster);
+    this.#location.migratedTo(cluster);
   }
 
   /** @throws TransportError ALREADY_CLOSED, CONNECTION_LOST. */
@@ -354,38 +353,38 @@ export class TopicConsumer implements ConsumerListener {
   }
 
   /** Like `checkConnected`, but also throws during a seek, when settling could affect replayed messages. */
-  checkSettles(): Connection {
+  checkCanSettle(): Connection {
     const connection = this.checkConnected();
-    if (!this.#seeks.isAsked) return connection;
+    if (!this.#seeks.isInFlight) return connection;
     throw connectionLost(`subscription "${this.#spec.subscription}" on ${this.topic} has a seek in progress`);
   }
 
   async #attach(): Promise<void> {
-    await this.#seeks.answered();
-    const connection = await this.#place.connect();
+    await this.#seeks.whenIdle();
+    const connection = await this.#location.connect();
     this.#checkOpen();
     // Opening fails; later the topic is suspended instead (K-50).
-    if (missesOrder(this.#spec, connection) && !this.#owner.isOpen()) {
-      throw orderNotKept(this.topic, this.#context.options.experimentalOrderedNegativeAck);
+    if (lacksRequiredOrder(this.#spec, connection) && !this.#owner.isOpen()) {
+      throw orderUnsupportedError(this.topic, this.#context.options.experimentalOrderedNegativeAck);
     }
     this.#active = undefined;
     this.#endReached = false;
     connection.consumers.set(this.#id, this);
     try {
       const parts = { topic: this.topic, consumerId: this.#id, consumerEpoch: this.#epoch };
-      const answer = connection.request('SUBSCRIBE', subscribeBody(this.#spec, parts), this.topic);
-      await this.#place.rejectIfMoved(answer);
+      const response = connection.request('SUBSCRIBE', subscribeBody(this.#spec, parts), this.topic);
+      await this.#location.rejectIfMoved(response);
     } catch (error) {
       connection.consumers.delete(this.#id);
       // After a timeout the broker may still have registered the consumer, which would hold messages forever.
-      if (error instanceof TransportError && error.code === 'CALL_TIMED_OUT') this.#leave(connection);
+      if (error instanceof TransportError && error.code === 'CALL_TIMED_OUT') this.#closeOnBroker(connection);
       if (toError(error).message.includes(ID_IN_USE)) {
-        this.#leave(connection);
+        this.#closeOnBroker(connection);
         this.#id = this.#context.nextId();
       }
       throw error;
     }
-    this.#leaveIfClosed(connection);
+    this.#undoRegistrationIfClosed(connection);
     if (!connection.isOpen || connection.consumers.get(this.#id) !== this) {
       throw connectionLost(`subscription on ${this.topic}: disconnected while registering with the broker`);
     }
@@ -397,17 +396,18 @@ export class TopicConsumer implements ConsumerListener {
     const generation = ++this.#generation;
     this.#withheld = new WithheldMessages({
       ...{ topic: this.topic, subscription: this.#spec.subscription, connection, logger: this.#context.options.logger },
-      isCurrent: () => this.#generation === generation && this.#connection !== undefined && !this.#seeks.isAsked,
+      isCurrent: () => this.#generation === generation && this.#connection !== undefined && !this.#seeks.isInFlight,
       acknowledge: (batch) => containRejection(this.#acks.add(batch)),
     });
     this.#permits.reset();
     this.#entryAcks.registered();
     this.#watchUnacked(connection);
-    this.#changeState(missesOrder(this.#spec, connection) ? 'suspended' : 'connected');
+    this.#changeState(lacksRequiredOrder(this.#spec, connection) ? 'suspended' : 'connected');
     if (this.#active !== undefined) this.#changeState(this.#active ? 'active' : 'standby');
-    this.#inTransactions.repeatCommitted();
+    this.#transactionalAcks.repeatCommitted();
     this.grantUpTo(this.#target);
-    this.#nextRegistration.happened();
+    this.#nextRegistration.resolve();
+    this.#nextRegistration = deferred();
   }
 
   /** A seek makes the broker disconnect consumers, before or after it responds (G-03). They then reconnect. */
@@ -415,14 +415,15 @@ export class TopicConsumer implements ConsumerListener {
     const connection = this.checkConnected();
     this.#acks.flush();
     const position = seekPosition(this.#entryAcks.seekTarget(to));
-    const answer = connection.request('SEEK', { consumerId: this.#id, ...position }, this.topic);
-    await this.#seeks.ask(answer, () => {
-      this.#entryAcks.batches.movedTo(to, this.#partition);
+    const response = connection.request('SEEK', { consumerId: this.#id, ...position }, this.topic);
+    await this.#seeks.track(response, () => {
+      this.#entryAcks.batches.seekCompleted(to, this.#partition);
       if (this.#connection !== connection) return;
       // Queued and in-flight messages predate the seek. Only a new registration separates them from new ones.
       this.#resubscribe('reconnecting after a seek');
     });
-    await this.#nextRegistration.wait(this.#context.options.requestTimeoutMs);
+    const { clock, requestTimeoutMs } = this.#context.options;
+    await endsWithin(clock, this.#nextRegistration.promise, requestTimeoutMs);
   }
 
   #resubscribe(reason: string): void {
@@ -430,7 +431,7 @@ export class TopicConsumer implements ConsumerListener {
     if (connection === undefined) return;
     this.#acks.flush();
     connection.consumers.delete(this.#id);
-    this.#leave(connection);
+    this.#closeOnBroker(connection);
     this.detached(connectionLost(reason));
   }
 
@@ -440,8 +441,8 @@ export class TopicConsumer implements ConsumerListener {
     if (!redeliversSingly(type) || !this.topic.startsWith('persistent:')) return;
     this.#unackedWatch = new UnackedWatch(this.#context, {
       ...{ topic: this.topic, partition: this.#partition, subscription, consumerId: this.#id, connection },
-      isStarved: () => this.#permits.areLeft && this.#permits.queued === 0,
-      isSeeking: () => this.#seeks.isAsked,
+      isStarved: () => this.#permits.areAvailable && this.#permits.queued === 0,
+      isSeeking: () => this.#seeks.isInFlight,
       permitsLost: (atBroker) => {
         this.#permits.correct(atBroker);
         this.grantUpTo(this.#target);
@@ -454,51 +455,51 @@ export class TopicConsumer implements ConsumerListener {
   }
 
   /** Undoes a registration that completed after `close()`, so that it does not hold messages. */
-  #leaveIfClosed(connection: Connection): void {
+  #undoRegistrationIfClosed(connection: Connection): void {
     if (!this.#closed) return;
     connection.consumers.delete(this.#id);
-    this.#leave(connection);
+    this.#closeOnBroker(connection);
     this.#checkOpen();
   }
 
   /** The generation stays the same, because the application holds no message from the old consumer. */
   #switchTo(connection: Connection, consumerId: number): void {
     connection.consumers.delete(this.#id);
-    this.#leave(connection);
+    this.#closeOnBroker(connection);
     this.#id = consumerId;
     connection.consumers.set(consumerId, this);
     this.#arrivals.reset();
     this.#drop(() => true);
     this.#permits.reset();
-    this.#entryAcks.gaveBackAll();
+    this.#entryAcks.markAllReturned();
     this.#unackedWatch?.close();
     this.#watchUnacked(connection);
   }
 
-  #leave(connection: Connection, consumerId: number = this.#id): void {
+  #closeOnBroker(connection: Connection, consumerId: number = this.#id): void {
     connection.request('CLOSE_CONSUMER', { consumerId }, this.topic).catch(() => undefined);
   }
 
-  #applyVerdict(verdict: Verdict, charged: number): void {
-    const messages = verdict.kind === 'hand-on' ? verdict.messages : [];
-    this.#permits.arrived(charged, messages.length);
-    if (charged > 0) this.#unackedWatch?.charged(charged);
+  #applyVerdict(verdict: Verdict, permitsUsed: number): void {
+    const messages = verdict.kind === 'deliver' ? verdict.messages : [];
+    this.#permits.arrived(permitsUsed, messages.length);
+    if (permitsUsed > 0) this.#unackedWatch?.recordEntrySize(permitsUsed);
     if (messages.length > 0) this.#owner.arrived(this, messages);
     else this.grantUpTo(this.#target);
-    if (verdict.kind === 'get-rid') this.#discard(verdict.entries);
+    if (verdict.kind === 'discard') this.#discard(verdict.entries);
     if (verdict.kind === 'resubscribe') this.#resubscribe('a corrupt entry is requested again');
     if (verdict.kind === 'redeliver') this.#requestRedelivery(verdict.entries);
   }
 
   #discard(entries: readonly EntryPosition[]): void {
-    const body = { consumerId: this.#id, ackType: ACK_NUMBERS.individual, messageId: entries.map(placeOf) };
+    const body = { consumerId: this.#id, ackType: ACK_NUMBERS.individual, messageId: entries.map(entryIdData) };
     this.#connection?.send('ACK', body);
   }
 
   #requestRedelivery(entries: readonly EntryPosition[]): void {
-    if (this.#seeks.isAsked) return; // The broker redelivers everything anyway.
+    if (this.#seeks.isInFlight) return; // The broker redelivers everything anyway.
     if (!redeliversSingly(this.#spec.type)) return this.redeliverAll();
-    const body = { consumerId: this.#id, messageIds: entries.map(placeOf) };
+    const body = { consumerId: this.#id, messageIds: entries.map(entryIdData) };
     this.#connection?.send('REDELIVER_UNACKNOWLEDGED_MESSAGES', body);
   }
 
@@ -510,16 +511,16 @@ export class TopicConsumer implements ConsumerListener {
   }
 
   /** Releases messages locally and returns their entry ids for the broker. */
-  #giveBack(ids: readonly MessageId[]): readonly MessageIdData[] {
-    const own = ids.map((id) => ({ ...id, partition: this.#partition }));
+  #releaseEntries(ids: readonly MessageId[]): readonly MessageIdData[] {
+    const partitionIds = ids.map((id) => ({ ...id, partition: this.#partition }));
     const entries = new Set(ids.map(({ ledgerId, entryId }) => `${ledgerId}:${entryId}`));
     // Drop queued copies first, or they would be delivered in addition to the redelivered ones (N-33).
     this.#drop(({ id }) => entries.has(`${id.ledgerId}:${id.entryId}`));
-    return this.#entryAcks.gaveBack(own).map(placeOf);
+    return this.#entryAcks.markReturned(partitionIds).map(entryIdData);
   }
 
   #drop(drop: (message: ReceivedMessage) => boolean): void {
-    this.handedOn(this.#owner.dropQueued(this, drop));
+    this.dequeued(this.#owner.dropQueued(this, drop));
   }
 
   #changeState(state: SubscriptionState['state']): void {

@@ -1,5 +1,6 @@
 // Manages a subscription's consumers, one per topic or partition. Adds and removes them as topics change, and retries
 // failed registrations.
+import { evictOldest } from '../../../core/base/bounded.js';
 import { TransportError, toError } from '../../../core/base/errors.js';
 import { partitionOf, withoutPartition } from '../../../core/message/topic-name.js';
 import type { Timer } from '../../../ports/clock.js';
@@ -10,9 +11,9 @@ import type { TopicConsumer } from './topic-consumer.js';
 import type { ResolvedWireOptions } from '../network/wire-options.js';
 
 /** Limits concurrent registrations, so that a broker does not have to open thousands of ledgers at once. */
-const MAX_CONCURRENT_JOINS = 50;
+const MAX_CONCURRENT_SUBSCRIBES = 50;
 /** How many removed topics to remember, because their messages may still be settled. */
-const MAX_DEPARTED = 1_000;
+const MAX_REMOVED_TOPICS = 1_000;
 
 export interface TopicConsumersParts {
   /** For logs. */
@@ -20,24 +21,24 @@ export interface TopicConsumersParts {
   /** Set while a new topic or partition has no consumer. */
   readonly stall: StallSlot;
   /** @param isNewPartition whether other partitions of the topic are already being consumed. */
-  readonly make: (topic: string, isNewPartition: boolean) => TopicConsumer;
+  readonly create: (topic: string, isNewPartition: boolean) => TopicConsumer;
   /** Whether to skip a topic that was deleted after it was listed. */
   readonly skipsMissing: boolean;
   /** Called when a consumer is added after the initial ones. */
-  readonly joined: (consumer: TopicConsumer) => void;
+  readonly onAdded: (consumer: TopicConsumer) => void;
   /** Called after the consumer of a removed topic has closed. */
-  readonly left: (consumer: TopicConsumer) => void;
+  readonly onRemoved: (consumer: TopicConsumer) => void;
 }
 
 export class TopicConsumers {
   readonly #parts: TopicConsumersParts;
   readonly #options: ResolvedWireOptions;
-  readonly #limit = new ConcurrencyLimit(MAX_CONCURRENT_JOINS);
+  readonly #limit = new ConcurrencyLimit(MAX_CONCURRENT_SUBSCRIBES);
   readonly #byTopic = new Map<string, TopicConsumer>();
-  readonly #departed = new Set<string>();
+  readonly #removed = new Set<string>();
   /** The desired topics, or undefined if no change is pending. */
   #wanted: readonly string[] | undefined;
-  #following = false;
+  #isUpdating = false;
   #failures = 0;
   #timer: Timer | undefined;
   #closed = false;
@@ -64,21 +65,21 @@ export class TopicConsumers {
   }
 
   /** Whether the topic was recently removed. */
-  hasDeparted(topic: string): boolean {
-    return this.#departed.has(topic);
+  wasRemoved(topic: string): boolean {
+    return this.#removed.has(topic);
   }
 
   /** Opens the initial consumers. @throws TransportError if any of them fails. */
   async open(topics: readonly string[]): Promise<void> {
-    const joins = topics.map((topic) => this.#join(topic, false));
-    const failed = (await Promise.allSettled(joins)).find((join) => join.status === 'rejected');
+    const additions = topics.map((topic) => this.#add(topic, false));
+    const failed = (await Promise.allSettled(additions)).find((addition) => addition.status === 'rejected');
     if (failed !== undefined) throw failed.reason as Error;
   }
 
   /** Sets the desired topics and applies the change in the background. */
-  follow(topics: readonly string[]): void {
+  setTopics(topics: readonly string[]): void {
     this.#wanted = topics;
-    if (!this.#following) void this.#follow();
+    if (!this.#isUpdating) void this.#applyChanges();
   }
 
   async close(): Promise<void> {
@@ -88,8 +89,8 @@ export class TopicConsumers {
     await Promise.all(this.all().map((consumer) => consumer.close()));
   }
 
-  async #follow(): Promise<void> {
-    this.#following = true;
+  async #applyChanges(): Promise<void> {
+    this.#isUpdating = true;
     this.#timer?.cancel();
     while (this.#wanted !== undefined && !this.#closed) {
       const wanted = this.#wanted;
@@ -101,34 +102,34 @@ export class TopicConsumers {
         break;
       }
     }
-    this.#following = false;
+    this.#isUpdating = false;
   }
 
   /** Returns the number of failed registrations. */
   async #change(wanted: ReadonlySet<string>): Promise<number> {
-    const read = new Set(this.all().map(({ topic }) => withoutPartition(topic)));
-    const gone = this.all().filter(({ topic }) => !wanted.has(topic));
-    await Promise.all(gone.map((consumer) => this.#leave(consumer)));
-    const fresh = [...wanted].filter((topic) => !this.#byTopic.has(topic));
-    if (fresh.length > 0 && this.#failures === 0 && !this.#closed)
+    const subscribed = new Set(this.all().map(({ topic }) => withoutPartition(topic)));
+    const obsolete = this.all().filter(({ topic }) => !wanted.has(topic));
+    await Promise.all(obsolete.map((consumer) => this.#remove(consumer)));
+    const added = [...wanted].filter((topic) => !this.#byTopic.has(topic));
+    if (added.length > 0 && this.#failures === 0 && !this.#closed)
       this.#parts.stall.set(new Error(`${this.#parts.subject}: the broker has not accepted a consumer on a new topic`));
-    const joins = fresh.map(async (topic) => {
-      const consumer = await this.#join(topic, partitionOf(topic) >= 0 && read.has(withoutPartition(topic)));
-      if (consumer !== undefined) this.#parts.joined(consumer);
+    const additions = added.map(async (topic) => {
+      const consumer = await this.#add(topic, partitionOf(topic) >= 0 && subscribed.has(withoutPartition(topic)));
+      if (consumer !== undefined) this.#parts.onAdded(consumer);
     });
-    const failed = (await Promise.allSettled(joins)).filter((join) => join.status === 'rejected');
+    const failed = (await Promise.allSettled(additions)).filter((addition) => addition.status === 'rejected');
     if (failed.length > 0 && !this.#closed) this.#reportFailure(failed.length, failed[0]?.reason);
     else this.#parts.stall.clear();
     return failed.length;
   }
 
   /** Returns undefined for a skipped topic. @throws TransportError */
-  #join(topic: string, isNewPartition: boolean): Promise<TopicConsumer | undefined> {
+  #add(topic: string, isNewPartition: boolean): Promise<TopicConsumer | undefined> {
     return this.#limit.run(async () => {
       if (this.#closed) return undefined;
-      const consumer = this.#parts.make(topic, isNewPartition);
+      const consumer = this.#parts.create(topic, isNewPartition);
       this.#byTopic.set(topic, consumer);
-      this.#departed.delete(topic);
+      this.#removed.delete(topic);
       try {
         await consumer.open();
         return consumer;
@@ -141,19 +142,18 @@ export class TopicConsumers {
     });
   }
 
-  async #leave(consumer: TopicConsumer): Promise<void> {
+  async #remove(consumer: TopicConsumer): Promise<void> {
     this.#byTopic.delete(consumer.topic);
-    this.#departed.add(consumer.topic);
-    const [oldest] = this.#departed;
-    if (this.#departed.size > MAX_DEPARTED && oldest !== undefined) this.#departed.delete(oldest);
+    this.#removed.add(consumer.topic);
+    evictOldest(this.#removed, MAX_REMOVED_TOPICS);
     await consumer.close();
-    this.#parts.left(consumer);
+    this.#parts.onRemoved(consumer);
   }
 
   #scheduleRetry(wanted: readonly string[]): void {
     this.#failures += 1;
     const waitMs = reconnectWaits(this.#options)(this.#failures);
-    this.#timer = this.#options.clock.setTimer(waitMs, () => this.follow(this.#wanted ?? wanted));
+    this.#timer = this.#options.clock.setTimer(waitMs, () => this.setTopics(this.#wanted ?? wanted));
   }
 
   #reportFailure(count: number, reason: unknown): void {

@@ -1,5 +1,6 @@
 // A consumer's transactional acknowledgements. They cover only the given ids, because repeating an earlier
 // acknowledgement from the same batch causes a conflict (T-10).
+import { deferred } from '../../../core/base/waits.js';
 import { containRejection } from '../../../core/base/errors.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import { AckSet } from '../../../core/client/ack-set.js';
@@ -17,7 +18,7 @@ const INDIVIDUAL = 0;
 export interface SettlingConsumer {
   readonly topic: string;
   /** @throws TransportError while nothing can be settled. */
-  checkSettles(): Connection;
+  checkCanSettle(): Connection;
   acknowledge(ids: readonly MessageId[]): Promise<void>;
 }
 
@@ -36,7 +37,7 @@ export class TransactionalAcks {
   /** Messages whose transaction was open during a disconnect and then committed. */
   readonly #toRepeat = new Set<MessageId>();
   #disconnects = 0;
-  #undecided = 0;
+  #openTransactionAcks = 0;
 
   constructor(consumer: SettlingConsumer, parts: TransactionalAcksParts) {
     this.#consumer = consumer;
@@ -45,7 +46,7 @@ export class TransactionalAcks {
 
   /** Whether every acknowledgement's transaction is known to have ended. */
   get isIdle(): boolean {
-    return this.#undecided === 0;
+    return this.#openTransactionAcks === 0;
   }
 
   /**
@@ -55,19 +56,19 @@ export class TransactionalAcks {
    */
   async acknowledge(transaction: OpenTransaction, ids: readonly MessageId[], sending: () => void): Promise<void> {
     const { topic } = this.#consumer;
-    this.#consumer.checkSettles();
+    this.#consumer.checkCanSettle();
     await transaction.addSubscription(topic, this.#parts.spec.subscription);
     transaction.checkMayChange();
-    const connection = this.#consumer.checkSettles();
+    const connection = this.#consumer.checkCanSettle();
     const disconnects = this.#disconnects;
-    this.#undecided += 1;
+    this.#openTransactionAcks += 1;
     const committed = (): void => {
-      this.#undecided -= 1;
+      this.#openTransactionAcks -= 1;
       if (disconnects === this.#disconnects) this.#committed(ids);
       else this.repeatCommitted(ids);
     };
     // If the broker does not redeliver after an abort, the port requires the caller to request it (T-17).
-    transaction.join({ committed, aborted: () => void (this.#undecided -= 1) });
+    transaction.join({ committed, aborted: () => void (this.#openTransactionAcks -= 1) });
     const { mostBits: txnidMostBits, leastBits: txnidLeastBits } = transaction.id;
     const messageId = this.#exactIds(ids);
     const body = {
@@ -101,12 +102,11 @@ export class TransactionalAcks {
     this.#toRepeat.delete(id);
   }
 
-  async #unlessDetached(answer: Promise<unknown>): Promise<void> {
-    let fail: (error: Error) => void = () => undefined;
-    const detached = new Promise<never>((_, reject) => (fail = reject));
+  async #unlessDetached(response: Promise<unknown>): Promise<void> {
+    const { promise: detached, reject: fail } = deferred<never>();
     this.#waiting.add(fail);
     try {
-      await Promise.race([answer, detached]);
+      await Promise.race([response, detached]);
     } finally {
       this.#waiting.delete(fail);
     }
@@ -128,7 +128,7 @@ export class TransactionalAcks {
       parts.set(key, part);
     }
     // A transactional acknowledgement needs the batch size even when it covers the whole batch.
-    return [...data, ...[...parts.values()].map((part) => ({ ...part.idData(), batchSize: part.own.size }))];
+    return [...data, ...[...parts.values()].map((part) => ({ ...part.idData(), batchSize: part.unacknowledged.size }))];
   }
 
   /**
@@ -142,7 +142,7 @@ export class TransactionalAcks {
       if (chunked !== undefined) entryAcks.confirmed([chunked]);
       else if (id.batchIndex >= 0) {
         const item = entryAcks.acknowledge(id);
-        if (item instanceof BatchEntry && item.own.isEmpty) acks.add(item).catch(() => undefined);
+        if (item instanceof BatchEntry && item.unacknowledged.isEmpty) acks.add(item).catch(() => undefined);
       }
     }
   }

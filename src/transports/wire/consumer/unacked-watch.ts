@@ -12,7 +12,7 @@ import type { Timer } from '../../../ports/clock.js';
 import { StallSlot } from '../../../ports/stall-slot.js';
 import { isSubscriptionBlocked } from '../cluster/admin-stats.js';
 import type { Connection } from '../network/connection.js';
-import { askLastMessage } from './last-message.js';
+import { requestLastMessage } from './last-message.js';
 import type { WireContext } from '../cluster/wire-context.js';
 
 /** Two intervals plus the runtime's grace period stay below 10 s. */
@@ -56,7 +56,7 @@ export class UnackedWatch {
   #progressed = false;
   #arrivals = 0;
   /** Whether the consumer may hold enough unacknowledged messages for a check to find something. */
-  #holds = false;
+  #mayHoldUnacked = false;
   #blocked = false;
   #suspicions = 0;
   #warnedMs = -Infinity;
@@ -75,7 +75,7 @@ export class UnackedWatch {
   }
 
   arrived(position: EntryPosition): void {
-    this.#holds = true;
+    this.#mayHoldUnacked = true;
     this.#arrivals += 1;
     if (this.#newest === undefined || comparePositions(position, this.#newest) > 0) {
       if (this.#newest?.ledgerId === position.ledgerId) this.#stride.add(position.entryId - this.#newest.entryId);
@@ -86,7 +86,7 @@ export class UnackedWatch {
   }
 
   /** Records how many messages an entry contained. */
-  charged(messages: number): void {
+  recordEntrySize(messages: number): void {
     this.#messagesPerEntry.add(messages);
   }
 
@@ -99,7 +99,7 @@ export class UnackedWatch {
 
   #schedule(): void {
     const { clock, adminUrl } = this.#context.options;
-    const isNeeded = !this.#closed && (this.#holds || adminUrl !== undefined);
+    const isNeeded = !this.#closed && (this.#mayHoldUnacked || adminUrl !== undefined);
     this.#timer = isNeeded ? clock.setTimer(CHECK_INTERVAL_MS, () => void this.#check()) : undefined;
   }
 
@@ -130,23 +130,23 @@ export class UnackedWatch {
     const { blockedConsumerOnUnackedMsgs, unackedMessages: unacked = 0, msgBacklog: backlog = 0 } = answer.body;
     if (blockedConsumerOnUnackedMsgs === true)
       return unackedLimitError('consumer', topic, 'maxUnackedMessagesPerConsumer');
-    if (arrivals === this.#arrivals) this.#adopt(unacked, answer.body.availablePermits);
+    if (arrivals === this.#arrivals) this.#applyBrokerCounts(unacked, answer.body.availablePermits);
     if (backlog === 0) return undefined;
-    const isBlocked = await this.#askAdmin();
-    if (isBlocked === undefined) return this.#guess(unacked, backlog);
+    const isBlocked = await this.#queryAdminApi();
+    if (isBlocked === undefined) return this.#inferLimit(unacked, backlog);
     return isBlocked ? unackedLimitError('subscription', topic, 'maxUnackedMessagesPerSubscription') : undefined;
   }
 
   /** Uses the broker's counts. No entry arrived while they were requested. */
-  #adopt(unacked: number, permits: number | undefined): void {
+  #applyBrokerCounts(unacked: number, permits: number | undefined): void {
     // Only another arrival can take the consumer to its own limit.
-    if (unacked < SUSPECT.unacked) this.#holds = false;
+    if (unacked < SUSPECT.unacked) this.#mayHoldUnacked = false;
     if (permits !== undefined && permits <= 0 && !this.#closed && this.#parts.isStarved())
       this.#parts.permitsLost(permits);
   }
 
   /** Undefined if the admin API is not configured or fails. */
-  async #askAdmin(): Promise<boolean | undefined> {
+  async #queryAdminApi(): Promise<boolean | undefined> {
     const { options } = this.#context;
     const { adminUrl } = options;
     if (adminUrl === undefined || this.#closed) return undefined;
@@ -165,7 +165,7 @@ export class UnackedWatch {
   }
 
   /** Over the binary protocol, a blocked subscription looks like one whose newer messages are delayed or held elsewhere. */
-  async #guess(unacked: number, backlog: number): Promise<Error | undefined> {
+  async #inferLimit(unacked: number, backlog: number): Promise<Error | undefined> {
     const newer = unacked >= SUSPECT.unacked ? await this.#newerEntries() : 0;
     const isSuspect = newer > 0 && this.#suggestsLimit(unacked, backlog, newer);
     this.#suspicions = isSuspect ? this.#suspicions + 1 : 0;
@@ -189,7 +189,7 @@ export class UnackedWatch {
 
   /** The number of entries after the newest that arrived. Across ledgers, this is a lower bound. */
   async #newerEntries(): Promise<number> {
-    const { last } = await askLastMessage(this.#parts.connection, this.#parts);
+    const { last } = await requestLastMessage(this.#parts.connection, this.#parts);
     const newest = this.#newest;
     if (last === undefined || newest === undefined || comparePositions(last, newest) <= 0) return 0;
     return last.entryId - (last.ledgerId === newest.ledgerId ? newest.entryId : -1);

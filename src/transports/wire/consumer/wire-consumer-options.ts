@@ -15,7 +15,7 @@ import { checkShownProperties, checkUpdateMs, shownProperties, updateMs } from '
 import { DEFAULT_CHUNK_LIMITS, type ChunkLimits } from '../../../chunks/chunk.js';
 import { checkDeadLetterPolicy, type DeadLetterPolicy } from './dead-letter-policy.js';
 import type { ConsumerSpec } from './subscribe-command.js';
-import { checkSubscriptionSpec, type FurtherOptions } from './subscription-checks.js';
+import { checkSubscriptionSpec, type ExtraOptions } from './subscription-checks.js';
 import type { ResolvedWireOptions } from '../network/wire-options.js';
 import {
   PATTERN_DOMAINS,
@@ -112,23 +112,23 @@ export interface WireSubscribeOptions extends ConsumerOptions {
 export interface WireConsumerOptions extends WireSubscribeOptions {
   /**
    * The redelivery delay after a negative acknowledgement; 0 redelivers immediately. Applies if `negativeAckBackoff` is
-   * not set, and always to `negativeAcknowledgeId` (N-13).
-   * @default 60 seconds, as in other Pulsar clients (N-10)
+   * not set, and always to `negativeAcknowledgeId`.
+   * @default 60 seconds, as in other Pulsar clients
    */
   readonly negativeAckRedeliveryDelayMs?: number | undefined;
   /**
-   * Computes the redelivery delay from the broker's redelivery count, which starts at 0 (N-09). Called once per
-   * negative acknowledgement. Can be combined with the fixed delay (N-14).
+   * Computes the redelivery delay from the broker's redelivery count, which starts at 0. Called once per
+   * negative acknowledgement. Can be combined with the fixed delay.
    * @default none: the fixed delay applies
    */
   readonly negativeAckBackoff?: Backoff | undefined;
   /**
    * Redelivers a received message that is not acknowledged or negatively acknowledged within this time. At least 1,000,
-   * or 0 to disable (A-01). For a producer batch, the timer starts when its first message is received (A-04).
+   * or 0 to disable. For a producer batch, the timer starts when its first message is received.
    * @default none
    */
   readonly ackTimeoutMs?: number | undefined;
-  /** Computes an extra delay from the redelivery count and adds it to `ackTimeoutMs` (A-06). @default none */
+  /** Computes an extra delay from the redelivery count and adds it to `ackTimeoutMs`. @default none */
   readonly ackTimeoutBackoff?: Backoff | undefined;
   /**
    * Dead-letters a message whose last delivery ends in a negative acknowledgement or an ack timeout. Shared and
@@ -141,12 +141,12 @@ export interface WireConsumerOptions extends WireSubscribeOptions {
    * (PIP-493, an open proposal).
    * - `best-effort`: on brokers without support, later messages can overtake the failed one.
    * - `required`: subscribing fails with NOT_SUPPORTED if any topic's broker lacks support. A topic that later moves to
-   * such a broker is suspended (K-50).
+   * such a broker is suspended.
    * @default 'best-effort' if the client sets `experimentalOrderedNegativeAck`, otherwise 'disabled'
    */
   readonly orderedNegativeAck?: OrderedNegativeAckMode | undefined;
   /**
-   * Enables `acquireForOrderedProcessing` by tracking every message from its arrival, at about 400 bytes each (K-51).
+   * Enables `acquireForOrderedProcessing` by tracking every message from its arrival, at about 400 bytes each.
    * Requires the type 'key-shared' and an `orderedNegativeAck` other than 'disabled'.
    * @default false
    */
@@ -200,7 +200,7 @@ export function resolveSubscribeOptions(options: OwnerSubscribeOptions, random: 
   return withOrder(resolved, options.orderedNegativeAck);
 }
 
-/** Ordered negative acknowledgements apply only to Key_Shared (K-40). */
+/** Ordered negative acknowledgements apply only to Key_Shared. */
 function withOrder(resolved: ResolvedSubscription, mode: OrderedNegativeAckMode | undefined): ResolvedSubscription {
   const orderedNegativeAck = resolved.spec.type === 'key-shared' ? mode : undefined;
   return { ...resolved, spec: { ...resolved.spec, orderedNegativeAck } };
@@ -236,9 +236,9 @@ export function resolveConsumerOptions(options: WireConsumerOptions, client: Cli
   };
 }
 
-function resolve(options: WireSubscribeOptions, random: () => number, own: FurtherOptions): ResolvedSubscription {
-  const given = new OptionChecker('subscribe');
-  if (!given.object('options', options)) throw new ConfigurationError(given.problems);
+function resolve(options: WireSubscribeOptions, random: () => number, extra: ExtraOptions): ResolvedSubscription {
+  const objectCheck = new OptionChecker('subscribe');
+  if (!objectCheck.object('options', options)) throw new ConfigurationError(objectCheck.problems);
   let pattern: TopicPattern | undefined;
   const all = withDefaults(options, random);
   const check = (checker: OptionChecker): void => {
@@ -248,10 +248,10 @@ function resolve(options: WireSubscribeOptions, random: () => number, own: Furth
     checkShownProperties(options.properties, checker);
     checkChunkLimits(options, checker);
     checkSchema(options.schema, checker);
-    own.check(checker);
+    extra.check(checker);
   };
   checkSubscriptionSpec(all, {
-    names: [...SUBSCRIBE_OPTIONS, ...own.names],
+    names: [...SUBSCRIBE_OPTIONS, ...extra.names],
     check,
     hasTopics: options.pattern === undefined,
   });
@@ -337,7 +337,7 @@ function orderMode({ orderedNegativeAck }: WireConsumerOptions, client: ClientOp
   return orderedNegativeAck ?? (client.experimentalOrderedNegativeAck ? 'best-effort' : 'disabled');
 }
 
-/** Admission requires a subscription that can keep key order (K-52). */
+/** Admission requires a subscription that can keep key order. */
 function checkAdmission(options: WireConsumerOptions, client: ClientOptions, check: OptionChecker): void {
   check.boolean('orderedProcessingAdmission', options.orderedProcessingAdmission);
   if (options.orderedProcessingAdmission !== true) return;

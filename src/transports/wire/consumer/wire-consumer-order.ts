@@ -12,7 +12,7 @@ import type { MessageWatch, WireSubscription } from './wire-subscription.js';
 export interface ConsumerOrderParts {
   readonly subscription: Pick<WireSubscription, 'negativeAcknowledgeOrdered' | 'queued'>;
   /** Notified of messages that this consumer no longer holds. */
-  readonly redelivery: Pick<ConsumerRedelivery, 'askedBack' | 'discarded'>;
+  readonly redelivery: Pick<ConsumerRedelivery, 'redeliveryRequested' | 'discarded'>;
   readonly clock: Clock;
   /** Whether all messages are tracked, which `acquire` requires (K-51). */
   readonly hasAdmission: boolean;
@@ -28,7 +28,8 @@ export class ConsumerOrder implements MessageWatch {
   constructor(parts: ConsumerOrderParts) {
     this.#parts = parts;
     this.#guards = new KeyGuards(parts.clock);
-    if (parts.hasAdmission) this.#admission = new OrderedAdmission({ giveBack: ({ id }) => this.#giveBack([id]) });
+    if (parts.hasAdmission)
+      this.#admission = new OrderedAdmission({ giveBack: ({ id }) => this.#returnToBroker([id]) });
   }
 
   /** Whether there is no state for an acknowledgement to update. */
@@ -49,17 +50,17 @@ export class ConsumerOrder implements MessageWatch {
     }
     this.#admission?.failed(id, true);
     // Exclude the failed entry itself. Returning it would skip its retry delay.
-    const isBehind = (one: ReceivedMessage): boolean => !sameEntry(one.id, id) && this.#guards.turnsBack(one);
-    const behind = this.#parts.subscription.queued(isBehind).map((one) => one.id);
+    const isBehind = (queued: ReceivedMessage): boolean => !sameEntry(queued.id, id) && this.#guards.turnsBack(queued);
+    const behind = this.#parts.subscription.queued(isBehind).map((queued) => queued.id);
     this.#parts.subscription.negativeAcknowledgeOrdered([id], behind);
-    this.#parts.redelivery.askedBack(behind);
+    this.#parts.redelivery.redeliveryRequested(behind);
   }
 
   /** Call just before delivery. @returns true if the message was returned to the broker instead (K-44). */
-  sendsBack(message: ReceivedMessage): boolean {
+  returnIfKeyBlocked(message: ReceivedMessage): boolean {
     if (!this.#guards.turnsBack(message)) return false;
     this.#admission?.wentBack(message.id);
-    this.#giveBack([message.id]);
+    this.#returnToBroker([message.id]);
     return true;
   }
 
@@ -72,7 +73,7 @@ export class ConsumerOrder implements MessageWatch {
   }
 
   /** Records a redelivery request. An id without a batch index covers the whole entry. */
-  askedBack(ids: readonly MessageId[]): void {
+  redeliveryRequested(ids: readonly MessageId[]): void {
     for (const id of ids) this.#admission?.askedBack(id);
   }
 
@@ -89,7 +90,7 @@ export class ConsumerOrder implements MessageWatch {
     this.#admission?.arrived(messages);
     const id = messages[0]?.id;
     if (id === undefined || id.batchIndex < 0 || this.#guards.size === 0) return;
-    const unacknowledged = messages.map((one) => one.id.batchIndex);
+    const unacknowledged = messages.map((queued) => queued.id.batchIndex);
     this.#guards.cameAgain(id, unacknowledged);
   }
 
@@ -118,8 +119,8 @@ export class ConsumerOrder implements MessageWatch {
     this.#admission?.clear();
   }
 
-  #giveBack(ids: readonly MessageId[]): void {
+  #returnToBroker(ids: readonly MessageId[]): void {
     this.#parts.subscription.negativeAcknowledgeOrdered([], ids);
-    this.#parts.redelivery.askedBack(ids);
+    this.#parts.redelivery.redeliveryRequested(ids);
   }
 }

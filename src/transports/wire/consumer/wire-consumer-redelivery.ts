@@ -17,11 +17,11 @@ export interface ConsumerRedeliveryParts {
   readonly deadLetters?: ConsumerDeadLetters | undefined;
   readonly subscription: Pick<Subscription, 'redeliver'>;
   /** Whether entries can be redelivered individually, as on Shared and Key_Shared (N-31). */
-  readonly singly: boolean;
+  readonly redeliversIndividually: boolean;
   /** For log lines. */
   readonly subject: string;
   /** Called after a delay or timeout has triggered a redelivery request. */
-  readonly askedFor?: ((ids: readonly MessageId[]) => void) | undefined;
+  readonly onRedeliveryRequested?: ((ids: readonly MessageId[]) => void) | undefined;
 }
 
 /**
@@ -62,7 +62,7 @@ export class ConsumerRedelivery {
     }
   }
 
-  /** Whether `handedOn` must be called for each delivery. */
+  /** Whether `delivered` must be called for each delivery. */
   get tracksDeliveries(): boolean {
     return this.#timeouts !== undefined || this.#parts.deadLetters !== undefined;
   }
@@ -72,8 +72,8 @@ export class ConsumerRedelivery {
     return this.#nacks.size === 0 && (this.#timeouts?.size ?? 0) === 0 && (this.#parts.deadLetters?.size ?? 0) === 0;
   }
 
-  handedOn(message: ReceivedMessage): void {
-    if (!this.#isHere(message)) return;
+  delivered(message: ReceivedMessage): void {
+    if (!this.#isFromCurrentConnection(message)) return;
     this.#timeouts?.add(message);
     this.#parts.deadLetters?.received(message);
   }
@@ -83,7 +83,7 @@ export class ConsumerRedelivery {
    * @returns the redelivery time in epoch milliseconds, or undefined if the message was ignored.
    */
   negativeAcknowledge(message: NackedArrival): number | undefined {
-    if (!this.#isHere(message)) return undefined;
+    if (!this.#isFromCurrentConnection(message)) return undefined;
     this.#timeouts?.remove(message.id);
     return this.#nacks.negativeAcknowledge(message);
   }
@@ -110,8 +110,8 @@ export class ConsumerRedelivery {
   }
 
   /** Cancels the timers of returned entries, including other messages of the same batches. */
-  askedBack(ids: readonly MessageId[]): void {
-    if (!this.#parts.singly) return this.#clear();
+  redeliveryRequested(ids: readonly MessageId[]): void {
+    if (!this.#parts.redeliversIndividually) return this.#clear();
     this.acknowledged(ids.map((id) => ({ ...id, batchIndex: -1 })));
   }
 
@@ -135,14 +135,14 @@ export class ConsumerRedelivery {
     const ids = due.filter((entry) => !this.#deadLetterIfExhausted(entry));
     if (ids.length === 0) return;
     await this.#parts.subscription.redeliver(ids);
-    this.askedBack(ids);
-    this.#parts.askedFor?.(ids);
+    this.redeliveryRequested(ids);
+    this.#parts.onRedeliveryRequested?.(ids);
   }
 
   #deadLetterIfExhausted(entry: MessageId): boolean {
     const messages = this.#parts.deadLetters?.exhausted(entry) ?? [];
     if (messages.length === 0) return false;
-    this.askedBack([entry]);
+    this.redeliveryRequested([entry]);
     for (const message of messages) void this.#deadLetter(message);
     return true;
   }
@@ -154,13 +154,13 @@ export class ConsumerRedelivery {
       await deadLetters?.move(message);
     } catch (error) {
       logger?.error(`${subject}: could not dead-letter a message, will retry: ${toError(error).message}`);
-      if (!this.#isHere(message)) return;
+      if (!this.#isFromCurrentConnection(message)) return;
       deadLetters?.received(message);
       this.#nacks.add(message.id, clock.now() + DEAD_LETTER_RETRY_MS);
     }
   }
 
-  #isHere({ id, connection }: NackedArrival): boolean {
+  #isFromCurrentConnection({ id, connection }: NackedArrival): boolean {
     const { topic } = id;
     if (topic === '') return this.#connections.size > 0; // Valid only on a single-topic subscription.
     const now = this.#connections.get(topic);

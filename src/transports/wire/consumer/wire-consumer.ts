@@ -45,19 +45,19 @@ export class WireConsumer implements Subscription {
    */
   receive(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
     const next = this.#subscription.receive(signal);
-    return this.#order === undefined && !this.#redelivery.tracksDeliveries ? next : this.#handOn(next, signal);
+    return this.#order === undefined && !this.#redelivery.tracksDeliveries ? next : this.#deliver(next, signal);
   }
 
   /**
    * Schedules redelivery after `negativeAckBackoff`, or else `negativeAckRedeliveryDelayMs`, and returns immediately.
-   * Acknowledging the message before then cancels the redelivery (N-27).
+   * Acknowledging the message before then cancels the redelivery.
    *
-   * All unacknowledged messages of the same producer batch are redelivered together (N-22). On Exclusive and Failover,
-   * every unacknowledged message is (N-31). After a disconnect or `close()`, the broker redelivers without the delay
-   * (N-16). The call does nothing if the topic was deleted.
+   * All unacknowledged messages of the same producer batch are redelivered together. On Exclusive and Failover,
+   * every unacknowledged message is. After a disconnect or `close()`, the broker redelivers without the delay.
+   * The call does nothing if the topic was deleted.
    *
    * On Key_Shared with `orderedNegativeAck`, the broker is notified immediately, and later messages of the key wait
-   * until this one is acknowledged. This excludes chunked messages and messages without a key (K-41, K-43, K-44).
+   * until this one is acknowledged. This excludes chunked messages and messages without a key.
    * @throws PulseworkError MESSAGE_ID_INVALID if the message is not from this subscription.
    */
   negativeAcknowledge(message: NackedArrival): void {
@@ -69,8 +69,8 @@ export class WireConsumer implements Subscription {
   }
 
   /**
-   * Like `negativeAcknowledge`, given only an id. The delay is always `negativeAckRedeliveryDelayMs` (N-13). Later
-   * messages of the same key are not held back, regardless of `orderedNegativeAck` (K-48).
+   * Like `negativeAcknowledge`, given only an id. The delay is always `negativeAckRedeliveryDelayMs`. Later
+   * messages of the same key are not held back, regardless of `orderedNegativeAck`.
    * @throws PulseworkError MESSAGE_ID_INVALID if the id is not from this subscription.
    */
   negativeAcknowledgeId(id: MessageId): void {
@@ -83,8 +83,8 @@ export class WireConsumer implements Subscription {
    * the next one of its key. A transactional acknowledgement settles a message on commit.
    *
    * Only the earliest unacknowledged message of a key is admitted. Discard a returned message: the broker redelivers it
-   * without raising its count (K-51). Messages from an earlier connection are always returned. Order is not guaranteed
-   * on a broker without support (K-52).
+   * without raising its count. Messages from an earlier connection are always returned. Order is not guaranteed
+   * on a broker without support.
    * @throws PulseworkError ILLEGAL_STATE unless `orderedProcessingAdmission` is set; MESSAGE_ID_INVALID for a message
    * from another topic.
    */
@@ -103,7 +103,7 @@ export class WireConsumer implements Subscription {
    * the rest of their batch is unaffected. If the call fails, acknowledge or negatively acknowledge them again.
    * @param options with `{ transaction }`, resolves once the acknowledgements are part of it. The messages are withheld
    * while it is open, acknowledged on commit and redelivered on abort. Using one message in two transactions is a
-   * conflict. A plain acknowledgement made meanwhile holds regardless of the outcome (T-10, T-14).
+   * conflict. A plain acknowledgement made meanwhile holds regardless of the outcome.
    * @throws TransportError CONNECTION_LOST (retriable), ALREADY_CLOSED, TRANSACTION_CONFLICT, TRANSACTION_ENDED;
    * PulseworkError MESSAGE_ID_INVALID.
    */
@@ -126,8 +126,8 @@ export class WireConsumer implements Subscription {
   async redeliver(ids: readonly MessageId[]): Promise<void> {
     await this.#subscription.redeliver(ids);
     if (ids.length === 0) return;
-    this.#redelivery.askedBack(ids);
-    this.#order?.askedBack(ids.map((id) => ({ ...id, batchIndex: -1 })));
+    this.#redelivery.redeliveryRequested(ids);
+    this.#order?.redeliveryRequested(ids.map((id) => ({ ...id, batchIndex: -1 })));
   }
 
   pause(): void {
@@ -166,7 +166,7 @@ export class WireConsumer implements Subscription {
 
   /**
    * Closes the consumer. The broker redelivers unsettled messages immediately, skipping pending delays and without
-   * raising their redelivery count (N-16, N-29).
+   * raising their redelivery count.
    */
   async close(): Promise<void> {
     this.#closed = true;
@@ -175,33 +175,33 @@ export class WireConsumer implements Subscription {
     await Promise.all([this.#redelivery.close(), this.#subscription.close()]);
   }
 
-  async #handOn(
+  async #deliver(
     first: Promise<ReceivedMessage | undefined>,
     signal: AbortSignal,
   ): Promise<ReceivedMessage | undefined> {
     let message = await first;
-    while (message !== undefined && this.#order?.sendsBack(message) === true) {
+    while (message !== undefined && this.#order?.returnIfKeyBlocked(message) === true) {
       message = await this.#subscription.receive(signal);
     }
-    if (message !== undefined) this.#redelivery.handedOn(message);
+    if (message !== undefined) this.#redelivery.delivered(message);
     return message;
   }
 
   async #acknowledge(ids: readonly MessageId[], options?: InTransaction): Promise<void> {
-    // Validate first, so that an invalid id fails the call before any timer is cancelled (G-04).
+    // Validate first, so that an invalid id fails the call before any timer is cancelled.
     try {
       this.#subscription.checkIds(ids);
     } catch (error) {
       throw notSent(error);
     }
     this.#redelivery.acknowledged(ids);
-    const answer = this.#subscription.acknowledge(ids, options);
-    this.#resolved(ids, options);
-    await answer;
+    const receipt = this.#subscription.acknowledge(ids, options);
+    this.#unblockKeys(ids, options);
+    await receipt;
   }
 
   /** Unblocks keys synchronously. Waiting for the receipt would bounce the messages that the broker sends next. */
-  #resolved(ids: readonly MessageId[], options: InTransaction | undefined): void {
+  #unblockKeys(ids: readonly MessageId[], options: InTransaction | undefined): void {
     if (this.#order === undefined) return;
     const transaction = transactionOf(options);
     if (transaction === undefined) return this.#order.acknowledged(ids);

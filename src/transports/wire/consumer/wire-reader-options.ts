@@ -70,7 +70,7 @@ export function resolveReaderOptions(options: WireReaderOptions, random: () => n
   checkShownProperties(options.properties, check);
   checkUpdateMs('partitionsUpdateMs', options.partitionsUpdateMs, check);
   check.throwIfAny();
-  const topic = topicOf(options);
+  const topic = resolveTopic(options);
   const name = `pulsework-reader-${random().toString(36).slice(2, 12)}`;
   const spec: Omit<SubscriptionSpec, 'schema'> = {
     topics: [topic],
@@ -100,10 +100,10 @@ function checkStart(start: unknown, check: OptionChecker): void {
 }
 
 /** Returns the full topic name. @throws ConfigurationError if `start` is an id from another topic. */
-function topicOf({ topic: asked, start }: WireReaderOptions): string {
-  const topic = fullTopicName(asked);
+function resolveTopic({ topic: name, start }: WireReaderOptions): string {
+  const topic = fullTopicName(name);
   if (typeof start !== 'object' || start instanceof Date) return topic;
   if (start.partition === partitionOf(topic) && (start.topic === '' || start.topic === topic)) return topic;
-  const place = start.topic === '' ? `partition ${start.partition}` : start.topic;
-  throw new ConfigurationError([`reader: "start" is a message id from ${place}, but "topic" names ${topic}`]);
+  const origin = start.topic === '' ? `partition ${start.partition}` : start.topic;
+  throw new ConfigurationError([`reader: "start" is a message id from ${origin}, but "topic" names ${topic}`]);
 }

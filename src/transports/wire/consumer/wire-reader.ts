@@ -13,30 +13,30 @@ import type { ResolvedReaderOptions } from './wire-reader-options.js';
 import { WireSubscription } from './wire-subscription.js';
 
 /** The read position in one topic. */
-type Place =
+type ReadPosition =
   | { readonly from: 'earliest' }
   /** The first message published at or after `ms`. Messages up to `behind` are known to be too early. */
-  | { readonly from: 'time'; readonly ms: number; readonly behind?: MessageId }
+  | { readonly from: 'time'; readonly ms: number; readonly skippedThrough?: MessageId }
   | { readonly from: 'message'; readonly id: MessageId; readonly inclusive: boolean };
 
-const FROM_THE_FIRST: Place = { from: 'earliest' };
+const FROM_EARLIEST: ReadPosition = { from: 'earliest' };
 
 export class WireReader {
   readonly #subscription: WireSubscription;
   /** By full topic name; a topic that is not in it is read from its first message. */
-  readonly #places: Map<string, Place>;
+  readonly #positions: Map<string, ReadPosition>;
   /** By topic, the last connection generation before a seek. Messages up to that generation are stale. */
-  readonly #movedAfter = new Map<string, number>();
+  readonly #generationBeforeSeek = new Map<string, number>();
 
   readonly #forget: (closed: WireReader) => void;
 
   private constructor(
     subscription: WireSubscription,
-    places: Map<string, Place>,
+    positions: Map<string, ReadPosition>,
     forget: (closed: WireReader) => void,
   ) {
     this.#subscription = subscription;
-    this.#places = places;
+    this.#positions = positions;
     this.#forget = forget;
   }
 
@@ -47,14 +47,14 @@ export class WireReader {
     forget: (closed: WireReader) => void,
   ): Promise<WireReader> {
     const { topic, start, startInclusive: inclusive } = options;
-    const places = new Map<string, Place>();
+    const positions = new Map<string, ReadPosition>();
     if (typeof start === 'object' && !(start instanceof Date)) {
-      places.set(topic, { from: 'message', id: { ...start, topic }, inclusive });
+      positions.set(topic, { from: 'message', id: { ...start, topic }, inclusive });
     }
-    const spec: ConsumerSpec = { ...options.spec, startOf: (name) => startOf(places.get(name), start) };
+    const spec: ConsumerSpec = { ...options.spec, startOf: (name) => startOf(positions.get(name), start) };
     const source = new NamedTopics(context, [topic], options);
     const subscription = await WireSubscription.open(context, spec, { source, forget: () => undefined, paused: true });
-    const reader = new WireReader(subscription, places, forget);
+    const reader = new WireReader(subscription, positions, forget);
     try {
       await reader.#begin(options);
     } catch (error) {
@@ -77,8 +77,8 @@ export class WireReader {
     for (;;) {
       const message = await this.#subscription.receive(signal);
       if (message === undefined) return undefined;
-      if (!this.#isBefore(message)) {
-        this.#places.set(message.id.topic, { from: 'message', id: message.id, inclusive: false });
+      if (!this.#shouldSkip(message)) {
+        this.#positions.set(message.id.topic, { from: 'message', id: message.id, inclusive: false });
         return message;
       }
       this.#recordSkipped(message);
@@ -90,9 +90,9 @@ export class WireReader {
    * @throws TransportError CONNECTION_LOST (retriable), ALREADY_CLOSED.
    */
   async hasMessageAvailable(): Promise<boolean> {
-    for (const [topic, { last, behind }] of await this.#subscription.lastMessages()) {
-      const place = this.#places.get(topic) ?? FROM_THE_FIRST;
-      if (last !== undefined && isAhead(last, place, behind)) return true;
+    for (const [topic, { last, markDeletePosition }] of await this.#subscription.lastMessages()) {
+      const position = this.#positions.get(topic) ?? FROM_EARLIEST;
+      if (last !== undefined && isUnread(last, position, markDeletePosition)) return true;
     }
     return false;
   }
@@ -102,20 +102,20 @@ export class WireReader {
    * @throws TransportError; PulseworkError MESSAGE_ID_INVALID for an invalid target.
    */
   async seek(to: SeekTarget): Promise<void> {
-    const places = await this.#placesFor(to);
-    const before = [...places.keys()].map((topic) => [topic, this.#places.get(topic) ?? FROM_THE_FIRST] as const);
+    const positions = await this.#positionsFor(to);
+    const before = [...positions.keys()].map((topic) => [topic, this.#positions.get(topic) ?? FROM_EARLIEST] as const);
     const generations = new Map(this.#subscription.states().map(({ topic, connection }) => [topic, connection]));
     // Update first, so that a reconnect during the seek starts at the new position.
-    for (const [topic, place] of places) {
-      this.#places.set(topic, place);
-      this.#movedAfter.set(topic, generations.get(topic) ?? 0);
+    for (const [topic, position] of positions) {
+      this.#positions.set(topic, position);
+      this.#generationBeforeSeek.set(topic, generations.get(topic) ?? 0);
     }
     try {
       await this.#subscription.seek(to);
     } catch (error) {
-      for (const [topic, place] of before) {
-        this.#places.set(topic, place);
-        this.#movedAfter.delete(topic);
+      for (const [topic, position] of before) {
+        this.#positions.set(topic, position);
+        this.#generationBeforeSeek.delete(topic);
       }
       throw error;
     }
@@ -141,17 +141,17 @@ export class WireReader {
 
   async #beginAtEnd(inclusive: boolean): Promise<void> {
     const last = await this.#subscription.lastMessageIds();
-    for (const [topic, id] of last) this.#places.set(topic, placeAfter(id));
+    for (const [topic, id] of last) this.#positions.set(topic, positionAfter(id));
     if (!inclusive) return;
     for (const id of last.values()) if (id !== undefined) await this.seek(id);
   }
 
-  async #placesFor(to: SeekTarget): Promise<ReadonlyMap<string, Place>> {
+  async #positionsFor(to: SeekTarget): Promise<ReadonlyMap<string, ReadPosition>> {
     const topics = this.topics();
     if (to === 'latest') {
-      return new Map([...(await this.#subscription.lastMessageIds())].map(([topic, id]) => [topic, placeAfter(id)]));
+      return new Map([...(await this.#subscription.lastMessageIds())].map(([topic, id]) => [topic, positionAfter(id)]));
     }
-    if (to === 'earliest') return new Map(topics.map((topic) => [topic, FROM_THE_FIRST]));
+    if (to === 'earliest') return new Map(topics.map((topic) => [topic, FROM_EARLIEST]));
     if (to instanceof Date) return new Map(topics.map((topic) => [topic, { from: 'time', ms: to.getTime() }]));
     // The subscription rejects an invalid target.
     if (typeof to !== 'object' || (to as unknown) === null) return new Map();
@@ -160,48 +160,53 @@ export class WireReader {
   }
 
   /** Detects messages to skip. The broker resumes with the whole entry that was last read. */
-  #isBefore({ id, publishTimeMs, connection }: ReceivedMessage): boolean {
-    if (connection <= (this.#movedAfter.get(id.topic) ?? 0)) return true;
-    const place = this.#places.get(id.topic) ?? FROM_THE_FIRST;
-    if (place.from === 'earliest') return false;
-    if (place.from === 'time') return publishTimeMs < place.ms;
-    const order = compareToPlace(id, place.id);
-    return order < 0 || (order === 0 && !place.inclusive);
+  #shouldSkip({ id, publishTimeMs, connection }: ReceivedMessage): boolean {
+    if (connection <= (this.#generationBeforeSeek.get(id.topic) ?? 0)) return true;
+    const position = this.#positions.get(id.topic) ?? FROM_EARLIEST;
+    if (position.from === 'earliest') return false;
+    if (position.from === 'time') return publishTimeMs < position.ms;
+    const order = compareToPosition(id, position.id);
+    return order < 0 || (order === 0 && !position.inclusive);
   }
 
   /** Records progress past messages published before the target time. */
   #recordSkipped({ id, connection }: ReceivedMessage): void {
-    const place = this.#places.get(id.topic);
-    if (place?.from !== 'time' || connection <= (this.#movedAfter.get(id.topic) ?? 0)) return;
-    this.#places.set(id.topic, { ...place, behind: id });
+    const position = this.#positions.get(id.topic);
+    if (position?.from !== 'time' || connection <= (this.#generationBeforeSeek.get(id.topic) ?? 0)) return;
+    this.#positions.set(id.topic, { ...position, skippedThrough: id });
   }
 }
 
-/** Whether the topic's last message is still unread. @param sentBehind the mark-delete position, if known. */
-function isAhead(last: MessageId, place: Place, sentBehind: LastMessage['behind']): boolean {
-  if (place.from === 'earliest') return true;
-  if (place.from === 'time') {
-    const behind = place.behind ?? (sentBehind && { ...last, ...sentBehind, batchIndex: -1 });
-    return behind === undefined || compareToPlace(last, behind) > 0;
+/** Whether the topic's last message is still unread. @param markDeletePosition the mark-delete position, if known. */
+function isUnread(
+  last: MessageId,
+  position: ReadPosition,
+  markDeletePosition: LastMessage['markDeletePosition'],
+): boolean {
+  if (position.from === 'earliest') return true;
+  if (position.from === 'time') {
+    const skippedThrough =
+      position.skippedThrough ?? (markDeletePosition && { ...last, ...markDeletePosition, batchIndex: -1 });
+    return skippedThrough === undefined || compareToPosition(last, skippedThrough) > 0;
   }
-  const order = compareToPlace(last, place.id);
-  return order > 0 || (order === 0 && place.inclusive);
+  const order = compareToPosition(last, position.id);
+  return order > 0 || (order === 0 && position.inclusive);
 }
 
 /** A position without a batch index covers the whole entry. */
-function compareToPlace(id: MessageId, place: MessageId): number {
-  return place.batchIndex < 0 && sameEntry(id, place) ? 0 : compareMessageIds(id, place);
+function compareToPosition(id: MessageId, position: MessageId): number {
+  return position.batchIndex < 0 && sameEntry(id, position) ? 0 : compareMessageIds(id, position);
 }
 
 /** The position after a topic's last message. */
-function placeAfter(last: MessageId | undefined): Place {
-  return last === undefined ? FROM_THE_FIRST : { from: 'message', id: last, inclusive: false };
+function positionAfter(last: MessageId | undefined): ReadPosition {
+  return last === undefined ? FROM_EARLIEST : { from: 'message', id: last, inclusive: false };
 }
 
 /** The inclusive start entry for SUBSCRIBE. Until `latest` is resolved to an id, it means the end of the topic. */
-function startOf(place: Place | undefined, start: SeekTarget): MessageIdData {
-  if (place === undefined) return start === 'latest' ? LATEST : EARLIEST;
-  if (place.from !== 'message') return EARLIEST;
-  const { ledgerId, entryId } = place.id.firstChunk ?? place.id;
+function startOf(position: ReadPosition | undefined, start: SeekTarget): MessageIdData {
+  if (position === undefined) return start === 'latest' ? LATEST : EARLIEST;
+  if (position.from !== 'message') return EARLIEST;
+  const { ledgerId, entryId } = position.id.firstChunk ?? position.id;
   return { ledgerId, entryId };
 }

@@ -73,14 +73,15 @@ export class WireSubscription implements Subscription {
       isOpen: () => this.#isOpen,
     };
     // A new partition holds only new messages, so read it from the start regardless of `initialPosition`.
-    const grown: ConsumerSpec = { ...spec, initialPosition: 'earliest' };
+    const newPartitionSpec: ConsumerSpec = { ...spec, initialPosition: 'earliest' };
     const consumers: TopicConsumersParts = {
       subject: `subscription "${spec.subscription}" on ${parts.source.text}`,
       stall: new StallSlot(context.reports, { kind: 'connection', subscription: spec.subscription }),
-      make: (topic, isNewPartition) => new TopicConsumer(context, topic, isNewPartition ? grown : spec, owner),
+      create: (topic, isNewPartition) =>
+        new TopicConsumer(context, topic, isNewPartition ? newPartitionSpec : spec, owner),
       skipsMissing: spec.createTopics === false,
-      joined: (consumer) => this.#flow.grant(consumer),
-      left: (consumer) => this.#left(consumer),
+      onAdded: (consumer) => this.#flow.grant(consumer),
+      onRemoved: (consumer) => this.#consumerRemoved(consumer),
     };
     this.#consumers = new TopicConsumers(consumers, context.options);
     this.#flow = new FlowControl(spec, this.#consumers, this.#queue, context.options.clock);
@@ -102,13 +103,13 @@ export class WireSubscription implements Subscription {
   async #open(): Promise<void> {
     let latest: readonly string[] | undefined;
     const topics = await this.#parts.source.open((changed) => {
-      if (this.#isOpen) this.#consumers.follow(changed);
+      if (this.#isOpen) this.#consumers.setTopics(changed);
       else latest = changed;
     });
     await this.#consumers.open(topics);
     this.#isOpen = true;
     this.#flow.grantAll();
-    if (latest !== undefined) this.#consumers.follow(latest);
+    if (latest !== undefined) this.#consumers.setTopics(latest);
   }
 
   receive(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
@@ -117,7 +118,7 @@ export class WireSubscription implements Subscription {
     if (this.#closed || signal.aborted) return Promise.resolve(undefined);
     const message = this.#queue.take();
     if (message === undefined) return this.#next(signal);
-    this.#handedOn(message);
+    this.#delivered(message);
     return Promise.resolve(message);
   }
 
@@ -128,12 +129,12 @@ export class WireSubscription implements Subscription {
       if (transaction !== undefined) return this.#acknowledgeIn(transaction, ids);
       this.#checkOpen();
       checkMessageIdList(ids);
-      // Validate all ids before acknowledging any (G-04).
+      // Validate all ids before acknowledging any.
       const only = this.#onlyConsumerOf(ids);
       if (only !== undefined) return only.acknowledge(ids);
       const byConsumer = groupedByPart(ids, (id) => this.#checkedConsumerOf(id));
-      const answers = [...byConsumer].map(([consumer, own]) => consumer.acknowledge(own));
-      return Promise.all(answers).then(() => undefined);
+      const receipts = [...byConsumer].map(([consumer, consumerIds]) => consumer.acknowledge(consumerIds));
+      return Promise.all(receipts).then(() => undefined);
     } catch (error) {
       return Promise.reject(toError(error));
     }
@@ -143,9 +144,9 @@ export class WireSubscription implements Subscription {
     return acknowledgingIn(transaction, () => {
       this.checkIds(ids);
       return [...this.#byConsumer(ids)].map(
-        ([consumer, own]) =>
+        ([consumer, consumerIds]) =>
           (sending) =>
-            consumer.acknowledgeIn(transaction, own, sending),
+            consumer.acknowledgeIn(transaction, consumerIds, sending),
       );
     });
   }
@@ -163,15 +164,15 @@ export class WireSubscription implements Subscription {
       return;
     }
     // Check every topic first. Retrying after a partial failure would count some redeliveries twice.
-    for (const consumer of byConsumer.keys()) consumer.checkSettles();
-    for (const [consumer, own] of byConsumer) consumer.redeliver(own);
+    for (const consumer of byConsumer.keys()) consumer.checkCanSettle();
+    for (const [consumer, consumerIds] of byConsumer) consumer.redeliver(consumerIds);
   }
 
   negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
-    const failed = this.#byConsumerIfRead(nacked);
-    const back = this.#byConsumerIfRead(returned);
-    for (const consumer of new Set([...failed.keys(), ...back.keys()])) {
-      consumer.negativeAcknowledgeOrdered(failed.get(consumer) ?? [], back.get(consumer) ?? []);
+    const failed = this.#byConsumerIfSubscribed(nacked);
+    const returnedByConsumer = this.#byConsumerIfSubscribed(returned);
+    for (const consumer of new Set([...failed.keys(), ...returnedByConsumer.keys()])) {
+      consumer.negativeAcknowledgeOrdered(failed.get(consumer) ?? [], returnedByConsumer.get(consumer) ?? []);
     }
   }
 
@@ -198,7 +199,7 @@ export class WireSubscription implements Subscription {
    * @throws PulseworkError MESSAGE_ID_INVALID if `id` is not from this subscription; TransportError ALREADY_CLOSED.
    */
   readsTopicOf(id: MessageId): boolean {
-    return this.#consumerIfRead(id) !== undefined;
+    return this.#consumerIfSubscribed(id) !== undefined;
   }
 
   /** Raises an adaptive prefetch to its limit, regardless of how fast messages are taken. */
@@ -321,13 +322,13 @@ export class WireSubscription implements Subscription {
     const first = this.#queue.take();
     if (first === undefined) return;
     this.#queue.resolveWaiter(first);
-    this.#handedOn(first);
+    this.#delivered(first);
   }
 
-  #handedOn(message: ReceivedMessage): void {
+  #delivered(message: ReceivedMessage): void {
     const consumer = this.#consumers.get(message.id.topic);
     if (consumer === undefined) return;
-    consumer.handedOn(1);
+    consumer.dequeued(1);
     this.#flow.taken(consumer);
   }
 
@@ -342,7 +343,7 @@ export class WireSubscription implements Subscription {
     this.#listener.notify(state);
   }
 
-  #left(consumer: TopicConsumer): void {
+  #consumerRemoved(consumer: TopicConsumer): void {
     this.#dropQueued(consumer, () => true);
     this.#listener.notify({ ...consumer.state, state: 'lost' });
     if (!this.#closed) this.#flow.grantAll();
@@ -352,7 +353,7 @@ export class WireSubscription implements Subscription {
     this.#checkOpen();
     const consumers = this.#consumers.all();
     // Check every topic first. Rewinding only some would produce a misleading order.
-    for (const consumer of consumers) consumer.checkSettles();
+    for (const consumer of consumers) consumer.checkCanSettle();
     for (const consumer of consumers) consumer.redeliverAll();
   }
 
@@ -363,20 +364,20 @@ export class WireSubscription implements Subscription {
   }
 
   /** Like `#byConsumer`, ignoring removed topics. */
-  #byConsumerIfRead(ids: readonly MessageId[]): Map<TopicConsumer, MessageId[]> {
+  #byConsumerIfSubscribed(ids: readonly MessageId[]): Map<TopicConsumer, MessageId[]> {
     checkMessageIdList(ids);
     return this.#byConsumer(ids.filter((id) => this.readsTopicOf(id)));
   }
 
   #consumerOf(id: MessageId): TopicConsumer {
-    const consumer = this.#consumerIfRead(id);
+    const consumer = this.#consumerIfSubscribed(id);
     if (consumer !== undefined) return consumer;
     const text = `subscription "${this.#spec.subscription}" does not read ${id.topic} any more: the topic was deleted`;
     throw new TransportError('TOPIC_NOT_FOUND', text, { retriable: false });
   }
 
   /** Returns undefined if the message's topic was removed. */
-  #consumerIfRead(id: MessageId): TopicConsumer | undefined {
+  #consumerIfSubscribed(id: MessageId): TopicConsumer | undefined {
     this.#checkOpen();
     const consumer = partOf(this.#consumers, id);
     if (id.batchSize > MAX_BATCH_SIZE) {
@@ -385,7 +386,7 @@ export class WireSubscription implements Subscription {
         `the batchSize of a message id must be at most ${MAX_BATCH_SIZE}, got ${id.batchSize}`,
       );
     }
-    if (consumer === undefined && !this.#consumers.hasDeparted(id.topic)) {
+    if (consumer === undefined && !this.#consumers.wasRemoved(id.topic)) {
       throw foreignMessageIdError(this.#spec.subscription, id);
     }
     return consumer;

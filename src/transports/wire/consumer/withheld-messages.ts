@@ -32,7 +32,7 @@ export class WithheldMessages {
 
   /** Call when a batch arrives without some messages that this consumer has not acknowledged. */
   arrived(batch: BatchEntry): void {
-    this.#waiting.push({ batch, delivered: batch.left.words() });
+    this.#waiting.push({ batch, delivered: batch.deliverable.words() });
     if (!this.#isChecking) void this.#check();
   }
 
@@ -50,8 +50,8 @@ export class WithheldMessages {
   }
 
   #countAsAcknowledged(batch: BatchEntry, delivered: readonly bigint[]): void {
-    batch.own.intersect(delivered);
-    if (batch.own.isEmpty) this.#parts.acknowledge(batch);
+    batch.unacknowledged.intersect(delivered);
+    if (batch.unacknowledged.isEmpty) this.#parts.acknowledge(batch);
   }
 
   async #neverHadTransactions(): Promise<boolean> {

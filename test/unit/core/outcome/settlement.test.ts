@@ -154,7 +154,7 @@ describe('the strategy', () => {
   });
 
   it('of what the broker does not send again is in place', () => {
-    expect(redeliveryStrategy(facts({ comesAgain: false }))).toBe('local');
+    expect(redeliveryStrategy(facts({ canRedeliver: false }))).toBe('local');
   });
 
   it.each([
@@ -165,8 +165,8 @@ describe('the strategy', () => {
     ['shared', 1, true, 'republish'],
   ] as const)(
     'on %s with a retry topic, %i ms and full: %s, is %s for a deferral',
-    (type, delayMs, heldFull, strategy) => {
-      const given = facts({ type, republishes: true, heldFull });
+    (type, delayMs, isWaitLimitReached, strategy) => {
+      const given = facts({ type, republishes: true, isWaitLimitReached });
       expect(settlementFor(defer(delayMs), given)).toMatchObject({ strategy });
       expect(settlementFor(retryAfter(delayMs), given)).toMatchObject({ strategy: 'republish' });
     },

@@ -273,7 +273,7 @@ it('a batch that is given up frees its slot, once, and is counted once', async (
   const bench = new Bench({ maxMessages: 2, takesMs: 1_000 });
   void bench.joinAll('a b c d e f');
   const run = (name: string): HandlerRun => bench.runs.get(name)!;
-  expect([run('a').giveUp(), run('b').giveUp()]).toEqual([true, false]);
+  expect([run('a').abandon(), run('b').abandon()]).toEqual([true, false]);
   await bench.clock.advanceBy(10);
   expect(bench.batches).toEqual(['0: a b', '0: c d']);
   await bench.clock.advanceBy(1_010);

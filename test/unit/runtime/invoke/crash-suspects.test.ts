@@ -2,7 +2,7 @@
 import { FakeClock, memoryAttemptStore } from 'pulsework/testing';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { SuspectGate, gateOf, type Pass } from '../../../../src/runtime/invoke/crash-suspects.js';
+import { SuspectGate, gateOf, type RunPermit } from '../../../../src/runtime/invoke/crash-suspects.js';
 
 /** Runs on a clock: what started and ended when, in order. */
 class Runs {
@@ -14,7 +14,7 @@ class Runs {
   besideSuspects = 0;
   mostTogether = 0;
 
-  come(key: string, { suspect = false, forMs = 100 } = {}): Pass {
+  come(key: string, { suspect = false, forMs = 100 } = {}): RunPermit {
     return this.gate.admit(key, suspect, (pass) => {
       this.running.set(key, suspect);
       this.mostTogether = Math.max(this.mostTogether, this.running.size);
@@ -23,7 +23,7 @@ class Runs {
       this.log.push(`${key} starts at ${this.clock.now()}`);
       this.clock.setTimer(forMs, () => {
         this.running.delete(key);
-        pass.leave();
+        pass.release();
       });
     });
   }
@@ -100,7 +100,7 @@ describe('the gate for suspects', () => {
     runs.come('long', { forMs: 400 });
     const suspect = runs.come('suspect', { suspect: true });
     runs.come('later');
-    suspect.leave();
+    suspect.release();
     await runs.clock.advanceBy(1_000);
 
     expect(runs.log).toEqual(['long starts at 0', 'later starts at 0']);
@@ -111,7 +111,7 @@ describe('the gate for suspects', () => {
     runs.come('b', { forMs: 300 });
     runs.come('suspect', { suspect: true });
     await runs.clock.advanceBy(300);
-    a.leave();
+    a.release();
     runs.come('c');
 
     expect(runs.log).toEqual(['a starts at 0', 'b starts at 0', 'suspect starts at 300']);
@@ -119,7 +119,7 @@ describe('the gate for suspects', () => {
 
   it('takes a run that ends within its start', () => {
     const gate = new SuspectGate();
-    gate.admit('suspect', true, (pass) => pass.leave());
+    gate.admit('suspect', true, (pass) => pass.release());
 
     expect(gate.alone).toBeUndefined();
   });
@@ -131,10 +131,10 @@ describe('the gate for suspects', () => {
     for (let n = 0; n < 20_000; n++) {
       gate.admit(`${n}`, n % 2 === 0, (pass) => {
         ended += 1;
-        pass.leave();
+        pass.release();
       });
     }
-    suspect.leave();
+    suspect.release();
 
     expect(ended).toBe(20_000);
     expect(gate.waiting).toBe(0);
@@ -149,7 +149,7 @@ describe('the gate for suspects', () => {
         for (const { key, atMs, suspect, forMs, withdrawn } of expected) {
           mix.clock.setTimer(atMs, () => {
             const pass = mix.come(key, { suspect, forMs });
-            if (withdrawn && !mix.running.has(key)) pass.leave();
+            if (withdrawn && !mix.running.has(key)) pass.release();
           });
         }
         await mix.clock.advanceBy(500 + 40 * 200);

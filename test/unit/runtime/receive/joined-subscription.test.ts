@@ -30,7 +30,14 @@ it('receiving from one side leaves nothing on the other, however long that is si
   const own = { receive: () => Promise.resolve(message) } as Partial<Subscription> as Subscription;
   const letters = { receive: () => new Promise(nothing) } as Partial<Subscription> as Subscription;
   const clock = new FakeClock();
-  const joined = new JoinedSubscription({ own, letters, letterTopics: [], handler: 'h', clock, logger });
+  const joined = new JoinedSubscription({
+    source: own,
+    retries: letters,
+    retryTopics: [],
+    handler: 'h',
+    clock,
+    logger,
+  });
   const { signal } = new AbortController();
   const receive = async (times: number): Promise<void> => {
     for (let i = 0; i < times; i++) await joined.receive(signal);

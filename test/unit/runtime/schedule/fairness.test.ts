@@ -25,8 +25,8 @@ function fairness(options: FairnessOptions, maxLaneMessages = 1_000): Fairness {
     plan: { name: 'h', fairness: options, maxLaneMessages },
     clock,
     logger: { debug: silent, info: silent, warn: silent, error: (line) => void errors.push(line) },
-    onTurn: (record) => void turns.push(nameOf(record)),
-    onTime: () => void byTime++,
+    onAdmitted: (record) => void turns.push(nameOf(record)),
+    onRateLimitTimer: () => void byTime++,
   });
 }
 

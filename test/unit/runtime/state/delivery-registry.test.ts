@@ -43,7 +43,8 @@ const inBatch = (entryId: number, batchIndex: number, batchSize = 3): ReceivedMe
 
 function admitNew(arrived: ReceivedMessage): DeliveryRecord {
   const arrival = registry.admit(arrived);
-  if (!(arrival instanceof DeliveryRecord)) throw new Error(`expected a new record, got a copy of ${arrival.copyOf}`);
+  if (!(arrival instanceof DeliveryRecord))
+    throw new Error(`expected a new record, got a copy of ${arrival.duplicateOf}`);
   return arrival;
 }
 
@@ -54,16 +55,16 @@ describe('copies', () => {
   it('of a waiting or running message are taken over, not run', () => {
     const record = admitNew(message(1));
     const copy = message(1, {}, 0, 2);
-    expect(registry.admit(copy)).toEqual({ copyOf: 'alive', record });
+    expect(registry.admit(copy)).toEqual({ duplicateOf: 'in-progress', record });
     record.beginRun(0);
-    expect(registry.admit(copy)).toEqual({ copyOf: 'alive', record });
+    expect(registry.admit(copy)).toEqual({ duplicateOf: 'in-progress', record });
     expect(record.message).toBe(copy);
   });
 
   it('of an acknowledged message are recognised for the duplicate window, later they run', async () => {
     registry.settled(admitNew(message(1)));
     await clock.advanceBy(WINDOW_MS);
-    expect(registry.admit(message(1))).toEqual({ copyOf: 'acknowledged' });
+    expect(registry.admit(message(1))).toEqual({ duplicateOf: 'acknowledged' });
     await clock.advanceBy(1);
     expect(registry.admit(message(1))).toBeInstanceOf(DeliveryRecord);
   });
@@ -71,8 +72,8 @@ describe('copies', () => {
   it('of a held message stay held until it is due', async () => {
     const record = admitNew(message(1));
     fail(record);
-    registry.hold(record, clock.now() + 500);
-    expect(registry.admit(message(1))).toEqual({ copyOf: 'held' });
+    registry.scheduleNack(record, clock.now() + 500);
+    expect(registry.admit(message(1))).toEqual({ duplicateOf: 'nacked' });
     await clock.advanceBy(500);
     expect(asked).toEqual(['1']);
     expect(admitNew(message(1, {}, 1)).attempt).toBe(2);
@@ -91,7 +92,7 @@ describe('copies', () => {
           answer = () => reject(new Error('no answer'));
         }),
     });
-    registry.hold(admitNew(message(1)), clock.now());
+    registry.scheduleNack(admitNew(message(1)), clock.now());
     await clock.advanceBy(0);
     expect(registry.admit(message(1, {}, 1))).toBeInstanceOf(DeliveryRecord);
     answer();
@@ -104,7 +105,7 @@ describe('attempts', () => {
   it('are never lower than what was seen here, though the broker forgot its count', async () => {
     const record = admitNew(message(1));
     fail(record);
-    registry.hold(record, clock.now() + 10);
+    registry.scheduleNack(record, clock.now() + 10);
     await clock.advanceBy(10);
     expect(admitNew(message(1, {}, 0)).attempt).toBe(2);
   });
@@ -134,13 +135,13 @@ describe('a lost connection', () => {
     running.beginRun(0);
     const held = admitNew(message(3));
     fail(held);
-    registry.hold(held, clock.now() + 1_000);
+    registry.scheduleNack(held, clock.now() + 1_000);
     registry.connectionLost('persistent://public/default/t');
     await clock.advanceBy(500);
-    expect(waiting.state).toBe('gone');
+    expect(waiting.state).toBe('ended');
     expect(registry.admit(message(1, {}, 0, 2))).toBeInstanceOf(DeliveryRecord);
-    expect(registry.admit(message(2, {}, 0, 2))).toMatchObject({ copyOf: 'alive' });
-    expect(registry.admit(message(3, {}, 0, 2))).toEqual({ copyOf: 'held' });
+    expect(registry.admit(message(2, {}, 0, 2))).toMatchObject({ duplicateOf: 'in-progress' });
+    expect(registry.admit(message(3, {}, 0, 2))).toEqual({ duplicateOf: 'nacked' });
     await clock.advanceBy(500);
     expect(asked).toEqual(['3']);
   });
@@ -148,7 +149,7 @@ describe('a lost connection', () => {
   it('asks for nothing before the copy has come, and runs it at once when it is due by then', async () => {
     const held = admitNew(message(3));
     fail(held);
-    registry.hold(held, clock.now() + 100);
+    registry.scheduleNack(held, clock.now() + 100);
     registry.connectionLost('persistent://public/default/t');
     await clock.advanceBy(10_000);
     expect(asked).toEqual([]);
@@ -168,7 +169,7 @@ describe('producer batches', () => {
     const [a, b] = [admitNew(inBatch(1, 0)), admitNew(inBatch(1, 1))];
     a.beginRun(0);
     b.beginRun(0);
-    registry.hold(a, clock.now() + 100);
+    registry.scheduleNack(a, clock.now() + 100);
     await clock.advanceBy(1_000);
     expect(asked).toEqual([]);
     registry.settled(b);
@@ -179,27 +180,27 @@ describe('producer batches', () => {
   it('a message kept in place does not hold up its entry', async () => {
     const [a, b] = [admitNew(inBatch(1, 0)), admitNew(inBatch(1, 1))];
     b.beginRun(0);
-    registry.hold(a, clock.now() + 100);
+    registry.scheduleNack(a, clock.now() + 100);
     await clock.advanceBy(100);
-    b.keep('kept');
-    registry.resting(b);
+    b.enterWait('delayed');
+    registry.recordIdle(b);
     await clock.advanceBy(0);
     expect(asked).toEqual(['1']);
-    expect(registry.admit(inBatch(1, 1))).toEqual({ copyOf: 'alive', record: b });
+    expect(registry.admit(inBatch(1, 1))).toEqual({ duplicateOf: 'in-progress', record: b });
   });
 
   it('on redelivery, finished messages do not run again and those not yet due are held again', async () => {
     const [a, b, c] = [admitNew(inBatch(1, 0)), admitNew(inBatch(1, 1)), admitNew(inBatch(1, 2))];
     registry.settled(a);
     fail(b);
-    registry.hold(b, clock.now() + 100);
+    registry.scheduleNack(b, clock.now() + 100);
     fail(c);
-    registry.hold(c, clock.now() + 1_000);
+    registry.scheduleNack(c, clock.now() + 1_000);
     await clock.advanceBy(100);
     expect(asked).toEqual(['1']);
-    expect(registry.admit(inBatch(1, 0))).toEqual({ copyOf: 'acknowledged' });
+    expect(registry.admit(inBatch(1, 0))).toEqual({ duplicateOf: 'acknowledged' });
     expect(admitNew(inBatch(1, 1)).attempt).toBe(2);
-    expect(registry.admit(inBatch(1, 2))).toEqual({ copyOf: 'held' });
+    expect(registry.admit(inBatch(1, 2))).toEqual({ duplicateOf: 'nacked' });
     registry.settled(aliveRecord(inBatch(1, 1)));
     await clock.advanceBy(900);
     expect(asked).toEqual(['1', '1']);
@@ -208,21 +209,21 @@ describe('producer batches', () => {
 
   it('a whole entry that is done is recognised like a single message', async () => {
     for (const index of [0, 1, 2]) registry.settled(admitNew(inBatch(1, index)));
-    expect(registry.admit(inBatch(1, 1))).toEqual({ copyOf: 'acknowledged' });
+    expect(registry.admit(inBatch(1, 1))).toEqual({ duplicateOf: 'acknowledged' });
     await clock.advanceBy(WINDOW_MS + 1);
     expect(registry.admit(inBatch(1, 1))).toBeInstanceOf(DeliveryRecord);
   });
 
   it('partly done entries are remembered, but not without bound', () => {
     for (let entry = 0; entry < 10_001; entry++) registry.settled(admitNew(inBatch(entry, 0)));
-    expect(registry.admit(inBatch(10_000, 0))).toEqual({ copyOf: 'acknowledged' });
+    expect(registry.admit(inBatch(10_000, 0))).toEqual({ duplicateOf: 'acknowledged' });
     expect(registry.admit(inBatch(0, 0))).toBeInstanceOf(DeliveryRecord);
   });
 });
 
 function aliveRecord(copy: ReceivedMessage): DeliveryRecord {
   const arrival = registry.admit(copy);
-  if (arrival instanceof DeliveryRecord || arrival.copyOf !== 'alive')
+  if (arrival instanceof DeliveryRecord || arrival.duplicateOf !== 'in-progress')
     throw new Error('expected a copy of a live record');
   return arrival.record;
 }
@@ -233,7 +234,7 @@ describe('a message of a batch that comes while the entry is being asked back', 
     answer = () => new Promise((_, reject) => clock.setTimer(1_000, () => reject(new Error('no answer'))));
     const record = admitNew(inBatch(1, 0));
     fail(record);
-    registry.hold(record, clock.now());
+    registry.scheduleNack(record, clock.now());
     await clock.advanceBy(0);
     answer = () => Promise.resolve();
   }

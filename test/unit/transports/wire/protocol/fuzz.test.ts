@@ -152,7 +152,7 @@ describe('an entry', () => {
         const decoded = decode(entryOf(payload, more));
         expect(['messages', 'unreadable']).toContain(decoded.kind);
         if (decoded.kind === 'unreadable') expect(decoded.reason).not.toBe('');
-        expect(decoded.charged).toBeGreaterThanOrEqual(0);
+        expect(decoded.permitsUsed).toBeGreaterThanOrEqual(0);
       }),
       { seed: 1, numRuns: 2_000 },
     );

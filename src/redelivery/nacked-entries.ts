@@ -16,7 +16,7 @@ import { DueHeap } from './due-heap.js';
 /** Marks an entry that is not in flight. */
 const NO_REQUEST = 0;
 
-export class HeldEntries {
+export class NackedEntries {
   readonly #index = new EntryIndex();
   readonly #heap = new DueHeap();
   /** The columns: scope, topic, batch size, and the number of the request an entry in flight belongs to. */
@@ -25,7 +25,7 @@ export class HeldEntries {
   #batchSizes = new Float64Array(0);
   #requests = new Float64Array(0);
   /** Interns topic names. */
-  readonly #topicTexts = new Map<string, string>();
+  readonly #internedTopics = new Map<string, string>();
 
   constructor() {
     this.#reserve();
@@ -59,10 +59,10 @@ export class HeldEntries {
   }
 
   /** Holds `id` until `dueMs`. A pending entry keeps the earlier time (N-23); one in flight leaves its request. */
-  hold(id: MessageId, dueMs: number): void {
+  schedule(id: MessageId, dueMs: number): void {
     const slot = this.#index.find(id);
     if (slot === NO_SLOT) {
-      this.#holdNew(id, dueMs);
+      this.#insert(id, dueMs);
       return;
     }
     this.#scopes[slot] = withIndex(this.#scope(slot), id.batchIndex);
@@ -71,7 +71,7 @@ export class HeldEntries {
   }
 
   /** Adds `id` to the scope of an entry that is already held. */
-  widen(id: MessageId): void {
+  addToScope(id: MessageId): void {
     const slot = this.#index.find(id);
     this.#scopes[slot] = withIndex(this.#scope(slot), id.batchIndex);
   }
@@ -80,7 +80,7 @@ export class HeldEntries {
   acknowledge(id: MessageId): void {
     const slot = this.#index.find(id);
     if (slot === NO_SLOT) return;
-    this.#narrow(slot, id.batchIndex < 0 ? undefined : withoutIndex(this.#scope(slot), id.batchIndex));
+    this.#setScope(slot, id.batchIndex < 0 ? undefined : withoutIndex(this.#scope(slot), id.batchIndex));
   }
 
   /** Cancels all messages up to `id` on its partition (N-28). O(size). */
@@ -95,7 +95,7 @@ export class HeldEntries {
   }
 
   /** Cancels all entries of a topic. O(size). */
-  forgetTopic(topic: string): void {
+  removeTopic(topic: string): void {
     for (const slot of this.#index.slots()) if (this.#isOfTopic(slot, topic)) this.#drop(slot);
   }
 
@@ -118,7 +118,7 @@ export class HeldEntries {
   }
 
   /** The request failed: entries that are still part of it are pending again. */
-  takeBack(slots: readonly number[], request: number, dueMs: number): void {
+  reschedule(slots: readonly number[], request: number, dueMs: number): void {
     for (const slot of slots) if (this.#requests[slot] === request) this.#makePending(slot, dueMs);
   }
 
@@ -139,11 +139,11 @@ export class HeldEntries {
     };
   }
 
-  #holdNew(id: MessageId, dueMs: number): void {
+  #insert(id: MessageId, dueMs: number): void {
     const slot = this.#index.add(id);
     this.#reserve();
     this.#scopes[slot] = scopeOf(id.batchIndex);
-    this.#topics[slot] = this.#sharedTopic(id.topic);
+    this.#topics[slot] = this.#internTopic(id.topic);
     this.#batchSizes[slot] = id.batchSize;
     this.#heap.add(slot, dueMs);
   }
@@ -154,10 +154,10 @@ export class HeldEntries {
   }
 
   #acknowledgeUpTo(slot: number, batchIndex: number): void {
-    this.#narrow(slot, batchIndex < 0 ? undefined : withoutIndexesUpTo(this.#scope(slot), batchIndex));
+    this.#setScope(slot, batchIndex < 0 ? undefined : withoutIndexesUpTo(this.#scope(slot), batchIndex));
   }
 
-  #narrow(slot: number, scope: BatchScope | undefined): void {
+  #setScope(slot: number, scope: BatchScope | undefined): void {
     if (scope === undefined) this.#drop(slot);
     else this.#scopes[slot] = scope;
   }
@@ -175,14 +175,14 @@ export class HeldEntries {
 
   /** An unknown topic matches any topic. */
   #isOfTopic(slot: number, topic: string): boolean {
-    const own = this.#topics[slot];
-    return own === topic || own === '' || topic === '';
+    const entryTopic = this.#topics[slot];
+    return entryTopic === topic || entryTopic === '' || topic === '';
   }
 
-  #sharedTopic(topic: string): string {
-    const shared = this.#topicTexts.get(topic);
+  #internTopic(topic: string): string {
+    const shared = this.#internedTopics.get(topic);
     if (shared !== undefined) return shared;
-    this.#topicTexts.set(topic, topic);
+    this.#internedTopics.set(topic, topic);
     return topic;
   }
 

@@ -8,7 +8,7 @@ import type { Logger } from '../../ports/logger.js';
 /** Bounds memory, because a client may generate a new producer name for each connection. */
 const MAX_PRODUCERS = 1_000;
 
-export class MixedEntries {
+export class MixedKeyBatches {
   readonly #handler: string;
   readonly #logger: Logger;
   readonly #reported = new Set<string>();

@@ -7,7 +7,7 @@ import type { DeliveryRecord } from '../state/delivery-record.js';
 /** Assumed if the transport reports no usable size. The default limit of the Java client. */
 const MAX_BATCH_SIZE = 1_000;
 
-export class KeptDeliveries {
+export class DelayedDeliveries {
   readonly #clock: Clock;
   readonly #onDue: (record: DeliveryRecord) => void;
   /** A blocked message has no timer. */
@@ -15,7 +15,7 @@ export class KeptDeliveries {
   readonly #early: Set<DeliveryRecord> = new Set();
   /** Number of waiting records in each producer batch. */
   readonly #batches: EntryMap<number> = new EntryMap();
-  #inBatches = 0;
+  #pinnedBatchMessages = 0;
   #bytes = 0;
 
   /** @param onDue called once per due record, after it is removed. */
@@ -29,13 +29,13 @@ export class KeptDeliveries {
   }
 
   /** Number of records that wait only for their delivery time. */
-  get early(): number {
+  get earlyCount(): number {
     return this.#early.size;
   }
 
   /** Total size of the producer batches that a waiting record keeps unacknowledged. */
-  get inBatches(): number {
-    return this.#inBatches;
+  get pinnedBatchMessages(): number {
+    return this.#pinnedBatchMessages;
   }
 
   get bytes(): number {
@@ -43,8 +43,8 @@ export class KeptDeliveries {
   }
 
   /** Whether a settlement retry is pending, excluding those that the broker rejected. */
-  get unsettled(): boolean {
-    for (const { pending } of this.#records.keys()) if (pending?.refused === false) return true;
+  get hasSettlementRetry(): boolean {
+    for (const { pending } of this.#records.keys()) if (pending?.isRejected === false) return true;
     return false;
   }
 
@@ -94,6 +94,6 @@ export class KeptDeliveries {
     const after = before + change;
     if (after === 0) this.#batches.delete(id);
     else this.#batches.set(id, after);
-    if (before === 0 || after === 0) this.#inBatches += change * Math.min(id.batchSize, MAX_BATCH_SIZE);
+    if (before === 0 || after === 0) this.#pinnedBatchMessages += change * Math.min(id.batchSize, MAX_BATCH_SIZE);
   }
 }

@@ -10,9 +10,9 @@ import type { PortCalls } from '../base/port-calls.js';
 import type { SettlementReporter } from './settlement-reporter.js';
 
 /** The same backoff as for other settlement retries. */
-const REPEAT_BACKOFF = exponentialBackoff({ minMs: 1_000, maxMs: 60_000 });
+const RETRY_BACKOFF = exponentialBackoff({ minMs: 1_000, maxMs: 60_000 });
 
-export interface CopyAcknowledgementsOptions {
+export interface DuplicateAcksOptions {
   readonly subscription: Subscription;
   readonly registry: Pick<DeliveryRegistry, 'isUnsettled'>;
   readonly calls: PortCalls;
@@ -21,25 +21,25 @@ export interface CopyAcknowledgementsOptions {
   readonly random: () => number;
 }
 
-export class CopyAcknowledgements {
-  readonly #options: CopyAcknowledgementsOptions;
+export class DuplicateAcks {
+  readonly #options: DuplicateAcksOptions;
   /** The retry timer of each message's latest duplicate. */
-  readonly #repeats = new Map<string, Timer>();
+  readonly #retryTimers = new Map<string, Timer>();
   #closed = false;
 
-  constructor(options: CopyAcknowledgementsOptions) {
+  constructor(options: DuplicateAcksOptions) {
     this.#options = options;
   }
 
   add(id: MessageId): void {
-    this.#repeats.get(keyOf(id))?.cancel();
+    this.#retryTimers.get(keyOf(id))?.cancel();
     void this.#acknowledge(id, 0);
   }
 
   close(): void {
     this.#closed = true;
-    for (const repeat of this.#repeats.values()) repeat.cancel();
-    this.#repeats.clear();
+    for (const timer of this.#retryTimers.values()) timer.cancel();
+    this.#retryTimers.clear();
   }
 
   async #acknowledge(id: MessageId, failures: number): Promise<void> {
@@ -48,18 +48,18 @@ export class CopyAcknowledgements {
       await calls.run('acknowledging a duplicate', () => subscription.acknowledge([id]));
     } catch (error) {
       reporter.callFailed('acknowledging a duplicate', id, toError(error), undefined);
-      if (!this.#closed && !isClosed(error)) this.#repeat(id, failures);
+      if (!this.#closed && !isClosed(error)) this.#scheduleRetry(id, failures);
     }
   }
 
-  #repeat(id: MessageId, failures: number): void {
+  #scheduleRetry(id: MessageId, failures: number): void {
     const { clock, random, registry } = this.#options;
-    const repeat = clock.setTimer(REPEAT_BACKOFF(failures, random), () => {
-      this.#repeats.delete(keyOf(id));
+    const timer = clock.setTimer(RETRY_BACKOFF(failures, random), () => {
+      this.#retryTimers.delete(keyOf(id));
       // After a seek the message may be running again, and may fail.
       if (!registry.isUnsettled(id)) void this.#acknowledge(id, failures + 1);
     });
-    this.#repeats.set(keyOf(id), repeat);
+    this.#retryTimers.set(keyOf(id), timer);
   }
 }
 

@@ -1,26 +1,26 @@
-// A lane is the queue of one key or partition under `ordering`. Later messages wait until its head is settled.
+// One queue per key or partition under `ordering`. Later messages wait until its head is settled.
 import { orderKeyOf } from '../../core/message/message-key.js';
 import type { Ordering } from '../../core/message/subscription-spec.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 
-/** A lane counts as full until it drops below this fraction, to avoid pausing and resuming for each message. */
-const FULL_UNTIL = 0.9;
+/** A queue counts as full until it drops below this fraction, to avoid pausing and resuming for each message. */
+const RESUME_FRACTION = 0.9;
 
-export class Lanes {
+export class KeyQueues {
   readonly #ordering: Exclude<Ordering, 'none'>;
   readonly #maxWaiting: number;
-  /** The waiting records of each lane, excluding its head. */
-  readonly #lanes = new Map<string, DeliveryRecord[]>();
+  /** The waiting records of each key queue, excluding its head. */
+  readonly #queues = new Map<string, DeliveryRecord[]>();
   readonly #full: Set<string> = new Set();
   readonly #halfFull: Set<string> = new Set();
   readonly #maxDelayed: number;
-  /** Lanes whose head has had to wait. Pausing for them would stop all other keys for as long as the head fails. */
+  /** Queues whose head has had to wait. Pausing for them would stop all other keys for as long as the head fails. */
   readonly #delayed: Set<string> = new Set();
   #waiting = 0;
   #waitingBytes = 0;
 
   /**
-   * @param maxWaiting messages behind a head at which its lane is full.
+   * @param maxWaiting messages behind a head at which its key queue is full.
    * @param maxDelayed the same limit behind a delayed head.
    */
   constructor(ordering: Exclude<Ordering, 'none'>, maxWaiting: number, maxDelayed: number = maxWaiting) {
@@ -29,30 +29,30 @@ export class Lanes {
     this.#maxWaiting = maxWaiting;
   }
 
-  /** Lanes with messages waiting behind their head. */
-  get blocked(): number {
-    let blocked = 0;
-    for (const { length } of this.#lanes.values()) if (length > 0) blocked++;
-    return blocked;
+  /** Queues with messages waiting behind their head. */
+  get waitingKeyCount(): number {
+    let waitingKeyCount = 0;
+    for (const { length } of this.#queues.values()) if (length > 0) waitingKeyCount++;
+    return waitingKeyCount;
   }
 
-  /** Whether a lane is a partition; else it is a key. */
+  /** Whether a key queue is a partition; else it is a key. */
   get byPartition(): boolean {
     return this.#ordering === 'partition';
   }
 
-  /** The key of a full lane, if any. */
+  /** The key of a full key queue, if any. */
   get fullKey(): string | undefined {
     return this.#full.size === 0 ? undefined : [...this.#full][0];
   }
 
-  get hasHalfFullLane(): boolean {
+  get hasHalfFullQueue(): boolean {
     return this.#halfFull.size > 0;
   }
 
   waitingBehind(head: DeliveryRecord): number {
     const key = this.keyOf(head);
-    return key === undefined ? 0 : (this.#lanes.get(key)?.length ?? 0);
+    return key === undefined ? 0 : (this.#queues.get(key)?.length ?? 0);
   }
 
   /** Number of records behind a head. */
@@ -65,13 +65,13 @@ export class Lanes {
     return this.#waitingBytes;
   }
 
-  /** True when the record may run now: it owns its lane, or needs none. Otherwise it waits in the lane. */
+  /** True when the record may run now: it owns its key queue, or needs none. Otherwise it waits in the key queue. */
   enter(record: DeliveryRecord): boolean {
     const key = this.keyOf(record);
     if (key === undefined) return true;
-    const waiting = this.#lanes.get(key);
+    const waiting = this.#queues.get(key);
     if (waiting === undefined) {
-      this.#lanes.set(key, []);
+      this.#queues.set(key, []);
       return true;
     }
     waiting.push(record);
@@ -80,8 +80,8 @@ export class Lanes {
     return false;
   }
 
-  /** Call when the head of a lane starts to wait for a retry, a delay or an operator. */
-  delay(head: DeliveryRecord): void {
+  /** Call when the head of a key queue starts to wait for a retry, a delay or an operator. */
+  markHeadDelayed(head: DeliveryRecord): void {
     const key = this.keyOf(head);
     if (key === undefined) return;
     this.#delayed.add(key);
@@ -89,14 +89,14 @@ export class Lanes {
   }
 
   /** Removes the settled head and returns the new head, if any. */
-  leave(record: DeliveryRecord): DeliveryRecord | undefined {
+  removeHead(record: DeliveryRecord): DeliveryRecord | undefined {
     const key = this.keyOf(record);
-    const waiting = key === undefined ? undefined : this.#lanes.get(key);
+    const waiting = key === undefined ? undefined : this.#queues.get(key);
     if (key === undefined || waiting === undefined) return undefined;
     const next = waiting.shift();
     if (this.#delayed.size > 0) this.#delayed.delete(key);
     this.#resized(key, waiting.length);
-    if (next === undefined) this.#lanes.delete(key);
+    if (next === undefined) this.#queues.delete(key);
     else this.#count(next, -1);
     return next;
   }
@@ -109,16 +109,16 @@ export class Lanes {
   }
 
   removeWaiting(matches: (record: DeliveryRecord) => boolean): readonly DeliveryRecord[] {
-    return [...this.#lanes.keys()].flatMap((key) => this.#takeWaiting(key, matches));
+    return [...this.#queues.keys()].flatMap((key) => this.#takeWaiting(key, matches));
   }
 
   #takeWaiting(key: string, matches: (record: DeliveryRecord) => boolean): readonly DeliveryRecord[] {
-    const waiting = this.#lanes.get(key) ?? [];
+    const waiting = this.#queues.get(key) ?? [];
     const taken = waiting.filter(matches);
     if (taken.length === 0) return taken;
-    const kept = waiting.filter((record) => !matches(record));
-    this.#resized(key, kept.length);
-    this.#lanes.set(key, kept);
+    const remaining = waiting.filter((record) => !matches(record));
+    this.#resized(key, remaining.length);
+    this.#queues.set(key, remaining);
     for (const record of taken) this.#count(record, -1);
     return taken;
   }
@@ -126,7 +126,7 @@ export class Lanes {
   #resized(key: string, length: number): void {
     const max = this.#delayed.size > 0 && this.#delayed.has(key) ? this.#maxDelayed : this.#maxWaiting;
     if (length >= max) this.#full.add(key);
-    else if (length < max * FULL_UNTIL) this.#full.delete(key);
+    else if (length < max * RESUME_FRACTION) this.#full.delete(key);
     if (length >= this.#maxWaiting / 2) this.#halfFull.add(key);
     else this.#halfFull.delete(key);
   }
@@ -136,7 +136,7 @@ export class Lanes {
     this.#waitingBytes += change * record.payloadBytes;
   }
 
-  /** The name of its lane. A message without a key has no order to keep. */
+  /** The name of its key queue. A message without a key has no order to keep. */
   keyOf({ message }: DeliveryRecord): string | undefined {
     if (this.#ordering === 'partition') return message.id.topic;
     return orderKeyOf(message);

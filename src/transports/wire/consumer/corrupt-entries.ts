@@ -1,0 +1,32 @@
+// Tracks entries with a checksum mismatch. They may have been damaged in transit, so they are requested again a few
+// times before they count as unreadable.
+import { positionKey } from '../../../core/client/entry-order.js';
+import { evictOldest } from '../../../core/base/bounded.js';
+import type { EntryPosition } from '../../../core/message/message-id.js';
+
+/** Includes the first delivery. */
+const MAX_ARRIVALS = 3;
+/** The oldest entries are evicted beyond this limit. */
+const MAX_ENTRIES = 10_000;
+
+export class CorruptEntries {
+  /** By position as text, oldest first. `counted` is how many requests raised the broker's redelivery count. */
+  readonly #entries = new Map<string, { arrivals: number; counted: number }>();
+
+  /** @param counts whether the broker would count the request. @returns whether to request the entry again. */
+  arrivedCorrupt(position: EntryPosition, counts: boolean): boolean {
+    const key = positionKey(position);
+    const entry = this.#entries.get(key) ?? { arrivals: 0, counted: 0 };
+    this.#entries.set(key, entry);
+    evictOldest(this.#entries, MAX_ENTRIES);
+    entry.arrivals += 1;
+    if (entry.arrivals >= MAX_ARRIVALS) return false;
+    if (counts) entry.counted += 1;
+    return true;
+  }
+
+  /** The redeliveries requested because of a bad checksum, which must not count as handler failures. */
+  checksumRedeliveries(position: EntryPosition): number {
+    return this.#entries.size === 0 ? 0 : (this.#entries.get(positionKey(position))?.counted ?? 0);
+  }
+}
