@@ -4,7 +4,7 @@ import { shownError } from '../core/outcome/failure-report.js';
 import { OptionChecker } from '../core/base/options.js';
 import type { LogFields, Logger } from '../ports/logger.js';
 import { systemEnvironment } from './environment.js';
-import { NOT_SHOWN, readFields } from './log-fields.js';
+import { UNREADABLE, readFields } from './log-fields.js';
 import { systemClock } from './system-clock.js';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent';
@@ -64,11 +64,11 @@ function writeToConsole(line: string, level: LogLevel): void {
 }
 
 /** Reserved field names. */
-const OWN_NAMES: ReadonlySet<string> = new Set(['level', 'message', 'timestamp']);
+const RESERVED_NAMES: ReadonlySet<string> = new Set(['level', 'message', 'timestamp']);
 
 function formatLine(level: LogLevel, message: string, fields: LogFields | undefined): string {
   const timestamp = new Date(systemClock.now()).toISOString();
-  const parts = Object.entries({ level, message, ...readFields(fields, OWN_NAMES), timestamp }).flatMap(
+  const parts = Object.entries({ level, message, ...readFields(fields, RESERVED_NAMES), timestamp }).flatMap(
     ([name, value]) => {
       const text = jsonOf(value);
       return text === undefined ? [] : [`${JSON.stringify(name)}:${text}`];
@@ -82,7 +82,7 @@ function jsonOf(value: unknown): string | undefined {
   try {
     return JSON.stringify(value, withoutCycles());
   } catch {
-    return JSON.stringify(NOT_SHOWN);
+    return JSON.stringify(UNREADABLE);
   }
 }
 

@@ -75,7 +75,7 @@ function watch(watched: Watched): () => void {
   const own = Object.getOwnPropertyDescriptor(owner, name);
   const original = Reflect.get(owner, name) as (...args: unknown[]) => unknown;
   const replacement = function (this: unknown, ...args: unknown[]): unknown {
-    tell(watched, replacement);
+    reportUse(watched, replacement);
     return Reflect.apply(original, this, args);
   };
   // Preserve properties such as the name and the `util.promisify` hook.
@@ -93,11 +93,11 @@ function watchDate(): () => void {
   const Original = Date;
   const now = { what: 'new Date()', instead: 'new Date(flow.now())' };
   const construct: ProxyHandler<DateConstructor>['construct'] = (target, args: unknown[], newTarget) => {
-    if (args.length === 0) tell(now, construct);
+    if (args.length === 0) reportUse(now, construct);
     return Reflect.construct(target, args, newTarget) as object;
   };
   const apply = (target: DateConstructor): string => {
-    tell({ what: 'Date()', instead: now.instead }, apply);
+    reportUse({ what: 'Date()', instead: now.instead }, apply);
     return target();
   };
   const watched = new Proxy(Original, { construct, apply });
@@ -109,16 +109,16 @@ function watchDate(): () => void {
   };
 }
 
-function tell(
+function reportUse(
   { what, instead, always }: Pick<Watched, 'what' | 'instead' | 'always'>,
   replacement: ((...args: never[]) => unknown) | undefined,
 ): void {
   const report = storage.getStore();
   if (report === undefined) return;
   const caller = callerOf(replacement);
-  if (always !== true && isForeign(caller)) return;
+  if (always !== true && isLibraryCode(caller)) return;
   // Do not report globals used by the reporter itself.
-  storage.run(undefined, () => report({ what, instead, place: placeOf(caller) }));
+  storage.run(undefined, () => report({ what, instead, place: sourceLocation(caller) }));
 }
 
 /** The line of the stack that called `replacement`. */
@@ -131,10 +131,10 @@ function callerOf(replacement: ((...args: never[]) => unknown) | undefined): str
   return holder.stack?.split('\n')[1];
 }
 
-function isForeign(caller: string | undefined): boolean {
+function isLibraryCode(caller: string | undefined): boolean {
   return caller !== undefined && /[\\/]node_modules[\\/]|\bnode:/.test(caller);
 }
 
-function placeOf(caller: string | undefined): string | undefined {
+function sourceLocation(caller: string | undefined): string | undefined {
   return /([^\\/(\s]+:\d+):\d+\)?$/.exec(caller ?? '')?.[1];
 }

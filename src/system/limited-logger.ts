@@ -1,4 +1,5 @@
 // Limits repeated log lines: writes the first few of each kind per window, then logs how many were suppressed.
+import { evictOldest } from '../core/base/bounded.js';
 import { PulseworkError, isError } from '../core/base/errors.js';
 import { errorName } from '../core/outcome/failure-report.js';
 import { seconds } from '../core/base/options.js';
@@ -94,8 +95,7 @@ export class LimitedLogger implements Logger {
     this.#endWindow(kind);
     const repeats = { startMs: this.#options.clock.now(), written: 0, notWritten: 0, timer: undefined };
     this.#kinds.set(kind, repeats);
-    const oldest = this.#kinds.keys().next();
-    if (this.#kinds.size > MAX_KINDS && oldest.done !== true) this.#endWindow(oldest.value);
+    evictOldest(this.#kinds, MAX_KINDS, (oldest) => this.#endWindow(oldest));
     return repeats;
   }
 

@@ -1,12 +1,12 @@
 // Reads log fields one at a time, so that a throwing getter does not lose the others.
 import type { LogFields } from '../ports/logger.js';
 
-export const NOT_SHOWN = '[could not be shown]';
+export const UNREADABLE = '[could not be shown]';
 
-/** @param taken reserved names. A field with such a name gets a `_` suffix. */
-export function readFields(fields: LogFields | undefined, taken: ReadonlySet<string>): Record<string, unknown> {
+/** @param reserved a field with such a name gets a `_` suffix. */
+export function readFields(fields: LogFields | undefined, reserved: ReadonlySet<string>): Record<string, unknown> {
   const read = Object.create(null) as Record<string, unknown>;
-  for (const name of namesOf(fields)) read[taken.has(name) ? `${name}_` : name] = valueOf(fields, name);
+  for (const name of namesOf(fields)) read[reserved.has(name) ? `${name}_` : name] = valueOf(fields, name);
   return read;
 }
 
@@ -22,6 +22,6 @@ function valueOf(fields: LogFields | undefined, name: string): unknown {
   try {
     return fields?.[name];
   } catch {
-    return NOT_SHOWN;
+    return UNREADABLE;
   }
 }

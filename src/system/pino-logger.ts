@@ -42,10 +42,10 @@ function isPinoLike(value: unknown): value is PinoLike {
 }
 
 /** Field names reserved by pino. */
-const OWN_NAMES: ReadonlySet<string> = new Set(['level', 'time', 'msg']);
+const RESERVED_NAMES: ReadonlySet<string> = new Set(['level', 'time', 'msg']);
 
 function withErr(fields: LogFields | undefined): object {
-  const { error, ...rest } = readFields(fields, OWN_NAMES);
+  const { error, ...rest } = readFields(fields, RESERVED_NAMES);
   if (error === undefined) return rest;
   const shown: unknown = isError(error) ? shownError(error) : error;
   // Without a prototype, pino reads the error type from `name` instead of reporting "Object".

@@ -6,22 +6,22 @@ import type { Clock, Timer } from '../ports/clock.js';
 const MAX_NODE_DELAY_MS = 2 ** 31 - 1;
 
 /** Time runs at half speed while it is ahead of the wall clock. */
-const SLOWED = 0.5;
+const CATCH_UP_SPEED = 0.5;
 
 /**
  * Wall-clock time that never decreases. Forward jumps apply immediately, to stay in step with brokers and other
  * processes. After a backward jump, time runs at half speed until the wall clock catches up.
  */
 export function timeOfDay(wallMs: () => number, elapsedMs: () => number): () => number {
-  let toldMs = -Infinity;
+  let lastReadingMs = -Infinity;
   let elapsed = elapsedMs();
   return () => {
     // Read the wall clock first, so that a delay between the reads cannot push the result ahead.
     const wall = wallMs();
     const passedMs = elapsedMs() - elapsed;
     elapsed += passedMs;
-    toldMs = Math.max(wall, toldMs + passedMs * SLOWED);
-    return Math.floor(toldMs);
+    lastReadingMs = Math.max(wall, lastReadingMs + passedMs * CATCH_UP_SPEED);
+    return Math.floor(lastReadingMs);
   };
 }
 

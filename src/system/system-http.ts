@@ -2,11 +2,11 @@
 import type { HttpFetch } from '../ports/http.js';
 
 export const systemHttp: HttpFetch = async ({ method, url, headers = {}, body, signal, maxBytes }) => {
-  const answer = await fetch(url, { method, headers, body: body ?? null, signal, redirect: 'manual' });
-  return { status: answer.status, body: await textOf(answer, maxBytes) };
+  const response = await fetch(url, { method, headers, body: body ?? null, signal, redirect: 'manual' });
+  return { status: response.status, body: await readBody(response, maxBytes) };
 };
 
-async function textOf({ body }: Response, maxBytes: number): Promise<string> {
+async function readBody({ body }: Response, maxBytes: number): Promise<string> {
   if (body === null) return '';
   const chunks: Uint8Array[] = [];
   let bytes = 0;

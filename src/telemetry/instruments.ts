@@ -124,7 +124,7 @@ export interface Instruments {
   readonly drain: Histogram;
 }
 
-export function makeInstruments(meter: Meter): Instruments {
+export function createInstruments(meter: Meter): Instruments {
   const entries = <T extends object>(table: T) => Object.entries(table) as [keyof T, Description][];
   return {
     counters: new Map(

@@ -21,7 +21,7 @@ const TRACEPARENT = 'traceparent';
 const W3C_FIELDS = [TRACEPARENT, 'tracestate', 'baggage'];
 
 /** Space for the new and the original `traceparent` in a letter that was already trimmed to the broker's limit. */
-const LETTER_ROOM_BYTES = 256;
+const LETTER_CONTEXT_BYTES = 256;
 
 /** Own properties only: a property may have any name, and its object any prototype. */
 const GETTER: TextMapGetter<MessageProperties> = {
@@ -59,7 +59,7 @@ export class MessageCarrier {
   }
 
   /** The span already carried by an outgoing message, preferring the original one. */
-  carriedBy(properties: MessageProperties): SpanContext | undefined {
+  spanContextOf(properties: MessageProperties): SpanContext | undefined {
     return this.originOf(properties) ?? this.#spanOf(properties);
   }
 
@@ -80,7 +80,7 @@ export class MessageCarrier {
     const carried = GETTER.get(properties, TRACEPARENT);
     if (typeof carried === 'string') copy[ORIGIN_TRACEPARENT] ??= carried;
     const bySize = Object.entries(this.#fieldsOf(context)).sort((a, b) => sizeOf(...a) - sizeOf(...b));
-    let room = Math.max(replacedBytes, LETTER_ROOM_BYTES);
+    let room = Math.max(replacedBytes, LETTER_CONTEXT_BYTES);
     for (const [name, value] of bySize) {
       room -= sizeOf(name, value);
       if (room >= 0) copy[name] = value;

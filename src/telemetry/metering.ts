@@ -4,8 +4,8 @@ import type { RuntimeView } from '../ports/runtime-view.js';
 import type { RunStart, SettlementReport, TransactionCall } from '../ports/telemetry.js';
 import { typeOfError } from './failure-facts.js';
 import type { HealthSource } from './health-gauges.js';
-import type { MetricBook } from './metric-book.js';
-import { BoundedWords, PublishSeries, RunSeries } from './metric-series.js';
+import type { MetricRegistry } from './metric-registry.js';
+import { BoundedValues, PublishSeries, RunSeries } from './metric-series.js';
 import type { ResolvedOptions } from './open-telemetry-options.js';
 import * as names from './semconv.js';
 import { commonAttributes } from './span-attributes.js';
@@ -14,29 +14,29 @@ import { commonAttributes } from './span-attributes.js';
 const MAX_ERROR_TYPES = 50;
 
 export class Metering {
-  readonly #book: MetricBook;
+  readonly #registry: MetricRegistry;
   readonly #common: Attributes;
   readonly #maxHandlers: number;
   readonly #source: HealthSource;
   readonly #runs = new Map<string, Map<string, RunSeries>>();
   #pairs = 0;
   readonly #publishes = new Map<string, PublishSeries>();
-  readonly #gaugeHandlers: BoundedWords;
-  readonly #errorTypes = new BoundedWords(MAX_ERROR_TYPES, names.OTHER_ERROR);
+  readonly #gaugeHandlers: BoundedValues;
+  readonly #errorTypes = new BoundedValues(MAX_ERROR_TYPES, names.OTHER_ERROR);
   readonly #runtime: RuntimeView;
 
-  constructor(book: MetricBook, runtime: RuntimeView, options: ResolvedOptions) {
-    this.#book = book;
+  constructor(registry: MetricRegistry, runtime: RuntimeView, options: ResolvedOptions) {
+    this.#registry = registry;
     this.#runtime = runtime;
     this.#common = commonAttributes(options);
     this.#maxHandlers = options.maxHandlers;
-    this.#gaugeHandlers = new BoundedWords(options.maxHandlers, names.OTHER);
+    this.#gaugeHandlers = new BoundedValues(options.maxHandlers, names.OTHER);
     const attributesOf = (handler: string, subscription: string): Attributes =>
       this.#gaugeAttributes(handler, subscription);
     const outboxAttributesOf = (store: string): Attributes =>
-      book.intern({ ...this.#common, [names.OUTBOX_STORE]: store });
-    this.#source = { runtime, attributes: book.intern(this.#common), attributesOf, outboxAttributesOf };
-    book.health.open(this.#source);
+      registry.intern({ ...this.#common, [names.OUTBOX_STORE]: store });
+    this.#source = { runtime, attributes: registry.intern(this.#common), attributesOf, outboxAttributesOf };
+    registry.health.open(this.#source);
   }
 
   /** Epoch milliseconds. */
@@ -62,7 +62,7 @@ export class Metering {
   }
 
   record(histogram: 'process' | 'operation', durationMs: number, attributes: Attributes): void {
-    recordMs(this.#book.instruments[histogram], durationMs, attributes);
+    recordMs(this.#registry.instruments[histogram], durationMs, attributes);
   }
 
   errorType(type: string | undefined): string | undefined {
@@ -71,8 +71,8 @@ export class Metering {
 
   /** @param drainedMs how long the drain took; undefined where there was none */
   close(drainedMs: number | undefined): void {
-    if (drainedMs !== undefined) recordMs(this.#book.instruments.drain, drainedMs, this.#common);
-    this.#book.health.close(this.#source);
+    if (drainedMs !== undefined) recordMs(this.#registry.instruments.drain, drainedMs, this.#common);
+    this.#registry.health.close(this.#source);
   }
 
   #seriesOf(facts: Pick<RunStart, 'handler' | 'topic' | 'topicTemplate' | 'subscription'>): RunSeries {
@@ -85,7 +85,7 @@ export class Metering {
     this.#pairs += 1;
     const destination = topicTemplate === undefined ? names.DESTINATION_NAME : names.DESTINATION_TEMPLATE;
     const own = { [destination]: topic, [names.SUBSCRIPTION_NAME]: subscription, [names.HANDLER]: handler };
-    const series = new RunSeries(this.#book, { ...this.#common, ...own });
+    const series = new RunSeries(this.#registry, { ...this.#common, ...own });
     let topics = this.#runs.get(handler);
     if (topics === undefined) this.#runs.set(handler, (topics = new Map<string, RunSeries>()));
     topics.set(topic, series);
@@ -96,7 +96,7 @@ export class Metering {
     const known = this.#publishes.get(topic);
     if (known !== undefined) return known;
     if (this.#publishes.size >= this.#maxHandlers && topic !== names.OTHER) return this.#publishSeriesOf(names.OTHER);
-    const series = new PublishSeries(this.#book, this.#common, topic);
+    const series = new PublishSeries(this.#registry, this.#common, topic);
     this.#publishes.set(topic, series);
     return series;
   }
@@ -107,7 +107,7 @@ export class Metering {
       [names.HANDLER]: bounded,
       [names.SUBSCRIPTION_NAME]: bounded === handler ? subscription : names.OTHER,
     };
-    return this.#book.intern({ ...this.#common, ...own });
+    return this.#registry.intern({ ...this.#common, ...own });
   }
 }
 

@@ -3,12 +3,12 @@ import type { Attributes } from '@opentelemetry/api';
 import type { RedeliveryStrategy } from '../core/outcome/settlement.js';
 import type { SettlementReport, TransactionCall } from '../ports/telemetry.js';
 import type { CounterName } from './instruments.js';
-import type { MetricBook, Tally } from './metric-book.js';
+import type { MetricRegistry, Tally } from './metric-registry.js';
 import * as names from './semconv.js';
 
 /** Limits the number of distinct values of an attribute. */
-export class BoundedWords {
-  readonly #words = new Set<string>();
+export class BoundedValues {
+  readonly #values = new Set<string>();
   readonly #max: number;
   readonly #other: string;
 
@@ -18,42 +18,42 @@ export class BoundedWords {
   }
 
   /** Returns `word`, or the overflow value once the limit is reached. */
-  of(word: string): string {
-    if (this.#words.has(word)) return word;
-    if (this.#words.size >= this.#max) return this.#other;
-    this.#words.add(word);
-    return word;
+  of(value: string): string {
+    if (this.#values.has(value)) return value;
+    if (this.#values.size >= this.#max) return this.#other;
+    this.#values.add(value);
+    return value;
   }
 }
 
 /** Counters keyed by one attribute value, such as the outcome. */
 class Tallies {
-  readonly #book: MetricBook;
+  readonly #registry: MetricRegistry;
   readonly #counter: CounterName;
   readonly #attributes: Attributes;
-  readonly #attributesOf: (word: string) => Attributes;
-  readonly #byWord = new Map<string | undefined, Tally>();
+  readonly #attributesOf: (value: string) => Attributes;
+  readonly #byValue = new Map<string | undefined, Tally>();
 
   /** @param by the attribute name, or a function that maps a value to attributes. */
   constructor(
-    book: MetricBook,
+    registry: MetricRegistry,
     counter: CounterName,
     attributes: Attributes,
-    by: string | ((word: string) => Attributes),
+    by: string | ((value: string) => Attributes),
   ) {
-    this.#book = book;
+    this.#registry = registry;
     this.#counter = counter;
     this.#attributes = attributes;
-    this.#attributesOf = typeof by === 'string' ? (word) => ({ [by]: word }) : by;
+    this.#attributesOf = typeof by === 'string' ? (value) => ({ [by]: value }) : by;
   }
 
   /** @param word undefined omits the attribute. */
-  add(word: string | undefined): void {
-    let tally = this.#byWord.get(word);
+  add(value: string | undefined): void {
+    let tally = this.#byValue.get(value);
     if (tally === undefined) {
-      const more = word === undefined ? undefined : this.#attributesOf(word);
-      tally = this.#book.tally(this.#counter, { ...this.#attributes, ...more });
-      this.#byWord.set(word, tally);
+      const more = value === undefined ? undefined : this.#attributesOf(value);
+      tally = this.#registry.tally(this.#counter, { ...this.#attributes, ...more });
+      this.#byValue.set(value, tally);
     }
     tally.value += 1;
   }
@@ -92,21 +92,21 @@ export class RunSeries {
   readonly #dropped: Tallies;
 
   /** @param own the handler, topic, subscription and common attributes. */
-  constructor(book: MetricBook, own: Attributes) {
+  constructor(registry: MetricRegistry, own: Attributes) {
     const processing = { ...own, [names.OPERATION_NAME]: 'process' };
     const acknowledge = { ...own, [names.OPERATION_NAME]: 'ack', [names.OPERATION_TYPE]: 'settle' };
     this.process = new DurationAttributes(processing);
     this.acknowledge = new DurationAttributes(acknowledge);
-    this.#consumed = new Tallies(book, 'consumed', processing, names.ERROR_TYPE);
-    this.#attempts = new Tallies(book, 'attempts', own, names.ATTEMPT);
-    this.#outcomes = new Tallies(book, 'outcomes', own, names.OUTCOME);
-    this.#settlements = new Tallies(book, 'settlements', own, settlementAttributes);
-    this.#failures = new Tallies(book, 'settlementFailures', own, names.SETTLEMENT_CALL);
+    this.#consumed = new Tallies(registry, 'consumed', processing, names.ERROR_TYPE);
+    this.#attempts = new Tallies(registry, 'attempts', own, names.ATTEMPT);
+    this.#outcomes = new Tallies(registry, 'outcomes', own, names.OUTCOME);
+    this.#settlements = new Tallies(registry, 'settlements', own, settlementAttributes);
+    this.#failures = new Tallies(registry, 'settlementFailures', own, names.SETTLEMENT_CALL);
     const calls = (call: TransactionCall): Tallies =>
-      new Tallies(book, 'transactionCalls', { ...own, [names.OPERATION_NAME]: call }, names.ERROR_TYPE);
+      new Tallies(registry, 'transactionCalls', { ...own, [names.OPERATION_NAME]: call }, names.ERROR_TYPE);
     this.#transactionCalls = { begin: calls('begin'), commit: calls('commit'), abort: calls('abort') };
-    this.#deadLetters = new Tallies(book, 'deadLetters', own, names.DEAD_LETTER_CAUSE);
-    this.#dropped = new Tallies(book, 'dropped', own, '');
+    this.#deadLetters = new Tallies(registry, 'deadLetters', own, names.DEAD_LETTER_CAUSE);
+    this.#dropped = new Tallies(registry, 'dropped', own, '');
   }
 
   started(attempt: number): void {
@@ -134,10 +134,10 @@ export class RunSeries {
 }
 
 /** A strategy name implies the `redeliver` settlement. */
-function settlementAttributes(word: string): Attributes {
-  return Object.hasOwn(STRATEGIES, word)
-    ? { [names.SETTLEMENT]: 'redeliver', [names.STRATEGY]: word }
-    : { [names.SETTLEMENT]: word };
+function settlementAttributes(value: string): Attributes {
+  return Object.hasOwn(STRATEGIES, value)
+    ? { [names.SETTLEMENT]: 'redeliver', [names.STRATEGY]: value }
+    : { [names.SETTLEMENT]: value };
 }
 
 const STRATEGIES: Readonly<Record<RedeliveryStrategy, true>> = { hold: true, local: true, republish: true };
@@ -146,10 +146,10 @@ export class PublishSeries {
   readonly operation: DurationAttributes;
   readonly #sent: Tallies;
 
-  constructor(book: MetricBook, common: Attributes, topic: string) {
+  constructor(registry: MetricRegistry, common: Attributes, topic: string) {
     const sent = { ...common, [names.OPERATION_NAME]: 'send', [names.DESTINATION_NAME]: topic };
     this.operation = new DurationAttributes({ ...sent, [names.OPERATION_TYPE]: 'send' });
-    this.#sent = new Tallies(book, 'sent', sent, names.ERROR_TYPE);
+    this.#sent = new Tallies(registry, 'sent', sent, names.ERROR_TYPE);
   }
 
   sent(errorType: string | undefined): void {

@@ -22,14 +22,14 @@ import type { ActivationObserver, ActivationStart, DirectEvent } from '../ports/
 import type { CallSpan } from './call-span.js';
 import { MessageCarrier } from './message-carrier.js';
 import { Metering } from './metering.js';
-import { MetricBook } from './metric-book.js';
+import { MetricRegistry } from './metric-registry.js';
 import { ObservedBatch, ObservedRun, type SettlingCalls } from './observed-run.js';
 import {
   resolveOpenTelemetryOptions,
   type OpenTelemetryOptions,
   type ResolvedOptions,
 } from './open-telemetry-options.js';
-import { carriesContext, makesMetrics, makesSpans } from './recording.js';
+import { hasContextManager, recordsMetrics, recordsSpans } from './recording.js';
 import { DESTINATION_PARTITION_ID, MESSAGE_ID } from './semconv.js';
 import { Tracing } from './tracing.js';
 import { WorkflowMetering } from './workflow-metering.js';
@@ -172,7 +172,7 @@ class OpenTelemetry implements Telemetry {
   #newTracing({ logger }: RuntimeView): Tracing | undefined {
     const { tracerProvider, propagator } = this.#options;
     const tracer = (tracerProvider ?? trace.getTracerProvider()).getTracer('pulsework', VERSION);
-    if (!makesSpans(tracer)) return undefined;
+    if (!recordsSpans(tracer)) return undefined;
     const used = propagator ?? {
       inject: propagation.inject.bind(propagation),
       extract: propagation.extract.bind(propagation),
@@ -184,7 +184,7 @@ class OpenTelemetry implements Telemetry {
         `no OpenTelemetry propagator is registered, so each trace ends where a message is published; ${rule}`,
       );
     }
-    if (!carriesContext()) {
+    if (!hasContextManager()) {
       const rule = 'context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())';
       logger.warn(
         `no OpenTelemetry context manager is registered, so spans created in handlers have no parent; call ${rule}`,
@@ -195,9 +195,9 @@ class OpenTelemetry implements Telemetry {
 
   #newMetering(runtime: RuntimeView): Metering | undefined {
     const provider = this.#options.meterProvider ?? metrics.getMeterProvider();
-    if (!makesMetrics(provider.getMeter('pulsework', VERSION))) return undefined;
+    if (!recordsMetrics(provider.getMeter('pulsework', VERSION))) return undefined;
     this.#workflows = new WorkflowMetering(provider.getMeter('pulsework', VERSION), this.#options);
-    return new Metering(MetricBook.of(provider), runtime, this.#options);
+    return new Metering(MetricRegistry.of(provider), runtime, this.#options);
   }
 
   #startAcknowledge({ start, span, meter }: ObservedRun): CallObserver {
@@ -206,32 +206,33 @@ class OpenTelemetry implements Telemetry {
     const startedMs = this.#now();
     const open = (at?: number): CallSpan | undefined =>
       span && this.#tryCreate('startAcknowledge', () => tracing?.startAcknowledge(start, span, at));
-    const made = settleSpans === 'all' ? open() : undefined;
+    const created = settleSpans === 'all' ? open() : undefined;
     const measure = (error: Error | undefined): void => {
       if (acknowledgeDuration) meter?.acknowledged(startedMs, error);
     };
     return {
       done: () => {
         measure(undefined);
-        made?.done();
+        created?.done();
       },
       failed: (error) => {
         measure(error);
-        (made ?? open(startedMs))?.failed(error);
+        (created ?? open(startedMs))?.failed(error);
       },
     };
   }
 
   #startTransaction({ start, span, meter }: ObservedRun, call: TransactionCall): CallObserver {
-    const made = span && this.#tryCreate('startTransaction', () => this.#tracing?.startTransaction(call, start, span));
+    const created =
+      span && this.#tryCreate('startTransaction', () => this.#tracing?.startTransaction(call, start, span));
     return {
       done: () => {
         meter?.transactionCall(call, undefined);
-        made?.done();
+        created?.done();
       },
       failed: (error) => {
         meter?.transactionCall(call, error);
-        made?.failed(error);
+        created?.failed(error);
       },
     };
   }

@@ -19,18 +19,18 @@ const PROBE_PARENT = {
 };
 
 /** Without an SDK, a new span reuses its parent's id. */
-export function makesSpans(tracer: Tracer): boolean {
+export function recordsSpans(tracer: Tracer): boolean {
   const probe = tracer.startSpan('pulsework probe', {}, trace.setSpanContext(ROOT_CONTEXT, PROBE_PARENT));
   probe.end();
   return probe.spanContext().spanId !== PROBE_PARENT.spanId;
 }
 
-export function makesMetrics(meter: Meter): boolean {
+export function recordsMetrics(meter: Meter): boolean {
   return meter !== createNoopMeter();
 }
 
 /** Whether a context manager is registered. */
-export function carriesContext(): boolean {
+export function hasContextManager(): boolean {
   const probe = ROOT_CONTEXT.setValue(createContextKey('pulsework probe'), true);
   return context.with(probe, () => context.active() === probe);
 }

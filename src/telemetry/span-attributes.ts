@@ -5,7 +5,7 @@ import type { ResolvedOptions } from './open-telemetry-options.js';
 import * as names from './semconv.js';
 
 /** Bounds the cache, because topic names can be generated at run time. */
-const MAX_REMEMBERED = 1_000;
+const MAX_CACHED = 1_000;
 
 /** Attributes shared by all spans and metrics. */
 export function commonAttributes({ semconv, serverAddress, serverPort }: ResolvedOptions): Attributes {
@@ -30,7 +30,7 @@ export class SpanAttributes {
   /** Includes the attempt number, so that a sampler can keep all retries. */
   run(start: RunStart): Attributes {
     const { handler, topic, attempt } = start;
-    const partitions = remembered(remembered(this.#runs, handler, newMap), topic, newList);
+    const partitions = cached(cached(this.#runs, handler, newMap), topic, newList);
     const partition = partitionOf(start);
     const first = (partitions[partition + 1] ??= Object.freeze(this.#run(start, partition)));
     return attempt === 1 ? first : { ...first, [names.ATTEMPT]: attempt };
@@ -47,7 +47,7 @@ export class SpanAttributes {
   }
 
   publish(topic: string, kind: PublishKind): Attributes {
-    return remembered(this.#publishes, `${kind} ${topic}`, () =>
+    return cached(this.#publishes, `${kind} ${topic}`, () =>
       Object.freeze({
         ...this.#operation('send', 'send'),
         [names.DESTINATION_NAME]: topic,
@@ -89,11 +89,11 @@ function partitionOf({ topic, id }: RunStart): number {
 const newMap = (): Map<string, Attributes[]> => new Map();
 const newList = (): Attributes[] => [];
 
-function remembered<T>(map: Map<string, T>, key: string, make: () => T): T {
+function cached<T>(map: Map<string, T>, key: string, make: () => T): T {
   const known = map.get(key);
   if (known !== undefined) return known;
-  if (map.size >= MAX_REMEMBERED) map.clear();
-  const made = make();
-  map.set(key, made);
-  return made;
+  if (map.size >= MAX_CACHED) map.clear();
+  const created = make();
+  map.set(key, created);
+  return created;
 }

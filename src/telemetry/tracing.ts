@@ -70,7 +70,7 @@ export class Tracing {
     const attributes = this.#attributes.run(start);
     const name = `process ${start.topicTemplate ?? start.topic}`;
     const span = this.#tracer.startSpan(name, { kind: SpanKind.CONSUMER, attributes, links }, parent);
-    if (span.isRecording()) span.setAttributes(this.#ofMessage(start));
+    if (span.isRecording()) span.setAttributes(this.#messageAttributes(start));
     const { redact } = this.#options;
     return new ProcessSpan({ span, context: trace.setSpan(parent, span), openSpans: this.#openSpans, redact });
   }
@@ -92,9 +92,9 @@ export class Tracing {
   /** Returns undefined if tracing is suppressed. @param run the run that produced the message. */
   startPublish(start: PublishStart, run: ProcessSpan | undefined): PublishSpan | undefined {
     const { kind, topic, message, isRelayed = false } = start;
-    const parent = run?.context ?? this.#parentOutsideRuns(start);
+    const parent = run?.context ?? this.#parentWithoutRun(start);
     // A relayed message's context is already the parent.
-    const links = isRelayed ? [] : linksTo(this.#carrier.carriedBy(message.properties));
+    const links = isRelayed ? [] : linksTo(this.#carrier.spanContextOf(message.properties));
     const attributes = this.#attributes.publish(topic, kind);
     const span = this.#tracer.startSpan(`send ${topic}`, { kind: SpanKind.PRODUCER, attributes, links }, parent);
     if (!isSpanContextValid(span.spanContext())) return undefined;
@@ -126,7 +126,7 @@ export class Tracing {
   }
 
   /** Letters without a run and relayed messages use their stored context. User publishes use the active context. */
-  #parentOutsideRuns({ kind, message: { properties }, isRelayed = false }: PublishStart): Context {
+  #parentWithoutRun({ kind, message: { properties }, isRelayed = false }: PublishStart): Context {
     if (isRelayed) return this.#carrier.extract(properties);
     return kind === 'message' ? contextApi.active() : this.#parentOf(this.#carrier.extract(properties));
   }
@@ -141,7 +141,7 @@ export class Tracing {
   }
 
   /** Per-message attributes, added after sampling. */
-  #ofMessage({ id, redeliveryCount, properties, payloadBytes }: RunStart): Attributes {
+  #messageAttributes({ id, redeliveryCount, properties, payloadBytes }: RunStart): Attributes {
     const correlationId = properties[CORRELATION_ID];
     return {
       [names.MESSAGE_ID]: formatMessageId(id),

@@ -31,9 +31,9 @@ const WORKFLOW_BOUNDARIES: readonly number[] = [
 /** Distinguishes on-time timers, scan delays and worker downtime. */
 const LATENESS_BOUNDARIES: readonly number[] = [0.005, 0.01, 0.05, 0.1, 0.5, 1, 2.5, 5, 10, 30, 60, 600, 3_600];
 
-export type WorkflowInstruments = ReturnType<typeof makeWorkflowInstruments>;
+export type WorkflowInstruments = ReturnType<typeof createWorkflowInstruments>;
 
-export function makeWorkflowInstruments(meter: Meter) {
+export function createWorkflowInstruments(meter: Meter) {
   const { started, ended, active, open, attempts, duration, stepDuration, lateness } = WORKFLOW_METRICS;
   const histogram = ({ name, ...rest }: Description, boundaries: readonly number[]) => {
     const options: MetricOptions = { ...rest, advice: { explicitBucketBoundaries: [...boundaries] } };

@@ -1,9 +1,9 @@
 // Workflow metrics. They are recorded directly, because the cost is negligible next to the store write.
 import type { Attributes, Meter } from '@opentelemetry/api';
 import type { WorkflowCount, WorkflowProgress } from '../ports/workflow-progress.js';
-import { BoundedWords } from './metric-series.js';
+import { BoundedValues } from './metric-series.js';
 import { OTHER } from './semconv.js';
-import { makeWorkflowInstruments, type WorkflowInstruments } from './workflow-instruments.js';
+import { createWorkflowInstruments, type WorkflowInstruments } from './workflow-instruments.js';
 import * as names from './workflow-semconv.js';
 
 /** Statuses of unfinished workflows. A status with no workflows reports 0. */
@@ -12,13 +12,13 @@ const OPEN_STATUSES = ['running', 'stuck', 'blocked'] as const;
 export class WorkflowMetering {
   readonly #instruments: WorkflowInstruments;
   /** Bounded, because workflows can generate step names. */
-  readonly #steps: BoundedWords;
+  readonly #steps: BoundedValues;
   /** Every workflow name counted so far. */
   readonly #counted = new Set<string>();
 
   constructor(meter: Meter, { maxHandlers }: { readonly maxHandlers: number }) {
-    this.#instruments = makeWorkflowInstruments(meter);
-    this.#steps = new BoundedWords(maxHandlers, OTHER);
+    this.#instruments = createWorkflowInstruments(meter);
+    this.#steps = new BoundedValues(maxHandlers, OTHER);
   }
 
   /** Returns the function to call when the activation ends. */

@@ -48,7 +48,7 @@ interface InternalStats {
 
 export class PolicyReader {
   readonly #inspector: ClusterInspector;
-  readonly #answers: Map<string, Promise<unknown>> = new Map();
+  readonly #responses: Map<string, Promise<unknown>> = new Map();
 
   constructor(inspector: ClusterInspector) {
     this.#inspector = inspector;
@@ -82,9 +82,9 @@ export class PolicyReader {
   }
 
   async #brokerDefaults(): Promise<TopicPolicies> {
-    const answer = await this.#get('brokers/configuration/runtime').catch(unlessUnavailable);
-    if (answer === undefined) return {};
-    const settings = answer as Readonly<Record<string, string>>;
+    const response = await this.#get('brokers/configuration/runtime').catch(unlessUnavailable);
+    if (response === undefined) return {};
+    const settings = response as Readonly<Record<string, string>>;
     const number = (name: string): number => Number(settings[name] ?? 0);
     const policy = settings['backlogQuotaDefaultRetentionPolicy'];
     const limitSize = Math.max(number('backlogQuotaDefaultLimitBytes'), number('backlogQuotaDefaultLimitGB') * 2 ** 30);
@@ -101,9 +101,9 @@ export class PolicyReader {
   }
 
   #get(path: string): Promise<unknown> {
-    const answer = this.#answers.get(path) ?? this.#inspector.admin(path);
-    this.#answers.set(path, answer);
-    return answer;
+    const response = this.#responses.get(path) ?? this.#inspector.admin(path);
+    this.#responses.set(path, response);
+    return response;
   }
 }
 

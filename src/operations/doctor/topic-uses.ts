@@ -22,7 +22,7 @@ export function topicUses(plan: HandlerPlan, sources: readonly string[]): TopicU
   } = plan;
   const { waits, longestHoldMs, worstCaseMs = Infinity } = explainHandler(plan, { recordsAttempts: false });
   // A retry letter is a new message, so its TTL starts again.
-  const inPlaceMs = waits.reduce((sum, { maxMs }) => sum + (maxMs <= longestHoldMs ? maxMs : 0), 0);
+  const inMemoryMs = waits.reduce((sum, { maxMs }) => sum + (maxMs <= longestHoldMs ? maxMs : 0), 0);
   const longestMs = Math.max(0, ...waits.map(({ maxMs }) => maxMs));
   const uses: TopicUse[] = [];
   for (const topic of sources) {
@@ -33,7 +33,7 @@ export function topicUses(plan: HandlerPlan, sources: readonly string[]): TopicU
       handler,
       subscription,
       codec,
-      unacknowledgedMs: plan.retry ? inPlaceMs : worstCaseMs,
+      unacknowledgedMs: plan.retry ? inMemoryMs : worstCaseMs,
     });
     if (plan.deadLetter === 'publish')
       uses.push({

@@ -13,7 +13,7 @@ import {
 import type { DeliveryRecord } from '../../runtime/state/delivery-record.js';
 import type { SubscriptionRunner } from '../../runtime/subscription-runner.js';
 import { LatencyHistogram } from './latency-histogram.js';
-import { shownKey, shownText } from './shown-text.js';
+import { displayKey, redactedText } from './shown-text.js';
 import type { ActivityPoint, RecentFailure, WorkerFigures } from './types.js';
 
 export const SAMPLE_MS: number = seconds(5);
@@ -90,7 +90,11 @@ export class HandlerActivity implements RunListener {
     const now = this.#read();
     const { reason, fullKey, ...health } = this.#runner.health();
     return {
-      health: { ...health, reason: reason && shownText(reason, [plan]), fullKey: fullKey && shownKey(fullKey, plan) },
+      health: {
+        ...health,
+        reason: reason && redactedText(reason, [plan]),
+        fullKey: fullKey && displayKey(fullKey, plan),
+      },
       waitingRetries: health.held + health.kept === 0 ? 0 : [...this.#runner.waitingRetries()].length,
       totals: now.counts,
       lastMinute: difference(now.counts, this.#readings[0].counts, 1),
@@ -106,7 +110,7 @@ export class HandlerActivity implements RunListener {
 
   lastReason(failure: 'any' | 'final'): string | undefined {
     const reason = failure === 'final' ? this.#finalReason : this.#failures.at(-1)?.reason;
-    return reason && shownText(reason, [this.#runner.plan]);
+    return reason && redactedText(reason, [this.#runner.plan]);
   }
 
   /** Newest first. */
@@ -116,8 +120,8 @@ export class HandlerActivity implements RunListener {
       ...rest,
       topic: id.topic,
       messageId: formatMessageId(id),
-      key: key === undefined ? undefined : shownKey(key, plan),
-      reason: shownText(reason, [plan]),
+      key: key === undefined ? undefined : displayKey(key, plan),
+      reason: redactedText(reason, [plan]),
     }));
   }
 

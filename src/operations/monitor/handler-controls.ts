@@ -2,7 +2,7 @@
 import { formatMessageId } from '../../core/message/message-id.js';
 import type { WaitingRetry } from '../../runtime/state/delivery-registry.js';
 import type { SubscriptionRunner } from '../../runtime/subscription-runner.js';
-import { shownKey, shownText } from './shown-text.js';
+import { displayKey, redactedText } from './shown-text.js';
 import type { BlockedKeyRow, Excerpt, MessageReference, WaitingRetryRow } from './types.js';
 
 const MAX_RETRIES = 10;
@@ -30,10 +30,10 @@ export function blockedKeys(runner: SubscriptionRunner, limit: number = MAX_KEYS
   const { plan } = runner;
   const all = runner.blockedKeys();
   const rows = all.slice(0, limit).map(({ key, topic, messageId, reason, waiting, stillRunning = false }) => ({
-    key: shownKey(key, plan),
+    key: displayKey(key, plan),
     topic,
     messageId,
-    reason: shownText(reason, [plan]),
+    reason: redactedText(reason, [plan]),
     waiting,
     stillRunning,
   }));

@@ -21,7 +21,7 @@ type Condition = Omit<HandlerStatus, 'scope'> | undefined;
 
 export function handlerStatus(facts: StatusFacts): HandlerStatus {
   const { worker, subscription } = facts;
-  const local = worker && (stopped(worker, facts) ?? struggling(worker, facts));
+  const local = worker && (stopped(worker, facts) ?? failingCondition(worker, facts));
   const shared = subscription && sharedCondition(subscription, facts);
   if (local !== undefined && (local.level === 'error' || shared?.level !== 'error'))
     return { ...local, scope: 'worker' };
@@ -64,7 +64,7 @@ function blockedText({ blocked, pausedBy }: WorkerFigures['health'], hasKeys: bo
   return sentences.join(' ');
 }
 
-function struggling({ health, lastMinute }: WorkerFigures, { lastFailure }: StatusFacts): Condition {
+function failingCondition({ health, lastMinute }: WorkerFigures, { lastFailure }: StatusFacts): Condition {
   const failures = lastMinute.retried + lastMinute.failed;
   const runs = failures + lastMinute.succeeded + lastMinute.skipped + lastMinute.deferred;
   if (failures > 0 && failures >= FAILING_SHARE * runs) {

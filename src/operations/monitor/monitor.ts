@@ -14,7 +14,7 @@ import { CachedRead } from './cached-read.js';
 import { HISTORY_MS, HandlerActivity, SAMPLE_MS } from './handler-activity.js';
 import { blockedKeys, waitingRetries } from './handler-controls.js';
 import { handlerStatus } from './handler-status.js';
-import { shownText } from './shown-text.js';
+import { redactedText } from './shown-text.js';
 import { statsReader, type ReadStats } from './topic-stats.js';
 import type {
   Coverage,
@@ -68,7 +68,7 @@ export class Monitor {
     this.#coverage = { hasWorker: options.worker !== undefined, brokerStats };
     this.#survey = new CachedRead(
       clock,
-      () => this.#askBroker(read),
+      () => this.#surveyBroker(read),
       (survey) => refreshMs(survey?.size),
     );
     this.#deadLetters = new CachedRead(
@@ -97,7 +97,7 @@ export class Monitor {
       deadLetters,
       workflows,
       finalFailureOf: (handler) => this.#activities.get(handler)?.lastReason('final'),
-      shown: (text) => shownText(text, plans),
+      shown: (text) => redactedText(text, plans),
     });
     return {
       ...this.#coverage,
@@ -122,7 +122,7 @@ export class Monitor {
       ...this.#summary(plan, survey.value, deadLetters.value),
       atMs,
       policy: explainHandler(plan, { recordsAttempts: options.attemptStore !== undefined }),
-      brokerError: brokerError && shownText(brokerError, [plan]),
+      brokerError: brokerError && redactedText(brokerError, [plan]),
       activity: activity?.points ?? [],
       subscriptionHistory: this.#histories.get(name) ?? [],
       recentFailures: activity?.recentFailures() ?? [],
@@ -176,7 +176,7 @@ export class Monitor {
     this.#timer = this.#clock.setTimer(SAMPLE_MS, () => this.#sample());
   }
 
-  async #askBroker(read: ReadStats | undefined): Promise<BrokerSurvey> {
+  async #surveyBroker(read: ReadStats | undefined): Promise<BrokerSurvey> {
     const survey = new BrokerSurvey(this.#options.application(), this.#lastSurvey);
     await survey.run(read, this.#options.runners());
     for (const [name, { atMs, backlog, publishedPerSecond, deliveredPerSecond }] of survey.subscriptions) {

@@ -19,11 +19,11 @@ export interface HandlerLogOptions {
 export class HandlerLog extends LimitedLogger {
   constructor({ logger, handler, redact, maxRepeats, clock }: HandlerLogOptions) {
     // Redact after rate limiting, which groups lines by their original errors.
-    super({ logger: new ReadableLogger(logger, redact), clock, maxRepeats, fields: { handler } });
+    super({ logger: new RedactingLogger(logger, redact), clock, maxRepeats, fields: { handler } });
   }
 }
 
-class ReadableLogger implements Logger {
+class RedactingLogger implements Logger {
   readonly #logger: Logger;
   readonly #redact: Redact | undefined;
 
@@ -37,23 +37,23 @@ class ReadableLogger implements Logger {
   }
 
   debug(message: string, fields?: LogFields): void {
-    this.#logger.debug(message, this.#readable(fields));
+    this.#logger.debug(message, this.#redacted(fields));
   }
 
   info(message: string, fields?: LogFields): void {
-    this.#logger.info(message, this.#readable(fields));
+    this.#logger.info(message, this.#redacted(fields));
   }
 
   warn(message: string, fields?: LogFields): void {
-    this.#logger.warn(message, this.#readable(fields));
+    this.#logger.warn(message, this.#redacted(fields));
   }
 
   error(message: string, fields?: LogFields): void {
-    this.#logger.error(message, this.#readable(fields));
+    this.#logger.error(message, this.#redacted(fields));
   }
 
   /** Cleans user-supplied reasons and errors. An error that needs no redaction stays an Error object. */
-  #readable(fields: LogFields | undefined): LogFields | undefined {
+  #redacted(fields: LogFields | undefined): LogFields | undefined {
     const redact = this.#redact;
     if (fields === undefined) return fields;
     const { reason, error } = fields;

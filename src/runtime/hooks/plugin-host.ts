@@ -1,6 +1,6 @@
 // Runs plugin hooks in order. Observer errors are logged. A hanging shutdown hook is reported and does not block other
 // plugins.
-import { endsWithin } from '../../core/base/waits.js';
+import { deferred, endsWithin } from '../../core/base/waits.js';
 import { PulseworkError, containRejection, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
@@ -88,13 +88,12 @@ export class PluginHost {
       if (around === undefined) return inner;
       return async (request) => {
         const next = new NextCall(plugin, 'aroundPublish', inner);
-        let giveUp: (error: Error) => void = () => undefined;
-        const over = new Promise<never>((_, reject) => (giveUp = reject));
-        this.#publishing.add(giveUp);
+        const closed = deferred<never>();
+        this.#publishing.add(closed.reject);
         try {
-          await Promise.race([around(request, (passed) => next.run(passed)), over]);
+          await Promise.race([around(request, (passed) => next.run(passed)), closed.promise]);
         } finally {
-          this.#publishing.delete(giveUp);
+          this.#publishing.delete(closed.reject);
           next.end();
         }
       };
@@ -133,7 +132,7 @@ export class PluginHost {
 
   /** Logs the plugins whose `onDrain` is still running. */
   warnOfDraining(): void {
-    for (const plugin of this.#draining) this.#warnOfHanging(plugin, 'onDrain');
+    for (const plugin of this.#draining) this.#warnStillRunning(plugin, 'onDrain');
   }
 
   /**
@@ -142,25 +141,25 @@ export class PluginHost {
    */
   async close(shutdown: Shutdown): Promise<void> {
     await this.#closeHooks(shutdown);
-    const held =
+    const message =
       'the runtime closed while an aroundPublish hook was running; the message may or may not have been sent';
-    for (const giveUp of this.#publishing) giveUp(new PulseworkError('ALREADY_CLOSED', held));
+    for (const reject of this.#publishing) reject(new PulseworkError('ALREADY_CLOSED', message));
   }
 
   async #closeHooks({ forced, abandoned }: Shutdown): Promise<void> {
     const startMs = this.#clock.now();
     const endMs = startMs + this.#closeLimitMs;
-    const over = new AbortController();
+    const timeout = new AbortController();
     const open = new Map<Plugin, Promise<void>>();
     for (const [i, plugin] of this.#started.toReversed().entries()) {
-      const closing = this.#containAsync(plugin, 'onClose', () => plugin.onClose?.(over.signal));
+      const closing = this.#containAsync(plugin, 'onClose', () => plugin.onClose?.(timeout.signal));
       open.set(plugin, closing);
       void closing.then(() => open.delete(plugin));
       await endsWithin(this.#clock, closing, (endMs - this.#clock.now()) / (this.#started.length - i), forced);
     }
     if (await endsWithin(this.#clock, Promise.all(open.values()), endMs - this.#clock.now(), abandoned)) return;
-    for (const plugin of open.keys()) this.#warnOfHanging(plugin, 'onClose');
-    over.abort(
+    for (const plugin of open.keys()) this.#warnStillRunning(plugin, 'onClose');
+    timeout.abort(
       new PulseworkError('CALL_TIMED_OUT', `closing the plugins timed out after ${this.#clock.now() - startMs} ms`),
     );
   }
@@ -168,7 +167,7 @@ export class PluginHost {
   /** Startup has no timeout, because a plugin may need a long time to load. */
   async #warnIfSlow(plugin: Plugin, starting: void | Promise<void>): Promise<void> {
     if (starting === undefined) return;
-    const timer = this.#clock.setTimer(START_WARNING_MS, () => this.#warnOfHanging(plugin, 'onStart'));
+    const timer = this.#clock.setTimer(START_WARNING_MS, () => this.#warnStillRunning(plugin, 'onStart'));
     try {
       await starting;
     } finally {
@@ -176,7 +175,7 @@ export class PluginHost {
     }
   }
 
-  #warnOfHanging(plugin: Plugin, hook: string): void {
+  #warnStillRunning(plugin: Plugin, hook: string): void {
     this.#logger.warn('plugin hook is still running', { plugin: plugin.name, hook });
   }
 
@@ -207,7 +206,7 @@ class NextCall<A extends unknown[], T> {
   readonly #plugin: Plugin;
   readonly #hook: string;
   readonly #next: (...args: A) => T;
-  #over: 'called twice' | 'called after its hook had ended' | undefined;
+  #misuse: 'called twice' | 'called after its hook had ended' | undefined;
 
   constructor(plugin: Plugin, hook: string, next: (...args: A) => T) {
     this.#plugin = plugin;
@@ -216,13 +215,13 @@ class NextCall<A extends unknown[], T> {
   }
 
   run(...args: A): T {
-    if (this.#over !== undefined)
-      throw new Error(`plugin "${this.#plugin.name}": next() of ${this.#hook} was ${this.#over}`);
-    this.#over = 'called twice';
+    if (this.#misuse !== undefined)
+      throw new Error(`plugin "${this.#plugin.name}": next() of ${this.#hook} was ${this.#misuse}`);
+    this.#misuse = 'called twice';
     return this.#next(...args);
   }
 
   end(): void {
-    this.#over = 'called after its hook had ended';
+    this.#misuse = 'called after its hook had ended';
   }
 }

@@ -241,12 +241,12 @@ class Once<T> {
 
   /** @throws what the call threw. */
   result(): T {
-    this.#ended ??= this.#make();
+    this.#ended ??= this.#invoke();
     if ('error' in this.#ended) throw this.#ended.error;
     return this.#ended.value;
   }
 
-  #make(): { readonly value: T } | { readonly error: unknown } {
+  #invoke(): { readonly value: T } | { readonly error: unknown } {
     try {
       return { value: this.#call() };
     } catch (error) {

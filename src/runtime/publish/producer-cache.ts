@@ -28,7 +28,7 @@ export class ProducerCache {
     const key = this.#keyOf(topic, request);
     const known = this.#byKey.get(key);
     if (known !== undefined) return known;
-    const replaced = this.#closeRival(topic, request, key);
+    const replaced = this.#closeConflicting(topic, request, key);
     const open = (): Promise<Publisher> => this.#open(topic, request);
     let call: Promise<Publisher> | undefined;
     const opening = this.#calls.run(`opening a publisher on ${topic}`, () => (call = replaced?.then(open) ?? open()));
@@ -77,15 +77,15 @@ export class ProducerCache {
   }
 
   /** A producer with other settings must close before its name or its exclusive access can be used again. */
-  #closeRival(topic: string, request: PublisherRequest, key: string): Promise<void> | undefined {
+  #closeConflicting(topic: string, request: PublisherRequest, key: string): Promise<void> | undefined {
     const { producerName, accessMode = 'shared' } = request;
     if (producerName === undefined && accessMode === 'shared') return undefined;
     const claim = `${topic} ${producerName ?? ''}`;
-    const rivalKey = this.#holders.get(claim) ?? key;
-    const rival = this.#byKey.get(rivalKey);
+    const conflictingKey = this.#holders.get(claim) ?? key;
+    const conflicting = this.#byKey.get(conflictingKey);
     this.#holders.set(claim, key);
-    this.#byKey.delete(rivalKey);
-    const closed = rival?.then((publisher) => {
+    this.#byKey.delete(conflictingKey);
+    const closed = conflicting?.then((publisher) => {
       this.#keys.delete(publisher);
       return this.#close(publisher);
     });

@@ -2,6 +2,7 @@
 import { exponentialBackoff } from '../../core/outcome/backoff.js';
 import { PulseworkError, TransportError, containRejection, toError, type ErrorCode } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
+import { deferred, sleep, type Deferred } from '../../core/base/waits.js';
 import type { Topic } from '../../core/message/topic.js';
 import { DEFAULT_TRANSACTIONAL, type TransactionalOptions } from '../../core/handler/transactional-options.js';
 import type { Clock } from '../../ports/clock.js';
@@ -35,16 +36,17 @@ export interface RuntimeTransactionsParts {
   readonly fullName: (name: string) => string;
 }
 
-const SWITCH_ON = 'enable transactions on the brokers (transactionCoordinatorEnabled=true), or remove "transactional"';
+const ENABLE_ADVICE =
+  'enable transactions on the brokers (transactionCoordinatorEnabled=true), or remove "transactional"';
 
 const UNAVAILABLE_CODES: readonly ErrorCode[] = ['TRANSACTIONS_UNAVAILABLE', 'NOT_SUPPORTED', 'NOT_ALLOWED'];
 
 /** Backoff for retrying an unconfirmed commit. */
-const REPEAT_BACKOFF = exponentialBackoff({ minMs: 100, maxMs: 5_000 });
+const COMMIT_BACKOFF = exponentialBackoff({ minMs: 100, maxMs: 5_000 });
 
 export class RuntimeTransactions {
   readonly #parts: RuntimeTransactionsParts;
-  readonly #open = new Set<OpenWork>();
+  readonly #open = new Set<TransactionScope>();
 
   constructor(parts: RuntimeTransactionsParts) {
     this.#parts = parts;
@@ -57,7 +59,7 @@ export class RuntimeTransactions {
       await this.#parts.calls.run('aborting a transaction', () => transaction.abort());
     } catch (error) {
       const what = `handler ${JSON.stringify(handler)} cannot start: it is "transactional", but opening a transaction failed`;
-      throw startFailed(lacksTransactions(error) ? `${what}; ${SWITCH_ON}` : what, error);
+      throw startFailed(lacksTransactions(error) ? `${what}; ${ENABLE_ADVICE}` : what, error);
     }
   }
 
@@ -70,7 +72,7 @@ export class RuntimeTransactions {
     check.throwIfAny();
     const { timeoutMs = DEFAULT_TRANSACTIONAL.timeoutMs } = options;
     const deadlineMs = this.#parts.clock.now() + timeoutMs;
-    const open = new OpenWork(await this.#begin(timeoutMs), { ...this.#parts, deadlineMs, timeoutMs });
+    const open = new TransactionScope(await this.#begin(timeoutMs), { ...this.#parts, deadlineMs, timeoutMs });
     this.#open.add(open);
     try {
       return await open.run(work);
@@ -81,7 +83,7 @@ export class RuntimeTransactions {
 
   /** Resolves when no transaction is open. */
   async idle(): Promise<void> {
-    while (this.#open.size > 0) await Promise.allSettled([...this.#open].map(({ ended }) => ended));
+    while (this.#open.size > 0) await Promise.allSettled([...this.#open].map(({ ended }) => ended.promise));
   }
 
   /** Interrupts all open transactions. */
@@ -108,27 +110,25 @@ export class RuntimeTransactions {
   }
 }
 
-interface OpenWorkParts extends RuntimeTransactionsParts {
+interface TransactionScopeParts extends RuntimeTransactionsParts {
   readonly timeoutMs: number;
   /** When the broker aborts the transaction, in epoch milliseconds. */
   readonly deadlineMs: number;
 }
 
 /** One function and its transaction. */
-class OpenWork implements RuntimeTransaction {
-  readonly ended: Promise<void>;
+class TransactionScope implements RuntimeTransaction {
+  readonly ended: Deferred = deferred();
   readonly #transaction: Transaction;
-  readonly #parts: OpenWorkParts;
+  readonly #parts: TransactionScopeParts;
   readonly #end = new AbortController();
   readonly #publishing = new Set<Promise<unknown>>();
   #failure: Error | undefined;
   #acceptsPublishes = true;
-  #hasEnded: () => void = () => undefined;
 
-  constructor(transaction: Transaction, parts: OpenWorkParts) {
+  constructor(transaction: Transaction, parts: TransactionScopeParts) {
     this.#transaction = transaction;
     this.#parts = parts;
-    this.ended = new Promise((resolve) => (this.#hasEnded = resolve));
   }
 
   get signal(): AbortSignal {
@@ -151,7 +151,7 @@ class OpenWork implements RuntimeTransaction {
     const timer = clock.setTimer(Math.max(0, deadlineMs - clock.now()), () => this.end(this.#timeoutError()));
     try {
       const result = await this.#whileOpen(async () => work(this));
-      await this.#whileOpen(() => this.#published());
+      await this.#whileOpen(() => this.#awaitPublishes());
       timer.cancel();
       await this.#commit();
       return result;
@@ -161,7 +161,7 @@ class OpenWork implements RuntimeTransaction {
       throw error;
     } finally {
       this.#acceptsPublishes = false;
-      this.#hasEnded();
+      this.ended.resolve();
     }
   }
 
@@ -186,17 +186,17 @@ class OpenWork implements RuntimeTransaction {
 
   #whileOpen<T>(work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      const over = (): void => reject(toError(this.signal.reason));
-      if (this.signal.aborted) return over();
-      this.signal.addEventListener('abort', over, { once: true });
+      const onAbort = (): void => reject(toError(this.signal.reason));
+      if (this.signal.aborted) return onAbort();
+      this.signal.addEventListener('abort', onAbort, { once: true });
       const ended = work();
-      void ended.finally(() => this.signal.removeEventListener('abort', over)).catch(() => undefined);
+      void ended.finally(() => this.signal.removeEventListener('abort', onAbort)).catch(() => undefined);
       ended.then(resolve, reject);
     });
   }
 
-  /** Waits for all publishes, including those that the callback did not await (T-03). */
-  async #published(): Promise<void> {
+  /** Waits for all publishes, including those that the callback did not await. */
+  async #awaitPublishes(): Promise<void> {
     while (this.#publishing.size > 0) await Promise.allSettled(this.#publishing);
     this.#acceptsPublishes = false;
     if (this.#failure === undefined) return;
@@ -213,12 +213,12 @@ class OpenWork implements RuntimeTransaction {
         return;
       } catch (error) {
         if (this.#transaction.state === 'committed') return;
-        const isFinal = error instanceof TransportError && !error.retriable;
+        const isPermanent = error instanceof TransportError && !error.retriable;
         // On a retry, "transaction ended" does not reveal whether the earlier commit succeeded.
-        if (isFinal && repeats === 0) throw error;
-        if (isFinal || calls.closed || clock.now() >= deadlineMs) throw unknownEnd(error);
+        if (isPermanent && repeats === 0) throw error;
+        if (isPermanent || calls.closed || clock.now() >= deadlineMs) throw outcomeUnknown(error);
       }
-      await new Promise<void>((resolve) => clock.setTimer(REPEAT_BACKOFF(repeats, random), resolve));
+      await sleep(clock, COMMIT_BACKOFF(repeats, random));
     }
   }
 
@@ -237,7 +237,7 @@ class OpenWork implements RuntimeTransaction {
   }
 }
 
-function unknownEnd(cause: unknown): TransportError {
+function outcomeUnknown(cause: unknown): TransportError {
   const message = 'the broker did not confirm the commit; the transaction may or may not be committed';
   return new TransportError('TRANSACTION_OUTCOME_UNKNOWN', message, { retriable: false, cause });
 }

@@ -58,13 +58,13 @@ export function topicPublisher<In>(
 export function publishError(topic: string, failure: PublishFailure): Error {
   rememberOutage(failure);
   const isRejected = failure.kind === 'message-rejected' || failure.kind === 'topic-rejected';
-  return isRejected && !isRefusal(failure.error) ? refused(topic, failure.error) : failure.error;
+  return isRejected && !isPublishRejection(failure.error) ? publishRejected(topic, failure.error) : failure.error;
 }
 
-function isRefusal(error: Error): boolean {
+function isPublishRejection(error: Error): boolean {
   return error instanceof PulseworkError && error.code === 'PUBLISH_REFUSED';
 }
 
-function refused(topic: string, cause: Error): PulseworkError {
+function publishRejected(topic: string, cause: Error): PulseworkError {
   return new PulseworkError('PUBLISH_REFUSED', `message for topic ${topic} was rejected: ${cause.message}`, { cause });
 }

@@ -119,8 +119,8 @@ export class FollowUps {
     const { publishes, name } = this.#plan;
     const isListed = publishes === undefined || publishes.has(to);
     if (isListed || (publishes.has(declared) && localName(to) === localName(topic.name))) return to;
-    const said = JSON.stringify(replyTo ?? topic.name);
-    const rule = `handler ${JSON.stringify(name)} sends to topic ${said}, which its "publishes" does not list; add it there`;
+    const topicName = JSON.stringify(replyTo ?? topic.name);
+    const rule = `handler ${JSON.stringify(name)} sends to topic ${topicName}, which its "publishes" does not list; add it there`;
     throw new PulseworkError('PUBLISH_REFUSED', rule);
   }
 }

@@ -24,10 +24,10 @@ export interface AttachmentParts {
 export class Attachment {
   readonly #parts: AttachmentParts;
   readonly #options: RetryOptions;
-  readonly #waits: (failures: number) => number;
+  readonly #backoff: (failures: number) => number;
   #attempting = false;
   /** A disconnect happened during the current attempt, which may not have noticed it. */
-  #lostMeanwhile = false;
+  #lostDuringAttempt = false;
   #failures = 0;
   /** The backoff delay before the last successful attempt. */
   #waitedMs = 0;
@@ -43,7 +43,7 @@ export class Attachment {
   constructor(parts: AttachmentParts, options: RetryOptions) {
     this.#parts = parts;
     this.#options = options;
-    this.#waits = reconnectWaits(options);
+    this.#backoff = reconnectWaits(options);
   }
 
   /**
@@ -52,7 +52,7 @@ export class Attachment {
    * @throws TransportError from the last attempt.
    */
   open(): Promise<void> {
-    const givesUp = (error: unknown): boolean => this.#closed || isPermanent(error) || isTaken(error);
+    const givesUp = (error: unknown): boolean => this.#closed || isPermanent(error) || isBusy(error);
     return retryTransient(() => this.#attempt(), this.#options, givesUp);
   }
 
@@ -60,7 +60,7 @@ export class Attachment {
   lost(reason: Error = connectionLost(`${this.#parts.subject} is disconnected`)): void {
     if (this.#watched !== undefined) this.#parts.stall?.set(reason);
     this.#watch(undefined);
-    if (this.#attempting) this.#lostMeanwhile = true;
+    if (this.#attempting) this.#lostDuringAttempt = true;
     else this.#reschedule();
   }
 
@@ -88,7 +88,7 @@ export class Attachment {
 
   async #attempt(): Promise<void> {
     this.#attempting = true;
-    this.#lostMeanwhile = false;
+    this.#lostDuringAttempt = false;
     try {
       await this.#parts.attach();
       this.#attachedAtMs = this.#options.clock.now();
@@ -106,7 +106,7 @@ export class Attachment {
   }
 
   #wasLost(): boolean {
-    return this.#lostMeanwhile;
+    return this.#lostDuringAttempt;
   }
 
   /**
@@ -123,10 +123,10 @@ export class Attachment {
     if (this.#closed) return;
     this.#timer?.cancel();
     this.#waitedMs = this.#nextWaitMs();
-    this.#timer = this.#options.clock.setTimer(this.#waitedMs, () => void this.#again());
+    this.#timer = this.#options.clock.setTimer(this.#waitedMs, () => void this.#reconnect());
   }
 
-  async #again(): Promise<void> {
+  async #reconnect(): Promise<void> {
     try {
       await this.#attempt();
     } catch (error) {
@@ -146,10 +146,10 @@ export class Attachment {
 
   #nextWaitMs(): number {
     this.#failures += 1;
-    return this.#waits(this.#failures);
+    return this.#backoff(this.#failures);
   }
 }
 
-function isTaken(error: unknown): boolean {
+function isBusy(error: unknown): boolean {
   return error instanceof TransportError && (error.code === 'CONSUMER_BUSY' || error.code === 'PRODUCER_BUSY');
 }

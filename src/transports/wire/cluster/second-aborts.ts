@@ -1,5 +1,6 @@
 // Sends each abort to its partitions a second time. A partition that is closing confirms an abort without writing it, and
 // then withholds all later messages.
+import { deferred } from '../../../core/base/waits.js';
 import type { TransactionId } from '../../../core/message/transaction-id.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { Participant, TransactionParticipants } from './transaction-participants.js';
@@ -22,8 +23,7 @@ export class SecondAborts {
   schedule(id: TransactionId, participants: readonly Participant[]): void {
     const partitions = participants.filter(({ subscription }) => subscription === undefined);
     if (this.#isFinishing || partitions.length === 0) return;
-    let resolve!: () => void;
-    const ended = new Promise<void>((resolveEnded) => (resolve = resolveEnded));
+    const { promise: ended, resolve } = deferred();
     const end = (): void => {
       timer.cancel();
       this.#pending.delete(ended);

@@ -36,7 +36,7 @@ export class TransactionCoordinators implements CoordinatorCalls {
   async open(tcId: number, timeoutMs: number): Promise<{ readonly id: TransactionId; readonly deadlineMs: number }> {
     const { clock } = this.#context.options;
     let deadlineMs = 0;
-    const answer = await this.#ask(tcId, (connection) => {
+    const answer = await this.#request(tcId, (connection) => {
       // Starting before the request ensures that the local deadline expires before the broker's.
       deadlineMs = clock.now() + timeoutMs;
       return connection.request('NEW_TXN', { tcId, txnTtlSeconds: timeoutMs }, `coordinator ${tcId}`);
@@ -49,13 +49,13 @@ export class TransactionCoordinators implements CoordinatorCalls {
   async addPartition(id: TransactionId, topic: string): Promise<void> {
     const body = { ...transactionBits(id), partitions: [topic] };
     const about = `${topic} to transaction ${transactionText(id)}`;
-    await this.#ask(coordinatorOf(id), (connection) => connection.request('ADD_PARTITION_TO_TXN', body, about));
+    await this.#request(coordinatorOf(id), (connection) => connection.request('ADD_PARTITION_TO_TXN', body, about));
   }
 
   async addSubscription(id: TransactionId, topic: string, subscription: string): Promise<void> {
     const body = { ...transactionBits(id), subscription: [{ topic, subscription }] };
     const about = `${subscription} on ${topic} to transaction ${transactionText(id)}`;
-    await this.#ask(coordinatorOf(id), (connection) => connection.request('ADD_SUBSCRIPTION_TO_TXN', body, about));
+    await this.#request(coordinatorOf(id), (connection) => connection.request('ADD_SUBSCRIPTION_TO_TXN', body, about));
   }
 
   /**
@@ -65,7 +65,7 @@ export class TransactionCoordinators implements CoordinatorCalls {
   async commit(id: TransactionId): Promise<void> {
     const attempts = { mayHaveCommitted: false };
     try {
-      await this.#ask(coordinatorOf(id), async (connection) => {
+      await this.#request(coordinatorOf(id), async (connection) => {
         try {
           await this.#requestEnd(connection, id, 'commit');
         } catch (error) {
@@ -89,7 +89,7 @@ export class TransactionCoordinators implements CoordinatorCalls {
   /** Makes one attempt. Returns the transaction's outcome, or undefined if the coordinator has forgotten it. */
   async tryAbort(id: TransactionId): Promise<TransactionAction | undefined> {
     try {
-      await this.#askOnce(coordinatorOf(id), (connection) => this.#requestEnd(connection, id, 'abort'));
+      await this.#requestOnce(coordinatorOf(id), (connection) => this.#requestEnd(connection, id, 'abort'));
       return 'abort';
     } catch (error) {
       if (!isEnded(error)) throw error;
@@ -114,11 +114,11 @@ export class TransactionCoordinators implements CoordinatorCalls {
     return count;
   }
 
-  #ask<T>(tcId: number, request: (connection: Connection) => Promise<T>): Promise<T> {
-    return retryTransient(() => this.#askOnce(tcId, request), this.#context.options);
+  #request<T>(tcId: number, request: (connection: Connection) => Promise<T>): Promise<T> {
+    return retryTransient(() => this.#requestOnce(tcId, request), this.#context.options);
   }
 
-  async #askOnce<T>(tcId: number, request: (connection: Connection) => Promise<T>): Promise<T> {
+  async #requestOnce<T>(tcId: number, request: (connection: Connection) => Promise<T>): Promise<T> {
     const connection = await this.#connectionTo(tcId);
     try {
       return await request(connection);
@@ -171,8 +171,8 @@ function isTransient(error: unknown): error is TransportError {
 
 /** Translates the errors that mean transactions are disabled or not permitted. */
 function asUnavailable(error: unknown): never {
-  const isRefusal = error instanceof TransportError && ['TOPIC_NOT_FOUND', 'NOT_ALLOWED'].includes(error.code);
-  throw isRefusal ? transactionsUnavailable(error.message, error) : error;
+  const isRejection = error instanceof TransportError && ['TOPIC_NOT_FOUND', 'NOT_ALLOWED'].includes(error.code);
+  throw isRejection ? transactionsUnavailable(error.message, error) : error;
 }
 
 function unexpected(what: string, { name }: Command): TransportError {

@@ -4,6 +4,7 @@
 // its part. The response does not reveal a skip, so the client repeats every outcome while a guard prevents that abort.
 import { TransportError, containRejection } from '../../../core/base/errors.js';
 import { minutes } from '../../../core/base/options.js';
+import { endsWithin } from '../../../core/base/waits.js';
 import type { TransactionId } from '../../../core/message/transaction-id.js';
 import { OpenTransaction, type CoordinatorCalls } from '../../../transactions/open-transaction.js';
 import { isPermanent, retryTransient, type RetryOptions } from '../network/retry-transient.js';
@@ -163,15 +164,7 @@ export class WireTransactions {
     return finished;
   }
 
-  #waitFor(work: Promise<unknown>, limitMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.#context.options.clock.setTimer(limitMs, resolve);
-      containRejection(
-        work.finally(() => {
-          timer.cancel();
-          resolve();
-        }),
-      );
-    });
+  #waitFor(work: Promise<unknown>, limitMs: number): Promise<boolean> {
+    return endsWithin(this.#context.options.clock, Promise.allSettled([work]), limitMs);
   }
 }

@@ -134,11 +134,11 @@ export class Batcher {
 
 /** The prefix keeps string keys, binary keys and ordering keys apart. */
 function batchKeyOf({ key, orderingKey }: EncodedMessage): string {
-  if (orderingKey !== undefined) return `o${textOf(orderingKey)}`;
+  if (orderingKey !== undefined) return `o${keyToString(orderingKey)}`;
   if (key === undefined) return '';
-  return typeof key === 'string' ? `s${key}` : `b${textOf(key)}`;
+  return typeof key === 'string' ? `s${key}` : `b${keyToString(key)}`;
 }
 
-function textOf(bytes: Uint8Array): string {
+function keyToString(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
 }

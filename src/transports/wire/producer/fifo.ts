@@ -1,6 +1,6 @@
 // A queue with amortized constant-time `shift`. Consumed slots are trimmed in bulk.
 
-const MIN_GONE = 1_024;
+const MIN_COMPACTION_ITEMS = 1_024;
 
 export class Fifo<T> {
   #items: T[] = [];
@@ -22,8 +22,8 @@ export class Fifo<T> {
     const item = this.#items[this.#head];
     if (item === undefined) return undefined;
     this.#head += 1;
-    if (this.#head === this.#items.length) this.#cut();
-    else if (this.#head >= MIN_GONE && this.#head * 2 >= this.#items.length) this.#cut();
+    if (this.#head === this.#items.length) this.#compact();
+    else if (this.#head >= MIN_COMPACTION_ITEMS && this.#head * 2 >= this.#items.length) this.#compact();
     return item;
   }
 
@@ -31,14 +31,14 @@ export class Fifo<T> {
   remove(matches: (item: T) => boolean): T | undefined {
     const head = this.#items[this.#head];
     if (head !== undefined && matches(head)) return this.shift();
-    this.#cut();
+    this.#compact();
     const at = this.#items.findIndex(matches);
     return at < 0 ? undefined : this.#items.splice(at, 1)[0];
   }
 
   /** Removes every match. */
   removeAll(matches: (item: T) => boolean): void {
-    this.#cut();
+    this.#compact();
     this.#items = this.#items.filter((item) => !matches(item));
   }
 
@@ -58,7 +58,7 @@ export class Fifo<T> {
     return all;
   }
 
-  #cut(): void {
+  #compact(): void {
     this.#items = this.#items.slice(this.#head);
     this.#head = 0;
   }

@@ -16,7 +16,7 @@ export class MessageRouting<P extends Partition> {
   readonly #random: () => number;
   /** The current partition for messages without a key, or -1 before the first one. */
   #current = -1;
-  #sentBefore = -1;
+  #batchesAtSwitch = -1;
 
   /**
    * @param partitions may grow.
@@ -55,9 +55,9 @@ export class MessageRouting<P extends Partition> {
   }
 
   #roundRobin(): number {
-    if (this.#partitions[this.#current]?.batchesSent !== this.#sentBefore) {
-      if (this.#sentBefore >= 0) this.#current = (this.#current + 1) % this.#partitions.length;
-      this.#sentBefore = this.#partitions[this.#current]?.batchesSent ?? 0;
+    if (this.#partitions[this.#current]?.batchesSent !== this.#batchesAtSwitch) {
+      if (this.#batchesAtSwitch >= 0) this.#current = (this.#current + 1) % this.#partitions.length;
+      this.#batchesAtSwitch = this.#partitions[this.#current]?.batchesSent ?? 0;
     }
     return this.#current;
   }

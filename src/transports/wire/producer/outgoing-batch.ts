@@ -3,7 +3,7 @@
 import type { EncodedMessage } from '../../../core/message/message.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import { messageFieldsOf } from '../protocol/message-fields.js';
-import { ownCopy, sizeOf, type PendingMessage } from './pending-message.js';
+import { defensiveCopy, sizeOf, type PendingMessage } from './pending-message.js';
 import { PendingReceipts } from './pending-receipts.js';
 import { BatchWriter, decodeBatch } from '../protocol/batch.js';
 import type { OpenTransaction } from '../../../transactions/open-transaction.js';
@@ -42,7 +42,7 @@ export class OutgoingBatch {
    */
   add(message: PendingMessage): Promise<MessageId> {
     this.#writer.addMessage(message.message, message.sequenceId);
-    if (this.size === 0) this.#first = ownCopy(message.message);
+    if (this.size === 0) this.#first = defensiveCopy(message.message);
     return this.#count(message);
   }
 

@@ -4,13 +4,13 @@ import { chunkFramesOf, type ChunkSizes } from './chunk-encoder.js';
 import type { EntryOrigin } from './entry-encoder.js';
 import type { OutgoingBatch } from './outgoing-batch.js';
 import type { PendingEntry } from './pending-entries.js';
-import type { EntryPlace } from './pending-receipts.js';
+import type { StoredPosition } from './pending-receipts.js';
 
 class OutgoingChunks {
   readonly #count: number;
   #left: number;
-  #first: EntryPlace | undefined;
-  #last: EntryPlace | undefined;
+  #first: StoredPosition | undefined;
+  #last: StoredPosition | undefined;
 
   constructor(count: number) {
     this.#count = count;
@@ -22,7 +22,7 @@ class OutgoingChunks {
   }
 
   /** Call once per chunk. @returns the message's position once all chunks are stored. */
-  stored(index: number, place: EntryPlace): EntryPlace | undefined {
+  stored(index: number, place: StoredPosition): StoredPosition | undefined {
     this.#left -= 1;
     if (index === 0) this.#first = place;
     if (this.isLast(index)) this.#last = place;

@@ -1,7 +1,7 @@
 // Entries that await a receipt, in send order. Receipts arrive in that order, so a receipt for any entry but the oldest
 // means that an entry or receipt was lost.
 import { Fifo } from './fifo.js';
-import type { EntryPlace, PendingReceipts } from './pending-receipts.js';
+import type { StoredPosition, PendingReceipts } from './pending-receipts.js';
 import type { OpenTransaction } from '../../../transactions/open-transaction.js';
 
 /** Identifies an entry as a chunk of a message. */
@@ -9,7 +9,7 @@ export interface OutgoingChunk {
   readonly index: number;
   readonly of: {
     isLast(index: number): boolean;
-    stored(index: number, place: EntryPlace): EntryPlace | undefined;
+    stored(index: number, place: StoredPosition): StoredPosition | undefined;
   };
 }
 
@@ -72,14 +72,14 @@ export class PendingEntries {
   }
 
   /** Removes an entry that the broker reported as a duplicate. Only a last chunk is reported that way. */
-  repeated(sequenceId: number): PendingEntry | undefined {
+  duplicate(sequenceId: number): PendingEntry | undefined {
     const removed = this.#entries.remove((entry) => entry.sequenceId === sequenceId && isEndOfMessage(entry));
     this.#notifyIfEmpty();
     return removed;
   }
 
   /** Removes a rejected entry, and any remaining chunks of its message. */
-  refused(sequenceId: number): PendingEntry | undefined {
+  rejected(sequenceId: number): PendingEntry | undefined {
     const removed = this.#entries.remove((entry) => entry.sequenceId === sequenceId);
     if (removed?.chunk !== undefined) this.removeChunks(removed.receipts);
     this.#notifyIfEmpty();

@@ -27,20 +27,20 @@ interface WaitingMessage {
 }
 
 /** Copies a message that will be encoded later, so that the caller can reuse its buffers. */
-export function ownCopy(message: EncodedMessage): EncodedMessage {
+export function defensiveCopy(message: EncodedMessage): EncodedMessage {
   const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = message;
   return {
     payload: payload === null ? null : Buffer.from(payload),
     key: key instanceof Uint8Array ? Buffer.from(key) : key,
     orderingKey: orderingKey && Buffer.from(orderingKey),
-    properties: copyOfSome(properties),
+    properties: copyIfPresent(properties),
     eventTimeMs,
     deliverAtMs,
   };
 }
 
 /** Skips the costly null-prototype allocation in the common case of no properties. */
-function copyOfSome(properties: MessageProperties): MessageProperties {
+function copyIfPresent(properties: MessageProperties): MessageProperties {
   return Object.keys(properties).length === 0 ? NO_PROPERTIES : copyProperties(properties);
 }
 
@@ -79,7 +79,7 @@ export class PublishCapacity {
   /** Sends the message as soon as there is capacity and all earlier messages have been sent. */
   enter(message: PendingMessage): Promise<MessageId> {
     if (this.#queue.size === 0 && this.#fits(message)) return this.#take(message);
-    const own = { ...message, message: ownCopy(message.message), sinceMs: this.#clock.elapsedMs() };
+    const own = { ...message, message: defensiveCopy(message.message), sinceMs: this.#clock.elapsedMs() };
     this.#bytes.waiting.add(this);
     return new Promise((settle) => this.#queue.push({ message: own, settle }));
   }

@@ -2,7 +2,7 @@
 // each is only a `then` on one shared promise. That keeps garbage collection cheap.
 import type { EntryPosition, MessageId } from '../../../core/message/message-id.js';
 
-export interface EntryPlace {
+export interface StoredPosition {
   readonly ledgerId: number;
   readonly entryId: number;
   readonly partition: number;
@@ -40,7 +40,7 @@ export class PendingReceipts {
     return this.#outcome.then(this.#next);
   }
 
-  stored(place: EntryPlace): void {
+  stored(place: StoredPosition): void {
     const { ledgerId, entryId, partition, topic } = place;
     const batchSize = this.count === 1 ? 0 : this.count;
     if (place.firstChunk !== undefined) return this.#settle(() => ({ ...place, batchIndex: -1, batchSize: 0 }));

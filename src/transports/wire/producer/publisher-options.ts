@@ -67,8 +67,8 @@ export interface WirePublisherOptions {
    */
   readonly schema?: WireSchema | SchemaInfo | undefined;
   /**
-   * A subscription that the broker creates at the earliest position, if it is missing, before it accepts the producer
-   * (D-19). Fails with NOT_ALLOWED if subscription auto-creation is disabled.
+   * A subscription that the broker creates at the earliest position, if it is missing, before it accepts the producer.
+   * Fails with NOT_ALLOWED if subscription auto-creation is disabled.
    * @default none
    */
   readonly initialSubscription?: string | undefined;

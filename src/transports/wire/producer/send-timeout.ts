@@ -6,7 +6,7 @@ export class SendTimeout {
   readonly #pending: PendingEntries;
   readonly #clock: Clock;
   readonly #limitMs: number;
-  readonly #overdue: () => void;
+  readonly #onSendTimeout: () => void;
   #timer: Timer | undefined;
 
   /** @param overdue called when the oldest entry has waited for `limitMs`; it is expected to empty `pending`. */
@@ -14,7 +14,7 @@ export class SendTimeout {
     this.#pending = pending;
     this.#clock = clock;
     this.#limitMs = limitMs;
-    this.#overdue = overdue;
+    this.#onSendTimeout = overdue;
   }
 
   /** Starts the timer if necessary. Call after adding an entry. */
@@ -36,7 +36,7 @@ export class SendTimeout {
     const oldest = this.#pending.oldest();
     if (oldest === undefined) return;
     if (this.#dueMs(oldest) > this.#clock.elapsedMs()) this.watch();
-    else this.#overdue();
+    else this.#onSendTimeout();
   }
 
   #dueMs({ receipts }: PendingEntry): number {

@@ -12,18 +12,18 @@ import type { OutgoingBatch } from './outgoing-batch.js';
 import { chunkEntriesOf } from './outgoing-chunks.js';
 import { PendingEntries, type PendingEntry } from './pending-entries.js';
 import type { PendingMessage } from './pending-message.js';
-import type { EntryPlace, PendingReceipts } from './pending-receipts.js';
+import type { StoredPosition, PendingReceipts } from './pending-receipts.js';
 import type { CommandBody } from '../protocol/commands.js';
 import { freeFrameMemory } from '../protocol/frame-memory.js';
 import { isIntactSend, sectionBytesOf } from '../protocol/frames.js';
 import {
-  endedUnsent,
+  transactionEndedBeforeSend,
   messageTooLarge,
-  nameUsedUp,
+  sequenceIdsExhausted,
   overtaken,
   receiptLostInTransaction,
   sendTimedOut,
-  storedOutOfReach,
+  messageIdOutOfRange,
 } from './publish-errors.js';
 import { ACCESS_MODE_NUMBERS, type ResolvedPublisherOptions } from './publisher-options.js';
 import { SendTimeout } from './send-timeout.js';
@@ -40,7 +40,7 @@ import { transactionBufferError } from './transaction-buffer-errors.js';
 import type { WireContext } from '../cluster/wire-context.js';
 
 /** The position that the broker reports for a duplicate. */
-const NOWHERE = { ledgerId: -1, entryId: -1 } as const;
+const DUPLICATE_POSITION = { ledgerId: -1, entryId: -1 } as const;
 
 /** After these rejections the producer can never register again. */
 const PERMANENT_REJECTIONS: readonly ErrorCode[] = ['PRODUCER_FENCED', 'TOPIC_TERMINATED', 'ALREADY_CLOSED'];
@@ -65,7 +65,7 @@ export class TopicProducer implements ProducerListener {
   readonly #parts: TopicProducerParts;
   readonly #id: number;
   readonly #partition: number;
-  readonly #place: TopicLocation;
+  readonly #location: TopicLocation;
   readonly #byKey: boolean;
   readonly #attachment: Attachment;
   readonly #batcher: Batcher;
@@ -90,10 +90,10 @@ export class TopicProducer implements ProducerListener {
   #schemaVersion: Uint8Array | undefined;
   #lastSequenceId = -1;
   /** Sequence ids up to this one may have failed without a receipt. */
-  #givenUpTo = -1;
+  #failedUpTo = -1;
   #closing = false;
   /** The error that stopped this producer permanently. */
-  #dead: Error | undefined;
+  #fatalError: Error | undefined;
 
   constructor(context: WireContext, topic: string, parts: TopicProducerParts) {
     this.topic = topic;
@@ -101,13 +101,13 @@ export class TopicProducer implements ProducerListener {
     this.#parts = parts;
     this.#id = context.nextId();
     this.#partition = partitionOf(topic);
-    this.#place = new TopicLocation(context, topic);
+    this.#location = new TopicLocation(context, topic);
     this.#stall = new StallSlot(context.reports, { kind: 'publish', topic });
     this.#name = parts.options.producerName;
     this.#byKey = parts.options.batching?.byKey === true;
     this.#batcher = new Batcher(parts.options.batching, context.options.clock, (batch) => this.#send(batch));
     const { sendTimeoutMs } = parts.options;
-    this.#timeout = new SendTimeout(this.#pending, context.options.clock, sendTimeoutMs, () => this.#overdue());
+    this.#timeout = new SendTimeout(this.#pending, context.options.clock, sendTimeoutMs, () => this.#onSendTimeout());
     const attachmentParts = {
       subject: `producer of ${topic}`,
       attach: () => this.#attach().catch((error: unknown) => this.#attachFailed(toError(error))),
@@ -124,9 +124,9 @@ export class TopicProducer implements ProducerListener {
    * @throws TransportError if the broker rejects it permanently or stays unreachable.
    */
   async open(): Promise<void> {
-    for (let inLine = true; inLine;) {
+    for (let isQueued = true; isQueued;) {
       this.#queued = false;
-      inLine = await this.#attachment.open().then(
+      isQueued = await this.#attachment.open().then(
         () => false,
         (error: unknown) => {
           // A disconnect loses the place in the broker's queue. Queue again with a fresh timeout.
@@ -154,7 +154,7 @@ export class TopicProducer implements ProducerListener {
 
   publish(message: PendingMessage): Promise<MessageId> {
     try {
-      if (this.#dead !== undefined) throw this.#dead;
+      if (this.#fatalError !== undefined) throw this.#fatalError;
       if (this.#isRejected) {
         this.#isRejected = false;
         this.#attachment.lost();
@@ -173,23 +173,23 @@ export class TopicProducer implements ProducerListener {
   }
 
   receipt({ sequenceId, messageId }: CommandBody<'SEND_RECEIPT'>): void {
-    const { ledgerId, entryId } = messageId ?? NOWHERE;
-    if (this.#isOfEarlierChunks(sequenceId)) return;
+    const { ledgerId, entryId } = messageId ?? DUPLICATE_POSITION;
+    if (this.#isStaleChunkReceipt(sequenceId)) return;
     // The broker reports a duplicate immediately, ahead of receipts for entries that it is still writing.
-    const entry = ledgerId < 0 ? this.#pending.repeated(sequenceId) : this.#pending.receipt(sequenceId);
+    const entry = ledgerId < 0 ? this.#pending.duplicate(sequenceId) : this.#pending.receipt(sequenceId);
     if (entry === undefined || entry === 'late') return;
-    if (entry === 'gap') return this.#skippedBefore(sequenceId);
+    if (entry === 'gap') return this.#handleReceiptGap(sequenceId);
     this.#attachment.worked();
     if (!entry.sentBefore) freeFrameMemory(entry.frame);
     this.#stored(entry, { ledgerId, entryId, partition: this.#partition, topic: this.topic });
   }
 
   /** A receipt arrived ahead of the receipts of earlier entries. */
-  #skippedBefore(sequenceId: number): void {
+  #handleReceiptGap(sequenceId: number): void {
     // Already reconnecting after a SEND_ERROR, which named the affected entry.
     if (this.#connection === undefined) return;
     for (const entry of this.#pending.toArray()) if (entry.sequenceId < sequenceId) entry.mayBeSkipped = true;
-    this.#registerAgain();
+    this.#reregister();
   }
 
   /** The answer "duplicate" only says that the broker has this sequence id or a higher one. */
@@ -197,12 +197,12 @@ export class TopicProducer implements ProducerListener {
     return transaction === undefined && (mayBeSkipped !== true || sequenceId === this.#highestQueued);
   }
 
-  #stored(entry: PendingEntry, place: EntryPlace): void {
+  #stored(entry: PendingEntry, place: StoredPosition): void {
     const { receipts, chunk } = entry;
     const { ledgerId, entryId } = place;
-    if (ledgerId < 0 && !this.#duplicateProvesStored(entry)) return this.#failWhole(entry, overtaken(this.topic));
+    if (ledgerId < 0 && !this.#duplicateProvesStored(entry)) return this.#failMessage(entry, overtaken(this.topic));
     if (!Number.isSafeInteger(ledgerId) || !Number.isSafeInteger(entryId)) {
-      return this.#failWhole(entry, storedOutOfReach(this.topic));
+      return this.#failMessage(entry, messageIdOutOfRange(this.topic));
     }
     const whole = chunk === undefined ? place : chunk.of.stored(chunk.index, place);
     if (whole === undefined) return;
@@ -214,13 +214,13 @@ export class TopicProducer implements ProducerListener {
    * Republished chunks share a sequence id with the failed attempt. Nothing is sent between registrations, so a receipt
    * in that window is treated as stale. If it was not, the chunk is simply resent.
    */
-  #isOfEarlierChunks(sequenceId: number): boolean {
+  #isStaleChunkReceipt(sequenceId: number): boolean {
     return this.#connection === undefined && this.#pending.withId(sequenceId)[0]?.chunk !== undefined;
   }
 
-  #failWhole(entry: PendingEntry, error: Error): void {
+  #failMessage(entry: PendingEntry, error: Error): void {
     if (entry.chunk !== undefined) this.#pending.removeChunks(entry.receipts);
-    this.#giveUp(entry, error);
+    this.#failEntry(entry, error);
   }
 
   sendFailed({ sequenceId, error, message }: CommandBody<'SEND_ERROR'>): void {
@@ -230,8 +230,8 @@ export class TopicProducer implements ProducerListener {
     const transaction = entries[0]?.transaction;
     const bufferError = transaction && transactionBufferError(failure, this.topic, transaction.id);
     if (bufferError !== undefined || error === SERVER_ERROR.notAllowed || this.#isCorrupt(sequenceId, error)) {
-      const refused = this.#pending.refused(sequenceId);
-      return refused === undefined ? undefined : this.#giveUp(refused, bufferError ?? failure);
+      const rejected = this.#pending.rejected(sequenceId);
+      return rejected === undefined ? undefined : this.#failEntry(rejected, bufferError ?? failure);
     }
     if (error === SERVER_ERROR.quotaExceeded) this.#failAll(failure);
     for (const entry of entries) {
@@ -239,12 +239,12 @@ export class TopicProducer implements ProducerListener {
       entry.mayBeSkipped ||= !failure.message.includes(STILL_WRITING);
     }
     // Recover from other errors by resending. Keep the connection open, because it is shared.
-    this.#registerAgain();
+    this.#reregister();
   }
 
   detached(reason: Error, assigned?: BrokerAddress): void {
     this.#connection = undefined;
-    this.#place.left(reason, assigned);
+    this.#location.left(reason, assigned);
     if (this.#closing)
       this.#failAll(
         connectionLost(
@@ -255,7 +255,7 @@ export class TopicProducer implements ProducerListener {
   }
 
   migrated(cluster: readonly HostPort[]): void {
-    this.#place.migratedTo(cluster);
+    this.#location.migratedTo(cluster);
   }
 
   /**
@@ -271,20 +271,20 @@ export class TopicProducer implements ProducerListener {
     this.#timeout.stop();
     const connection = this.#connection;
     this.#connection = undefined;
-    this.#dead ??= alreadyClosed(`publisher of ${this.topic}`);
-    this.#failAll(this.#dead);
+    this.#fatalError ??= alreadyClosed(`publisher of ${this.topic}`);
+    this.#failAll(this.#fatalError);
     if (connection !== undefined) await this.#deregister(connection);
   }
 
   async #attach(): Promise<void> {
-    const connection = await this.#place.connect();
-    if (this.#dead !== undefined) throw this.#dead;
+    const connection = await this.#location.connect();
+    if (this.#fatalError !== undefined) throw this.#fatalError;
     connection.producers.set(this.#id, this);
     try {
       await this.#register(connection);
     } catch (error) {
       connection.producers.delete(this.#id);
-      this.#undo(connection, error);
+      this.#deregisterAfterTimeout(connection, error);
       throw error;
     }
     if (!connection.isOpen || connection.producers.get(this.#id) !== this) {
@@ -303,13 +303,16 @@ export class TopicProducer implements ProducerListener {
     // A failure makes room for waiting messages, which must follow the resent ones.
     for (const entry of unsendable) {
       const isOpen = entry.transaction?.mayChange === true;
-      this.#giveUp(entry, isOpen ? receiptLostInTransaction(this.topic, entry.sendError) : endedUnsent(this.topic));
+      this.#failEntry(
+        entry,
+        isOpen ? receiptLostInTransaction(this.topic, entry.sendError) : transactionEndedBeforeSend(this.topic),
+      );
     }
   }
 
   #attachFailed(error: Error): never {
     this.#attachError = error;
-    if (!this.#closing && this.#dead === undefined) this.#stall.set(error);
+    if (!this.#closing && this.#fatalError === undefined) this.#stall.set(error);
     if (isQuotaException(error)) this.#failAll(error);
     throw error;
   }
@@ -323,12 +326,12 @@ export class TopicProducer implements ProducerListener {
   }
 
   async #register(connection: Connection): Promise<void> {
-    const { producerName: asked, initialSubscription, accessMode, properties, schema } = this.#parts.options;
+    const { producerName: configuredName, initialSubscription, accessMode, properties, schema } = this.#parts.options;
     const body = {
       topic: this.topic,
       producerId: this.#id,
       producerName: this.#name,
-      userProvidedProducerName: asked !== undefined,
+      userProvidedProducerName: configuredName !== undefined,
       encrypted: this.#parts.encrypt && true,
       metadata: properties,
       schema,
@@ -339,12 +342,13 @@ export class TopicProducer implements ProducerListener {
     };
     this.#epoch += 1;
     const request = connection.request('PRODUCER', body, this.topic, () => (this.#queued = true));
-    const answer = await this.#place.rejectIfMoved(request);
+    const answer = await this.#location.rejectIfMoved(request);
     if (answer.name !== 'PRODUCER_SUCCESS')
       throw connectionLost(`PRODUCER of ${this.topic}: unexpected response ${answer.name}`);
     const { producerName, topicEpoch, lastSequenceId = -1 } = answer.body;
     const unusable =
-      this.#dead ?? (Number.isSafeInteger(lastSequenceId) ? undefined : nameUsedUp(this.topic, producerName));
+      this.#fatalError ??
+      (Number.isSafeInteger(lastSequenceId) ? undefined : sequenceIdsExhausted(this.topic, producerName));
     if (unusable !== undefined) {
       await this.#deregister(connection);
       throw unusable;
@@ -359,7 +363,7 @@ export class TopicProducer implements ProducerListener {
   }
 
   /** After a timeout the broker may still have registered the producer, and would reject the next attempt. */
-  #undo(connection: Connection, error: unknown): void {
+  #deregisterAfterTimeout(connection: Connection, error: unknown): void {
     if (error instanceof TransportError && error.code === 'CALL_TIMED_OUT') void this.#deregister(connection);
   }
 
@@ -369,7 +373,7 @@ export class TopicProducer implements ProducerListener {
   }
 
   /** Closes the producer on the broker, which first sends outstanding receipts, and then registers it again. */
-  #registerAgain(): void {
+  #reregister(): void {
     const connection = this.#connection;
     if (connection === undefined) return;
     this.#connection = undefined;
@@ -397,7 +401,7 @@ export class TopicProducer implements ProducerListener {
     for (const entry of entries) {
       const bytes = sectionBytesOf(entry.frame);
       if (bytes > limit) return this.#tooLarge(batch, bytes, limit);
-      entry.sentBefore = entry.sequenceId <= this.#givenUpTo;
+      entry.sentBefore = entry.sequenceId <= this.#failedUpTo;
       // Splitting a batch of one key can put its first half behind higher ids of other keys.
       if (entry.sentBefore || (isSplit && entry.sequenceId < this.#highestQueued)) entry.mayBeSkipped = true;
       if (this.#connection === undefined) entry.isUnsent = true;
@@ -438,12 +442,12 @@ export class TopicProducer implements ProducerListener {
     return this.#pending.withId(sequenceId).some(({ frame }) => !isIntactSend(frame));
   }
 
-  #overdue(): void {
+  #onSendTimeout(): void {
     const { sendTimeoutMs } = this.#parts.options;
     const hasChunks = this.#pending.toArray().some(({ chunk }) => chunk !== undefined);
     this.#failAll(sendTimedOut(this.topic, sendTimeoutMs, this.#attachError));
     // Late chunk receipts must not be attributed to a later attempt.
-    if (hasChunks) this.#registerAgain();
+    if (hasChunks) this.#reregister();
   }
 
   #fail(receipts: PendingReceipts, error: Error): void {
@@ -451,28 +455,28 @@ export class TopicProducer implements ProducerListener {
     this.#parts.done(receipts);
   }
 
-  #giveUp({ receipts }: PendingEntry, error: Error): void {
-    this.#givenUpTo = Math.max(this.#givenUpTo, this.#highestQueued);
+  #failEntry({ receipts }: PendingEntry, error: Error): void {
+    this.#failedUpTo = Math.max(this.#failedUpTo, this.#highestQueued);
     this.#fail(receipts, error);
   }
 
   /** Fails all messages in order: pending entries first, then open batches. */
   #failAll(error: Error): void {
-    const gathered = this.#batcher.takeAll();
+    const unsentBatches = this.#batcher.takeAll();
     let chunks: PendingReceipts | undefined;
     for (const entry of this.#pending.takeAll()) {
       if (entry.receipts === chunks) continue; // Failed with its first chunk.
       if (entry.chunk !== undefined) chunks = entry.receipts;
-      this.#giveUp(entry, error);
+      this.#failEntry(entry, error);
     }
-    for (const { receipts, highestId } of gathered) {
-      this.#givenUpTo = Math.max(this.#givenUpTo, highestId);
+    for (const { receipts, highestId } of unsentBatches) {
+      this.#failedUpTo = Math.max(this.#failedUpTo, highestId);
       this.#fail(receipts, error);
     }
   }
 
   #failPermanently(error: Error): void {
-    this.#dead ??= error;
+    this.#fatalError ??= error;
     this.#stall.clear();
     this.#attachment.close();
     this.#timeout.stop();

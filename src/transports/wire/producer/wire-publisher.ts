@@ -36,7 +36,7 @@ export class WirePublisher implements Publisher {
   /** Indexed by partition. Grows when partitions are added. */
   readonly #producers: TopicProducer[] = [];
   readonly #routing: MessageRouting<TopicProducer>;
-  readonly #room: PublishCapacity;
+  readonly #capacity: PublishCapacity;
   readonly #gates = new Map<TopicProducer, TransactionGate>();
   #growth: PartitionGrowth | undefined;
   #lastSequenceId = -1;
@@ -48,10 +48,10 @@ export class WirePublisher implements Publisher {
     this.#parts = parts;
     const { clock, random } = context.options;
     const { options, maxMessageBytes } = parts;
-    this.#room = new PublishCapacity(options.maxPendingMessages, context.pendingBytes, clock, (message) =>
+    this.#capacity = new PublishCapacity(options.maxPendingMessages, context.pendingBytes, clock, (message) =>
       this.#admitted(message),
     );
-    const done: TopicProducerParts['done'] = (receipts) => this.#room.leave(receipts);
+    const done: TopicProducerParts['done'] = (receipts) => this.#capacity.leave(receipts);
     const encrypt = options.encryptWith && context.options.encryption.encryptor(options.encryptWith);
     this.#producerParts = { options, encrypt, compression: codec, maxEntryBytes: maxMessageBytes, done };
     this.#routing = new MessageRouting(this.#producers, options, random);
@@ -108,7 +108,7 @@ export class WirePublisher implements Publisher {
     const wrong = this.#validate(message, sequenceId);
     if (wrong !== undefined) return Promise.reject(wrong);
     // Not async: the extra promise would double the cost of this path.
-    return this.#room.enter({
+    return this.#capacity.enter({
       message,
       sequenceId,
       bytes: sizeOf(message),
@@ -129,7 +129,7 @@ export class WirePublisher implements Publisher {
     return transaction.run(() => {
       const wrong = this.#validate(message, sequenceId);
       if (wrong !== undefined) return Promise.reject(wrong);
-      return this.#room.enter({ message, sequenceId, bytes: sizeOf(message), sinceMs: undefined, transaction });
+      return this.#capacity.enter({ message, sequenceId, bytes: sizeOf(message), sinceMs: undefined, transaction });
     });
   }
 
@@ -138,8 +138,8 @@ export class WirePublisher implements Publisher {
     const problem = publishProblem(message, sequenceId);
     if (problem !== undefined) return problem;
     const { payload } = message;
-    const isCut = this.#parts.options.maxChunkBytes !== undefined;
-    const limit = isCut ? MAX_CHUNKED_BYTES : this.#parts.maxMessageBytes();
+    const isChunked = this.#parts.options.maxChunkBytes !== undefined;
+    const limit = isChunked ? MAX_CHUNKED_BYTES : this.#parts.maxMessageBytes();
     // The limit applies before compression, because consumers may reject a larger decompressed payload.
     if (payload === null || payload.length <= limit) return undefined;
     return messageTooLarge(this.topic, payload.length, limit);
@@ -171,7 +171,7 @@ export class WirePublisher implements Publisher {
     if (this.#closed) return;
     this.#closed = true;
     this.#growth?.close();
-    this.#room.close(alreadyClosed(`publisher of "${this.topic}"`));
+    this.#capacity.close(alreadyClosed(`publisher of "${this.topic}"`));
     await Promise.all([...this.#gates.values()].map((gate) => gate.empty()));
     await Promise.all(this.#producers.map((producer) => producer.close()));
     this.#parts.forget(this);
@@ -183,21 +183,21 @@ export class WirePublisher implements Publisher {
       producer = this.#routing.partitionFor(message.message);
     } catch (error) {
       const failure = error as Error;
-      this.#room.leave({ count: 1, bytes: message.bytes });
+      this.#capacity.leave({ count: 1, bytes: message.bytes });
       return Promise.reject(failure);
     }
     if (message.transaction === undefined && this.#gates.size === 0) return producer.publish(message);
-    return this.#gateTo(producer).enter(message);
+    return this.#gateFor(producer).enter(message);
   }
 
   /** After the first transaction, every message passes through a gate so that it cannot overtake a held one. */
-  #gateTo(producer: TopicProducer): TransactionGate {
+  #gateFor(producer: TopicProducer): TransactionGate {
     const known = this.#gates.get(producer);
     if (known !== undefined) return known;
     const gate = new TransactionGate({
       topic: producer.topic,
       publish: (message) => producer.publish(message),
-      refused: ({ bytes }) => this.#room.leave({ count: 1, bytes }),
+      onRejected: ({ bytes }) => this.#capacity.leave({ count: 1, bytes }),
     });
     this.#gates.set(producer, gate);
     return gate;

@@ -3,33 +3,33 @@
 import type { Attributes, BatchObservableResult, MeterProvider } from '@opentelemetry/api';
 import { VERSION } from '../core/base/version.js';
 import { HealthGauges } from './health-gauges.js';
-import { makeInstruments, type CounterName, type Instruments } from './instruments.js';
+import { createInstruments, type CounterName, type Instruments } from './instruments.js';
 
 export interface Tally {
   readonly attributes: Attributes;
   value: number;
 }
 
-const books = new WeakMap<MeterProvider, MetricBook>();
+const registries = new WeakMap<MeterProvider, MetricRegistry>();
 
-export class MetricBook {
+export class MetricRegistry {
   readonly instruments: Instruments;
   readonly health: HealthGauges;
   readonly #tallies = new Map<CounterName, Map<Attributes, Tally>>();
   readonly #interned = new Map<string, Attributes>();
 
   /** Returns the shared instance for `provider`. */
-  static of(provider: MeterProvider): MetricBook {
-    const known = books.get(provider);
+  static of(provider: MeterProvider): MetricRegistry {
+    const known = registries.get(provider);
     if (known !== undefined) return known;
-    const book = new MetricBook(provider);
-    books.set(provider, book);
-    return book;
+    const registry = new MetricRegistry(provider);
+    registries.set(provider, registry);
+    return registry;
   }
 
   private constructor(provider: MeterProvider) {
     const meter = provider.getMeter('pulsework', VERSION);
-    this.instruments = makeInstruments(meter);
+    this.instruments = createInstruments(meter);
     const { counters, gauges } = this.instruments;
     // Separate callbacks, so that a failure in one does not lose the other's values.
     meter.addBatchObservableCallback((result) => this.#observeCounts(result), [...counters.values()]);
