@@ -3,7 +3,10 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import ts from 'typescript-6';
 
-/** Maps `entry kind Name` to its member names, separated by spaces. Optional members end in `?`. */
+/**
+ * Maps `entry kind Name` to its member names, separated by spaces. Optional members end in `?`.
+ * `entry union Name` lists the strings of a union type, such as the error codes.
+ */
 export function apiMembers(root: string): Record<string, string> {
   const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
     exports: Record<string, string | { default: string }>;
@@ -31,6 +34,9 @@ export function apiMembers(root: string): Record<string, string> {
         )
         .map(({ name, flags }) => (flags & ts.SymbolFlags.Optional ? `${name}?` : name))
         .join(' ');
+      const strings = type.isUnion() ? type.types.filter((each) => each.isStringLiteral()) : [];
+      if (strings.length > 0)
+        api[`${entry.replace('.', 'pulsework')} union ${exported.name}`] = strings.map(({ value }) => value).join(' ');
     }
   return api;
 }

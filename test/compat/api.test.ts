@@ -3,21 +3,26 @@ import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { ROOT } from '../architecture/source-files.js';
 import { apiMembers } from './api-members.js';
-import { releaseFile } from './stored-data.js';
+import { RELEASES, releaseFile } from './stored-data.js';
 
-it('keeps every released export and member, and adds no required member to an interface', { timeout: 120_000 }, () => {
-  const released = JSON.parse(readFileSync(releaseFile('api.json'), 'utf8')) as Record<string, string>;
-  const current = apiMembers(ROOT);
+let listed: Record<string, string> | undefined;
 
-  const breaks = Object.entries(released).flatMap(([name, members]) => {
-    const [before, now] = [members.split(' '), current[name]?.split(' ')];
-    if (now === undefined) return [`${name} is missing`];
-    const required = name.includes(' type ') ? now.filter((member) => !member.endsWith('?')) : [];
-    return [
-      ...before.filter((member) => !now.includes(member)).map((member) => `${name}.${member} is missing`),
-      ...required.filter((member) => !before.includes(member)).map((member) => `${name}.${member} is newly required`),
-    ];
-  });
+it.each(RELEASES)(
+  'the API keeps every export and member of %s, and its interfaces require no new member',
+  (release) => {
+    const released = JSON.parse(readFileSync(releaseFile(release, 'api.json'), 'utf8')) as Record<string, string>;
+    const current = (listed ??= apiMembers(ROOT));
 
-  expect(breaks).toEqual([]);
-});
+    const breaks = Object.entries(released).flatMap(([name, members]) => {
+      const [before, now] = [members.split(' ').filter(Boolean), current[name]?.split(' ')];
+      if (now === undefined) return [`${name} is missing`];
+      const required = name.includes(' type ') ? now.filter((member) => /[^?]$/.test(member)) : [];
+      return [
+        ...before.filter((member) => !now.includes(member)).map((member) => `${name}.${member} is missing`),
+        ...required.filter((member) => !before.includes(member)).map((member) => `${name}.${member} is newly required`),
+      ];
+    });
+
+    expect(breaks).toEqual([]);
+  },
+);

@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { ROOT, repositoryFiles } from '../architecture/source-files.js';
-import { RELEASE, releaseFile } from './stored-data.js';
+import { releaseFile } from './stored-data.js';
 
 const timeout = 600_000;
 const TSC = join(ROOT, 'node_modules/typescript/bin/tsc');
@@ -112,7 +112,7 @@ it.each(Object.entries(INSTALLS))(
   async (_, install) => {
     const project = newProject();
     await install(project);
-    cpSync(releaseFile('own-ports.ts'), join(project, 'main.ts'));
+    cpSync(releaseFile('141e795', 'own-ports.ts'), join(project, 'main.ts'));
     await compile(project);
 
     expect(JSON.parse(await run(project, 'node', 'main.js'))).toEqual({
@@ -124,27 +124,37 @@ it.each(Object.entries(INSTALLS))(
   },
 );
 
-it('compiles and runs the examples of the release', { timeout }, async ({ skip }) => {
-  await run(ROOT, 'git', 'cat-file', '-e', RELEASE).catch(() => skip(`this clone does not contain commit ${RELEASE}`));
-  const project = newProject();
-  await run(project, 'npm', 'install', tarball);
-  await run(ROOT, 'git', 'archive', '-o', join(project, 'examples.tar'), RELEASE, 'examples');
-  await run(project, 'tar', 'xf', 'examples.tar');
-  await compile(
-    project,
-    '@opentelemetry',
-    '@types/pg',
-    'inversify',
-    'libsql',
-    'pg',
-    'reflect-metadata',
-    'tsx',
-    'vitest',
-  );
+it.for([
+  ['141e795', 13],
+  ['76e3c06c', 14],
+] as const)(
+  'the examples of %s compile and run on the packed package',
+  { timeout },
+  async ([release, count], { skip }) => {
+    await run(ROOT, 'git', 'cat-file', '-e', release).catch(() =>
+      skip(`this clone does not contain commit ${release}`),
+    );
+    const project = newProject();
+    await run(project, 'npm', 'install', tarball);
+    await run(ROOT, 'git', 'archive', '-o', join(project, 'examples.tar'), release, 'examples');
+    await run(project, 'tar', 'xf', 'examples.tar');
+    await compile(
+      project,
+      '@opentelemetry',
+      '@types/pg',
+      'avsc',
+      'inversify',
+      'libsql',
+      'pg',
+      'reflect-metadata',
+      'tsx',
+      'vitest',
+    );
 
-  const examples = readdirSync(join(project, 'examples')).filter(
-    (name) => /^\d/.test(name) && !name.includes('postgres'),
-  );
-  expect(examples).toHaveLength(13);
-  for (const name of examples) expect(await run(project, 'node', `examples/${name}/main.js`), name).not.toBe('');
-});
+    const examples = readdirSync(join(project, 'examples')).filter(
+      (name) => /^\d/.test(name) && !name.includes('postgres'),
+    );
+    expect(examples).toHaveLength(count);
+    for (const name of examples) expect(await run(project, 'node', `examples/${name}/main.js`), name).not.toBe('');
+  },
+);

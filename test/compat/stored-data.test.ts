@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { releasedReport, resumeStoredData } from './stored-data.js';
+import { RELEASES, releasedReport, resumeStoredData } from './stored-data.js';
 
-it('finishes the work that the release left in files and SQLite', { timeout: 120_000 }, async () => {
-  expect(await resumeStoredData()).toMatchObject(releasedReport('sqlite'));
+it.each(RELEASES)('a worker finishes the work that %s left in files and SQLite', async (release) => {
+  expect(await resumeStoredData(release)).toMatchObject(releasedReport(release, 'sqlite'));
 });

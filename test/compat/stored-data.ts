@@ -9,36 +9,41 @@ import { runProgram } from '../support/process/run-node.js';
 
 export type Database = 'sqlite' | 'postgres';
 
-export const RELEASE = '141e795';
+/** The commits of 0.0.0 and 0.1.0. */
+export const RELEASES = ['141e795', '76e3c06c'] as const;
+export type Release = (typeof RELEASES)[number];
+/** The oldest release. */
+export const RELEASE = RELEASES[0];
 export const DUMP_FILE = 'postgres.sql';
 export const DUMP_SCHEMA = 'released_schema';
 
-export const releaseFile = (name: string) => fileURLToPath(new URL(`${RELEASE}/${name}`, import.meta.url));
+export const releaseFile = (release: Release, name: string) =>
+  fileURLToPath(new URL(`${release}/${name}`, import.meta.url));
 
-export function archive(dir: string, database: Database): void {
+export function archive(release: Release, dir: string, database: Database): void {
   const names = readdirSync(dir).filter((name) => !name.endsWith('-shm'));
   const files = names.map((name) => [name, readFileSync(join(dir, name), 'hex')]);
-  writeFileSync(releaseFile(`${database}-data.json.gz`), gzipSync(JSON.stringify(files), { level: 9 }));
+  writeFileSync(releaseFile(release, `${database}-data.json.gz`), gzipSync(JSON.stringify(files), { level: 9 }));
 }
 
-export function releasedReport(database: Database): object {
-  return JSON.parse(readFileSync(releaseFile(`${database}-report.json`), 'utf8')) as object;
+export function releasedReport(release: Release, database: Database): object {
+  return JSON.parse(readFileSync(releaseFile(release, `${database}-report.json`), 'utf8')) as object;
 }
 
 /** Restores the archive and runs the released service on the current source. Returns its report. */
-export async function resumeStoredData(postgres?: PostgresPlace): Promise<unknown> {
+export async function resumeStoredData(release: Release, postgres?: PostgresPlace): Promise<unknown> {
   const dir = mkdtempSync(join(tmpdir(), 'pulsework-compat-'));
   try {
-    const packed = readFileSync(releaseFile(`${postgres ? 'postgres' : 'sqlite'}-data.json.gz`));
+    const packed = readFileSync(releaseFile(release, `${postgres ? 'postgres' : 'sqlite'}-data.json.gz`));
     for (const [name, hex] of JSON.parse(gunzipSync(packed).toString()) as [string, string][])
       writeFileSync(join(dir, name), hex, 'hex');
     await postgres
       ?.newPool()
       .query(readFileSync(join(dir, DUMP_FILE), 'utf8').replaceAll(DUMP_SCHEMA, postgres.schema));
     const args = ['resume', dir, ...(postgres ? [postgres.url, postgres.schema] : [])];
-    const { exit, stdout, stderr } = await runProgram(releaseFile('service.ts'), { args });
+    const { exit, stdout, stderr } = await runProgram(releaseFile(release, 'service.ts'), { args });
     if (exit !== 0) throw new Error(`the service exited with ${exit}: ${stderr}`);
-    // This workflow had not started under the release, so it is a new run whose key ends in a random seed.
+    // This workflow had not started under 141e795, so it is a new run whose key ends in a random seed.
     return JSON.parse(stdout.replace(/(order\/queued\/1\/0)@\w+/, '$1'));
   } finally {
     rmSync(dir, { recursive: true, force: true });

@@ -1,7 +1,8 @@
 import { expect } from 'vitest';
-import { releasedReport, resumeStoredData } from '../compat/stored-data.js';
+import { RELEASES, releasedReport, resumeStoredData } from '../compat/stored-data.js';
 import { test } from '../support/servers/postgres/postgres-test.js';
 
-test('finishes the work that the release left in PostgreSQL', { timeout: 120_000 }, async ({ postgres }) => {
-  expect(await resumeStoredData(postgres)).toMatchObject(releasedReport('postgres'));
-});
+for (const release of RELEASES)
+  test(`a worker finishes the work that ${release} left in PostgreSQL`, async ({ postgres }) => {
+    expect(await resumeStoredData(release, postgres)).toMatchObject(releasedReport(release, 'postgres'));
+  });

@@ -1,0 +1,25 @@
+// Users have the released commands in their scripts, so flags are never removed and nothing new is required.
+import { readFileSync } from 'node:fs';
+import { expect, it } from 'vitest';
+import { Cli } from '../../src/cli/cli.js';
+import { createProgram } from '../../src/cli/main.js';
+import { commandLines } from './command-line.js';
+import { releaseFile } from './stored-data.js';
+
+it('the CLI accepts every command, argument and flag of 76e3c06c, and requires no new one', () => {
+  const file = releaseFile('76e3c06c', 'command-line.json');
+  const released = JSON.parse(readFileSync(file, 'utf8')) as Record<string, string[]>;
+  const current = commandLines(createProgram(new Cli(process as never)));
+
+  const breaks = Object.entries(released).flatMap(([line, before]) => {
+    const now = current[line];
+    if (now === undefined) return [`${line} is missing`];
+    const isAccepted = (word: string) => now.includes(word) || now.includes(word.replace('required ', ''));
+    return [
+      ...before.filter((word) => !isAccepted(word)).map((word) => `${line}: ${word} is missing`),
+      ...now.filter((word) => word.startsWith('required') && !before.includes(word)).map((word) => `${line}: ${word}`),
+    ];
+  });
+
+  expect(breaks).toEqual([]);
+});
