@@ -32,16 +32,16 @@ interface Published {
 
 export class EventSender {
   readonly #runtime: Runtime;
-  readonly #machine: ClientHost;
+  readonly #host: ClientHost;
   /** The latest unfinished call for each workflow. */
   readonly #sending: Map<string, Promise<unknown>> = new Map();
   /** Events that were published during a store outage, by workflow. */
   readonly #published: Map<string, Published> = new Map();
   #publishedBytes = 0;
 
-  constructor(runtime: Runtime, machine: ClientHost) {
+  constructor(runtime: Runtime, host: ClientHost) {
     this.#runtime = runtime;
-    this.#machine = machine;
+    this.#host = host;
   }
 
   /** @throws WorkflowError WORKFLOW_VALUE_INVALID, or the errors of `publish` */
@@ -61,7 +61,7 @@ export class EventSender {
   }
 
   async #deliver({ name, id }: WorkflowKey, text: string, event: EventMessage): Promise<Ignored> {
-    const { directEvents, ends, telemetry } = this.#machine;
+    const { directEvents, ends, telemetry } = this.#host;
     if (directEvents.hasPlugins && !ends.isClosed) return this.#deliverWithPlugins(name, text, event);
     const sent = { event, context: telemetry.contextOf({}, { workflow: name, id, kind: operationOf(event) }) };
     const result = await this.#store(name, text, sent);
@@ -74,7 +74,7 @@ export class EventSender {
   async #deliverWithPlugins(name: string, text: string, original: EventMessage): Promise<Ignored> {
     let ignored: Ignored;
     let unstored: SentEvent | undefined;
-    await this.#machine.directEvents.sendWithPlugins(name, original, async (event, context) => {
+    await this.#host.directEvents.sendWithPlugins(name, original, async (event, context) => {
       const result = await this.#store(name, text, { event, context });
       if (result === undefined) unstored = { event, context };
       if (result?.kind === 'stored') ignored = result.ignored;
@@ -86,7 +86,7 @@ export class EventSender {
 
   /** Stores the workflow's published events first. The store drops whichever copy arrives second. */
   async #store(name: string, text: string, sent: SentEvent): Promise<Intake | undefined> {
-    const { clock } = this.#machine;
+    const { clock } = this.#host;
     const published = this.#published.get(text);
     const earlier = published !== undefined && published.untilMs > clock.now() ? published.events : [];
     try {
@@ -100,8 +100,8 @@ export class EventSender {
   }
 
   async #storeOne(name: string, { event, context }: SentEvent): Promise<Intake> {
-    const result = await storeEvent(name, event, context, this.#machine);
-    if (result.kind === 'stored') this.#machine.dispatch({ name, id: event.id }, event.kind === 'terminate');
+    const result = await storeEvent(name, event, context, this.#host);
+    if (result.kind === 'stored') this.#host.dispatch({ name, id: event.id }, event.kind === 'terminate');
     return result;
   }
 
@@ -111,7 +111,7 @@ export class EventSender {
     published.events.push(sent);
     published.bytes += bytes;
     // The store no longer recognizes the events of a purged workflow as duplicates.
-    published.untilMs = this.#machine.clock.now() + Math.min(REMEMBER_MS, this.#machine.retentionMs);
+    published.untilMs = this.#host.clock.now() + Math.min(REMEMBER_MS, this.#host.retentionMs);
     this.#published.set(text, published);
     this.#publishedBytes += bytes;
     for (const oldest of this.#published.keys()) {

@@ -1,5 +1,6 @@
 // Streams a workflow's progress from its journal, in order, whichever workers run it. Reads the store after each local
 // write, and otherwise once per scan interval.
+import { deferred } from '../core/base/waits.js';
 import { hasEnded, originOf } from '../core/records/workflow-journal.js';
 import type { WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowKey, WorkflowSnapshot } from '../ports/workflow-store.js';
@@ -12,15 +13,15 @@ export async function* followed(
   key: WorkflowKey,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<WorkflowProgress, undefined> {
-  const story = new Story();
+  const reader = new ProgressReader();
   for (;;) {
     const changed = nextChange(machine, key, signal);
     let snapshot: WorkflowSnapshot | undefined;
     try {
       if (changed.isOver()) return undefined;
       snapshot = await machine.storeOnce('reading a workflow', (store) => store.read(key));
-      if (snapshot === undefined && story.hasBegun) return undefined;
-      if (snapshot !== undefined) yield* story.news(snapshot);
+      if (snapshot === undefined && reader.hasStarted) return undefined;
+      if (snapshot !== undefined) yield* reader.unseen(snapshot);
       if (snapshot !== undefined && hasEnded(snapshot.record.status)) return undefined;
       await changed.happened;
     } finally {
@@ -29,35 +30,35 @@ export async function* followed(
   }
 }
 
-class Story {
+class ProgressReader {
   #run = 0;
   #seen = 0;
   #progress = new JournalProgress();
   #wasBlocked = false;
 
-  get hasBegun(): boolean {
+  get hasStarted(): boolean {
     return this.#run > 0;
   }
 
-  news({ record, journal }: WorkflowSnapshot): readonly WorkflowProgress[] {
+  unseen({ record, journal }: WorkflowSnapshot): readonly WorkflowProgress[] {
     const { name: workflow, id, run, version, createdMs, runStartedMs, status, error } = record;
-    const news: WorkflowProgress[] = [];
+    const unseen: WorkflowProgress[] = [];
     const about = { workflow, id, run };
-    if (this.#run === 0) news.push({ ...about, run: 1, atMs: createdMs, kind: 'started', version });
+    if (this.#run === 0) unseen.push({ ...about, run: 1, atMs: createdMs, kind: 'started', version });
     if (run !== this.#run) {
       if (run > 1 && originOf(journal) === undefined)
-        news.push({ ...about, run: run - 1, atMs: runStartedMs, kind: 'continued' });
+        unseen.push({ ...about, run: run - 1, atMs: runStartedMs, kind: 'continued' });
       this.#run = run;
       this.#seen = 0;
       this.#progress = new JournalProgress();
     }
-    for (const progress of this.#progress.told(record, journal.slice(this.#seen))) news.push(progress);
+    for (const progress of this.#progress.advance(record, journal.slice(this.#seen))) unseen.push(progress);
     const isBlocked = status === 'blocked' && error !== undefined;
     if (isBlocked && !this.#wasBlocked)
-      news.push({ ...about, atMs: journal.at(-1)?.atMs ?? runStartedMs, kind: 'blocked', error });
+      unseen.push({ ...about, atMs: journal.at(-1)?.atMs ?? runStartedMs, kind: 'blocked', error });
     this.#wasBlocked = isBlocked;
     this.#seen = journal.length;
-    return news;
+    return unseen;
   }
 }
 
@@ -74,8 +75,7 @@ export function nextChange(
   signal: AbortSignal | undefined,
   delayMs = machine.scanIntervalMs,
 ): Change {
-  let settle: () => void = () => undefined;
-  const happened = new Promise<void>((resolve) => (settle = resolve));
+  const { promise: happened, resolve: settle } = deferred();
   const listening = machine.feed.listen({ name, id, signal, buffer: 1 });
   let isOver = false;
   void listening.next().then(({ done }) => {

@@ -11,7 +11,7 @@ import type { WorkflowMachine } from './workflow-machine.js';
 
 const MAX_ASSUMED_RESULTS = 1_000;
 
-export async function answerOf(machine: WorkflowMachine, key: WorkflowKey, name: string): Promise<unknown> {
+export async function runQuery(machine: WorkflowMachine, key: WorkflowKey, name: string): Promise<unknown> {
   const snapshot = await machine.storeOnce('reading a workflow', (store) => store.read(key));
   const about = { workflow: key };
   if (snapshot === undefined)

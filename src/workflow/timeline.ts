@@ -35,27 +35,37 @@ export function workflowTimeline({ record, journal }: WorkflowHistory): string {
   const began = {
     atMs: record.runStartedMs,
     what: record.run > 1 ? `run ${record.run} started` : 'started',
-    how: starter(record),
+    how: startedByText(record),
   };
-  const lines = [began, ...admission({ record, journal }), ...linesOf(storyOf(record, journal)), ...standing(record)];
+  const lines = [
+    began,
+    ...admission({ record, journal }),
+    ...linesOf(timelineItems(record, journal)),
+    ...currentStateLines(record),
+  ];
   return [title(record), '', ...columns(lines, record.runStartedMs)].join('\n');
 }
 
 /** An event of a command, or a finished line. */
-type Moment = WorkflowProgress | (Line & { readonly kind: 'line' });
+type TimelineItem = WorkflowProgress | (Line & { readonly kind: 'line' });
 
-function storyOf(record: WorkflowRecord, journal: WorkflowHistory['journal']): readonly Moment[] {
+function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal']): readonly TimelineItem[] {
   const progress = new JournalProgress();
-  const kept = new Set(journal.flatMap((entry) => ('keptMs' in entry ? entry.at : [])));
-  return journal.flatMap((entry): readonly Moment[] => {
-    const line = ([what, how]: readonly [string, string]): Moment => ({ kind: 'line', atMs: entry.atMs, what, how });
+  const reusedCommands = new Set(journal.flatMap((entry) => ('keptMs' in entry ? entry.at : [])));
+  return journal.flatMap((entry): readonly TimelineItem[] => {
+    const line = ([what, how]: readonly [string, string]): TimelineItem => ({
+      kind: 'line',
+      atMs: entry.atMs,
+      what,
+      how,
+    });
     const note = noteOf(entry);
     if (note !== undefined) return noteTexts(note, record).map(line);
-    return progress.told(record, [entry]).flatMap((event) => {
+    return progress.advance(record, [entry]).flatMap((event) => {
       if (event.kind === 'attempt-started' && event.command === 'child')
-        return line([whatOf(event), 'start sent again']);
-      if (!('command' in event) || !kept.has(event.at)) return event;
-      return event.kind === 'asked' ? [] : line([whatOf(event), 'kept from the earlier run']);
+        return line([subjectText(event), 'start sent again']);
+      if (!('command' in event) || !reusedCommands.has(event.at)) return event;
+      return event.kind === 'asked' ? [] : line([subjectText(event), 'kept from the earlier run']);
     });
   });
 }
@@ -82,7 +92,7 @@ function noteTexts(note: JournalNote, { id }: WorkflowRecord): readonly (readonl
   }
 }
 
-function starter({ run, attributes }: WorkflowRecord): string {
+function startedByText({ run, attributes }: WorkflowRecord): string {
   const { [SCHEDULE_ATTRIBUTE]: schedule, [TRIGGER_ATTRIBUTE]: topic } = run === 1 ? attributes : {};
   if (schedule !== undefined) return `by schedule ${JSON.stringify(schedule)}`;
   return topic === undefined ? '' : `by a message on ${topic}`;
@@ -104,27 +114,27 @@ function title({ name, id, version, status, createdMs, runStartedMs, endedMs }: 
  * Omits requests that were handled immediately, merges an attempt's adjacent start and end into one line, and marks
  * interrupted attempts.
  */
-function linesOf(story: readonly Moment[]): readonly Line[] {
-  const nexts = nextOfEach(story);
-  return story.flatMap((progress, i) => {
+function linesOf(items: readonly TimelineItem[]): readonly Line[] {
+  const nexts = nextOfEach(items);
+  return items.flatMap((progress, i) => {
     if (progress.kind === 'line') return progress;
     const next = nexts[i];
-    if (progress.kind === 'asked' && next !== undefined && isAtOnce(progress, next)) return [];
+    if (progress.kind === 'asked' && next !== undefined && isImmediate(progress, next)) return [];
     if (progress.kind === 'attempt-started' && next?.kind === 'attempt-started') {
       const { atMs, attempt } = progress;
-      return { atMs, what: whatOf(progress), how: `attempt ${attempt} started and was interrupted` };
+      return { atMs, what: subjectText(progress), how: `attempt ${attempt} started and was interrupted` };
     }
-    if (progress.kind === 'attempt-started' && isSame(progress, story[i + 1])) return [];
-    const before = story[i - 1];
-    const isWhole = before?.kind === 'attempt-started' && isSame(progress, before);
+    if (progress.kind === 'attempt-started' && isSameCommand(progress, items[i + 1])) return [];
+    const before = items[i - 1];
+    const isWhole = before?.kind === 'attempt-started' && isSameCommand(progress, before);
     return lineOf(progress, isWhole ? before.atMs : progress.atMs);
   });
 }
 
 /** For each event, finds the next event of the same command. */
-function nextOfEach(story: readonly Moment[]): readonly (WorkflowProgress | undefined)[] {
+function nextOfEach(items: readonly TimelineItem[]): readonly (WorkflowProgress | undefined)[] {
   const later = new Map<number, WorkflowProgress>();
-  return story
+  return items
     .toReversed()
     .map((progress) => {
       if (!('at' in progress)) return undefined;
@@ -136,17 +146,17 @@ function nextOfEach(story: readonly Moment[]): readonly (WorkflowProgress | unde
 }
 
 /** A step is recorded shortly before it starts. That gap does not need its own line. */
-function isAtOnce({ atMs }: WorkflowProgress, next: WorkflowProgress): boolean {
+function isImmediate({ atMs }: WorkflowProgress, next: WorkflowProgress): boolean {
   return next.atMs - atMs <= (next.kind === 'attempt-started' ? SOON_MS : 0);
 }
 
 /** Whether both events belong to the same command. */
-function isSame(progress: WorkflowProgress, other: Moment | undefined): boolean {
+function isSameCommand(progress: WorkflowProgress, other: TimelineItem | undefined): boolean {
   return other !== undefined && 'at' in progress && 'at' in other && progress.at === other.at;
 }
 
 function lineOf(progress: WorkflowProgress, atMs: number): Line | [] {
-  if ('command' in progress) return { atMs, what: whatOf(progress), how: howOf(progress) };
+  if ('command' in progress) return { atMs, what: subjectText(progress), how: detailText(progress) };
   switch (progress.kind) {
     case 'started':
     case 'activated':
@@ -163,14 +173,14 @@ function lineOf(progress: WorkflowProgress, atMs: number): Line | [] {
   }
 }
 
-function whatOf({ command, name }: ProgressCommand): string {
+function subjectText({ command, name }: ProgressCommand): string {
   return commandText({ kind: command, name });
 }
 
-function howOf(progress: Extract<WorkflowProgress, ProgressCommand>): string {
+function detailText(progress: Extract<WorkflowProgress, ProgressCommand>): string {
   switch (progress.kind) {
     case 'asked':
-      return askedText(progress);
+      return requestedText(progress);
     case 'attempt-started':
       return `attempt ${progress.attempt} ${progress.sent === true ? 'sent' : 'started'}`;
     case 'attempt-failed': {
@@ -190,7 +200,7 @@ function howOf(progress: Extract<WorkflowProgress, ProgressCommand>): string {
   }
 }
 
-function askedText({ command, untilMs, atMs }: Extract<WorkflowProgress, { kind: 'asked' }>): string {
+function requestedText({ command, untilMs, atMs }: Extract<WorkflowProgress, { kind: 'asked' }>): string {
   const forMs = untilMs === undefined ? '' : ` ${durationText(Math.max(0, untilMs - atMs))}`;
   switch (command) {
     case 'sleep':
@@ -230,7 +240,7 @@ function completedText(progress: Extract<WorkflowProgress, { kind: 'completed' }
 }
 
 /** Describes the current state of an unfinished workflow. */
-function standing({ status, waits, error, runStartedMs }: WorkflowRecord): readonly Line[] {
+function currentStateLines({ status, waits, error, runStartedMs }: WorkflowRecord): readonly Line[] {
   if (hasEnded(status)) return [];
   const now = (what: string, how: string): Line => ({ atMs: Number.NaN, what, how });
   if (error !== undefined) return [now(status, errorText(error))];

@@ -1,5 +1,6 @@
 // A workflow ends without waiting for its children, which may still be running or compensating. A retry must wait for
 // them, or their work would overlap with the work of the new run.
+import { sleep } from '../core/base/waits.js';
 import { hasEnded } from '../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
@@ -50,6 +51,6 @@ async function readOnceEnded(
     const child = await host.storeOnce('reading a workflow', (store) => store.read(key));
     if (child?.record.parent?.name !== parent.name || child.record.parent.id !== parent.id) return undefined;
     if (hasEnded(child.record.status) || host.clock.elapsedMs() >= deadlineMs) return child;
-    await new Promise<void>((resolve) => void host.clock.setTimer(POLL_MS, resolve));
+    await sleep(host.clock, POLL_MS);
   }
 }

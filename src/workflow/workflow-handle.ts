@@ -93,13 +93,13 @@ export interface HandleOf<W> extends WorkflowHandle<WorkflowResult<W>> {
 const MIN_POLL_MS = 50;
 
 /** Implements `WorkflowHandle.result`. */
-export async function resultOf(machine: ClientHost, key: WorkflowKey, options: ResultOptions = {}): Promise<unknown> {
+export async function resultOf(host: ClientHost, key: WorkflowKey, options: ResultOptions = {}): Promise<unknown> {
   const check = new OptionChecker('result');
   check.options(options, ['timeoutMs']);
   check.durationMs('timeoutMs', options.timeoutMs);
   check.throwIfAny();
-  const { clock } = machine;
-  let wasThere = false;
+  const { clock } = host;
+  let hasExisted = false;
   const startedMs = clock.elapsedMs();
   const untilMs = startedMs + (options.timeoutMs ?? Infinity);
   let cause: unknown;
@@ -116,23 +116,23 @@ export async function resultOf(machine: ClientHost, key: WorkflowKey, options: R
     timer.cancel();
   };
   // Watch before reading, so that a concurrent completion is not missed.
-  const unwatch = machine.ends.watch(key, wake);
+  const unwatch = host.ends.watch(key, wake);
   try {
-    while (!machine.ends.isClosed) {
+    while (!host.ends.isClosed) {
       cause = undefined;
-      const record = await machine
+      const record = await host
         .storeOnce('reading a workflow', (store) => store.get(key))
         .catch((error: unknown) => void (cause = error));
-      if (record !== undefined && hasEnded(record.status)) return await ended(machine, record, record.status);
-      if (record !== undefined) wasThere = true;
-      else if (wasThere && cause === undefined) throw purged(key);
+      if (record !== undefined && hasEnded(record.status)) return await ended(host, record, record.status);
+      if (record !== undefined) hasExisted = true;
+      else if (hasExisted && cause === undefined) throw purged(key);
       if (clock.elapsedMs() >= untilMs)
         throw new PulseworkError(
           'CALL_TIMED_OUT',
           `workflow ${keyOf(key)} did not end within ${options.timeoutMs} ms${cause === undefined ? timeoutReason(record) : ''}`,
           { cause },
         );
-      await pause(readIntervalMs(machine, clock.elapsedMs() - startedMs, cause !== undefined));
+      await pause(readIntervalMs(host, clock.elapsedMs() - startedMs, cause !== undefined));
     }
   } finally {
     unwatch();
@@ -160,10 +160,10 @@ function purged(workflow: WorkflowKey): WorkflowError {
   return new WorkflowError('WORKFLOW_NOT_FOUND', message, { workflow });
 }
 
-async function ended(machine: ClientHost, record: WorkflowRecord, status: WorkflowStatus): Promise<unknown> {
+async function ended(host: ClientHost, record: WorkflowRecord, status: WorkflowStatus): Promise<unknown> {
   const { name, id, result, error = { name: 'Error', message: status } } = record;
   if (status === 'completed') {
-    const declared = machine.versions(name).find(({ options }) => options.version === record.version);
+    const declared = host.versions(name).find(({ options }) => options.version === record.version);
     const checked = await checkedStored(declared?.options.result, result);
     if ('value' in checked) return checked.value;
     const message = `workflow ${keyOf(record)}: its result no longer matches the schema: ${checked.problem}`;
@@ -175,9 +175,9 @@ async function ended(machine: ClientHost, record: WorkflowRecord, status: Workfl
   };
   const code = codes[status] ?? 'WORKFLOW_FAILED';
   const about = { workflow: { name, id }, cause: recordedCause(error) };
-  throw new WorkflowError(code, `workflow ${keyOf(record)} ${wordFor(status)}: ${error.message}`, about);
+  throw new WorkflowError(code, `workflow ${keyOf(record)} ${statusText(status)}: ${error.message}`, about);
 }
 
-function wordFor(status: WorkflowStatus): string {
+function statusText(status: WorkflowStatus): string {
   return status === 'failed' ? 'failed' : `was ${status}`;
 }

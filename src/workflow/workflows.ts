@@ -3,7 +3,7 @@ import { extenderOf, shareResolver } from '../runtime/extension.js';
 import type { WorkflowReference } from './define/definition.js';
 import { openStore } from './open-store.js';
 import { WorkflowClient, checkedKey } from './workflow-client.js';
-import { answerOf } from './query.js';
+import { runQuery } from './query.js';
 import type { ProgressEvent, ProgressOptions } from './worker/progress-feed.js';
 import { WorkflowMachine } from './workflow-machine.js';
 import { bindWorkflows } from './define/workflow-plans.js';
@@ -44,7 +44,7 @@ export class Workflows extends WorkflowClient {
   readonly #machine: WorkflowMachine;
 
   private constructor({ runtime }: Pick<WorkflowsOptions, 'runtime'>, machine: WorkflowMachine) {
-    super(runtime, machine, (key, name) => answerOf(machine, key, name));
+    super(runtime, machine, (key, name) => runQuery(machine, key, name));
     this.#machine = machine;
   }
 
@@ -53,7 +53,7 @@ export class Workflows extends WorkflowClient {
    * @throws WorkflowError WORKFLOW_NOT_FOUND, WORKFLOW_DIVERGED, WORKFLOW_VALUE_INVALID
    */
   async query(workflow: WorkflowReference, id: string, name: string): Promise<unknown> {
-    return answerOf(this.#machine, checkedKey(this.#machine, workflow, id), name);
+    return runQuery(this.#machine, checkedKey(this.#machine, workflow, id), name);
   }
 
   /**

@@ -157,13 +157,13 @@ export interface UpdateAnswer {
 }
 
 /** A command of an earlier run. `place` identifies it across retries. */
-export interface KeptCommand {
+export interface EarlierCommand {
   readonly place: number;
   readonly command: CommandKind;
   readonly name: string;
 }
 
-export interface KeptResult extends KeptCommand {
+export interface ReusedResult extends EarlierCommand {
   /** Absent if the step was compensated and runs again. */
   readonly entry?: Extract<JournalEntry, { kind: 'completed' | 'failed' }> | undefined;
 }
@@ -177,16 +177,16 @@ export interface RunOrigin {
   /** The first value of `flow.now()`. Absent if nothing is kept. */
   readonly startedMs?: number | undefined;
   /** In their original order, so that parallel branches receive their own results. */
-  readonly results: readonly ((KeptResult | UpdateRequest) & { readonly issues: readonly number[] })[];
+  readonly results: readonly ((ReusedResult | UpdateRequest) & { readonly issues: readonly number[] })[];
   /** The places of the commands before the first result. Each result likewise lists the commands that it caused. */
   readonly issues: readonly number[];
   /** Above every place in use. */
   readonly nextPlace: number;
   /** The number of leading results that unchanged code is certain to request. */
   readonly certain: number;
-  readonly published: readonly KeptCommand[];
+  readonly published: readonly EarlierCommand[];
   /** Children that failed or had no result. They are retried with their parent. */
-  readonly children: readonly (KeptCommand & { readonly id: string })[];
+  readonly children: readonly (EarlierCommand & { readonly id: string })[];
   readonly patches: readonly string[];
   /** The seeds of the random values that are drawn before command `upTo`. The first match applies. */
   readonly seeds: readonly { readonly upTo: number; readonly seed: string }[];

@@ -69,7 +69,7 @@ const TAKE_OVER_MS = minutes(2);
 /** Work due between scans has its own timer. Rare scans keep long sleeps fast. */
 const SCAN_MS = hours(12);
 /** A virtual day of lease renewals. A step that has not finished by then is considered hung. */
-const MAX_LOOKS_FOR_NOTHING = 3_000;
+const MAX_IDLE_SCANS = 3_000;
 /** The maximum number of running workflows to check for a pending timer. */
 const MAX_CHECKED_WORKFLOWS = 1_000;
 /** A workflow that waits longer than this is assumed to be waiting for a signal. */
@@ -208,7 +208,7 @@ export class WorkflowTest implements AsyncDisposable {
   async ended(workflow: WorkflowReference, id: string): Promise<WorkflowRecord | undefined> {
     const untilMs = this.clock.now() + MAX_SKIPPED_MS;
     let known = this.#ledger.entries;
-    for (let looks = 0; looks < MAX_LOOKS_FOR_NOTHING; looks++) {
+    for (let looks = 0; looks < MAX_IDLE_SCANS; looks++) {
       await this.settled();
       if (this.#ledger.entries > known || (await this.#hasPendingTimer())) looks = 0;
       known = this.#ledger.entries;

@@ -12,32 +12,32 @@ export class LastWarning {
 
   /** Wraps `logger` to capture its warnings. */
   of(logger: Logger): Logger {
-    const heard = (level: 'warn' | 'error') => (message: string, fields?: LogFields) => {
-      this.text = textOf(message, fields);
+    const recording = (level: 'warn' | 'error') => (message: string, fields?: LogFields) => {
+      this.text = formatWarning(message, fields);
       logger[level](message, fields);
     };
     return {
       isEnabled: (level) => level === 'warn' || level === 'error' || (logger.isEnabled?.(level) ?? true),
       debug: (message, fields) => logger.debug(message, fields),
       info: (message, fields) => logger.info(message, fields),
-      warn: heard('warn'),
-      error: heard('error'),
+      warn: recording('warn'),
+      error: recording('error'),
     };
   }
 }
 
-function textOf(message: string, fields: LogFields = {}): string {
+function formatWarning(message: string, fields: LogFields = {}): string {
   const { reason, error } = fields;
   const why = reason ?? (isError(error) ? error.message : undefined);
   return typeof why === 'string' ? `${message} (${why})` : message;
 }
 
-/** @param ranHere Whether the workflow itself executed the named step. */
+/** @param ranLocally Whether the workflow itself executed the named step. */
 export function describeUnfinished(
   key: WorkflowKey,
   record: WorkflowRecord | undefined,
   warning: string | undefined,
-  ranHere: (step: string) => boolean,
+  ranLocally: (step: string) => boolean,
 ): string {
   const warned = warning === undefined ? '' : `; the last warning was: ${warning}`;
   if (record === undefined)
@@ -45,14 +45,14 @@ export function describeUnfinished(
   const { status, error, waits } = record;
   const state = `the workflow is ${status} and cannot finish`;
   if (error !== undefined) return `${state}: ${error.message}`;
-  const what = waits.map((wait) => waitText(wait, ranHere)).join(', ');
+  const what = waits.map((wait) => waitText(wait, ranLocally)).join(', ');
   return `${state}${what === '' ? '' : `: it waits for ${what}`}${warned}`;
 }
 
-function waitText({ command, name }: WorkflowWait, ranHere: (step: string) => boolean): string {
+function waitText({ command, name }: WorkflowWait, ranLocally: (step: string) => boolean): string {
   const what = commandText({ kind: command, name });
   if (command !== 'step' && command !== 'compensate') return what;
-  return ranHere(command === 'step' ? name : `undo ${name}`)
+  return ranLocally(command === 'step' ? name : `undo ${name}`)
     ? `${what}, which awaits a promise that advancing the fake clock does not resolve`
     : `${what}, which no handler has answered with stepResult or stepFailure`;
 }

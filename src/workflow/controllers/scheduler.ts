@@ -11,7 +11,7 @@ import {
   SCHEDULE_ATTRIBUTE,
   SCHEDULE_PREFIX,
   applyCommand,
-  firstKeptTick,
+  firstTickAfterCatchUp,
   queueDueTicks,
   splitQueue,
   tickId,
@@ -72,7 +72,7 @@ class Scheduler {
 
   #catchUp(state: ScheduleState, nowMs: number): ScheduleState {
     // A takeover after a crash delays ticks by a lease, which must not count as missing them.
-    const nextMs = firstKeptTick(state, nowMs - Math.max(minutes(1), 2 * this.#parts.leaseMs), nowMs);
+    const nextMs = firstTickAfterCatchUp(state, nowMs - Math.max(minutes(1), 2 * this.#parts.leaseMs), nowMs);
     if (nextMs !== state.nextMs)
       this.#parts.logger.warn('schedule skipped missed ticks; set catchUp to "all" to run them', {
         ...this.#fields,

@@ -24,7 +24,7 @@ import { plainValue } from '../define/plain-value.js';
 import { STEP_PROPERTY, stepAddress, type StepAddress, type StepDone } from '../../core/records/step-address.js';
 import { messageIdOf } from './workflow-ids.js';
 
-type Asked = Pick<Delivery, 'properties'>;
+type StepRequest = Pick<Delivery, 'properties'>;
 
 /** The workflow step that sent a message. */
 export interface RemoteStepCall {
@@ -50,7 +50,7 @@ export interface StepFailureOptions {
  * Returns the step that sent this message, or undefined if no workflow sent it.
  * @throws PulseworkError WORKFLOW_VALUE_INVALID
  */
-export function remoteStep(delivery: Asked): RemoteStepCall | undefined {
+export function remoteStep(delivery: StepRequest): RemoteStepCall | undefined {
   const address = addressOf(delivery);
   if (address === undefined) return undefined;
   const { name, id, step, idempotencyKey, attempt } = address;
@@ -66,7 +66,7 @@ export function remoteStep(delivery: Asked): RemoteStepCall | undefined {
  * @example
  * return stepResult(delivery, { trackingNumber });
  */
-export function stepResult(delivery: Asked, value?: unknown, ...messages: readonly OutgoingMessage[]): Success {
+export function stepResult(delivery: StepRequest, value?: unknown, ...messages: readonly OutgoingMessage[]): Success {
   const address = addressOf(delivery);
   if (address === undefined) return success(...messages);
   const plain = plainValue(value, `the result of step ${JSON.stringify(address.step)}`);
@@ -84,7 +84,7 @@ export function stepResult(delivery: Asked, value?: unknown, ...messages: readon
  * return stepFailure(delivery, 'unknown address', { retry: false });
  */
 export function stepFailure(
-  delivery: Asked,
+  delivery: StepRequest,
   reason: string | Error,
   options: StepFailureOptions = {},
 ): Success | Retry | RetryAfter | Poison {
@@ -124,7 +124,7 @@ function outcomeOf(reason: string | Error, again: boolean | number): Extract<Out
   return again ? retry(reason) : poison(reason);
 }
 
-function addressOf({ properties }: Asked): StepAddress | undefined {
+function addressOf({ properties }: StepRequest): StepAddress | undefined {
   const text = properties[STEP_PROPERTY];
   return text === undefined ? undefined : stepAddress(text);
 }

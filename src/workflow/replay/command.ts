@@ -1,6 +1,7 @@
 // An operation requested by the workflow method, and its state. Step state comes only from the journal, so a replay
 // sees the same state as the first run.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { deferred, type Deferred } from '../../core/base/waits.js';
 import type { MessageOptions } from '../../core/message/message.js';
 import type { RedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
 import type { Redact } from '../../core/outcome/redaction.js';
@@ -73,7 +74,7 @@ export class Command {
   /** Whether the command is in the journal. */
   recorded = false;
   /** When the method issued the command. */
-  askedMs = 0;
+  issuedMs = 0;
   /** When the latest attempt started. */
   startedMs: number | undefined;
   /** When the start of a child was last repeated. */
@@ -87,7 +88,7 @@ export class Command {
   /** Failed attempts that count towards the retry limit. */
   failures = 0;
   /** Consecutive failures that do not count towards the retry limit. */
-  unspent = 0;
+  uncountedFailures = 0;
   /** Consecutive attempts without a recorded result, excluding the current one. */
   lost = 0;
   /** An attempt started, but its result is not recorded. */
@@ -98,27 +99,23 @@ export class Command {
   nextMs = -Infinity;
   /** A compensation failed permanently and needs manual intervention. */
   stuck = false;
-  stuckBy: JournalError | undefined;
+  stuckError: JournalError | undefined;
   /** A cancellation arrived during an attempt, so the step is not retried. */
   isCancelled = false;
   /** Issued while a retry or fork was still receiving kept results, so a child's start is not sent with the command. */
-  isHeldBack = false;
+  isStartDeferred = false;
   /** The stored result of the latest attempt that succeeded after its timeout. */
   late: { readonly value?: unknown } | undefined;
   /** Applied to this command's errors before they are recorded. */
   readonly redact: Redact | undefined;
-  #resolve!: (value: unknown) => void;
-  #reject!: (error: Error) => void;
+  readonly #result: Deferred<unknown> = deferred();
 
   constructor(at: number, name: string, work: CommandWork, redact?: Redact) {
     this.redact = redact;
     this.at = at;
     this.name = name;
     this.work = work;
-    this.promise = new Promise((resolve, reject) => {
-      this.#resolve = resolve;
-      this.#reject = reject;
-    });
+    this.promise = this.#result.promise;
     // Avoid an unhandled rejection. The journal records the failure.
     this.promise.catch(() => undefined);
   }
@@ -149,12 +146,12 @@ export class Command {
 
   resolve(value: unknown): void {
     this.state = 'settled';
-    this.#resolve(value);
+    this.#result.resolve(value);
   }
 
   reject(error: Error): void {
     this.state = 'settled';
-    this.#reject(error);
+    this.#result.reject(error);
   }
 }
 

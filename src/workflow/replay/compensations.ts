@@ -14,12 +14,12 @@ export class Compensations {
   reversed(): readonly { readonly command: Command; readonly undo: StepWork }[] {
     return this.#done.toReversed().flatMap(({ command, value }) => {
       const compensate = command.step?.compensate;
-      return compensate === undefined ? [] : [{ command, undo: undoOf(compensate, value) }];
+      return compensate === undefined ? [] : [{ command, undo: compensationWork(compensate, value) }];
     });
   }
 }
 
-export function undoOf(compensate: PlannedCompensation, value: unknown): StepWork {
+export function compensationWork(compensate: PlannedCompensation, value: unknown): StepWork {
   const { policy, timeoutMs, heartbeatTimeoutMs } = compensate;
   const undo = { policy, timeoutMs, heartbeatTimeoutMs, compensate: undefined };
   if ('remote' in compensate) return { ...undo, remote: compensate.remote(value as never) };

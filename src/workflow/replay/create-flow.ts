@@ -8,13 +8,13 @@ import { isWorkflowName, referencedName, type Flow, type StepOptions } from '../
 import { isStringMap } from '../events/event-message.js';
 import { plainValue, snapshot } from '../define/plain-value.js';
 import { uuidOf, type SeededValues } from './seeded-values.js';
-import { createStepWork, type GivenWork } from './step-command.js';
+import { createStepWork, type StepArgument } from './step-command.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { checkSchema } from '../define/workflow-plans.js';
 import type { PromiseScope } from '../../ports/global-guard.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import type { PlannedWorkflow } from '../define/planned-workflow.js';
-import type { KeptResults } from './kept-results.js';
+import type { ReusedResults } from './reused-results.js';
 import type { UpdateHandler, Updates } from './updates.js';
 
 /** The part of an execution that a `Flow` uses. */
@@ -29,12 +29,12 @@ interface FlowHost {
   readonly promises: PromiseScope;
   readonly isTurn: boolean;
   readonly updates: Updates;
-  readonly kept: KeptResults | undefined;
+  readonly reused: ReusedResults | undefined;
   setAttributes(changes: Readonly<Record<string, string | undefined>>): void;
   issue(name: string, work: CommandWork): Command;
   patched(change: string): boolean;
   continueAsNew(input: unknown): Promise<never>;
-  refuse(reason: string): void;
+  block(reason: string): void;
 }
 
 /** The commands behind each flow promise, so that a race can withdraw its losing waits. */
@@ -45,7 +45,7 @@ export function createFlow(execution: FlowHost): Flow {
   const next = (): number => {
     // Replay skips steps, so a value drawn inside a step would shift all later values.
     if (!execution.isTurn)
-      execution.refuse(
+      execution.block(
         'flow.random() or flow.uuid() was called inside a step; call it in the workflow method and pass the value to the step',
       );
     return values.next(execution.commands.length);
@@ -56,18 +56,18 @@ export function createFlow(execution: FlowHost): Flow {
     get cancelled() {
       return execution.cancelled;
     },
-    step: (name: string, work: GivenWork, options: StepOptions<never> = {}) =>
-      asked(execution, name, () => ({ command: 'step', step: createStepWork(name, work, options) })),
+    step: (name: string, work: StepArgument, options: StepOptions<never> = {}) =>
+      issueCommand(execution, name, () => ({ command: 'step', step: createStepWork(name, work, options) })),
     sleep: (name: string, until: number | Date) =>
-      asked(execution, name, () => ({ command: 'sleep', until: checkedUntil(name, notNegative(until)) })),
+      issueCommand(execution, name, () => ({ command: 'sleep', until: checkedUntil(name, notNegative(until)) })),
     signal: (name: string, options: { payload?: StandardSchemaV1; timeoutMs?: number | undefined } = {}) =>
-      asked(execution, name, () => signalOf(execution, name, options)),
-    child: (workflow: unknown, input: unknown, options: ChildGiven = {}) =>
-      asked(execution, referencedName(workflow) ?? '', () => childOf(execution, workflow, input, options)),
+      issueCommand(execution, name, () => signalWork(execution, name, options)),
+    child: (workflow: unknown, input: unknown, options: ChildArguments = {}) =>
+      issueCommand(execution, referencedName(workflow) ?? '', () => childWork(execution, workflow, input, options)),
     publish: (to: unknown, payload: unknown, options: unknown) => {
       const topic = typeof to === 'string' ? topicNamed(to) : to;
       const name = isTopic(topic) ? topic.name : '';
-      return asked(execution, name, () => {
+      return issueCommand(execution, name, () => {
         if (!isTopic(topic)) throw new TypeError(`publish() takes a topic or its name, got ${describeValue(to)}`);
         return {
           command: 'publish',
@@ -75,34 +75,35 @@ export function createFlow(execution: FlowHost): Flow {
         };
       });
     },
-    all: (these: readonly unknown[]) => {
-      if (!Array.isArray(these)) return refused(execution, `flow.all() expects an array, got ${describeValue(these)}`);
-      refuseWithdrawn(execution, 'all', these);
-      return waitingFor(these, Promise.all(these));
+    all: (promises: readonly unknown[]) => {
+      if (!Array.isArray(promises))
+        return blockWorkflow(execution, `flow.all() expects an array, got ${describeValue(promises)}`);
+      blockIfWithdrawn(execution, 'all', promises);
+      return linkCommands(promises, Promise.all(promises));
     },
-    race: (entries: Readonly<Record<string, PromiseLike<unknown>>>) => raceOf(execution, entries),
+    race: (entries: Readonly<Record<string, PromiseLike<unknown>>>) => createRace(execution, entries),
     now: () => execution.nowMs,
     random: () => next() / 2 ** 32,
     uuid: () => uuidOf(next),
-    query: (name: string, answer: () => unknown) => registered(execution, name, answer),
+    query: (name: string, answer: () => unknown) => registerQuery(execution, name, answer),
     onUpdate: (name: string, handle: UpdateHandler['handle'], options: Partial<UpdateHandler> = {}) =>
       checkedCall(execution, 'onUpdate', () => registerUpdate(execution, name, handle, options)),
     condition: (name: string, condition: () => boolean, options = {}) =>
-      conditionOf(execution, name, condition, options),
+      waitForCondition(execution, name, condition, options),
     setAttributes: (changes: Readonly<Record<string, string | undefined>>) => setAttributes(execution, changes),
     patched: (change: string) => {
       if (isName(change)) return execution.patched(change);
-      execution.refuse(`flow.patched() needs the name of the change, got ${describeValue(change)}`);
+      execution.block(`flow.patched() needs the name of the change, got ${describeValue(change)}`);
       return false;
     },
     failure: (message: string, options: { readonly cause?: unknown } = {}) =>
       new WorkflowError('WORKFLOW_FAILED', message, { workflow: { name: record.name, id: record.id }, ...options }),
-    continueAsNew: (input: unknown) => continued(execution, input),
+    continueAsNew: (input: unknown) => continueAsNew(execution, input),
   };
   return flow as unknown as Flow;
 }
 
-interface ChildGiven {
+interface ChildArguments {
   readonly id?: string | undefined;
   readonly attributes?: Readonly<Record<string, string>> | undefined;
 }
@@ -111,23 +112,23 @@ function isName(name: unknown): name is string {
   return typeof name === 'string' && name !== '';
 }
 
-function refused(execution: FlowHost, sentence: string): Promise<never> {
-  execution.refuse(sentence);
+function blockWorkflow(execution: FlowHost, reason: string): Promise<never> {
+  execution.block(reason);
   return new Promise(() => undefined);
 }
 
-function continued(execution: FlowHost, input: unknown): Promise<never> {
+function continueAsNew(execution: FlowHost, input: unknown): Promise<never> {
   try {
     return execution.continueAsNew(plainValue(input, 'the input of continueAsNew()'));
   } catch (error) {
-    return refused(execution, toError(error).message);
+    return blockWorkflow(execution, toError(error).message);
   }
 }
 
-function registered(execution: FlowHost, name: string, answer: () => unknown): void {
+function registerQuery(execution: FlowHost, name: string, answer: () => unknown): void {
   if (isName(name) && typeof answer === 'function') execution.queries.set(name, answer);
   else
-    execution.refuse(
+    execution.block(
       `flow.query() expects a name and a function, got ${describeValue(name)} and ${describeValue(answer)}`,
     );
 }
@@ -135,9 +136,9 @@ function registered(execution: FlowHost, name: string, answer: () => unknown): v
 function checkedCall(execution: FlowHost, method: string, call: () => void): void {
   try {
     if (execution.isTurn) call();
-    else execution.refuse(`flow.${method}() was called inside a step or a query; call it in the workflow method`);
+    else execution.block(`flow.${method}() was called inside a step or a query; call it in the workflow method`);
   } catch (error) {
-    execution.refuse(`invalid flow call: ${toError(error).message}`);
+    execution.block(`invalid flow call: ${toError(error).message}`);
   }
 }
 
@@ -169,13 +170,13 @@ function checkedAttributes<T>(changes: T): T {
   throw new TypeError('setAttributes() takes an object whose values are strings, or undefined to remove one');
 }
 
-function conditionOf(
+function waitForCondition(
   execution: FlowHost,
   name: string,
   condition: () => boolean,
   options: { readonly timeoutMs?: number },
 ): Promise<boolean> {
-  const wait = asked(execution, name, () => {
+  const wait = issueCommand(execution, name, () => {
     const check = new OptionChecker(`condition ${JSON.stringify(name)}`);
     check.options(options, ['timeoutMs']);
     check.required({ condition }, { condition: 'a function' });
@@ -185,21 +186,21 @@ function conditionOf(
     check.throwIfAny();
     return { command: 'signal', schema: undefined, timeoutMs, condition };
   });
-  return waitingFor(
+  return linkCommands(
     [wait],
     wait.then((value) => value === true),
   );
 }
 
 /** Issues a command. Invalid arguments block the workflow, because no retry or compensation can fix them. */
-function asked(execution: FlowHost, name: string, workOf: () => CommandWork): Promise<unknown> {
+function issueCommand(execution: FlowHost, name: string, createWork: () => CommandWork): Promise<unknown> {
   try {
     if (!isName(name)) throw new TypeError(`the name must be a non-empty string, got ${describeValue(name)}`);
-    const command = execution.issue(name, workOf());
+    const command = execution.issue(name, createWork());
     COMMANDS.set(command.promise, [command]);
     return command.promise;
   } catch (error) {
-    return refused(execution, `invalid flow call: ${toError(error).message}`);
+    return blockWorkflow(execution, `invalid flow call: ${toError(error).message}`);
   }
 }
 
@@ -218,7 +219,7 @@ function checkedUntil(name: string, until: number | Date): number | Date {
   return snapshot(until);
 }
 
-function signalOf(
+function signalWork(
   execution: FlowHost,
   name: string,
   options: { readonly payload?: StandardSchemaV1; readonly timeoutMs?: number | undefined },
@@ -237,7 +238,7 @@ function signalOf(
   return { command: 'signal', schema: options.payload ?? signals?.[name], timeoutMs };
 }
 
-function childOf(execution: FlowHost, workflow: unknown, input: unknown, options: ChildGiven): CommandWork {
+function childWork(execution: FlowHost, workflow: unknown, input: unknown, options: ChildArguments): CommandWork {
   const name = referencedName(workflow);
   if (name === undefined)
     throw new TypeError(`child() takes a workflow's name, definition or class, got ${describeValue(workflow)}`);
@@ -251,7 +252,7 @@ function childOf(execution: FlowHost, workflow: unknown, input: unknown, options
   if (options.attributes !== undefined && !isStringMap(options.attributes))
     check.problem('"attributes" must be an object with string values');
   check.throwIfAny();
-  const earlierId = execution.kept?.earlierChild(name);
+  const earlierId = execution.reused?.earlierChild(name);
   const own = options.id ?? earlierId ?? `${ownName}/${id}/${run}/${execution.commands.length}`;
   const plain = plainValue(input, `the input of child ${JSON.stringify(name)}`);
   return {
@@ -265,19 +266,19 @@ function commandsOf(promise: unknown): readonly Command[] {
 }
 
 /** Associates `promise` with the commands behind `these`. */
-function waitingFor<T extends Promise<unknown>>(these: readonly unknown[], promise: T): T {
-  COMMANDS.set(promise, these.flatMap(commandsOf));
+function linkCommands<T extends Promise<unknown>>(promises: readonly unknown[], promise: T): T {
+  COMMANDS.set(promise, promises.flatMap(commandsOf));
   return promise;
 }
 
 /** Blocks the workflow if it reuses a withdrawn wait, which would otherwise hang silently. */
-function refuseWithdrawn(execution: FlowHost, call: 'all' | 'race', these: readonly unknown[]): void {
-  const withdrawn = these
+function blockIfWithdrawn(execution: FlowHost, call: 'all' | 'race', promises: readonly unknown[]): void {
+  const withdrawn = promises
     .flatMap((each) => commandsOf(each).filter(({ promise }) => promise === each))
     .find(({ state }) => state === 'withdrawn');
   if (withdrawn === undefined) return;
   const what = commandText(withdrawn);
-  execution.refuse(
+  execution.block(
     `flow.${call}() received ${what}, which lost an earlier race and was cancelled; call flow.sleep() or flow.signal() again`,
   );
 }
@@ -286,17 +287,17 @@ function isThenable(value: unknown): boolean {
   return typeof (value as { readonly then?: unknown } | null | undefined)?.then === 'function';
 }
 
-function raceOf(execution: FlowHost, entries: Readonly<Record<string, PromiseLike<unknown>>>): Promise<unknown> {
-  const isGiven = typeof entries === 'object' && (entries as unknown) !== null && !Array.isArray(entries);
-  if (!isGiven || !Object.values(entries).every(isThenable))
-    return refused(
+function createRace(execution: FlowHost, entries: Readonly<Record<string, PromiseLike<unknown>>>): Promise<unknown> {
+  const isObject = typeof entries === 'object' && (entries as unknown) !== null && !Array.isArray(entries);
+  if (!isObject || !Object.values(entries).every(isThenable))
+    return blockWorkflow(
       execution,
       `flow.race() expects an object of promises returned by flow, got ${describeValue(entries)}`,
     );
   const names = Object.keys(entries);
-  if (names.length === 0) execution.refuse('flow.race() needs at least one entry');
+  if (names.length === 0) execution.block('flow.race() needs at least one entry');
   const waits = Object.values(entries);
-  refuseWithdrawn(execution, 'race', waits);
+  blockIfWithdrawn(execution, 'race', waits);
   const race = (): Promise<unknown> =>
     new Promise((resolve, reject) => {
       const won = (settle: () => void): void => {
@@ -310,5 +311,5 @@ function raceOf(execution: FlowHost, entries: Readonly<Record<string, PromiseLik
           (error: unknown) => won(() => reject(toError(error))),
         );
     });
-  return waitingFor(waits, execution.promises.race(waits, race));
+  return linkCommands(waits, execution.promises.race(waits, race));
 }

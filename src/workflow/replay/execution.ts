@@ -13,14 +13,14 @@ import type { Redact } from '../../core/outcome/redaction.js';
 import type { PromiseScope } from '../../ports/global-guard.js';
 import type { WorkflowRecord, WorkflowStoreCapabilities } from '../../ports/workflow-store.js';
 import { Command, commandText, type CommandWork } from './command.js';
-import { Compensations, undoOf } from './compensations.js';
+import { Compensations, compensationWork } from './compensations.js';
 import { createFlow } from './create-flow.js';
 import { checkedStored, type PlannedWorkflow } from '../define/planned-workflow.js';
-import { KeptResults } from './kept-results.js';
+import { ReusedResults } from './reused-results.js';
 import { SearchAttributes } from './search-attributes.js';
 import { Updates } from './updates.js';
 import { SeededValues } from './seeded-values.js';
-import { crashBackoffMs, entryOf, type AttemptEnd, type StepFacts } from './step-end.js';
+import { crashBackoffMs, attemptEndEntry, type AttemptEnd, type StepEnvironment } from './step-end.js';
 import { JOURNAL_FORMAT, JournalFormat } from './journal-format.js';
 import { rememberUnstorable, unstorableProblem } from './unstorable-results.js';
 import type { WorkflowMethod } from '../define/definition.js';
@@ -69,7 +69,7 @@ export class Execution {
   readonly updates: Updates;
   readonly attributes: SearchAttributes;
   /** Set in a retry or fork. */
-  kept: KeptResults | undefined;
+  reused: ReusedResults | undefined;
   readonly #host: ExecutionHost;
   #format = new JournalFormat([]);
   /** The first answer of `patched` for each name. */
@@ -86,7 +86,7 @@ export class Execution {
   #characters = 0;
   #timeMs: number;
   #isTurn = false;
-  #methodIsOver = false;
+  #hasMethodEnded = false;
   /** The method has returned, and its pending steps and children are being awaited. */
   #waitsForChildren = false;
   /** The method has not seen the cancellation yet, so its next operation rejects. */
@@ -136,8 +136,8 @@ export class Execution {
   }
 
   /** Whether a cancellation can still reach the method or its pending work. */
-  get takesCancellation(): boolean {
-    const reaches = !this.#methodIsOver || this.#waitsForChildren;
+  get acceptsCancellation(): boolean {
+    const reaches = !this.#hasMethodEnded || this.#waitsForChildren;
     return reaches && !this.#cancelled.signal.aborted && this.#continued === undefined;
   }
 
@@ -164,19 +164,19 @@ export class Execution {
 
   /** The open commands that may start or expire now. */
   get runnable(): readonly Command[] {
-    if (this.kept?.isActive !== true) return this.open;
-    const { current } = this.kept;
+    if (this.reused?.isActive !== true) return this.open;
+    const { current } = this.reused;
     return this.open.filter((command) => command === current);
   }
 
-  get takesUpdates(): boolean {
-    return !this.#methodIsOver && this.#continued === undefined && !this.#cancelsNext;
+  get acceptsUpdates(): boolean {
+    return !this.#hasMethodEnded && this.#continued === undefined && !this.#cancelsNext;
   }
 
   /** Starts the method and runs it to the end of the journal, or until `problem` is set. */
   async replay(journal: readonly JournalEntry[]): Promise<void> {
     if (journal.some((entry) => (markedFormat(entry) ?? 1) > JOURNAL_FORMAT)) {
-      this.refuse('a newer version of Pulsework wrote this history; upgrade this worker');
+      this.block('a newer version of Pulsework wrote this history; upgrade this worker');
       return;
     }
     this.#format = new JournalFormat(journal);
@@ -191,9 +191,9 @@ export class Execution {
     const method = await this.workflow.method().catch((error: unknown) => void (this.problem = toError(error)));
     if (method === undefined) return;
     // A run that inherited a cancellation is cancelled before its method starts.
-    const isCancelled = this.kept === undefined && this.#format.initial > 1 && journal[1]?.kind === 'cancelled';
+    const isCancelled = this.reused === undefined && this.#format.initial > 1 && journal[1]?.kind === 'cancelled';
     if (isCancelled) this.#cancel();
-    const start = isCancelled ? 2 : Number(this.kept !== undefined);
+    const start = isCancelled ? 2 : Number(this.reused !== undefined);
     this.#replayRemaining -= start;
     await this.#runTurn(() => void this.#program(method, input.value));
     for (const entry of journal.slice(start)) {
@@ -203,7 +203,7 @@ export class Execution {
       await this.apply(entry);
     }
     const unstorable = unstorableProblem(this.workflow, this.record);
-    if (unstorable !== undefined && this.commands[unstorable.at]?.inDoubt === true) this.refuse(unstorable.problem);
+    if (unstorable !== undefined && this.commands[unstorable.at]?.inDoubt === true) this.block(unstorable.problem);
   }
 
   /** Returns the format markers to write before a new entry. Call it before applying the entry. */
@@ -212,13 +212,13 @@ export class Execution {
   }
 
   /** Returns the entry for a finished attempt. A result that cannot be stored blocks the workflow instead. */
-  attemptEntry(command: Command, end: AttemptEnd, facts: StepFacts): JournalEntry | undefined {
+  attemptEntry(command: Command, end: AttemptEnd, facts: StepEnvironment): JournalEntry | undefined {
     try {
-      return entryOf(command, end, facts);
+      return attemptEndEntry(command, end, facts);
     } catch (error) {
       const problem = `${toError(error).message}; correct the step, and it runs again with the same idempotency key`;
       rememberUnstorable(this.workflow, this.record, { at: command.at, problem });
-      this.refuse(problem);
+      this.block(problem);
       return undefined;
     }
   }
@@ -238,7 +238,7 @@ export class Execution {
 
   /** Applies a replayed or new entry and advances the method. */
   async apply(entry: JournalEntry): Promise<void> {
-    this.kept?.applied(entry);
+    this.reused?.applied(entry);
     const format = markedFormat(entry);
     if (format !== undefined) {
       this.#format.current = format;
@@ -258,16 +258,16 @@ export class Execution {
     if (!this.#isTurn) return this.#outOfTurn(name, work);
     if (this.#cancelsNext && work.command !== 'compensate' && work.command !== 'patched') {
       this.#cancelsNext = false;
-      const refused = this.#newCommand(name, work);
-      refused.reject(workflowCancelled());
-      return refused;
+      const rejected = this.#newCommand(name, work);
+      rejected.reject(workflowCancelled());
+      return rejected;
     }
     if (work.command !== 'patched') this.#skipRemovedPatches();
     const command = this.#newCommand(name, work);
     this.#compare(command);
     this.commands.push(command);
     this.#open.push(command);
-    this.kept?.issued(command);
+    this.reused?.issued(command);
     return command;
   }
 
@@ -279,7 +279,7 @@ export class Execution {
     const next = this.#recorded[this.commands.length];
     const isRecorded = next?.command === 'patched' && next.name === change;
     const isNew = known !== false && next === undefined && this.#replayRemaining === 0;
-    const answer = this.kept?.isActive === true ? this.kept.origin.patches.includes(change) : isRecorded || isNew;
+    const answer = this.reused?.isActive === true ? this.reused.origin.patches.includes(change) : isRecorded || isNew;
     this.#patches.set(change, known ?? answer);
     if (!answer) return false;
     const command = this.issue(change, { command: 'patched' });
@@ -299,14 +299,14 @@ export class Execution {
   }
 
   /** Blocks the workflow because its code broke a rule. */
-  refuse(sentence: string): void {
+  block(sentence: string): void {
     this.problem ??= diverged(sentence);
   }
 
   setAttributes(changes: Readonly<Record<string, string | undefined>>): void {
     const { capabilities } = this.#host;
     if (capabilities === undefined || capabilities.updatesAttributes === true) this.attributes.set(changes);
-    else this.refuse('flow.setAttributes() needs a workflow store with the "updatesAttributes" capability');
+    else this.block('flow.setAttributes() needs a workflow store with the "updatesAttributes" capability');
   }
 
   /** Whether the start of this child goes through the broker, which may drop it. */
@@ -317,7 +317,7 @@ export class Execution {
   #inherit(journal: readonly JournalEntry[]): void {
     const origin = originOf(journal);
     if (origin === undefined) return;
-    this.kept = new KeptResults(origin);
+    this.reused = new ReusedResults(origin);
     this.values.inherited = origin.seeds;
     this.#timeMs = origin.startedMs ?? this.#timeMs;
   }
@@ -330,7 +330,7 @@ export class Execution {
     if (note.kind !== 'update') return;
     const input = await checkedStored(this.workflow.options.updates?.[note.name]?.input, note.value);
     if ('problem' in input) {
-      this.refuse(`recorded update ${JSON.stringify(note.name)} no longer matches its schema: ${input.problem}`);
+      this.block(`recorded update ${JSON.stringify(note.name)} no longer matches its schema: ${input.problem}`);
       return;
     }
     this.#timeMs = Math.max(this.#timeMs, note.keptMs ?? atMs);
@@ -340,7 +340,7 @@ export class Execution {
   /** Runs workflow code under the determinism guard. */
   #watched(run: () => Promise<unknown>): Promise<unknown> {
     const { watch } = this.workflow;
-    return watch === undefined ? run() : watch((sentence) => this.refuse(sentence), run);
+    return watch === undefined ? run() : watch((sentence) => this.block(sentence), run);
   }
 
   #newCommand(name: string, work: CommandWork): Command {
@@ -392,7 +392,7 @@ export class Execution {
     if ('late' in entry) command.late = entry.late;
     switch (entry.kind) {
       case 'command':
-        Object.assign(command, { recorded: true, askedMs: entry.atMs, dueMs: entry.dueMs });
+        Object.assign(command, { recorded: true, issuedMs: entry.atMs, dueMs: entry.dueMs });
         return;
       case 'attempt':
         if (command.kind === 'child') Object.assign(command, { attempts: entry.attempt, resentMs: entry.atMs });
@@ -401,7 +401,7 @@ export class Execution {
       case 'attempt-failed':
         return this.#attemptFailed(command, entry);
       case 'stuck':
-        Object.assign(command, { inDoubt: false, stuck: true, stuckBy: entry.error, dueMs: undefined });
+        Object.assign(command, { inDoubt: false, stuck: true, stuckError: entry.error, dueMs: undefined });
         return;
       case 'completed':
         return this.#complete(command, entry);
@@ -413,8 +413,8 @@ export class Execution {
 
   async #attemptFailed(command: Command, entry: Extract<JournalEntry, { kind: 'attempt-failed' }>): Promise<void> {
     Object.assign(command, { inDoubt: false, nextMs: entry.nextMs, dueMs: undefined });
-    if (entry.spent) Object.assign(command, { failures: command.failures + 1, unspent: 0 });
-    else command.unspent += 1;
+    if (entry.spent) Object.assign(command, { failures: command.failures + 1, uncountedFailures: 0 });
+    else command.uncountedFailures += 1;
     if (command.isCancelled && this.#format.current > 1)
       await this.#cancellationTurn(() => this.#fail(command, workflowCancelled()));
   }
@@ -425,7 +425,7 @@ export class Execution {
     const compensate = command.step?.compensate;
     if (command.late === undefined || compensate === undefined) return command.reject(error);
     command.state = 'settled';
-    const step = undoOf(compensate, revivedValue(command.late.value));
+    const step = compensationWork(compensate, revivedValue(command.late.value));
     void this.issue(command.name, { command: 'compensate', step, undoes: command.at }).promise.then(() =>
       command.reject(error),
     );
@@ -436,7 +436,7 @@ export class Execution {
     const schema = entry.timedOut === true ? undefined : command.resultSchema;
     const checked = await checkedStored(schema, entry.value);
     if ('problem' in checked) {
-      this.refuse(`recorded ${commandText(command)} no longer matches its schema: ${checked.problem}`);
+      this.block(`recorded ${commandText(command)} no longer matches its schema: ${checked.problem}`);
       return;
     }
     const { value } = checked;
@@ -456,7 +456,7 @@ export class Execution {
       this.#onSettled = undefined;
       return this.#runTurn(onSettled);
     }
-    if (this.#continued !== undefined && !this.#methodIsOver) this.#continue(this.#continued.input);
+    if (this.#continued !== undefined && !this.#hasMethodEnded) this.#continue(this.#continued.input);
     if (this.problem !== undefined || this.ending !== undefined || this.open.length > 0) return;
     this.problem = diverged(
       `the workflow method is awaiting a non-flow promise, or one that can never settle${this.#last()}; wrap other asynchronous work in flow.step()`,
@@ -467,7 +467,7 @@ export class Execution {
   #continue(input: unknown): void {
     for (const command of this.open) if (command.isWait) command.state = 'withdrawn';
     if (this.open.length > 0) return;
-    this.#methodIsOver = true;
+    this.#hasMethodEnded = true;
     this.ending = { kind: 'continued', input };
   }
 
@@ -504,7 +504,7 @@ export class Execution {
 
   /** Waits for pending work after the method ends. Withdraws sleeps and signals, and children if it failed. */
   async #whenSettled(waitsForChildren: boolean): Promise<void> {
-    this.#methodIsOver = true;
+    this.#hasMethodEnded = true;
     this.#waitsForChildren = waitsForChildren;
     this.#withdrawPending();
     // A parallel branch may issue its next command many microtasks later, so format 2 decides at the end of a turn.
@@ -546,7 +546,8 @@ export class Execution {
 
   #resume(): void {
     for (const command of this.open)
-      if (command.stuck) Object.assign(command, { stuck: false, stuckBy: undefined, failures: 0, nextMs: -Infinity });
+      if (command.stuck)
+        Object.assign(command, { stuck: false, stuckError: undefined, failures: 0, nextMs: -Infinity });
   }
 
   #missing(entry: CommandEntry): Error {

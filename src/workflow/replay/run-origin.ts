@@ -6,8 +6,8 @@ import {
   type CommandEntry,
   type JournalEntry,
   type JournalError,
-  type KeptCommand,
-  type KeptResult,
+  type EarlierCommand,
+  type ReusedResult,
   type UpdateRequest,
   type RunOrigin,
   type UnreadSignal,
@@ -16,10 +16,10 @@ import type { RestoredWorkflow, WorkflowSnapshot } from '../../ports/workflow-st
 import { WorkflowError, keyOf } from '../define/workflow-errors.js';
 
 type Source = Pick<WorkflowSnapshot, 'record' | 'journal'>;
-type Settlement = NonNullable<KeptResult['entry']>;
+type Settlement = NonNullable<ReusedResult['entry']>;
 
 /** Where the new run stops following the journal. */
-interface Cut {
+interface ResumePoint {
   /** A journal index. Updates, failures and timeouts from here on are not kept. */
   readonly index: number;
   /** The first command that runs again regardless of its result. */
@@ -62,27 +62,27 @@ function newRecord({ record }: Source, { seed, nowMs }: NextRun): RestoredWorkfl
 
 function plannedOrigin(source: Source, from: NextRun['from']): RunOrigin {
   const { record, journal } = source;
-  const plan = new Plan(journal, from === undefined ? failureCut(source) : commandCut(source, from));
-  const { results, published, children, patches, certain, lastKeptAt, issues } = plan;
+  const plan = new ReusePlan(journal, from === undefined ? pointOfFailure(source) : pointOfCommand(source, from));
+  const { results, published, children, patches, certain, lastReusedAt, issues } = plan;
   const earlier = originOf(journal);
   const nextPlace = (earlier?.nextPlace ?? 0) + journal.length;
   const about = { kind: 'origin', id: record.id, run: record.run, nextPlace } as const;
   if (earlier !== undefined && from === undefined && wasInterrupted(earlier, plan, journal))
     return { ...mergedOrigin(earlier, plan), ...about };
   const seeds = [...(earlier?.seeds ?? []), { upTo: Infinity, seed: record.seed }]
-    .map(({ upTo, seed }) => ({ upTo: Math.min(upTo, lastKeptAt), seed }))
+    .map(({ upTo, seed }) => ({ upTo: Math.min(upTo, lastReusedAt), seed }))
     .filter(({ upTo }, index, all) => upTo > (all[index - 1]?.upTo ?? -1));
-  const startedMs = lastKeptAt < 0 ? undefined : (earlier?.startedMs ?? record.runStartedMs);
+  const startedMs = lastReusedAt < 0 ? undefined : (earlier?.startedMs ?? record.runStartedMs);
   return { ...about, startedMs, issues, results, certain, published, children, patches, seeds };
 }
 
 /** Whether the run ended before it had received all results of its own origin. They remain valid. */
-function wasInterrupted(earlier: RunOrigin, { results }: Plan, journal: Source['journal']): boolean {
+function wasInterrupted(earlier: RunOrigin, { results }: ReusePlan, journal: Source['journal']): boolean {
   const turn = journal.find(
     (entry) => noteOf(entry)?.kind === 'new-path' || (entry.kind === 'failed' && entry.keptMs === undefined),
   );
   if (noteOf(turn) !== undefined) return false;
-  const current = new Map(settled(results).map((kept) => [kept.place, kept]));
+  const current = new Map(settled(results).map((reused) => [reused.place, reused]));
   const changed = settled(earlier.results).find(
     ({ place, entry }) => !current.has(place) || (entry === undefined && current.get(place)?.entry?.kind === 'failed'),
   );
@@ -91,15 +91,15 @@ function wasInterrupted(earlier: RunOrigin, { results }: Plan, journal: Source['
 }
 
 /** The earlier results in their order, then the results that other branches added. */
-function mergedOrigin(earlier: RunOrigin, plan: Plan): RunOrigin {
-  const added = new Map(settled(plan.results).map((kept) => [kept.place, kept]));
-  const results = earlier.results.map((kept) => {
-    const current = 'place' in kept ? added.get(kept.place) : undefined;
-    if (current === undefined) return kept;
+function mergedOrigin(earlier: RunOrigin, plan: ReusePlan): RunOrigin {
+  const added = new Map(settled(plan.results).map((reused) => [reused.place, reused]));
+  const results = earlier.results.map((reused) => {
+    const current = 'place' in reused ? added.get(reused.place) : undefined;
+    if (current === undefined) return reused;
     added.delete(current.place);
-    return { ...current, issues: kept.issues };
+    return { ...current, issues: reused.issues };
   });
-  const published = new Map([...earlier.published, ...plan.published].map((kept) => [kept.place, kept]));
+  const published = new Map([...earlier.published, ...plan.published].map((reused) => [reused.place, reused]));
   return {
     ...earlier,
     results: [...results, ...added.values()],
@@ -109,44 +109,44 @@ function mergedOrigin(earlier: RunOrigin, plan: Plan): RunOrigin {
   };
 }
 
-function settled(results: RunOrigin['results']): readonly Extract<RunOrigin['results'][number], KeptResult>[] {
-  return results.filter((kept) => 'place' in kept);
+function settled(results: RunOrigin['results']): readonly Extract<RunOrigin['results'][number], ReusedResult>[] {
+  return results.filter((reused) => 'place' in reused);
 }
 
 /** A command is caused by the result before it. Commands caused by a result that is not kept are left out. */
-class Plan {
+class ReusePlan {
   readonly results: RunOrigin['results'][number][] = [];
-  readonly published: KeptCommand[] = [];
+  readonly published: EarlierCommand[] = [];
   readonly children: RunOrigin['children'][number][] = [];
   readonly patches: string[] = [];
   readonly issues: number[] = [];
   certain = 0;
-  lastKeptAt = -1;
+  lastReusedAt = -1;
   /** The commands without a result so far. */
-  readonly #commands: Map<number, KeptCommand & { readonly id: string | undefined }> = new Map();
+  readonly #commands: Map<number, EarlierCommand & { readonly id: string | undefined }> = new Map();
   readonly #compensated: ReadonlySet<number>;
   readonly #all: readonly CommandEntry[];
   readonly #firstPlace: number;
   /** The `issues` of the latest result. */
   #issues: number[] = this.issues;
-  #isCauseKept = true;
+  #isCauseReused = true;
   #isCertain = true;
 
-  constructor(journal: Source['journal'], cut: Cut) {
+  constructor(journal: Source['journal'], point: ResumePoint) {
     this.#firstPlace = originOf(journal)?.nextPlace ?? 0;
     this.#all = journal.filter(isCommand);
     this.#compensated = compensatedSteps(journal);
     for (const [index, entry] of journal.entries()) {
       const note = noteOf(entry);
-      const isBeforeCut = index < cut.index;
-      if (isCommand(entry) && entry.at < cut.fromAt) this.#command(entry);
-      else if (isSettlement(entry)) this.#settlement(entry, isBeforeCut && !cut.failures.has(entry));
-      else if (entry.kind === 'cancelled') this.#isCauseKept = false;
+      const isBeforePoint = index < point.index;
+      if (isCommand(entry) && entry.at < point.fromAt) this.#command(entry);
+      else if (isSettlement(entry)) this.#settlement(entry, isBeforePoint && !point.failures.has(entry));
+      else if (entry.kind === 'cancelled') this.#isCauseReused = false;
       else if (note?.kind === 'update') {
-        this.#isCauseKept = isBeforeCut;
-        if (isBeforeCut) this.#add({ keptMs: entry.atMs, ...note });
+        this.#isCauseReused = isBeforePoint;
+        if (isBeforePoint) this.#add({ keptMs: entry.atMs, ...note });
       }
-      this.#isCertain &&= this.#isCauseKept && isBeforeCut;
+      this.#isCertain &&= this.#isCauseReused && isBeforePoint;
       if (this.#isCertain) this.certain = this.results.length;
     }
     this.#addOpenChildren();
@@ -158,13 +158,13 @@ class Plan {
       if (id !== undefined) this.children.push({ ...command, id });
   }
 
-  #add(result: KeptResult | UpdateRequest): void {
+  #add(result: ReusedResult | UpdateRequest): void {
     this.#issues = [];
     this.results.push({ ...result, issues: this.#issues });
   }
 
   #command({ at, command, name, child, place = this.#firstPlace + at }: CommandEntry): void {
-    if (!this.#isCauseKept || command === 'compensate') return;
+    if (!this.#isCauseReused || command === 'compensate') return;
     if (command === 'patched') this.patches.push(name);
     else {
       this.#commands.set(at, { place, command, name, id: child });
@@ -172,25 +172,25 @@ class Plan {
     }
   }
 
-  #settlement(entry: Settlement, keepsFailure: boolean): void {
+  #settlement(entry: Settlement, reusesFailure: boolean): void {
     // A late result is compensated before its failure reaches the method, so the failure remains the cause.
     if (this.#all[entry.at]?.command === 'compensate') return;
     const known = this.#commands.get(entry.at);
-    this.#isCauseKept = known !== undefined && (keepsFailure || !isFailure(entry, known));
+    this.#isCauseReused = known !== undefined && (reusesFailure || !isFailure(entry, known));
     if (known === undefined) return;
     this.#commands.delete(entry.at);
     const { id, ...command } = known;
-    if (this.#isCauseKept) this.#keep(command, entry);
+    if (this.#isCauseReused) this.#reuse(command, entry);
     else if (id !== undefined) this.children.push({ ...command, id });
   }
 
-  #keep(command: KeptCommand, entry: Settlement): void {
+  #reuse(command: EarlierCommand, entry: Settlement): void {
     if (entry.kind === 'completed' && this.#compensated.has(entry.at)) {
       this.#add(command);
       this.#isCertain = false;
       return;
     }
-    this.lastKeptAt = Math.max(this.lastKeptAt, entry.at);
+    this.lastReusedAt = Math.max(this.lastReusedAt, entry.at);
     const { at, atMs, keptMs = atMs } = entry;
     const result: Settlement = entry.kind === 'failed' ? { kind: 'failed', at, atMs, error: entry.error } : entry;
     if (command.command !== 'publish') this.#add({ ...command, entry: { ...result, keptMs } });
@@ -199,7 +199,7 @@ class Plan {
 }
 
 /** A sleep counts, because it is a timeout when it wins a race. */
-function isFailure(entry: Settlement, { command }: KeptCommand): boolean {
+function isFailure(entry: Settlement, { command }: EarlierCommand): boolean {
   return entry.kind === 'failed' || entry.timedOut === true || command === 'sleep';
 }
 
@@ -218,7 +218,7 @@ function compensatedSteps(journal: Source['journal']): ReadonlySet<number> {
   return found;
 }
 
-function commandCut({ record, journal }: Source, from: string | number): Cut {
+function pointOfCommand({ record, journal }: Source, from: string | number): ResumePoint {
   const commands = journal.filter(isCommand).filter(({ command }) => command !== 'compensate');
   const first = commands.find(({ name, at }) => from === name || from === at);
   if (first === undefined) {
@@ -230,21 +230,21 @@ function commandCut({ record, journal }: Source, from: string | number): Cut {
 }
 
 /** Cuts at the failure behind the workflow's error, or else at the last result that the method received. */
-function failureCut({ record, journal }: Source): Cut {
-  const cut = { index: cancelIndex(journal), fromAt: Infinity, failures: new Set<JournalEntry>() };
+function pointOfFailure({ record, journal }: Source): ResumePoint {
+  const point = { index: cancelIndex(journal), fromAt: Infinity, failures: new Set<JournalEntry>() };
   const commands = journal.filter(isCommand);
   const settlements = journal.filter(isSettlement).filter(({ at }) => commands[at]?.command !== 'compensate');
   const isCause = (entry: JournalEntry): boolean =>
     entry.kind === 'failed' && mentions(record.error, entry.error.message);
   const cause = settlements.findLast(isCause) ?? settlements.at(-1);
-  if (record.status !== 'failed' || cause === undefined) return cut;
+  if (record.status !== 'failed' || cause === undefined) return point;
   const index = journal.indexOf(cause);
   // Parallel steps often fail together. Their failures are kept only if the method reacted to them.
   for (let other = journal.findIndex((entry) => entry === commands[cause.at]); other < index; other++) {
     const [entry, next] = journal.slice(other, other + 2) as [JournalEntry, JournalEntry];
-    if (isCause(entry) || (entry.kind === 'failed' && next.kind !== 'command')) cut.failures.add(entry);
+    if (isCause(entry) || (entry.kind === 'failed' && next.kind !== 'command')) point.failures.add(entry);
   }
-  return { ...cut, index: Math.min(cut.index, index) };
+  return { ...point, index: Math.min(point.index, index) };
 }
 
 function mentions(error: JournalError | undefined, message: string): boolean {

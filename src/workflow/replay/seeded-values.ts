@@ -6,21 +6,21 @@ export class SeededValues {
   /** A retry or fork repeats the values that its kept steps may have used. */
   inherited: RunOrigin['seeds'] = [];
   readonly #seed: string;
-  #place = 0;
-  #taken = 0;
+  #commandCount = 0;
+  #drawCount = 0;
 
   constructor(seed: string) {
     this.#seed = seed;
   }
 
   /** @param place the number of commands so far @returns an integer from 0 to 2^32 - 1 */
-  next(place: number): number {
-    if (place !== this.#place) {
-      this.#place = place;
-      this.#taken = 0;
+  next(commandCount: number): number {
+    if (commandCount !== this.#commandCount) {
+      this.#commandCount = commandCount;
+      this.#drawCount = 0;
     }
-    const seed = this.inherited.find(({ upTo }) => place <= upTo)?.seed ?? this.#seed;
-    return mixed(`${seed}/${place}/${this.#taken++}`);
+    const seed = this.inherited.find(({ upTo }) => commandCount <= upTo)?.seed ?? this.#seed;
+    return hash32(`${seed}/${commandCount}/${this.#drawCount++}`);
   }
 }
 
@@ -32,7 +32,7 @@ export function uuidOf(next: () => number): string {
 }
 
 /** FNV-1a followed by the MurmurHash3 finalizer, so that similar strings produce very different numbers. */
-function mixed(text: string): number {
+function hash32(text: string): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);

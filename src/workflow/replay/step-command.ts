@@ -9,26 +9,26 @@ import type { PlannedCompensation, PlannedPolicy, RemoteWork, StepWork } from '.
 import type { RunningStep, StepOptions, StepPolicy } from '../define/definition.js';
 import { snapshot } from '../define/plain-value.js';
 
-interface RemoteGiven {
+interface RemoteStepArgument {
   readonly topic: Topic<never> | string;
   readonly input?: unknown;
   readonly result?: StandardSchemaV1 | undefined;
   readonly message?: MessageOptions | undefined;
 }
 
-interface RemoteUndoing extends StepPolicy {
+interface RemoteCompensationArgument extends StepPolicy {
   readonly topic: Topic<never> | string;
   readonly input: (done: never) => unknown;
   readonly message?: MessageOptions | undefined;
 }
 
 /** The second argument of `flow.step`. */
-export type GivenWork = ((context: RunningStep) => unknown) | RemoteGiven;
+export type StepArgument = ((context: RunningStep) => unknown) | RemoteStepArgument;
 
-type GivenCompensation = NonNullable<StepOptions<never>['compensate']> | RemoteUndoing;
+type CompensationArgument = NonNullable<StepOptions<never>['compensate']> | RemoteCompensationArgument;
 
 /** @throws ConfigurationError listing every problem */
-export function createStepWork(name: string, work: GivenWork, options: StepOptions<never>): StepWork {
+export function createStepWork(name: string, work: StepArgument, options: StepOptions<never>): StepWork {
   const check = new OptionChecker(`step ${JSON.stringify(name)}`);
   if (typeof work !== 'function') checkRemote(work, check);
   check.options(options, ['redelivery', 'timeoutMs', 'heartbeatTimeoutMs', 'compensate', 'onCancel']);
@@ -62,7 +62,7 @@ function checkRemote(work: unknown, check: OptionChecker): void {
     check.problem(`"result" must be a Standard Schema (zod, valibot, arktype, ...), got ${describeValue(result)}`);
 }
 
-function checkCompensation(compensate: GivenCompensation, check: OptionChecker): void {
+function checkCompensation(compensate: CompensationArgument, check: OptionChecker): void {
   if (typeof compensate === 'function') return;
   const place = 'compensate.';
   if (!check.object('compensate', compensate, 'a function, { run, redelivery, timeoutMs } or { topic, input }')) return;
@@ -93,14 +93,17 @@ function plannedPolicy({ redelivery, timeoutMs, heartbeatTimeoutMs }: StepPolicy
   return { policy: resolveRedeliveryPolicy(redelivery), timeoutMs, heartbeatTimeoutMs };
 }
 
-function plannedCompensation(compensate: GivenCompensation): PlannedCompensation {
+function plannedCompensation(compensate: CompensationArgument): PlannedCompensation {
   if (typeof compensate === 'function') return { run: compensate, ...plannedPolicy({}) };
   if (!('topic' in compensate)) return { run: compensate.run, ...plannedPolicy(compensate) };
   const remote = (done: never): RemoteWork => remoteWork(compensate, () => compensate.input(snapshot(done)));
   return { remote, ...plannedPolicy(compensate) };
 }
 
-function remoteWork({ topic, message, ...rest }: RemoteGiven | RemoteUndoing, input: () => unknown): RemoteWork {
+function remoteWork(
+  { topic, message, ...rest }: RemoteStepArgument | RemoteCompensationArgument,
+  input: () => unknown,
+): RemoteWork {
   const result = 'result' in rest ? rest.result : undefined;
   return { topic: typeof topic === 'string' ? topicNamed(topic) : topic, input, message: snapshot(message), result };
 }

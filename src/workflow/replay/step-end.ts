@@ -10,12 +10,12 @@ import { plainValue } from '../define/plain-value.js';
 import { recordedError } from '../define/recorded-error.js';
 import { workflowCancelled } from '../define/workflow-errors.js';
 
-/** `cut` means that the attempt was aborted and returned no result, so its effects are unknown. */
+/** `interrupted` means that the attempt was aborted and returned no result, so its effects are unknown. */
 export type AttemptEnd =
   | { readonly kind: 'returned'; readonly value: unknown }
   | { readonly kind: 'threw'; readonly error: unknown }
   | { readonly kind: 'timed-out'; readonly error: Error; readonly late?: { readonly value: unknown } | undefined }
-  | { readonly kind: 'cut' };
+  | { readonly kind: 'interrupted' };
 
 /** Cap on the exponential backoff while a dependency is down. The same as for handlers. */
 const MAX_OUTAGE_WAIT_MS = seconds(60);
@@ -23,7 +23,7 @@ const MAX_OUTAGE_WAIT_MS = seconds(60);
 /** Cap on the exponential backoff after interrupted attempts, which keeps a step from crashing all workers at once. */
 const MAX_CRASH_BACKOFF_MS = minutes(10);
 
-export interface StepFacts {
+export interface StepEnvironment {
   readonly nowMs: number;
   readonly random: () => number;
 }
@@ -32,25 +32,29 @@ export interface StepFacts {
  * Returns the attempt's journal entry, or undefined if the attempt stays in doubt.
  * @throws WorkflowError WORKFLOW_VALUE_INVALID if the result cannot be stored
  */
-export function entryOf(command: Command, end: AttemptEnd, facts: StepFacts): JournalEntry | undefined {
-  const { nowMs: atMs } = facts;
+export function attemptEndEntry(
+  command: Command,
+  end: AttemptEnd,
+  environment: StepEnvironment,
+): JournalEntry | undefined {
+  const { nowMs: atMs } = environment;
   switch (end.kind) {
-    case 'cut':
+    case 'interrupted':
       return command.isCancelled ? permanentFailure(command, workflowCancelled(), atMs) : undefined;
     case 'timed-out': {
       const { late } = end;
       const needsUndo = late !== undefined && !isOutcome(late.value) && command.step?.compensate !== undefined;
       return {
-        ...attemptFailed(command, end.error, facts, undefined),
+        ...attemptFailed(command, end.error, environment, undefined),
         ...(needsUndo && { late: storedResult(command, late.value) }),
       };
     }
     case 'threw':
       if (outageBehind(end.error) !== undefined)
-        return ofOutcome(command, dependencyDown('broker', { reason: toError(end.error) }), facts);
-      return attemptFailed(command, end.error, facts, undefined);
+        return outcomeEntry(command, dependencyDown('broker', { reason: toError(end.error) }), environment);
+      return attemptFailed(command, end.error, environment, undefined);
     case 'returned':
-      if (isOutcome(end.value)) return ofOutcome(command, end.value, facts);
+      if (isOutcome(end.value)) return outcomeEntry(command, end.value, environment);
       return { kind: 'completed', at: command.at, atMs, ...storedResult(command, end.value) };
   }
 }
@@ -60,31 +64,36 @@ function storedResult(command: Command, value: unknown): { readonly value?: unkn
   return { value: plainValue(value, `the result of ${commandText(command)}`) };
 }
 
-function ofOutcome(command: Command, outcome: Outcome, facts: StepFacts): JournalEntry {
+function outcomeEntry(command: Command, outcome: Outcome, environment: StepEnvironment): JournalEntry {
   const problem = outcomeProblem(outcome);
   if (problem !== undefined)
-    return permanentFailure(command, new PulseworkError('WORKFLOW_VALUE_INVALID', problem), facts.nowMs);
+    return permanentFailure(command, new PulseworkError('WORKFLOW_VALUE_INVALID', problem), environment.nowMs);
   switch (outcome.kind) {
     case 'retry':
-      return attemptFailed(command, failureOf(outcome), facts, undefined, outcome.backoff);
+      return attemptFailed(command, failureOf(outcome), environment, undefined, outcome.backoff);
     case 'retry-after':
-      return attemptFailed(command, failureOf(outcome), facts, outcome.delayMs);
+      return attemptFailed(command, failureOf(outcome), environment, outcome.delayMs);
     case 'poison':
-      return permanentFailure(command, failureOf(outcome), facts.nowMs);
+      return permanentFailure(command, failureOf(outcome), environment.nowMs);
     case 'defer': {
       const { until } = outcome;
-      return again(command, failureOf(outcome), facts, until instanceof Date ? until.getTime() : facts.nowMs + until);
+      return uncountedRetry(
+        command,
+        failureOf(outcome),
+        environment,
+        until instanceof Date ? until.getTime() : environment.nowMs + until,
+      );
     }
     case 'dependency-down': {
-      const waitMs = (outcome.retryAfterMs ?? seconds(1)) * 2 ** command.unspent;
+      const waitMs = (outcome.retryAfterMs ?? seconds(1)) * 2 ** command.uncountedFailures;
       const longest = Math.max(MAX_OUTAGE_WAIT_MS, outcome.retryAfterMs ?? 0);
-      return again(command, failureOf(outcome), facts, facts.nowMs + Math.min(waitMs, longest));
+      return uncountedRetry(command, failureOf(outcome), environment, environment.nowMs + Math.min(waitMs, longest));
     }
     case 'success':
     case 'skip':
     case 'fatal': {
       const rule = `${commandText(command)} returned ${outcome.kind}(), which only message handlers may return; return a value, or retry(), retryAfter(), defer(), poison() or dependencyDown()`;
-      return permanentFailure(command, new PulseworkError('WORKFLOW_VALUE_INVALID', rule), facts.nowMs);
+      return permanentFailure(command, new PulseworkError('WORKFLOW_VALUE_INVALID', rule), environment.nowMs);
     }
   }
 }
@@ -97,7 +106,7 @@ function failureOf({ failure }: Exclude<Outcome, { kind: 'success' }>): Error {
 export function attemptFailed(
   command: Command,
   error: unknown,
-  { nowMs, random }: StepFacts,
+  { nowMs, random }: StepEnvironment,
   delayMs: number | undefined,
   backoff = command.step?.policy.backoff,
 ): JournalEntry {
@@ -126,7 +135,7 @@ export function crashBackoffMs(lost: number, spread: number): number {
 }
 
 /** Schedules a retry that does not count as an attempt, because the step was not at fault. */
-function again(command: Command, error: Error, { nowMs }: StepFacts, nextMs: number): JournalEntry {
+function uncountedRetry(command: Command, error: Error, { nowMs }: StepEnvironment, nextMs: number): JournalEntry {
   const { at, attempts: attempt } = command;
   return {
     kind: 'attempt-failed',

@@ -68,9 +68,9 @@ export class Updates {
   }
 
   /** Returns a note with the unrecorded answers, if any. At the end of the run, unfinished handlers fail. */
-  newNote(atMs: number, isRunOver: boolean): JournalNote | undefined {
+  newNote(atMs: number, hasRunEnded: boolean): JournalNote | undefined {
     if (this.#open.size === 0) return undefined;
-    const finished = [...this.#open].filter(([, { result }]) => isRunOver || result !== undefined);
+    const finished = [...this.#open].filter(([, { result }]) => hasRunEnded || result !== undefined);
     const answers = finished.map(([id, { name, result = UNFINISHED }]) => ({ id, name, atMs, ...result }));
     return answers.length === 0 ? undefined : { kind: 'answers', answers };
   }

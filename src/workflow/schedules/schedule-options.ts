@@ -2,7 +2,7 @@
 import { describeValue, toError } from '../../core/base/errors.js';
 import { OptionChecker, seconds } from '../../core/base/options.js';
 import { isStringMap } from '../events/event-message.js';
-import { ticksOf } from './ticks.js';
+import { tickFunction } from './ticks.js';
 
 export const OVERLAP_POLICIES = ['allow', 'skip', 'queue', 'replace'] as const;
 export const CATCH_UP_POLICIES = ['latest', 'all', 'none'] as const;
@@ -50,7 +50,8 @@ export function checkScheduleOptions(id: string, options: ScheduleOptions, nowMs
 
 function checkCron(cron: string, nowMs: number, check: OptionChecker): void {
   try {
-    if (ticksOf({ cron })(nowMs) === undefined) check.problem(`"cron" matches no future time: ${JSON.stringify(cron)}`);
+    if (tickFunction({ cron })(nowMs) === undefined)
+      check.problem(`"cron" matches no future time: ${JSON.stringify(cron)}`);
   } catch (error) {
     check.problem(`"cron" is invalid: ${toError(error).message}`);
   }

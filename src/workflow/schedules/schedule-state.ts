@@ -1,6 +1,6 @@
 // The stored state of a schedule, and the pure functions that advance it.
 import type { ScheduleOptions } from './schedule-options.js';
-import { lastTick, ticksOf } from './ticks.js';
+import { lastTick, tickFunction } from './ticks.js';
 
 /** Followed by the workflow name. */
 export const SCHEDULE_PREFIX = 'pulsework/schedule/';
@@ -60,7 +60,7 @@ export function applyCommand(state: ScheduleState, command: ScheduleCommand): Sc
     // Services set their schedules at each start. That must not forget the ticks that they missed.
     const keepsNext =
       paused || (['cron', 'timeZone', 'everyMs'] as const).every((name) => options?.[name] === command.options[name]);
-    const nextMs = keepsNext ? state.nextMs : ticksOf(command.options)(command.atMs);
+    const nextMs = keepsNext ? state.nextMs : tickFunction(command.options)(command.atMs);
     return { ...state, options: command.options, nextMs };
   }
   if (options === undefined) return state;
@@ -68,7 +68,7 @@ export function applyCommand(state: ScheduleState, command: ScheduleCommand): Sc
     case 'pause':
       return { ...state, paused: true, nextMs: undefined, queued: [] };
     case 'resume':
-      return paused ? { ...state, paused: false, nextMs: ticksOf(options)(command.atMs) } : state;
+      return paused ? { ...state, paused: false, nextMs: tickFunction(options)(command.atMs) } : state;
     case 'trigger':
       return withStarts(state, [command.workflowId]);
     case 'delete':
@@ -83,21 +83,21 @@ export function withStarts(state: ScheduleState, ids: readonly string[]): Schedu
 }
 
 /** Applies the catch-up policy to the ticks up to `missedUntilMs`. @returns the first tick that remains */
-export function firstKeptTick(
+export function firstTickAfterCatchUp(
   { options, nextMs }: ScheduleState,
   missedUntilMs: number,
   nowMs: number,
 ): number | undefined {
   if (options === undefined || nextMs === undefined || nextMs > missedUntilMs || options.catchUp === 'all')
     return nextMs;
-  const next = ticksOf(options);
+  const next = tickFunction(options);
   return options.catchUp === 'none' ? next(missedUntilMs) : lastTick(next, nextMs, nowMs);
 }
 
 export function queueDueTicks(state: ScheduleState, nowMs: number): ScheduleState {
   let { nextMs } = state;
   if (state.options === undefined || nextMs === undefined || nextMs > nowMs) return state;
-  const next = ticksOf(state.options);
+  const next = tickFunction(state.options);
   const queued = [...state.queued];
   for (; nextMs !== undefined && nextMs <= nowMs && queued.length < MAX_QUEUED; nextMs = next(nextMs))
     queued.push(nextMs);

@@ -11,7 +11,7 @@ export interface Timing {
 export type NextTick = (afterMs: number) => number | undefined;
 
 /** @throws if the cron expression is invalid */
-export function ticksOf({ cron = '', timeZone, everyMs }: Timing): NextTick {
+export function tickFunction({ cron = '', timeZone, everyMs }: Timing): NextTick {
   if (everyMs !== undefined) return (afterMs) => (Math.floor(afterMs / everyMs) + 1) * everyMs;
   const pattern = new Cron(cron, timeZone === undefined ? { utcOffset: 0 } : { timezone: timeZone });
   return (afterMs) => pattern.nextRun(new Date(afterMs))?.getTime();

@@ -30,7 +30,7 @@ export class ActivationReporter {
     const { name: workflow, id, run, version, context = {} } = record;
     const causes = inbox.map((event) => event.context).filter((cause) => cause !== undefined);
     this.#observer = this.#parts.telemetry.startActivation({ workflow, id, run, version, context, causes });
-    if (this.#parts.feed.hasListeners) this.#parts.feed.tell({ ...this.#about(record), kind: 'activated' });
+    if (this.#parts.feed.hasListeners) this.#parts.feed.tell({ ...this.#identity(record), kind: 'activated' });
   }
 
   /** @param command the entry's command, before the entry is applied */
@@ -45,7 +45,7 @@ export class ActivationReporter {
     if (released) this.#end = { status: change.status, ...('error' in change && { error: change.error }) };
     for (const progress of this.#unpersisted.splice(0)) this.#parts.feed.tell(progress);
     if (!released || !this.#parts.feed.hasListeners || this.#record === undefined) return;
-    const about = this.#about(this.#record);
+    const about = this.#identity(this.#record);
     if (change.status === 'continued') this.#parts.feed.tell({ ...about, kind: 'continued' });
     else if (change.status === 'blocked' && change.error !== undefined)
       this.#parts.feed.tell({ ...about, kind: 'blocked', error: change.error });
@@ -59,7 +59,7 @@ export class ActivationReporter {
   }
 
   /** Adds the trace context to message properties. */
-  carried(properties: MessageProperties): MessageProperties {
+  withTraceContext(properties: MessageProperties): MessageProperties {
     return this.#observer?.propertiesOf(properties) ?? properties;
   }
 
@@ -87,14 +87,14 @@ export class ActivationReporter {
   }
 
   /** Ends all open observers. */
-  over(): void {
+  close(): void {
     for (const step of this.#steps.values()) step.ended({ outcome: 'cut' });
     this.#steps.clear();
     this.#observer?.ended(this.#end);
     this.#observer = undefined;
   }
 
-  #about({ name: workflow, id, run }: WorkflowRecord): Pick<WorkflowProgress, 'workflow' | 'id' | 'run' | 'atMs'> {
+  #identity({ name: workflow, id, run }: WorkflowRecord): Pick<WorkflowProgress, 'workflow' | 'id' | 'run' | 'atMs'> {
     return { workflow, id, run, atMs: this.#parts.clock.now() };
   }
 }

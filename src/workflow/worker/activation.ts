@@ -17,7 +17,7 @@ import type { ActivationParts } from './activation-parts.js';
 import { commandText, type Command, type RemoteWork } from '../replay/command.js';
 import { endOf } from './workflow-end.js';
 import { Execution } from '../replay/execution.js';
-import { Inbox, type TakenEvent } from './inbox.js';
+import { Inbox, type ConsumedEvent } from './inbox.js';
 import { InboxFreshness } from './inbox-freshness.js';
 import { Lease } from './lease.js';
 import { OutgoingRows } from './outgoing-rows.js';
@@ -26,12 +26,12 @@ import {
   childStartMs,
   readyEntry,
   dueEntry,
-  stepInBackoff,
+  stepInCrashBackoff,
   newEntries,
-  waitsOf,
-  wakeMsOf,
+  describeWaits,
+  nextWakeMs,
 } from './new-commands.js';
-import type { AttemptEnd, StepFacts } from '../replay/step-end.js';
+import type { AttemptEnd, StepEnvironment } from '../replay/step-end.js';
 import { Admission } from './admission.js';
 import type { PlannedWorkflow } from '../define/planned-workflow.js';
 import { StepHeartbeats } from './step-heartbeats.js';
@@ -79,7 +79,7 @@ export class Activation {
     this.#barrier = new TimeoutBarrier((nowMs) => parts.sendMarker(key, nowMs));
     this.#reporter = new ActivationReporter(parts);
     this.#log = new ActivationLog(key, parts.logger);
-    this.#rows = new OutgoingRows(parts.outgoing, (properties) => this.#reporter.carried(properties));
+    this.#rows = new OutgoingRows(parts.outgoing, (properties) => this.#reporter.withTraceContext(properties));
   }
 
   /**
@@ -103,7 +103,7 @@ export class Activation {
       this.#lease.end();
       const message = `workflow ${keyOf(this.key)}: this worker no longer holds its lease`;
       if (this.#running.size > 0) this.#abortSteps(new WorkflowError('WORKFLOW_LEASE_LOST', message));
-      this.#reporter.over();
+      this.#reporter.close();
     }
   }
 
@@ -195,7 +195,7 @@ export class Activation {
 
   async #runUntilIdle(): Promise<number | undefined> {
     if (this.#inbox.has('terminate')) return this.#terminate();
-    const lost = stepInBackoff(this.#execution, this.#parts.clock.now());
+    const lost = stepInCrashBackoff(this.#execution, this.#parts.clock.now());
     if (lost !== undefined && this.#execution.problem === undefined) return this.#backOffAfterCrash(lost);
     await this.#startSteps(({ inDoubt }) => inDoubt);
     for (;;) {
@@ -247,7 +247,7 @@ export class Activation {
     if (entry !== undefined) await this.#record(entry);
   }
 
-  get #facts(): StepFacts {
+  get #facts(): StepEnvironment {
     return { nowMs: this.#parts.clock.now(), random: this.#parts.random };
   }
 
@@ -263,7 +263,7 @@ export class Activation {
       await this.#consume(taken);
       return true;
     }
-    for (const signal of this.#inbox.newlyWithheld(execution)) this.#log.withheld(signal);
+    for (const signal of this.#inbox.newlyBufferedSignals(execution)) this.#log.withheld(signal);
     const child = execution.runnable.find((command) => childStartMs(command, execution) <= facts.nowMs);
     if (child === undefined) return false;
     const { entry, outgoing } = await childStart(execution, child, this.#rows, this.#parts);
@@ -272,7 +272,7 @@ export class Activation {
     return true;
   }
 
-  async #consume(taken: TakenEvent): Promise<void> {
+  async #consume(taken: ConsumedEvent): Promise<void> {
     this.#batch.consumed.push(taken.event.seq);
     this.#barrier.consumed(taken.event);
     if (taken.dropped !== undefined) this.#log.dropped(taken.event, taken.dropped);
@@ -378,10 +378,10 @@ export class Activation {
   async #release(): Promise<{ readonly wakeMs: number | undefined } | undefined> {
     const nowMs = this.#parts.clock.now();
     const isStuck = this.#execution.open.some(({ stuck }) => stuck);
-    const wakeMs = wakeMsOf(this.#execution, this.#barrier.heldUntilMs);
+    const wakeMs = nextWakeMs(this.#execution, this.#barrier.delayedUntilMs);
     // More work became due in the meantime. Keep the lease unless the worker is shutting down.
     if (!this.#draining && wakeMs !== undefined && wakeMs <= nowMs) return undefined;
-    const error = this.#execution.open.find(({ stuck }) => stuck)?.stuckBy;
+    const error = this.#execution.open.find(({ stuck }) => stuck)?.stuckError;
     const change: WorkflowChange = { status: isStuck ? 'stuck' : 'running', waits: this.#waits(), error };
     const answer = await this.#write(change, { seen: this.#inbox.seen, wakeMs });
     if (!answer.released) return undefined;
@@ -504,7 +504,9 @@ export class Activation {
       await this.#write({ status: 'running', waits: this.#waits() });
     // Work that cannot start now must not set the timer, or this loop would spin.
     const mayStart = (command: Command): boolean => !this.#draining && !this.#running.has(command);
-    const wakeMs = this.#execution.isOver ? undefined : wakeMsOf(this.#execution, this.#barrier.heldUntilMs, mayStart);
+    const wakeMs = this.#execution.isOver
+      ? undefined
+      : nextWakeMs(this.#execution, this.#barrier.delayedUntilMs, mayStart);
     const delayMs = (wakeMs ?? Infinity) - this.#parts.clock.now();
     const timer =
       delayMs === Infinity ? undefined : this.#parts.clock.setTimer(Math.max(0, delayMs), () => this.wake());
@@ -517,7 +519,7 @@ export class Activation {
 
   /** @param starting steps that start as soon as this write completes */
   #waits(starting: readonly Command[] = [], open = this.#execution.open): readonly WorkflowWait[] {
-    const waits = waitsOf(open, (command) => this.#running.has(command) || starting.includes(command));
+    const waits = describeWaits(open, (command) => this.#running.has(command) || starting.includes(command));
     return this.#heartbeats.addTo(waits, open);
   }
 

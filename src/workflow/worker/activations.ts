@@ -76,10 +76,10 @@ export class Activations {
 
   /** Like `wake`, unless this worker is busy or shutting down. @returns false if other workers should be told */
   accept(key: WorkflowKey, terminates: boolean): boolean {
-    const runsHere = terminates || this.#active.has(keyText(key)) || !this.#queue.isBusy(key.name);
-    if (runsHere) this.wake(key, terminates);
+    const runsLocally = terminates || this.#active.has(keyText(key)) || !this.#queue.isBusy(key.name);
+    if (runsLocally) this.wake(key, terminates);
     else this.#wakeAt(key, this.#options.parts.clock.now() + HANDOVER_MS);
-    return runsHere && this.#isOpen;
+    return runsLocally && this.#isOpen;
   }
 
   /** Stops scheduling, and resolves once running activations finish. */

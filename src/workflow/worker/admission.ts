@@ -69,7 +69,7 @@ export class Admission {
       return this.#enqueue(TYPE_LIMITER, '', 'the limit of the workflow type');
     for (const { limiter, isTimed } of grants) {
       if (!isTimed || !this.#wasQueued) continue;
-      await this.#send(limiter, { kind: 'begun', ...this.#about });
+      await this.#send(limiter, { kind: 'begun', ...this.#commandFields });
       this.#wake(limiter);
     }
     return undefined;
@@ -82,7 +82,7 @@ export class Admission {
 
   /** Call before the write that ends the workflow. */
   async ending(): Promise<void> {
-    for (const limiter of this.#limiters) await this.#send(limiter, { kind: 'ending', ...this.#about });
+    for (const limiter of this.#limiters) await this.#send(limiter, { kind: 'ending', ...this.#commandFields });
   }
 
   /** Call after that write. */
@@ -98,7 +98,7 @@ export class Admission {
       await this.#lease.withRetries('creating a workflow limiter', (store) =>
         createRecord(store, this.#keyOf(limiter), newLimiterState(nowMs), nowMs),
       );
-      await this.#send(limiter, { kind: 'request', key, ...this.#about });
+      await this.#send(limiter, { kind: 'request', key, ...this.#commandFields });
       this.#wake(limiter);
     }
     return { command: 'signal', name, limiter };
@@ -119,7 +119,7 @@ export class Admission {
     return { name: LIMITER_PREFIX + this.#record.name, id: limiter };
   }
 
-  get #about(): Pick<LimiterCommand, 'id' | 'ticket' | 'atMs'> {
+  get #commandFields(): Pick<LimiterCommand, 'id' | 'ticket' | 'atMs'> {
     return { id: this.#record.id, ticket: ticketOf(this.#record), atMs: this.#parts.clock.now() };
   }
 }

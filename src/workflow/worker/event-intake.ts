@@ -52,26 +52,26 @@ export async function storeEvent(
 ): Promise<Intake> {
   const key = { name, id: event.id };
   try {
-    const problem = exceededLimit(event) ?? (await problemOf(key, event, parts));
+    const problem = exceededLimit(event) ?? (await validationProblem(key, event, parts));
     if (problem !== undefined) {
       const error = new PulseworkError('WORKFLOW_VALUE_INVALID', `workflow ${keyOf(key)}: ${problem}`);
       const failure = failedResult(event, error);
-      if (failure !== undefined) return await happened(key, failure, context, parts);
+      if (failure !== undefined) return await appendEvent(key, failure, context, parts);
       return rejectEvent(key, event, error, parts);
     }
-    if (event.kind !== 'start') return await happened(key, event, context, parts);
+    if (event.kind !== 'start') return await appendEvent(key, event, context, parts);
     // The store buffers an early signal, so the workflow never runs without it.
-    const signal = signalOf(event);
-    const sent = signal && (await happened(key, signal, context, parts));
+    const signal = attachedSignal(event);
+    const sent = signal && (await appendEvent(key, signal, context, parts));
     if (sent?.kind === 'stored' && sent.ignored === 'ended') return sent;
-    return (await started(key, event, context, parts)) ? STORED : await handleExisting(key, event, parts);
+    return (await createWorkflow(key, event, context, parts)) ? STORED : await handleExisting(key, event, parts);
   } catch (error) {
     if (isPermanentError(error)) return rejectEvent(key, event, toError(error), parts);
     throw error;
   }
 }
 
-function signalOf({ id, signal }: StartEvent): Exclude<EventMessage, StartEvent> | undefined {
+function attachedSignal({ id, signal }: StartEvent): Exclude<EventMessage, StartEvent> | undefined {
   return signal && { v: 1, id, kind: 'signal', eventId: signal.eventId, name: signal.name, payload: signal.payload };
 }
 
@@ -117,11 +117,12 @@ function rejectEvent(key: WorkflowKey, event: EventMessage, error: Error, { logg
 async function handleExisting(key: WorkflowKey, event: StartEvent, parts: IntakeParts): Promise<Intake> {
   const { parent } = event;
   if (parent === undefined) return { kind: 'stored', ignored: 'exists' };
-  const known = await parts.store('reading a workflow', (store) => store.get(key));
-  if (known === undefined) return STORED;
-  const isSameSeed = known.parentSeed === undefined || known.parentSeed === event.parentSeed;
-  if (isStartedBy(parent, known) && isSameSeed) return hasEnded(known.status) ? repeatedEnd(known, parent) : STORED;
-  if (isLeftOver(known, parent, event) && (await restarted(key, event, parts))) return STORED;
+  const existing = await parts.store('reading a workflow', (store) => store.get(key));
+  if (existing === undefined) return STORED;
+  const isSameSeed = existing.parentSeed === undefined || existing.parentSeed === event.parentSeed;
+  if (isStartedBy(parent, existing) && isSameSeed)
+    return hasEnded(existing.status) ? repeatedEnd(existing, parent) : STORED;
+  if (isStaleChild(existing, parent, event) && (await restartChild(key, event, parts))) return STORED;
   const rule = `workflow ${keyOf(key)} already exists and was not started by this parent; use a different child id`;
   return rejectEvent(key, event, new WorkflowError('WORKFLOW_FAILED', rule, { workflow: key }), parts);
 }
@@ -134,27 +135,29 @@ function repeatedEnd(record: WorkflowRecord, { name, id, run, at }: WorkflowPare
 }
 
 /** Whether the workflow is an ended child of this parent before its retry, or of a deleted parent with the same id. */
-function isLeftOver(known: WorkflowRecord, parent: WorkflowParent, { retry, parentSeed }: StartEvent): boolean {
-  if (!hasEnded(known.status) || known.parent?.name !== parent.name || known.parent.id !== parent.id) return false;
-  const isIdReused = known.parentSeed !== parentSeed && (isStartedBy(parent, known) || known.parent.run > parent.run);
-  return isIdReused || (retry !== undefined && known.parent.run < parent.run);
+function isStaleChild(existing: WorkflowRecord, parent: WorkflowParent, { retry, parentSeed }: StartEvent): boolean {
+  if (!hasEnded(existing.status) || existing.parent?.name !== parent.name || existing.parent.id !== parent.id)
+    return false;
+  const isIdReused =
+    existing.parentSeed !== parentSeed && (isStartedBy(parent, existing) || existing.parent.run > parent.run);
+  return isIdReused || (retry !== undefined && existing.parent.run < parent.run);
 }
 
 /** Runs a left-over child again. @returns false if the store cannot do that */
-async function restarted(key: WorkflowKey, event: StartEvent, parts: IntakeParts): Promise<boolean> {
+async function restartChild(key: WorkflowKey, event: StartEvent, parts: IntakeParts): Promise<boolean> {
   const source = await parts.store('reading a workflow', (store) => store.read(key));
-  if (source === undefined) return started(key, event, undefined, parts);
+  if (source === undefined) return createWorkflow(key, event, undefined, parts);
   const { input, attributes = {}, parent, parentSeed } = event;
   const { record } = source;
   if (record.parentSeed === parentSeed) return true;
-  const keeps = event.retry === 'resume' && JSON.stringify(input) === JSON.stringify(record.input);
+  const reusesResults = event.retry === 'resume' && JSON.stringify(input) === JSON.stringify(record.input);
   const fresh = { input, attributes, version: startVersion(key, event, parts), retries: record.run };
   const next = {
     seed: parts.newSeed(),
     nowMs: parts.clock.now(),
-    changes: { parent, parentSeed, ...(!keeps && fresh) },
+    changes: { parent, parentSeed, ...(!reusesResults && fresh) },
   };
-  const workflow = retriedWorkflow(keeps ? source : { record, journal: [] }, next);
+  const workflow = retriedWorkflow(reusesResults ? source : { record, journal: [] }, next);
   // If the store returns false, a duplicate of this event was faster.
   return (await parts.store('starting a workflow', async (store) => store.restore?.(workflow))) !== undefined;
 }
@@ -165,17 +168,17 @@ function startVersion({ name }: WorkflowKey, event: StartEvent, parts: IntakePar
 
 /** Also true if the workflow does not exist. */
 async function isChildOf(parent: WorkflowParent, key: WorkflowKey, parts: IntakeParts): Promise<boolean> {
-  const known = await parts.store('reading a workflow', (store) => store.get(key));
-  return known === undefined || isStartedBy(parent, known);
+  const existing = await parts.store('reading a workflow', (store) => store.get(key));
+  return existing === undefined || isStartedBy(parent, existing);
 }
 
-function isStartedBy(parent: WorkflowParent, known: WorkflowRecord): boolean {
-  const { name, id, run, at } = known.parent ?? {};
+function isStartedBy(parent: WorkflowParent, existing: WorkflowRecord): boolean {
+  const { name, id, run, at } = existing.parent ?? {};
   return name === parent.name && id === parent.id && run === parent.run && at === parent.at;
 }
 
 /** @returns whether the workflow was created */
-async function started(
+async function createWorkflow(
   key: WorkflowKey,
   event: StartEvent,
   context: MessageProperties | undefined,
@@ -183,14 +186,14 @@ async function started(
 ): Promise<boolean> {
   const { input, attributes = {}, parent, parentSeed } = event;
   const version = startVersion(key, event, parts);
-  const kept = context === undefined ? {} : { context };
+  const traceContext = context === undefined ? {} : { context };
   const workflow = {
     version,
     input,
     seed: parts.newSeed(),
     attributes,
     parent,
-    ...kept,
+    ...traceContext,
     ...(parentSeed !== undefined && { parentSeed }),
   };
   const atMs = parts.clock.now();
@@ -201,7 +204,7 @@ async function started(
   return true;
 }
 
-async function happened(
+async function appendEvent(
   key: WorkflowKey,
   { eventId, kind, name, payload, parent }: Exclude<EventMessage, StartEvent>,
   context: MessageProperties | undefined,
@@ -222,22 +225,27 @@ async function happened(
 }
 
 /** Returns the reason if the event is permanently invalid. */
-async function problemOf(key: WorkflowKey, event: EventMessage, parts: IntakeParts): Promise<string | undefined> {
+async function validationProblem(
+  key: WorkflowKey,
+  event: EventMessage,
+  parts: IntakeParts,
+): Promise<string | undefined> {
   const versions = parts.versions(key.name);
   if (event.kind === 'start') {
     const checked = await checkedStored(versionToStart(event, versions)?.options.input, event.input);
     if ('problem' in checked) return `its input does not match the schema: ${checked.problem}`;
-    const signal = signalOf(event);
-    return signal && problemOf(key, signal, parts);
+    const signal = attachedSignal(event);
+    return signal && validationProblem(key, signal, parts);
   }
   // The workflow validates an update, because its caller waits for the answer.
   if (event.kind !== 'signal' || updateName(event) !== undefined) return undefined;
   const problems = await Promise.all(versions.map(({ options }) => signalProblem(event, options.signals)));
   // An older version may accept a signal that the newest version rejects.
   if (problems.includes(undefined)) return undefined;
-  const known = await parts.store('reading a workflow', (kept) => kept.get(key));
-  const isElsewhere = known !== undefined && !versions.some(({ options }) => options.version === known.version);
-  return isElsewhere ? undefined : problems[0];
+  const existing = await parts.store('reading a workflow', (store) => store.get(key));
+  const hasUnregisteredVersion =
+    existing !== undefined && !versions.some(({ options }) => options.version === existing.version);
+  return hasUnregisteredVersion ? undefined : problems[0];
 }
 
 /**

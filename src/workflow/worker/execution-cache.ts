@@ -9,14 +9,14 @@ const MIN_ENTRIES = 100;
 /** Memory budget for the whole cache. */
 const MAX_BYTES = 32 * 2 ** 20;
 
-interface Kept {
+interface CachedExecution {
   readonly execution: Execution;
   readonly known: KnownWorkflow;
 }
 
 export class ExecutionCache {
   /** Least recently used first. */
-  readonly #kept = new Map<string, Kept>();
+  readonly #entries = new Map<string, CachedExecution>();
   readonly #minEntries: number;
   #bytes = 0;
 
@@ -28,24 +28,24 @@ export class ExecutionCache {
   keep(key: WorkflowKey, execution: Execution, writeVersion: number): void {
     if (execution.entries < this.#minEntries || execution.bytes > MAX_BYTES) return;
     this.take(key);
-    this.#kept.set(keyText(key), { execution, known: { seed: execution.record.seed, writeVersion } });
+    this.#entries.set(keyText(key), { execution, known: { seed: execution.record.seed, writeVersion } });
     this.#bytes += execution.bytes;
-    for (const text of this.#kept.keys()) {
+    for (const text of this.#entries.keys()) {
       if (this.#bytes <= MAX_BYTES) return;
       this.#remove(text);
     }
   }
 
   /** Removes the entry for exclusive use. It is current only if the store reports the same version. */
-  take(key: WorkflowKey): Kept | undefined {
+  take(key: WorkflowKey): CachedExecution | undefined {
     return this.#remove(keyText(key));
   }
 
-  #remove(text: string): Kept | undefined {
-    const kept = this.#kept.get(text);
-    if (kept === undefined) return undefined;
-    this.#kept.delete(text);
-    this.#bytes -= kept.execution.bytes;
-    return kept;
+  #remove(text: string): CachedExecution | undefined {
+    const cached = this.#entries.get(text);
+    if (cached === undefined) return undefined;
+    this.#entries.delete(text);
+    this.#bytes -= cached.execution.bytes;
+    return cached;
   }
 }

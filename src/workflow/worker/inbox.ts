@@ -3,16 +3,16 @@ import { noteEntry, type JournalEntry } from '../../core/records/workflow-journa
 import { carriedAnswers, updateName } from '../events/update-events.js';
 import type { InboxEvent } from '../../ports/workflow-store.js';
 import type { ChildEnd } from '../events/event-message.js';
-import { answeredEntry } from './remote-steps.js';
+import { replyEntry } from './remote-steps.js';
 import type { StepDone } from '../../core/records/step-address.js';
-import type { StepFacts } from '../replay/step-end.js';
+import type { StepEnvironment } from '../replay/step-end.js';
 import type { Execution } from '../replay/execution.js';
 import { checkedStored } from '../define/planned-workflow.js';
 
 /** Updates and permits travel as signals whose names have this prefix. */
 const INTERNAL_PREFIX = 'pulsework/';
 
-export interface TakenEvent {
+export interface ConsumedEvent {
   readonly event: InboxEvent;
   /** Undefined if the event has no effect. */
   readonly entry?: JournalEntry | undefined;
@@ -50,7 +50,7 @@ export class Inbox {
   }
 
   /** Removes and returns the first applicable event. Signals stay until the workflow waits for them. */
-  async next(execution: Execution, facts: StepFacts): Promise<TakenEvent | undefined> {
+  async next(execution: Execution, facts: StepEnvironment): Promise<ConsumedEvent | undefined> {
     for (const event of this.#events) {
       const taken = await this.#take(event, execution, facts);
       if (taken === undefined) continue;
@@ -61,8 +61,8 @@ export class Inbox {
   }
 
   /** Once `next` finds nothing, an open wait for a buffered signal has lost a race. Returns each such name once. */
-  newlyWithheld(execution: Execution): readonly string[] {
-    if (!this.has('signal') || execution.kept?.isActive === true) return [];
+  newlyBufferedSignals(execution: Execution): readonly string[] {
+    if (!this.has('signal') || execution.reused?.isActive === true) return [];
     const awaited = new Set(execution.open.filter(({ kind }) => kind === 'signal').map(({ name }) => name));
     const names = [...awaited].filter(
       (name) =>
@@ -81,7 +81,7 @@ export class Inbox {
   }
 
   /** Removes and returns the update answers of the previous run. */
-  takeAnswers(run: number, atMs: number): TakenEvent | undefined {
+  takeAnswers(run: number, atMs: number): ConsumedEvent | undefined {
     const event = this.#events.find((each) => (carriedAnswers(each)?.run ?? run) < run);
     if (event === undefined) return undefined;
     this.#events = this.#events.filter((other) => other !== event);
@@ -92,22 +92,22 @@ export class Inbox {
   #take(
     event: InboxEvent,
     execution: Execution,
-    facts: StepFacts,
-  ): Omit<TakenEvent, 'event'> | undefined | Promise<Omit<TakenEvent, 'event'> | undefined> {
+    facts: StepEnvironment,
+  ): Omit<ConsumedEvent, 'event'> | undefined | Promise<Omit<ConsumedEvent, 'event'> | undefined> {
     const { nowMs: atMs } = facts;
     switch (event.kind) {
       case 'signal':
-        if (execution.kept?.isActive === true) return undefined;
+        if (execution.reused?.isActive === true) return undefined;
         return (updateName(event) === undefined ? signalled : updated)(event, execution, atMs);
       case 'cancel':
         if (execution.continues) return undefined;
-        return execution.takesCancellation ? { entry: { kind: 'cancelled', atMs } } : {};
+        return execution.acceptsCancellation ? { entry: { kind: 'cancelled', atMs } } : {};
       case 'resume':
         return execution.open.some(({ stuck }) => stuck) ? { entry: { kind: 'resumed', atMs } } : {};
       case 'child-ended':
         return { entry: childEnded(event.payload as ChildEnd, execution, atMs) };
       case 'step-done':
-        return answeredEntry(event.payload as StepDone, execution, facts).then((entry) => ({ entry }));
+        return replyEntry(event.payload as StepDone, execution, facts).then((entry) => ({ entry }));
       case 'terminate':
         return undefined;
     }
@@ -118,7 +118,7 @@ async function signalled(
   { name = '', payload }: InboxEvent,
   execution: Execution,
   atMs: number,
-): Promise<Omit<TakenEvent, 'event'> | undefined> {
+): Promise<Omit<ConsumedEvent, 'event'> | undefined> {
   const waiting = execution.signalWait(name);
   if (waiting?.work.command !== 'signal') return undefined;
   const checked = await checkedStored(waiting.work.schema, payload);
@@ -132,11 +132,11 @@ async function updated(
   event: InboxEvent,
   execution: Execution,
   atMs: number,
-): Promise<Omit<TakenEvent, 'event'> | undefined> {
+): Promise<Omit<ConsumedEvent, 'event'> | undefined> {
   const { eventId: id, payload: value } = event;
   const name = updateName(event) ?? '';
   if (execution.updates.has(id)) return {};
-  if (!execution.takesUpdates) return undefined;
+  if (!execution.acceptsUpdates) return undefined;
   const { updates = {}, version } = execution.workflow.options;
   const checked = Object.hasOwn(updates, name)
     ? await checkedStored(updates[name]?.input, value)

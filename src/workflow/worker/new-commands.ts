@@ -14,8 +14,8 @@ import { checkedStored } from '../define/planned-workflow.js';
 import type { Command } from '../replay/command.js';
 import type { Execution } from '../replay/execution.js';
 import type { OutgoingRows } from './outgoing-rows.js';
-import { nextAttemptMs, unansweredEntry } from './remote-steps.js';
-import type { StepFacts } from '../replay/step-end.js';
+import { nextAttemptMs, replyTimeoutEntry } from './remote-steps.js';
+import type { StepEnvironment } from '../replay/step-end.js';
 import { messageIdOf } from '../events/workflow-ids.js';
 
 type Parts = Pick<ActivationParts, 'clock' | 'newest' | 'onChild'>;
@@ -36,21 +36,21 @@ export interface NewEntries {
 
 /** Builds entries for unrecorded commands, and cancel events for abandoned children. */
 export async function newEntries(execution: Execution, rows: OutgoingRows, parts: Parts): Promise<NewEntries> {
-  const asked = execution.commands.filter(({ recorded }) => !recorded);
+  const unrecorded = execution.commands.filter(({ recorded }) => !recorded);
   const nowMs = parts.clock.now();
   const outgoing: OutgoingRow[] = [];
   const settled: JournalEntry[] = [];
-  for (const command of asked) {
+  for (const command of unrecorded) {
     if (command.kind !== 'child' && command.kind !== 'publish') continue;
     const { at, work } = command;
     if (work.command === 'child') parts.onChild(work.child.name);
-    if (work.command === 'child' && command.isHeldBack) continue;
-    if (execution.kept?.wasPublished(command) === true) {
+    if (work.command === 'child' && command.isStartDeferred) continue;
+    if (execution.reused?.wasPublished(command) === true) {
       settled.push({ kind: 'completed', at, atMs: nowMs, keptMs: execution.nowMs });
       continue;
     }
     try {
-      outgoing.push(await messageOf(execution, command, rows, parts));
+      outgoing.push(await outgoingMessage(execution, command, rows, parts));
       if (command.kind === 'publish') settled.push({ kind: 'completed', at, atMs: nowMs });
     } catch (error) {
       settled.push({ kind: 'failed', at, atMs: nowMs, error: journalError(toError(error)) });
@@ -58,7 +58,7 @@ export async function newEntries(execution: Execution, rows: OutgoingRows, parts
   }
   for (const command of execution.abandoned.splice(0)) outgoing.push(...childCancel(execution, command, rows));
   return {
-    commands: [...asked.map((command) => commandEntry(command, nowMs)), ...newNotes(execution, nowMs)],
+    commands: [...unrecorded.map((command) => commandEntry(command, nowMs)), ...newNotes(execution, nowMs)],
     outgoing,
     settled,
   };
@@ -71,22 +71,23 @@ function newNotes({ attributes, updates, ending }: Execution, nowMs: number): re
 
 /** Returns an entry that needs no event or timer: a kept result, or the end of a `flow.condition`. */
 export function readyEntry(execution: Execution, atMs: number): JournalEntry | undefined {
-  if (execution.kept?.isActive === true) return execution.kept.nextEntry(atMs, (problem) => execution.refuse(problem));
+  if (execution.reused?.isActive === true)
+    return execution.reused.nextEntry(atMs, (problem) => execution.block(problem));
   try {
     const met = execution.open.find(({ work }) => work.command === 'signal' && work.condition?.());
     return met && { kind: 'completed', at: met.at, atMs, value: true };
   } catch (error) {
-    execution.refuse(`the function given to flow.condition() threw: ${toError(error).message}`);
+    execution.block(`the function given to flow.condition() threw: ${toError(error).message}`);
     return undefined;
   }
 }
 
 /** Returns when the start of a child must be sent, apart from the one that is sent with its command. */
 export function childStartMs(command: Command, execution: Execution): number {
-  const { kind, isHeldBack, attempts, askedMs, resentMs = askedMs } = command;
+  const { kind, isStartDeferred, attempts, issuedMs, resentMs = issuedMs } = command;
   // A worker that predates journal format 2 would misread the entry.
   if (kind !== 'child' || execution.idSeed === undefined) return Infinity;
-  if (isHeldBack && attempts === 0) return 0;
+  if (isStartDeferred && attempts === 0) return 0;
   return execution.isRemoteChild(command)
     ? resentMs + Math.min(MAX_RESEND_MS, MIN_RESEND_MS * 2 ** attempts)
     : Infinity;
@@ -98,11 +99,11 @@ export async function childStart(
   rows: OutgoingRows,
   parts: Parts,
 ): Promise<{ readonly entry: JournalEntry; readonly outgoing: readonly OutgoingRow[] }> {
-  const { at, attempts, isHeldBack } = command;
+  const { at, attempts, isStartDeferred } = command;
   const atMs = parts.clock.now();
-  const attempt = Math.max(attempts, isHeldBack ? 0 : 1) + 1;
+  const attempt = Math.max(attempts, isStartDeferred ? 0 : 1) + 1;
   try {
-    const row = await messageOf(execution, command, rows, parts);
+    const row = await outgoingMessage(execution, command, rows, parts);
     return { entry: { kind: 'attempt', at, attempt, atMs, sent: true }, outgoing: [row] };
   } catch (error) {
     return { entry: { kind: 'failed', at, atMs, error: journalError(toError(error)) }, outgoing: [] };
@@ -129,7 +130,7 @@ function commandEntry({ at, name, work, place }: Command, atMs: number): Command
 }
 
 /** Builds the message for a publish or child start. @throws PulseworkError PUBLISH_REFUSED if it can never be sent */
-async function messageOf(
+async function outgoingMessage(
   execution: Execution,
   { at, work }: Command,
   rows: OutgoingRows,
@@ -139,7 +140,7 @@ async function messageOf(
   if (work.command === 'publish') return rows.message(work.publish, messageId);
   const { child } = work as Extract<Command['work'], { command: 'child' }>;
   const { input, attributes } = child;
-  const parent = parentIn(execution, at);
+  const parent = parentReference(execution, at);
   const local = parts.newest(child.name)?.options;
   // Any worker may store a start that has a version. Invalid input must reach a worker that can reject it.
   const version = local && 'value' in (await checkedStored(local.input, input)) ? local.version : undefined;
@@ -152,7 +153,7 @@ async function messageOf(
 function childCancel(execution: Execution, { at, work }: Command, rows: OutgoingRows): OutgoingRow[] {
   const { child } = work as Extract<Command['work'], { command: 'child' }>;
   const eventId = messageIdOf(execution, `${at}/cancel`);
-  const parent = parentIn(execution, at);
+  const parent = parentReference(execution, at);
   try {
     return [rows.event(child.name, { v: 1, id: child.id, kind: 'cancel', eventId, parent }, eventId)];
   } catch {
@@ -161,12 +162,12 @@ function childCancel(execution: Execution, { at, work }: Command, rows: Outgoing
 }
 
 /** @param at the index of the command that started the child */
-function parentIn({ record: { name, id, run } }: Execution, at: number): WorkflowParent {
+function parentReference({ record: { name, id, run } }: Execution, at: number): WorkflowParent {
   return { name, id, run, at };
 }
 
 /** Returns the entry for the earliest expired wait. */
-export function dueEntry(execution: Execution, facts: StepFacts): JournalEntry | undefined {
+export function dueEntry(execution: Execution, facts: StepEnvironment): JournalEntry | undefined {
   const { nowMs } = facts;
   const due = execution.runnable.filter(({ dueMs = Infinity }) => dueMs <= nowMs);
   const first = due.reduce<Command | undefined>(
@@ -174,46 +175,46 @@ export function dueEntry(execution: Execution, facts: StepFacts): JournalEntry |
     undefined,
   );
   if (first === undefined) return undefined;
-  if (first.step !== undefined) return unansweredEntry(first, facts);
+  if (first.step !== undefined) return replyTimeoutEntry(first, facts);
   const entry = { kind: 'completed', at: first.at, atMs: nowMs } as const;
   return first.kind === 'signal' ? { ...entry, timedOut: true } : entry;
 }
 
 /**
  * Returns when the next wait or step is due.
- * @param heldUntilMs the earliest time to return for a wait
+ * @param delayedUntilMs the earliest time to return for a wait
  * @param which selects the steps to consider; all by default
  */
-export function wakeMsOf(
+export function nextWakeMs(
   execution: Execution,
-  heldUntilMs: number,
+  delayedUntilMs: number,
   which: (command: Command) => boolean = () => true,
 ): number | undefined {
   const times = execution.runnable.flatMap((command) => {
     const { step, isSent, dueMs, stuck } = command;
     if (command.kind === 'child') return [childStartMs(command, execution)].filter(Number.isFinite);
-    if ((step === undefined || isSent) && dueMs !== undefined) return Math.max(dueMs, heldUntilMs);
+    if ((step === undefined || isSent) && dueMs !== undefined) return Math.max(dueMs, delayedUntilMs);
     return step === undefined || stuck || !which(command) ? [] : nextAttemptMs(command, execution);
   });
   return times.length === 0 ? undefined : Math.max(0, Math.min(...times));
 }
 
 /** Returns the repeatedly interrupted step with the longest remaining backoff. */
-export function stepInBackoff(execution: Execution, nowMs: number): Command | undefined {
+export function stepInCrashBackoff(execution: Execution, nowMs: number): Command | undefined {
   const waiting = execution.open.filter(({ inDoubt, isSent, nextMs }) => inDoubt && !isSent && nextMs > nowMs);
   return waiting.toSorted((one, other) => other.nextMs - one.nextMs)[0];
 }
 
 /** Describes the first open commands. @param runs whether a step is running locally, so that its timeout applies */
-export function waitsOf(open: readonly Command[], runs: (command: Command) => boolean): readonly WorkflowWait[] {
+export function describeWaits(open: readonly Command[], runs: (command: Command) => boolean): readonly WorkflowWait[] {
   return open.slice(0, MAX_WAITS).map((command) => {
     const { kind, name } = command;
-    const untilMs = endOf(command, runs(command));
+    const untilMs = deadlineMs(command, runs(command));
     return { command: kind, name, ...(untilMs !== undefined && Number.isFinite(untilMs) && { untilMs }) };
   });
 }
 
-function endOf({ dueMs, nextMs, startedMs = 0, step, isSent }: Command, runs: boolean): number | undefined {
+function deadlineMs({ dueMs, nextMs, startedMs = 0, step, isSent }: Command, runs: boolean): number | undefined {
   if (step === undefined || isSent) return dueMs;
   if (!runs) return nextMs;
   // A step that ignores its abort signal is abandoned after a second timeout.

@@ -34,9 +34,9 @@ export class OutgoingRows {
   readonly #withTraceContext: (properties: MessageProperties) => MessageProperties;
 
   /** @param carried adds the trace context to message properties */
-  constructor(options: OutgoingRowsOptions, carried: (properties: MessageProperties) => MessageProperties) {
+  constructor(options: OutgoingRowsOptions, withTraceContext: (properties: MessageProperties) => MessageProperties) {
     this.#options = options;
-    this.#withTraceContext = carried;
+    this.#withTraceContext = withTraceContext;
   }
 
   /** Builds the row for `flow.publish` or a remote step. @throws PulseworkError PUBLISH_REFUSED */

@@ -42,7 +42,7 @@ export class ProgressFeed {
 
   tell(progress: WorkflowProgress): void {
     this.#observer.tell(progress);
-    for (const listener of this.#listeners) listener.hear(progress);
+    for (const listener of this.#listeners) listener.push(progress);
   }
 
   /** Subscribes to future events. @throws ConfigurationError */
@@ -73,7 +73,7 @@ class Listener implements AsyncIterableIterator<ProgressEvent> {
   readonly #abort = (): void => void this.return();
   #queue: WorkflowProgress[] = [];
   #missed = 0;
-  #isOver = false;
+  #isClosed = false;
   readonly #waiting: ((result: IteratorResult<ProgressEvent, undefined>) => void)[] = [];
 
   constructor(options: ProgressOptions, onEnd: () => void) {
@@ -82,12 +82,12 @@ class Listener implements AsyncIterableIterator<ProgressEvent> {
     options.signal?.addEventListener('abort', this.#abort, { once: true });
   }
 
-  hear(progress: WorkflowProgress): void {
+  push(progress: WorkflowProgress): void {
     const { name, id, buffer = DEFAULT_PROGRESS_BUFFER } = this.#options;
     if ((name !== undefined && progress.workflow !== name) || (id !== undefined && progress.id !== id)) return;
-    const taker = this.#waiting.shift();
-    if (taker !== undefined) {
-      taker({ done: false, value: progress });
+    const reader = this.#waiting.shift();
+    if (reader !== undefined) {
+      reader({ done: false, value: progress });
       return;
     }
     this.#queue.push(progress);
@@ -97,9 +97,9 @@ class Listener implements AsyncIterableIterator<ProgressEvent> {
   }
 
   next(): Promise<IteratorResult<ProgressEvent, undefined>> {
-    const value = this.#taken();
+    const value = this.#dequeue();
     if (value !== undefined) return Promise.resolve({ done: false, value });
-    if (this.#isOver) return Promise.resolve({ done: true, value: undefined });
+    if (this.#isClosed) return Promise.resolve({ done: true, value: undefined });
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
@@ -113,9 +113,9 @@ class Listener implements AsyncIterableIterator<ProgressEvent> {
 
   /** Stops receiving new events. */
   end(): void {
-    this.#isOver = true;
+    this.#isClosed = true;
     this.#options.signal?.removeEventListener('abort', this.#abort);
-    for (const taker of this.#waiting.splice(0)) taker({ done: true, value: undefined });
+    for (const reader of this.#waiting.splice(0)) reader({ done: true, value: undefined });
     this.#onEnd();
   }
 
@@ -123,7 +123,7 @@ class Listener implements AsyncIterableIterator<ProgressEvent> {
     return this;
   }
 
-  #taken(): ProgressEvent | undefined {
+  #dequeue(): ProgressEvent | undefined {
     if (this.#missed === 0) return this.#queue.shift();
     const count = this.#missed;
     this.#missed = 0;

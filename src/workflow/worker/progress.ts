@@ -4,12 +4,12 @@ import type { WorkflowProgress } from '../../ports/workflow-progress.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 
 /** Command details that a journal entry does not contain. */
-export interface CommandFacts {
+export interface CommandDetails {
   readonly at: number;
   readonly kind: CommandKind;
   readonly name: string;
   /** When the method issued the command. */
-  readonly askedMs: number;
+  readonly issuedMs: number;
   /** When the latest attempt started. */
   readonly startedMs: number | undefined;
   readonly dueMs?: number | undefined;
@@ -25,7 +25,7 @@ export type ProgressRecord = Pick<WorkflowRecord, 'name' | 'id' | 'run' | 'creat
 export function progressOf(
   { name: workflow, id, run, createdMs }: ProgressRecord,
   entry: JournalEntry,
-  facts: CommandFacts | undefined,
+  details: CommandDetails | undefined,
 ): WorkflowProgress | undefined {
   const about = { workflow, id, run, atMs: entry.atMs };
   switch (entry.kind) {
@@ -46,16 +46,16 @@ export function progressOf(
     case 'completed':
     case 'failed':
     case 'stuck':
-      return facts && { ...about, ...ofCommand(entry, facts) };
+      return details && { ...about, ...commandProgress(entry, details) };
   }
 }
 
-type OfCommand = Extract<JournalEntry, { kind: 'attempt' | 'attempt-failed' | 'completed' | 'failed' | 'stuck' }>;
+type CommandEvent = Extract<JournalEntry, { kind: 'attempt' | 'attempt-failed' | 'completed' | 'failed' | 'stuck' }>;
 
-function ofCommand(entry: OfCommand, facts: CommandFacts) {
-  const command = { at: facts.at, command: facts.kind, name: facts.name };
-  const durationMs = entry.atMs - (facts.startedMs ?? facts.askedMs);
-  const attempt = facts.attempts > 0 && facts.kind !== 'child' && { attempt: facts.attempts };
+function commandProgress(entry: CommandEvent, details: CommandDetails) {
+  const command = { at: details.at, command: details.kind, name: details.name };
+  const durationMs = entry.atMs - (details.startedMs ?? details.issuedMs);
+  const attempt = details.attempts > 0 && details.kind !== 'child' && { attempt: details.attempts };
   switch (entry.kind) {
     case 'attempt': {
       const sent = entry.sent && ({ sent: true } as const);
@@ -66,8 +66,8 @@ function ofCommand(entry: OfCommand, facts: CommandFacts) {
       return { kind: entry.kind, ...command, attempt: entry.attempt, durationMs, spent, nextMs, error } as const;
     }
     case 'completed': {
-      const isLate = facts.kind === 'sleep' || entry.timedOut === true;
-      const late = isLate && facts.dueMs !== undefined && { lateMs: Math.max(0, entry.atMs - facts.dueMs) };
+      const isLate = details.kind === 'sleep' || entry.timedOut === true;
+      const late = isLate && details.dueMs !== undefined && { lateMs: Math.max(0, entry.atMs - details.dueMs) };
       return {
         kind: entry.kind,
         ...command,
@@ -85,28 +85,28 @@ function ofCommand(entry: OfCommand, facts: CommandFacts) {
 
 /** Derives progress from a journal without running the workflow method. */
 export class JournalProgress {
-  readonly #byCommand = new Map<number, CommandFacts>();
+  readonly #byCommand = new Map<number, CommandDetails>();
 
   /** Returns the progress events for the next entries. */
-  told(record: ProgressRecord, entries: readonly JournalEntry[]): readonly WorkflowProgress[] {
+  advance(record: ProgressRecord, entries: readonly JournalEntry[]): readonly WorkflowProgress[] {
     return entries.flatMap((entry) => {
-      const progress = progressOf(record, entry, this.#of(entry));
-      this.#take(entry);
+      const progress = progressOf(record, entry, this.#detailsFor(entry));
+      this.#track(entry);
       return progress ?? [];
     });
   }
 
   /** Returns the state of the entry's command. */
-  #of(entry: JournalEntry): CommandFacts | undefined {
+  #detailsFor(entry: JournalEntry): CommandDetails | undefined {
     return 'at' in entry ? this.#byCommand.get(entry.at) : undefined;
   }
 
-  #take(entry: JournalEntry): void {
+  #track(entry: JournalEntry): void {
     if (entry.kind === 'command') {
-      const { at, command: kind, name, atMs: askedMs, dueMs } = entry;
-      this.#byCommand.set(at, { at, kind, name, askedMs, startedMs: undefined, dueMs, attempts: 0 });
+      const { at, command: kind, name, atMs: issuedMs, dueMs } = entry;
+      this.#byCommand.set(at, { at, kind, name, issuedMs, startedMs: undefined, dueMs, attempts: 0 });
     }
-    const known = this.#of(entry);
+    const known = this.#detailsFor(entry);
     if (entry.kind === 'attempt' && known !== undefined && known.kind !== 'child')
       this.#byCommand.set(entry.at, { ...known, startedMs: entry.atMs, attempts: entry.attempt });
   }

@@ -26,12 +26,12 @@ export interface RelayOptions {
 }
 
 /** The publish result for one workflow's rows. */
-interface Sending {
+interface PublishResult {
   readonly rows: readonly TakenOutgoing[];
   /** Number of leading rows that were published. */
   readonly sent: number;
   /** Why the next row failed. Undefined if all were published or the lease expired. */
-  readonly stop?: 'away' | PublishFailure['kind'] | undefined;
+  readonly stop?: 'topic-unavailable' | PublishFailure['kind'] | undefined;
 }
 
 export class Relay {
@@ -47,7 +47,7 @@ export class Relay {
   #waitingRows = 0;
   #isRetry = false;
   #working: Promise<void> | undefined;
-  #again = false;
+  #hasWork = false;
   #isOpen = true;
   #retry: Timer | undefined;
 
@@ -58,7 +58,7 @@ export class Relay {
 
   /** Checks for messages to publish. */
   wake(): void {
-    this.#again = true;
+    this.#hasWork = true;
     this.#working ??= this.#work().finally(() => (this.#working = undefined));
   }
 
@@ -87,8 +87,8 @@ export class Relay {
 
   async #work(): Promise<void> {
     try {
-      while (this.#again && this.#isOpen) {
-        this.#again = false;
+      while (this.#hasWork && this.#isOpen) {
+        this.#hasWork = false;
         await this.#round();
       }
     } catch (error) {
@@ -105,16 +105,16 @@ export class Relay {
     const { parts } = this.#options;
     const lease = { owner: parts.owner, nowMs: parts.clock.now(), leaseMs: parts.leaseMs };
     const request = { ...lease, limit: LIMIT, exceptWorkflows: [...this.#skipped.values()] };
-    const taken = await parts.store('claiming outgoing workflow messages', (store) => store.takeOutgoing(request));
+    const claimed = await parts.store('claiming outgoing workflow messages', (store) => store.takeOutgoing(request));
     const untilMs = lease.nowMs + lease.leaseMs;
-    const sendings = await Promise.all([...byWorkflow(taken)].map(([text, rows]) => this.#send(text, rows, untilMs)));
-    const sent = sendings.flatMap((sending) => sending.rows.slice(0, sending.sent)).map(({ messageId }) => messageId);
+    const results = await Promise.all([...byWorkflow(claimed)].map(([text, rows]) => this.#send(text, rows, untilMs)));
+    const sent = results.flatMap((result) => result.rows.slice(0, result.sent)).map(({ messageId }) => messageId);
     if (sent.length > 0) await parts.store('deleting published workflow messages', (store) => store.sent(sent));
     for (const id of sent) this.#published.delete(id);
-    this.#trackUnavailableTopics(sendings);
+    this.#trackUnavailableTopics(results);
     if (this.#skipped.size > 0) this.#retryLater();
-    const isLate = sendings.some(({ rows, sent: count, stop }) => count < rows.length && stop === undefined);
-    if (taken.length === LIMIT || isLate) this.#again = true;
+    const isLate = results.some(({ rows, sent: count, stop }) => count < rows.length && stop === undefined);
+    if (claimed.length === LIMIT || isLate) this.#hasWork = true;
     else this.#forgetFinished();
   }
 
@@ -132,23 +132,25 @@ export class Relay {
   }
 
   /** Marks topics that accepted nothing as unavailable, so that they are not tried for every workflow. */
-  #trackUnavailableTopics(sendings: readonly Sending[]): void {
-    const topics = ({ rows }: Sending, from: number, to: number): string[] =>
+  #trackUnavailableTopics(results: readonly PublishResult[]): void {
+    const topics = ({ rows }: PublishResult, from: number, to: number): string[] =>
       rows.slice(from, to).map(({ message }) => message.topic);
-    const taking = new Set(sendings.flatMap((sending) => topics(sending, 0, sending.sent)));
-    for (const sending of sendings) {
-      const { rows, sent, stop } = sending;
-      if (stop !== 'transient' && stop !== 'topic-rejected' && stop !== 'away') continue;
+    const available = new Set(results.flatMap((result) => topics(result, 0, result.sent)));
+    for (const result of results) {
+      const { rows, sent, stop } = result;
+      if (stop !== 'transient' && stop !== 'topic-rejected' && stop !== 'topic-unavailable') continue;
       this.#waitingRows += rows.length - sent;
-      for (const topic of topics(sending, sent, sent + 1)) if (!taking.has(topic)) this.#unavailableTopics.add(topic);
+      for (const topic of topics(result, sent, sent + 1)) if (!available.has(topic)) this.#unavailableTopics.add(topic);
     }
   }
 
   /** Publishes until a row fails or the lease expires, after which another worker may claim the rows. */
-  async #send(workflow: string, rows: readonly TakenOutgoing[], untilMs: number): Promise<Sending> {
+  async #send(workflow: string, rows: readonly TakenOutgoing[], untilMs: number): Promise<PublishResult> {
     for (const [sent, row] of rows.entries()) {
       if (this.#options.parts.clock.now() >= untilMs) return { rows, sent };
-      const stop = this.#unavailableTopics.has(row.message.topic) ? 'away' : await this.#publish(workflow, row);
+      const stop = this.#unavailableTopics.has(row.message.topic)
+        ? 'topic-unavailable'
+        : await this.#publish(workflow, row);
       if (stop === undefined) continue;
       this.#skipped.set(workflow, row.key);
       return { rows, sent, stop };
@@ -190,9 +192,9 @@ function pendingOf({ message }: TakenOutgoing): PendingPublish {
   };
 }
 
-function byWorkflow(taken: readonly TakenOutgoing[]): ReadonlyMap<string, TakenOutgoing[]> {
+function byWorkflow(claimed: readonly TakenOutgoing[]): ReadonlyMap<string, TakenOutgoing[]> {
   const groups = new Map<string, TakenOutgoing[]>();
-  for (const row of taken) {
+  for (const row of claimed) {
     const text = keyText(row.key);
     const group = groups.get(text);
     if (group === undefined) groups.set(text, [row]);

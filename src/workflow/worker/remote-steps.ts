@@ -10,7 +10,7 @@ import type { OutgoingRows } from './outgoing-rows.js';
 import { idempotencyKeyOf, messageIdOf } from '../events/workflow-ids.js';
 import { checkedStored } from '../define/planned-workflow.js';
 import { STEP_PROPERTY, type StepAddress, type StepDone } from '../../core/records/step-address.js';
-import { attemptFailed, permanentFailure, type StepFacts } from '../replay/step-end.js';
+import { attemptFailed, permanentFailure, type StepEnvironment } from '../replay/step-end.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { recordedCause } from '../define/recorded-error.js';
 
@@ -54,10 +54,10 @@ export async function remoteAttempt(
  * Converts a reply to a journal entry, or undefined if it has no effect. A result from any attempt counts, because the
  * work was done. A failure counts only for the current attempt.
  */
-export async function answeredEntry(
+export async function replyEntry(
   done: StepDone,
   execution: Execution,
-  facts: StepFacts,
+  facts: StepEnvironment,
 ): Promise<JournalEntry | undefined> {
   const { at, attempt, value } = done;
   const command = execution.commands[at];
@@ -77,19 +77,19 @@ function mayAnswer({ run, at, onlyFor }: StepDone, execution: Execution): boolea
   return onlyFor === idempotencyKeyOf(execution, at) && execution.commands[at]?.dueMs === undefined;
 }
 
-function failure(command: Command, { error, retry = true }: StepDone, facts: StepFacts): JournalEntry {
+function failure(command: Command, { error, retry = true }: StepDone, facts: StepEnvironment): JournalEntry {
   const cause = error === undefined ? undefined : recordedCause(error);
   if (retry === false) return permanentFailure(command, cause, facts.nowMs);
   return attemptFailed(command, cause, facts, typeof retry === 'number' ? retry : undefined);
 }
 
-function mismatch(command: Command, problem: string, facts: StepFacts): JournalEntry {
+function mismatch(command: Command, problem: string, facts: StepEnvironment): JournalEntry {
   const rule = `the result of ${commandText(command)} does not match its schema: ${problem}`;
   return attemptFailed(command, new WorkflowError('WORKFLOW_VALUE_INVALID', rule), facts, undefined);
 }
 
 /** Builds the entry for an attempt that timed out. */
-export function unansweredEntry(command: Command, facts: StepFacts): JournalEntry {
+export function replyTimeoutEntry(command: Command, facts: StepEnvironment): JournalEntry {
   const limit = durationText(command.step?.timeoutMs ?? 0);
   const message = `${commandText(command)} received no reply within ${limit}`;
   const error = new WorkflowError('WORKFLOW_STEP_TIMED_OUT', message, { step: command.name });

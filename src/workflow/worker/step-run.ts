@@ -74,7 +74,7 @@ export class StepRun {
       end = { kind: 'returned', value };
     } catch (error) {
       // An error after an abort means only that the step was interrupted.
-      end = this.#controller.signal.aborted ? { kind: 'cut' } : { kind: 'threw', error };
+      end = this.#controller.signal.aborted ? { kind: 'interrupted' } : { kind: 'threw', error };
     }
     const late = end.kind === 'returned' ? end : undefined;
     // As with handlers, an attempt that timed out fails regardless of its result.

@@ -19,7 +19,7 @@ export class TimeoutBarrier {
   }
 
   /** Timers need no attention before this time, unless an event arrives. */
-  get heldUntilMs(): number {
+  get delayedUntilMs(): number {
     return this.#resendMs;
   }
 

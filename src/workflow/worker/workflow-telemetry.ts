@@ -44,7 +44,7 @@ export class WorkflowTelemetry {
     const hooks = this.#host.workflowHooks;
     if (hooks.startActivation === undefined) return undefined;
     const observer = this.#host.contain('startActivation', () => hooks.startActivation?.(start));
-    return observer && this.#contained(observer);
+    return observer && this.#catchErrors(observer);
   }
 
   tell(progress: WorkflowProgress): void {
@@ -62,20 +62,20 @@ export class WorkflowTelemetry {
     this.#host.contain('onWorkflowCounts', () => hooks.onWorkflowCounts?.([...latest.values()].flat()));
   }
 
-  #contained(observer: ActivationObserver): ActivationObserver {
+  #catchErrors(observer: ActivationObserver): ActivationObserver {
     const host = this.#host;
     return {
       propertiesOf: (properties) =>
         host.contain('propertiesOf', () => ({ ...observer.propertiesOf(properties) })) ?? properties,
       startStep: (start: StepStart) => {
         const step = host.contain('startStep', () => observer.startStep(start));
-        return step && this.#containedStep(step);
+        return step && this.#safeStepObserver(step);
       },
       ended: (end: ActivationEnd) => host.contain('ended', () => observer.ended(end)),
     };
   }
 
-  #containedStep(step: StepObserver): StepObserver {
+  #safeStepObserver(step: StepObserver): StepObserver {
     return {
       within: (run) => this.#host.within(step, run),
       heartbeat: () => this.#host.contain('heartbeat', () => step.heartbeat?.()),

@@ -4,12 +4,12 @@ import {
   noteEntry,
   noteOf,
   type JournalEntry,
-  type KeptCommand,
+  type EarlierCommand,
   type RunOrigin,
 } from '../../core/records/workflow-journal.js';
 import { commandText, type Command } from './command.js';
 
-export class KeptResults {
+export class ReusedResults {
   readonly origin: RunOrigin;
   /** By place. */
   readonly #commands: Map<number, Command> = new Map();
@@ -36,22 +36,22 @@ export class KeptResults {
   }
 
   issued(command: Command): void {
-    command.isHeldBack = this.isActive;
+    command.isStartDeferred = this.isActive;
     if (command.kind !== 'patched' && command.kind !== 'compensate') command.place = this.#expected.pop();
     if (command.place !== undefined) this.#commands.set(command.place, command);
   }
 
   wasPublished(command: Command): boolean {
-    return this.origin.published.some((kept) => this.#commandFor(kept) === command);
+    return this.origin.published.some((reused) => this.#commandFor(reused) === command);
   }
 
   /** Returns the id of the earlier child that the next command repeats, if any. */
   earlierChild(name: string): string | undefined {
-    return this.origin.children.find((kept) => kept.place === this.#expected.at(-1) && kept.name === name)?.id;
+    return this.origin.children.find((reused) => reused.place === this.#expected.at(-1) && reused.name === name)?.id;
   }
 
   /** Returns the next entry to record, or undefined while a step runs again. */
-  nextEntry(atMs: number, refuse: (problem: string) => void): JournalEntry | undefined {
+  nextEntry(atMs: number, block: (problem: string) => void): JournalEntry | undefined {
     const next = this.#pending.at(-1);
     if (next === undefined) return undefined;
     if (!('place' in next)) return noteEntry(next, atMs);
@@ -60,7 +60,7 @@ export class KeptResults {
     const delivered = this.origin.results.length - this.#pending.length;
     if (!this.#isOnPath || delivered >= this.origin.certain) return noteEntry({ kind: 'new-path' }, atMs);
     const was = commandText({ kind: next.command, name: next.name });
-    refuse(
+    block(
       `the earlier run has a result for ${was}, but the code did not request it; guard the change with flow.patched()`,
     );
     return undefined;
@@ -80,11 +80,11 @@ export class KeptResults {
   #leavePath(skipsNext: () => boolean = () => false): void {
     this.#isOnPath = false;
     this.#expected = [];
-    this.#pending = this.#pending.filter((kept) => 'place' in kept);
+    this.#pending = this.#pending.filter((reused) => 'place' in reused);
     while (this.isActive && skipsNext()) this.#pending.pop();
   }
 
-  #commandFor({ place, command: kind, name }: KeptCommand): Command | undefined {
+  #commandFor({ place, command: kind, name }: EarlierCommand): Command | undefined {
     const command = this.#commands.get(place);
     return command?.kind === kind && command.name === name ? command : undefined;
   }
